@@ -1,4 +1,4 @@
-//! Hunts for the planted bugs, and prints what found them.
+//! Searches for the planted bugs by simulation, and prints which oracles found them.
 
 mod summary;
 
@@ -41,20 +41,20 @@ fn main() -> ExitCode {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let jobs = jobs.unwrap_or(cores);
     println!("{TABLE_HEADER}");
-    let mut hunts: Vec<BugSearch> = Vec::new();
+    let mut searches: Vec<BugSearch> = Vec::new();
     for bug in bugs {
-        let hunt = search_bug(bug, bases, budget, jobs);
-        println!("{hunt}");
-        hunts.push(hunt);
+        let search = search_bug(bug, bases, budget, jobs);
+        println!("{search}");
+        searches.push(search);
     }
-    println!("\n{}\n\n{}", summary::by_oracle(&hunts), summary::one_line(&hunts));
-    let max_seeds = hunts.iter().map(|hunt| hunt.seeds().1).max().unwrap_or(0);
+    println!("\n{}\n\n{}", summary::by_oracle(&searches), summary::one_line(&searches));
+    let max_seeds = searches.iter().map(|search| search.seeds().1).max().unwrap_or(0);
     for base in bases {
         if let Some(failure) = find_failure(WorldKind::Lockstep, *base, max_seeds, jobs) {
             eprintln!("sim-planted: a run without planted bugs fails\n{failure}");
             return ExitCode::FAILURE;
         }
     }
-    println!("without planted bugs, {max_seeds} seeds of each base break no promise");
-    if hunts.iter().all(BugSearch::succeeded) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    println!("without planted bugs, {max_seeds} seeds of each base cause no violation");
+    if searches.iter().all(BugSearch::succeeded) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -1,4 +1,4 @@
-//! The subcommands of the runner, one file each.
+//! The subcommands of the `sim` binary.
 
 pub(crate) mod digests;
 pub(crate) mod replay;
@@ -7,7 +7,6 @@ pub(crate) mod run;
 pub(crate) mod shrink;
 pub(crate) mod timeline;
 
-mod origin;
 mod progress;
 mod settings;
 mod source;
@@ -17,7 +16,7 @@ use std::path::Path;
 
 use sim::oracle::Kind;
 
-/// The kind of the broken promise, if a run broke one; or an error in the arguments.
+/// The kind of violation that a run found, if any; or a usage error.
 type CommandResult = Result<Option<Kind>, String>;
 
 fn read(path: &Path) -> Result<String, String> {

@@ -1,4 +1,5 @@
-//! The clocks of one host: a monotonic clock that drifts, and a wall clock that is wrong and jumps.
+//! The simulated clocks of a host: a monotonic clock that drifts, and a wall clock that is skewed
+//! and can jump.
 
 use quorate_core::base::time::{Instant, Now, WallTime};
 
@@ -14,7 +15,7 @@ const START_UNIX_NANOS: i64 = 1_577_836_800_000_000_000;
 /// The clocks of one host. True times are nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
-    /// What the monotonic clock shows at the true time `since`.
+    /// The reading of the monotonic clock at the true time `since`.
     origin: u64,
     since: u64,
     /// Nanoseconds that this clock counts in a true second.
@@ -24,13 +25,13 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// `drift` is in millionths, `skew` in nanoseconds.
+    /// Creates clocks with `drift` in parts per million and `skew` in nanoseconds.
     pub(crate) const fn new(drift: i64, skew: i64) -> Self {
         let rate = SECOND.saturating_add_signed(drift * 1000);
         Self { origin: 0, since: 0, rate, skew }
     }
 
-    /// Draws the clocks of a host.
+    /// Creates clocks with random drift and skew.
     pub(crate) fn random(options: &Options, rng: &mut SimRng) -> Self {
         let drift = rng.below(2 * options.drift_ppm + 1) as i64 - options.drift_ppm as i64;
         let skew = rng.below(2 * options.skew_ms + 1) as i64 - options.skew_ms as i64;
@@ -70,8 +71,8 @@ impl Clock {
     }
 }
 
-/// `number * by / of`, where `by` and `of` are about a billion. Every event reads the clocks, so
-/// this avoids a slow division of 128 bits.
+/// Computes `number * by / of`, where `by` and `of` are about a billion. Every event reads the
+/// clocks, so this avoids a slow 128-bit division.
 const fn scale(number: u64, by: u64, of: u64) -> u64 {
     (number / of).saturating_mul(by).saturating_add(number % of * by / of)
 }

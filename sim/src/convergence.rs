@@ -1,4 +1,4 @@
-//! Whether a healthy quorum has converged.
+//! The convergence check of the liveness phase: has the healthy quorum recovered from the faults?
 
 /// The state of one member of the quorum.
 #[derive(Debug)]
@@ -6,14 +6,15 @@ pub(crate) struct MemberStatus {
     pub(crate) host: usize,
     pub(crate) runs: bool,
     pub(crate) leads: bool,
-    /// Whether it answers plain reads.
+    /// Whether the member serves plain reads.
     pub(crate) reads: bool,
-    /// The last index that it has applied and shows to readers.
+    /// The last index that the member has applied and published to readers.
     pub(crate) applied: u64,
 }
 
-/// Describes what the quorum still lacks. `progress`: a write was acknowledged since the faults
-/// ended. `pending`: a client is waiting for its answer. `last`: the last committed index.
+/// Describes why the quorum has not converged, or returns `None` if it has. `progress`: a write
+/// was acknowledged since the faults ended. `pending`: a client awaits a response. `last`: the last
+/// committed index.
 pub(crate) fn unconverged(
     quorum: &[MemberStatus],
     progress: bool,
@@ -37,14 +38,14 @@ pub(crate) fn unconverged(
         return Some(format!("no write was acknowledged; applied indexes: {applied:?}"));
     }
     if pending {
-        return Some("a client is waiting for an answer".to_owned());
+        return Some("a client is waiting for a response".to_owned());
     }
     let behind = applied.iter().any(|index| *index != last);
     behind.then(|| format!("the applied indexes are {applied:?}, and the last entry is {last}"))
 }
 
-/// Describes healthy members that are still learners. Each has its host, and what the leader says of
-/// it.
+/// Describes healthy members that are still learners, given as pairs of host and the leader's
+/// reason for not promoting it.
 pub(crate) fn unpromoted(learners: &[(usize, Option<String>)]) -> Option<String> {
     let each = learners.iter().map(|(host, why)| {
         let why = why.as_deref().unwrap_or("the leader does not know it");

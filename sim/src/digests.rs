@@ -1,9 +1,9 @@
-//! Digests of a few runs, kept in a file. The same source must give the same digests in every
-//! build, process and machine.
+//! The determinism check: digests of a few runs, stored in a file. The same source must give the
+//! same digests in every build, process and machine.
 
 use crate::worlds::WorldKind;
 
-/// The seeds whose digests are kept for each world.
+/// The seeds whose digests are stored for each world.
 const SEEDS: std::ops::Range<u64> = 0..8;
 
 /// Runs the seeds in all worlds, and returns the text of the file.
@@ -20,10 +20,10 @@ pub fn generate() -> String {
     text
 }
 
-/// Repeats the runs that the text of a file lists, and returns their number.
+/// Repeats the runs that a digest file lists, and returns how many there are.
 ///
 /// # Errors
-/// What is wrong with the text, or the first run with a different digest.
+/// The text is malformed, or a run has a different digest.
 pub fn check(text: &str) -> Result<usize, String> {
     let mut runs = 0;
     for line in text.lines().filter(|line| !line.starts_with('#')) {

@@ -1,10 +1,10 @@
 //! A simulated disk for the operations of [`quorate_core::base::disk`].
 //!
-//! [`FileSystem`] models what a disk stores and what a power loss leaves. This module executes
-//! operations on it. It maps the core's file IDs to open files, and keeps the failure of an
-//! operation without a ticket until the next operation that can report it.
+//! [`FileSystem`] models the stored data and the effect of a power loss. This module executes
+//! operations on it, and maps the core's file IDs to open files. If an operation without a ticket
+//! fails, the next operation that returns a result reports the error.
 //!
-//! The disk knows no time: its owner decides when an operation is carried out.
+//! The disk has no clock: the world decides when an operation executes.
 
 mod content;
 mod crash;
@@ -38,9 +38,9 @@ pub struct Disk {
     poisoned_paths: BTreeMap<Arc<str>, DiskError>,
 }
 
-/// Whether an operation ends together with the one before it, without a draw of its own. A start lists
-/// the segments right after the snapshots. All delays come from one stream, so a draw for this would move
-/// every recorded scenario with a restart off its path.
+/// Whether an operation completes together with the previous one, without a random delay. A start
+/// lists the segments right after the snapshots. All delays come from one random stream, so drawing
+/// one here would change every recorded scenario that has a restart.
 pub(crate) fn is_instant(op: &Op) -> bool {
     matches!(op, Op::List { path, .. } if **path == *SEGMENT_DIR)
 }
@@ -74,13 +74,12 @@ impl Disk {
         self.files.failed_open_count()
     }
 
-    /// The directory, for changes behind the back of its process.
+    /// The file system, for changes that bypass the process.
     pub const fn files(&mut self) -> &mut FileSystem {
         &mut self.files
     }
 
-    /// Replaces the directory; the next process finds the new one. The free space and the counters
-    /// stay.
+    /// Replaces the data directory for the next process. The disk-full state and the counters stay.
     pub fn replace(&mut self, files: FileSystem) {
         self.reset_process_state();
         self.files.replace(files);
@@ -91,7 +90,7 @@ impl Disk {
         self.files.is_blank()
     }
 
-    /// Ends the process: see [`FileSystem::kill`].
+    /// Kills the process: see [`FileSystem::kill`].
     pub fn kill(&mut self) {
         self.reset_process_state();
         self.files.kill();
@@ -110,7 +109,7 @@ impl Disk {
         self.poisoned_paths.clear();
     }
 
-    /// Carries out one operation. Returns its result if it has a ticket.
+    /// Executes one operation, and returns its result if it has a ticket.
     pub fn perform(&mut self, op: Op) -> Option<OpResult> {
         match op {
             Op::Lock { ticket } => {
@@ -158,8 +157,9 @@ impl Disk {
                 None
             }
             Op::Rename { from, to } => {
-                let renamed = self.files.rename(&from, to.clone());
-                self.poison_on_error(to, renamed);
+                if let Err(e) = self.files.rename(&from, to.clone()) {
+                    self.poisoned_paths.insert(to, e);
+                }
                 None
             }
             Op::Remove { path } => {
@@ -192,12 +192,6 @@ impl Disk {
             Err(e) => drop(self.open_errors.insert(file, e)),
         }
         None
-    }
-
-    fn poison_on_error(&mut self, path: Arc<str>, result: Result<(), DiskError>) {
-        if let Err(e) = result {
-            self.poisoned_paths.insert(path, e);
-        }
     }
 
     fn read(&mut self, path: &str) -> Result<OpOutput, DiskError> {

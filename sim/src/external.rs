@@ -1,7 +1,6 @@
-//! What members meet outside their cluster: name servers, a discovery service, and the certificates
-//! of other hosts.
+//! Models of the services outside a cluster: DNS, a discovery service, and TLS certificates.
 //!
-//! These are pure models: time and chance are arguments. So every world can use them.
+//! The models are pure: time and randomness are arguments. So both worlds can use them.
 
 pub mod certificates;
 pub mod discovery;

@@ -1,8 +1,8 @@
-//! What operators and faults do to the hosts of a run, in both worlds: which data is lost, which
-//! list a process starts with, which member belongs on which host.
+//! The effects of operators and faults on the hosts of a run: lost data, wrong member lists, and
+//! the assignment of members to hosts.
 //!
-//! A world runs the processes and carries out the faults. The code here decides, once for both
-//! worlds, which faults are possible and whether a process had a reason to end.
+//! A world runs the processes and injects the faults. This module decides, for both worlds, which
+//! faults are allowed and whether a process had a reason to exit.
 
 mod data;
 mod exit;
@@ -32,17 +32,17 @@ pub(crate) use membership::ChangeResult;
 
 use membership::ChangeRequest;
 
-/// The pause of a supervisor before it restarts a process that has ended by itself.
+/// How long the supervisor waits before it restarts a process that has exited.
 pub(crate) const RESTART_DELAY_US: u64 = 1_000_000;
 
-/// The longest time from an election to a crash that waited for it. A member needs about this long
-/// to make a vote durable and to send it.
+/// The maximum delay from an election to a crash that is armed for it. A member needs about this
+/// long to make a vote durable and to send it.
 pub(crate) const ELECTION_WINDOW_US: u64 = 30_000;
 
-/// How often the supervisor starts a process that ends for a lasting reason.
+/// How often the supervisor starts a process that keeps exiting for a permanent reason.
 const MAX_RESTARTS: u32 = 3;
 
-/// What a host has lost.
+/// How a host lost data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DataLoss {
     /// A part of its data was damaged.
@@ -60,46 +60,46 @@ struct JoinInfo {
     real_url: Url,
     /// How the two URLs differ.
     url_kind: AddUrl,
-    /// Whether the member finds out by itself that the cluster exists.
+    /// Whether the member detects by itself that the cluster exists.
     auto: bool,
 }
 
-/// What the simulator knows of a host from outside.
-#[derive(Debug)]
+/// The simulator's record of one host. The default is a host without a member.
+#[derive(Debug, Default)]
 pub(crate) struct HostState {
-    /// The member that belongs here: by the correct list, or by the log once it was added.
+    /// The member assigned to this host: by the initial member list, or by the log if it was added.
     assigned: Option<MemberId>,
-    /// How that member was added; `None` for one of the first members.
+    /// How that member was added; `None` for an initial member.
     join: Option<JoinInfo>,
-    /// The host whose member this duplicate impersonates. Duplicates run only where no member
-    /// belongs.
+    /// The host whose member this twin (a duplicate process) impersonates. Twins run only on hosts
+    /// without a member.
     twin_of: Option<usize>,
-    /// The member that the last process on this host said it was.
+    /// The member ID that the last process on this host reported.
     pub(crate) member: Option<MemberId>,
-    /// What it has lost, if that keeps it from ever starting again.
+    /// A data loss that may prevent every later start.
     lost: Option<DataLoss>,
-    /// What is wrong with the list of members that it starts with.
+    /// The error in the member list that the host starts with.
     wrong_list: Option<WrongList>,
-    /// Whether it ever started with the correct list.
+    /// Whether the host ever started with the correct list.
     had_correct_list: bool,
-    /// Whether it ever took part in the cluster.
+    /// Whether the member ever took part in the cluster.
     formed: bool,
-    /// Whether it ever reported that it is ready. By then, the log has its name.
+    /// Whether the member ever reported that it is ready. By then, the log has its name.
     published: bool,
-    /// An earlier copy of its data.
+    /// An earlier copy of the data directory.
     backup: Option<FileSystem>,
-    /// Whether its member is behind: it may have lost promises, and does not count for a quorum.
+    /// Whether the member may have lost acknowledged data, and so does not count toward a quorum.
     data_lost: bool,
-    /// Whether its member reported that it is no longer behind. The next start shows whether that
-    /// is durable.
+    /// Whether the member reported that it has recovered from the data loss. The next start shows
+    /// whether the recovery is durable.
     recovered: bool,
-    /// Whether an operator asked for its removal.
+    /// Whether an operator requested the removal of the member.
     removal_requested: bool,
-    /// How often it ended for a lasting reason.
+    /// How often the process exited for a permanent reason.
     permanent_exits: u32,
 }
 
-/// All hosts of a run, and what was done to them.
+/// The records of all hosts of a run, and the operators' membership changes.
 #[derive(Debug)]
 pub(crate) struct HostStates {
     all: Vec<HostState>,
@@ -125,42 +125,21 @@ impl IndexMut<usize> for HostStates {
 }
 
 impl HostState {
-    /// A host without a member.
-    const fn vacant() -> Self {
-        Self {
-            assigned: None,
-            join: None,
-            twin_of: None,
-            member: None,
-            lost: None,
-            wrong_list: None,
-            had_correct_list: false,
-            formed: false,
-            published: false,
-            backup: None,
-            data_lost: false,
-            recovered: false,
-            removal_requested: false,
-            permanent_exits: 0,
-        }
-    }
-
-    /// Whether nothing runs here: no member and no duplicate.
+    /// Whether the host has neither a member nor a twin.
     pub(crate) const fn is_vacant(&self) -> bool {
         self.assigned.is_none() && self.join.is_none() && self.twin_of.is_none()
     }
 
-    /// Whether its member is one of the first.
     const fn is_initial(&self) -> bool {
         self.assigned.is_some() && self.join.is_none()
     }
 
-    /// Whether its member, if it has one, is at the URL that the others know.
+    /// Whether the member, if any, is reachable at the URL that its peers know.
     fn has_correct_url(&self) -> bool {
         self.join.as_ref().is_none_or(|join| join.url_kind == AddUrl::Home)
     }
 
-    /// Records what the member reported.
+    /// Updates the record from a log event of the member.
     pub(crate) const fn on_note(&mut self, note: &Note) {
         match note {
             Note::BootDecided { member, .. } => {
@@ -168,7 +147,7 @@ impl HostState {
                 self.data_lost &= !self.recovered;
                 self.recovered = false;
             }
-            Note::Behind { .. } => (self.data_lost, self.recovered) = (true, false),
+            Note::Behind { .. } => self.mark_data_lost(),
             Note::BroughtBack => self.recovered = true,
             Note::Applied { .. } | Note::SnapshotInstalled { .. } => self.formed = true,
             Note::Ready => self.published = true,
@@ -176,23 +155,28 @@ impl HostState {
         }
     }
 
-    /// Whether the committed log has removed the member that belongs here.
+    const fn mark_data_lost(&mut self) {
+        self.data_lost = true;
+        self.recovered = false;
+    }
+
+    /// Whether the committed log has removed the assigned member.
     fn was_removed(&self, configs: &ConfigHistory) -> bool {
         self.assigned.is_some_and(|member| configs.was_removed(member))
     }
 
-    /// Whether the supervisor restarts a process that has ended by itself. It gives up after a few
-    /// attempts if the member has lost its data, was removed or was added under another URL, or if
-    /// the process is a duplicate: such a process ends in the same way each time.
+    /// Whether the supervisor restarts a process that has exited. It gives up after a few attempts
+    /// if the member lost its data, was removed or was added under a wrong URL, or if the process
+    /// is a twin: such a process exits in the same way each time.
     fn should_restart(&mut self, removed: bool) -> bool {
         let permanent = self.lost.is_some() || !self.has_correct_url() || self.twin_of.is_some();
         self.permanent_exits += u32::from(removed || permanent);
         self.permanent_exits < MAX_RESTARTS
     }
 
-    /// Whether a process ends because its member was removed.
+    /// Whether the process exited because its member was removed.
     fn is_removal_exit(&self, exit: &Exit, configs: &ConfigHistory) -> bool {
-        // If the member never took part, it finds that no list has it, and is refused.
+        // A member that never took part finds itself in no member list, and refuses to start.
         self.member.or(self.assigned).is_some_and(|member| configs.was_removed(member))
             && match exit {
                 Exit::Stopped { lines } => !lines.is_empty(),
@@ -203,12 +187,12 @@ impl HostState {
 }
 
 impl HostStates {
-    /// The hosts of a run. The first ones have a member each.
+    /// Creates the hosts of a run, and assigns the initial members to the first ones.
     pub(crate) fn new(options: &Options) -> Self {
         let first = |host| {
             let is_initial = host < options.members as usize;
             let assigned = is_initial.then(|| initial_id(options, host));
-            HostState { assigned, ..HostState::vacant() }
+            HostState { assigned, ..HostState::default() }
         };
         let all = (0..options.hosts()).map(first).collect();
         let manual_learners = options.manual_learners > 0;
@@ -252,23 +236,18 @@ impl HostStates {
         self.swapped.is_some_and(|(a, b)| a == host || b == host)
     }
 
-    /// The healthy hosts whose members are still learners, and wait for no operator.
+    /// The healthy hosts whose members are learners that the leader should promote by itself.
     pub(crate) fn learners(&self, healthy: &[usize], configs: &ConfigHistory) -> Vec<usize> {
         let is_learner = |host: &&usize| {
             let learners = configs.latest().map(|config| &config.learners);
             let member = self[**host].assigned;
             learners.zip(member).is_some_and(|(learners, member)| learners.contains(&member))
         };
-        let is_manual = self.manual_learners;
-        healthy.iter().filter(is_learner).filter(|_| !is_manual).copied().collect()
+        healthy.iter().filter(is_learner).filter(|_| !self.manual_learners).copied().collect()
     }
 
     fn others(&self, host: usize) -> impl Iterator<Item = &HostState> {
-        self.all
-            .iter()
-            .enumerate()
-            .filter(move |(other, _)| *other != host)
-            .map(|(_, host_state)| host_state)
+        self.all[..host].iter().chain(&self.all[host + 1..])
     }
 
     /// Checks, when a leader appears, that no member has only ever had a wrong list: members whose
@@ -277,15 +256,9 @@ impl HostStates {
     /// # Errors
     /// A member has a different list.
     pub(crate) fn check_same_list(&self, leader: usize) -> Result<(), Violation> {
-        let differs = |host_state: &HostState| {
-            host_state.wrong_list.is_some() && !host_state.had_correct_list
-        };
-        match self.all.iter().position(differs) {
-            None => Ok(()),
-            Some(host) => {
-                let detail = format!("a cluster has formed, but n{host} has another list");
-                Err(Violation::safety("forms_together", leader, detail))
-            }
-        }
+        let differs = |state: &HostState| state.wrong_list.is_some() && !state.had_correct_list;
+        let Some(host) = self.all.iter().position(differs) else { return Ok(()) };
+        let detail = format!("a cluster has formed, but n{host} has another list");
+        Err(Violation::safety("forms_together", leader, detail))
     }
 }

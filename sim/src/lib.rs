@@ -1,48 +1,48 @@
 //! Deterministic simulation of Quorate clusters.
 //!
-//! `docs/testing.md` has the commands. This page says what the simulator models, and what it does
-//! not.
+//! `docs/testing.md` has the commands. This page lists what the simulator models and what it omits.
+//! There are two *worlds*: [`lockstep`] drives the core alone, and `world` also runs the driver.
 //!
 //! # In both worlds
-//! - **Network**: delay, loss, partitions, cuts of one direction, isolated members.
+//! - **Network**: delay, loss, partitions, one-way cuts, isolated members.
 //! - **Disks**: data is durable after a sync of its file, names after a sync of their directory. A
-//!   loss of power keeps any subset of the rest and may tear one write; a kill keeps all that was
-//!   written. Bits flip, and sectors are zeroed or misplaced, but only where the files prove that
-//!   the data was durable: damage to the newest writes looks like a torn tail. Slow operations, full
-//!   disks. Failed syncs of files and directories, after which the machine loses its power, or shows
-//!   the next process data that never reaches the disk.
-//! - **Processes**: kills and losses of power at any moment, of one member or all; graceful stops,
+//!   power loss keeps any subset of the rest and may tear one write; a kill keeps all writes. Bits
+//!   flip, and sectors are zeroed or misplaced, but only where the files prove that the data was
+//!   durable: corruption of the newest writes looks like a torn tail. Slow operations, full disks.
+//!   Failed syncs of files and directories, after which the machine loses power, or the next
+//!   process reads data that never reaches the disk.
+//! - **Processes**: kills and power losses at any moment, of one member or all; graceful stops,
 //!   pauses, late timers, slow encoding of snapshots.
-//! - **Clocks**: monotonic clocks that drift, wall clocks that are wrong and jump.
-//! - **Certificates** ([`external::certificates`]): expired, signed by an unknown authority, or for
-//!   another host.
-//! - **Names** ([`external::dns`]): SRV records and addresses that are late, partial or wrong,
-//!   resolvers that fail or are silent. Each host has its own resolver.
-//! - **Discovery** ([`external::discovery`]): a service that is slow or unreachable, forgets, lists
-//!   members twice, or loses the answers to requests that it has carried out.
-//! - **Operators**: wrong lists and tokens, wiped, swapped and older data directories, a second
-//!   process with a member's flags, changes of the membership that collide.
-//! - **Clients**: they lose answers, run out of patience, and go on at another member. Those of the v3
-//!   API are in `lockstep` only.
+//! - **Clocks**: monotonic clocks that drift, wall clocks that are skewed and jump.
+//! - **Certificates** ([`external::certificates`]): expired, from an unknown CA, or for another
+//!   host.
+//! - **DNS** ([`external::dns`]): SRV records and addresses that are late, partial or wrong,
+//!   resolvers that fail or time out. Each host has its own resolver.
+//! - **Discovery** ([`external::discovery`]): a service that is slow or unreachable, drops
+//!   registrations, lists members twice, or loses the responses to requests that took effect.
+//! - **Operators**: wrong member lists and tokens; wiped, swapped and restored data directories; a
+//!   second process with a member's flags; conflicting membership changes.
+//! - **Clients**: they lose responses, time out, and continue at another member. Only `lockstep`
+//!   has v3 clients.
 //!
-//! The `lockstep` world also repeats and reorders messages, but not proposals and snapshots: peers
-//! speak over TCP, which repeats nothing, and Raft could not recognize the copy. `world` has TCP as
-//! programs see it: retransmission timeouts, resets, half-closed connections, partial reads and
+//! `lockstep` also duplicates and reorders messages, but never duplicates proposals or snapshots:
+//! peers use TCP, which duplicates nothing, and Raft could not detect the copy. `world` models TCP
+//! as programs see it: retransmission timeouts, resets, half-closed connections, partial reads and
 //! writes.
 //!
 //! # Runs without a verdict
-//! - `stranded`: only members that have left knew of the last removal, so no quorum is left. etcd
+//! - `stranded`: only members that have left knew of the last removal, so no quorum remains. etcd
 //!   has the same risk with two members.
-//! - `untold`: a member runs on an older copy of its directory, and no member is left that could
-//!   tell it. It may break promises without knowing. At most 2 % of the swarm's runs may end so.
+//! - `untold`: a member runs on an older copy of its directory, and no remaining peer can detect
+//!   that. It may violate safety unknowingly. At most 2 % of the swarm's runs may end this way.
 //!
 //! # Not modelled
-//! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; syncs that are merged into one.
-//! - In `world`: several threads; clients that speak TLS; clients of the v3 API.
+//! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs.
+//! - In `world`: several threads; TLS for clients; v3 clients.
 //! - Members that lose their data before the cluster has formed, or before the log has their name;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum
 //!   is left without them.
-//! - Errors of the medium; `-force-new-cluster`, backups, `quorate join` and `-initial-cluster-form
+//! - Media errors; `-force-new-cluster`, backups, `quorate join` and `-initial-cluster-form
 //!   majority`. Tests of the core and of real processes cover those.
 //! - A file system that makes a name durable together with its file.
 

@@ -1,18 +1,17 @@
-//! The `lockstep` world: the core alone, on a heap of events.
+//! The `lockstep` world: a discrete-event simulation of the core, without the driver.
 //!
-//! It has no threads, tasks or real clocks. Events come one after the other, ordered by simulated
+//! It has no threads, tasks or real clocks. Events are handled one at a time, ordered by simulated
 //! time and then by creation. A run is a function of its seed and options.
 
 mod clients;
 mod driver;
 mod event;
-mod exit;
 mod faults;
 mod host;
-mod hosts;
 mod http;
 mod liveness;
 mod node;
+mod process;
 mod queue;
 mod transport;
 mod v3;

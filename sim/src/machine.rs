@@ -1,5 +1,5 @@
 //! The state machine that the `lockstep` world drives: the core's [`Node`](quorate_core::Node), or
-//! a toy with the same inputs and outputs, which serves to test the world and its oracles.
+//! a toy with the same inputs and outputs, which tests the world and its oracles.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use quorate_core::raft::{Entry, Message};
 use quorate_core::state::v2::store::{self, Command, StoreHistory, StoreImage};
 use quorate_core::state::v3::keyspace;
 
-/// The answer to a plain read: an event or an error of the store, with its indexes.
+/// The response to a plain read: a store event or error, with its indexes.
 #[derive(Clone, Debug)]
 pub struct ReadResponse {
     /// The event or the error.
@@ -23,29 +23,29 @@ pub struct ReadResponse {
     pub stamp: IndexStamp,
 }
 
-/// How a member answers another member's GET.
+/// How a member responds to a peer's GET.
 #[derive(Clone, Debug)]
 pub enum PeerReply {
-    /// At once, with this answer.
+    /// At once, with this response.
     Ready(CallResponse),
-    /// Once the node has answered [`Request::Confirm`](quorate_core::interface::Request).
+    /// Once the node has completed [`Request::Confirm`](quorate_core::interface::Request).
     Confirm,
 }
 
-/// Where a member stands in Raft.
+/// The Raft state of a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RaftStatus {
-    /// Its term.
+    /// The current term.
     pub term: u64,
-    /// The member that it voted for in that term; may be itself.
+    /// The vote in that term; may be for the member itself.
     pub vote: Option<MemberId>,
-    /// Whether it leads.
+    /// Whether the member is the leader.
     pub is_leader: bool,
-    /// The index up to which it knows its log to be durable.
+    /// The index up to which the log is known to be durable.
     pub durable: u64,
-    /// The highest index that it knows to be committed.
+    /// The commit index.
     pub commit: u64,
-    /// The highest index that it has applied.
+    /// The applied index.
     pub applied: u64,
 }
 
@@ -64,13 +64,13 @@ pub trait Machine: Sized {
     /// See [`Node::deadline`](quorate_core::Node::deadline).
     fn deadline(&self) -> Option<(Instant, Timer)>;
 
-    /// Answers a plain read from the published view; `None` while plain reads are refused.
+    /// Serves a plain read from the published view; `None` while plain reads are refused.
     fn read(&self, view: Option<&View>, request: &Command) -> Option<ReadResponse>;
 
-    /// Answers another member's GET from the published view; `None` if the path is not served.
+    /// Serves a peer's GET from the published view; `None` if the path is not served.
     fn serve(view: &View, call: &Call) -> Option<PeerReply>;
 
-    /// Answers a GET that a quorum has confirmed, from the view published at that time.
+    /// Serves a GET that a quorum has confirmed, from the view published at that time.
     fn serve_confirmed(view: &View, response: &Response) -> CallResponse;
 
     /// Encodes and decodes a message, as the wire does.
@@ -92,19 +92,18 @@ pub trait Machine: Sized {
     /// The entry at an index, if the log holds it.
     fn entry(&self, index: u64) -> Option<&Entry>;
 
-    /// Its Raft status; `None` without a log to inspect.
+    /// The Raft status; `None` without a log to inspect.
     fn raft_status(&self) -> Option<RaftStatus>;
 
-    /// The bounds that it has reached since its start.
+    /// The limits that the member has reached since its start.
     fn limits_reached(&self) -> BoundsReached {
         BoundsReached::default()
     }
 
-    /// The voters by its configuration; `None` if it does not say.
+    /// The voters in the member's configuration; `None` if it does not expose them.
     fn voters(&self) -> Option<&BTreeSet<MemberId>>;
 
-    /// How far a learner has come and what keeps it from becoming a voter, if this member leads and
-    /// can tell.
+    /// Describes the lag of a learner and what blocks its promotion, if this member is the leader.
     fn promotion_blocker(&self, _learner: MemberId) -> Option<String> {
         None
     }

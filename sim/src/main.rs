@@ -10,7 +10,7 @@ use clap::{Parser, Subcommand};
 use sim::oracle::Kind;
 
 /// Deterministic simulation of Quorate clusters. Exit status: 0 nothing was found, 2 wrong usage,
-/// 10 a promise of safety was broken, 11 one of liveness, 12 a member crashed.
+/// 10 a safety violation, 11 a liveness violation, 12 a member crashed.
 #[derive(Parser)]
 #[command(name = "sim")]
 struct Arguments {
@@ -32,18 +32,17 @@ enum Command {
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Starts this process again with the allocator set to keep freed memory. A world is made and dropped forty
-/// times a second, and the system would clear its pages each time. mimalloc reads the variable before `main`.
-/// Cargo's `[env]` cannot set it: the daemon would get it too.
+/// Re-executes this process with the allocator set to keep freed memory. A world is created and
+/// dropped forty times a second, and the kernel would zero its pages each time. mimalloc reads the
+/// variable before `main`. Cargo's `[env]` cannot set it: the daemon would get it too.
 fn keep_freed_memory() {
     const VARIABLE: &str = "MIMALLOC_PURGE_DELAY";
     if env::var_os(VARIABLE).is_none()
         && let Ok(program) = env::current_exe()
     {
         // If this fails, the simulator only runs slower.
-        drop(
-            process::Command::new(program).args(env::args_os().skip(1)).env(VARIABLE, "-1").exec(),
-        );
+        let arguments = env::args_os().skip(1);
+        drop(process::Command::new(program).args(arguments).env(VARIABLE, "-1").exec());
     }
 }
 

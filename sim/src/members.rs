@@ -31,13 +31,12 @@ const ADDRESS_PREFIX: &str = "10.0.0.";
 /// How a member without data starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FirstStart {
-    /// As one of the first members, which form the cluster.
+    /// As an initial member, which forms the cluster.
     Bootstrap,
-    /// The same, with a wrong list.
+    /// As an initial member with a wrong member list.
     WrongList(WrongList),
-    /// As a member that was added to a cluster. `list` has the cluster's members and the new one,
-    /// in the form of `-initial-cluster`. With `auto`, the member finds out by itself that the
-    /// cluster exists.
+    /// As a member that was added to a cluster. `list` has the existing members and the new one, in
+    /// the form of `-initial-cluster`. With `auto`, the member detects that the cluster exists.
     Join { list: String, auto: bool },
 }
 
@@ -55,7 +54,7 @@ pub(crate) fn peer_url(options: &Options, host: usize) -> Url {
     peer_url_at(options, &host_name(host))
 }
 
-/// The same, with another name of the host or with its address.
+/// The peer URL for a host name or an address.
 pub(crate) fn peer_url_at(options: &Options, name: &str) -> Url {
     url(&format!("{}://{name}:{PEER_PORT}", scheme(options)))
 }
@@ -80,7 +79,7 @@ pub(crate) fn host_number(name: &str, hosts: usize) -> Option<usize> {
     number.parse().ok().filter(|host| *host < hosts)
 }
 
-/// Clients never speak TLS: they have no certificate that would identify them.
+/// Clients never use TLS: they have no certificate that would identify them.
 fn client_url(host: usize) -> Url {
     url(&format!("http://n{host}:{CLIENT_PORT}"))
 }
@@ -89,7 +88,7 @@ fn url(text: &str) -> Url {
     Url::parse(text).expect("the simulator's URLs are valid")
 }
 
-/// The list of members and its token. They are wrong if `wrong` says so.
+/// The initial member list and its token, with the error `wrong` if one is given.
 fn initial_cluster(options: &Options, wrong: Option<WrongList>) -> (String, String) {
     let token = match wrong {
         _ if options.discovery > 0 => token_url(options),
@@ -97,7 +96,9 @@ fn initial_cluster(options: &Options, wrong: Option<WrongList>) -> (String, Stri
         _ => "simulated".to_owned(),
     };
     let hosts = (0..options.members as usize).filter(|n| wrong != Some(WrongList::Lacks(*n)));
-    let (scheme, name) = (scheme(options), host_prefix(options));
+    let scheme = scheme(options);
+    // A discovery service lists the URLs that members advertise.
+    let name = if options.discovery > 0 && options.addresses > 0 { ADDRESS_PREFIX } else { "n" };
     let entry = |n| match wrong {
         Some(WrongList::Url(other)) if other == n => {
             format!("m{n}={scheme}://elsewhere:{PEER_PORT}")
@@ -118,21 +119,15 @@ fn token_url(options: &Options) -> String {
     format!("http://{DISCOVERY_HOST}:{CLIENT_PORT}{}", token_path(options))
 }
 
-/// What precedes the number of a host in the list's URLs. A discovery service lists what members
-/// advertise.
-const fn host_prefix(options: &Options) -> &'static str {
-    if options.discovery > 0 && options.addresses > 0 { ADDRESS_PREFIX } else { "n" }
-}
-
-/// The ID of the member on `host`, by the correct list.
+/// The ID of the member on `host`, according to the correct list.
 pub(crate) fn initial_id(options: &Options, host: usize) -> MemberId {
     let (list, token) = initial_cluster(options, None);
     let list = InitialCluster::parse(&list).expect("the simulator's list is valid");
     list.member_id(&format!("m{host}"), &token).expect("every member is listed")
 }
 
-/// How long a member waits for SRV records. It outlasts any run: a member that waits until another
-/// one sees the correct records has no reason to end.
+/// How long a member waits for SRV records. This outlasts any run: a member that waits for a peer
+/// to see the correct records has no reason to exit.
 const SRV_TIMEOUT_MS: &str = "600000";
 
 /// The flags that give a starting member its list. A wrong list is always a flag, as an operator
@@ -158,7 +153,7 @@ fn bootstrap_flags(options: &Options, first: &FirstStart) -> Settings {
     }
 }
 
-/// With TLS, members show certificates and demand them. Nothing opens the named files.
+/// With TLS, members present and require certificates. The named files are never opened.
 fn security(options: &Options) -> Security {
     if options.tls == 0 {
         return Security::default();
@@ -197,10 +192,11 @@ fn bounds(options: &Options) -> Bounds {
     }
 }
 
-/// The settings of a process on the host `at` that runs as the member of `host`.
+/// The configuration of a process on the host `at` that runs as the member of `host`.
 pub(crate) fn config(
     options: &Options,
-    (at, host): (usize, usize),
+    at: usize,
+    host: usize,
     first: &FirstStart,
     entropy: [u8; 32],
 ) -> Config {

@@ -3,11 +3,11 @@
 use crate::options::Options;
 use crate::rng::SimRng;
 
-/// The longest random delay of a message, in nanoseconds. By then, both ends of a connection have
-/// given it up.
+/// The maximum random delay of a message, in nanoseconds. By then, both ends of a connection have
+/// timed out.
 const MAX_DELAY: u64 = 10_000_000_000;
 
-/// The cuts in force, counted for each direction between two hosts.
+/// The active cuts, counted for each direction between two hosts.
 #[derive(Debug)]
 pub(crate) struct Network {
     hosts: usize,
@@ -18,7 +18,7 @@ pub(crate) struct Network {
     pub(crate) link: LinkModel,
 }
 
-/// How the network treats messages. Times are in nanoseconds.
+/// The delay, loss and ordering of messages. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LinkModel {
     pub(crate) min: u64,
@@ -69,20 +69,16 @@ impl Network {
         }
     }
 
-    pub(crate) fn heal_all(&mut self) {
-        self.active_cuts.clear();
-        self.cuts.fill(0);
-    }
-
     /// Ends all faults.
     pub(crate) fn end_faults(&mut self) {
-        self.heal_all();
+        self.active_cuts.clear();
+        self.cuts.fill(0);
         self.link.loss_ppm = 0;
         self.link.slow_ppm = 0;
         self.link.duplicate_ppm = 0;
     }
 
-    /// Draws how long a message takes, and whether it is one of the slow ones.
+    /// Draws the delay of a message, and whether it is a slow outlier.
     pub(crate) fn delay(&self, rng: &mut SimRng) -> (u64, bool) {
         let slow = rng.hit_ppm(self.link.slow_ppm);
         let mean = if slow { self.link.mean * 1000 } else { self.link.mean };
@@ -108,7 +104,7 @@ mod tests {
         network.heal(second);
         assert!(!network.is_cut(0, 1));
         network.cut(vec![(2, 1)]);
-        network.heal_all();
+        network.end_faults();
         assert!(!network.is_cut(2, 1));
     }
 }

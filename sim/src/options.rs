@@ -1,10 +1,9 @@
 //! The options of a run. They are drawn from the seed and printed in full when the run fails. Each
-//! can be set by hand (`SIM_KILL_MEAN_MS=0`, or `--set kill_mean_ms=0`).
+//! can be overridden (`SIM_KILL_MEAN_MS=0`, or `--set kill_mean_ms=0`).
 //!
 //! Each run enables a random subset of the faults at random rates (swarm testing): if everything
-//! failed at once, that would hide what a single fault shows.
+//! failed at once, the faults would mask each other.
 
-mod members;
 mod themes;
 mod v3;
 
@@ -16,8 +15,8 @@ use crate::rng::{RngStream, SimRng};
 
 macro_rules! options {
     ($($(#[doc = $doc:literal])+ $name:ident,)+) => {
-        /// The options of one run. Times have their unit in the name; `_ppm` is a chance in a
-        /// million; a mean of 0 means never.
+        /// The options of one run. Times have their unit in the name; `_ppm` is a probability in
+        /// parts per million; a mean of 0 means never.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(default, deny_unknown_fields)]
         pub struct Options {
@@ -46,9 +45,9 @@ macro_rules! options {
 options! {
     /// Members of the cluster.
     members,
-    /// Hosts without a member at first.
+    /// Hosts that start without a member.
     spares,
-    /// How long faults last.
+    /// Length of the safety phase, in which faults are injected.
     safety_ms,
     /// How long a healthy quorum may take to elect, commit and catch up.
     liveness_ms,
@@ -66,41 +65,41 @@ options! {
     batch_us,
     /// How late a deadline may be noticed.
     timer_late_us,
-    /// Clients of registers.
+    /// Clients that read and write registers.
     registers,
     /// Clients that insert unique values in order.
     inserters,
     /// Clients that increment a counter.
     counters,
-    /// Clients that write keys with a time to live.
+    /// Clients that write keys with a TTL.
     ttl_writers,
     /// Clients that watch.
     watchers,
-    /// Registers.
+    /// Number of registers.
     keys,
-    /// Mean pause of a client between two requests.
+    /// Mean delay between two requests of a client.
     think_mean_ms,
     /// A client's timeout for a request.
     client_timeout_ms,
-    /// Chance that the answer to a client is lost.
+    /// Probability that a response to a client is lost.
     client_loss_ppm,
     /// Shortest delay of a message.
     delay_min_us,
     /// Mean of the random delay on top of the shortest.
     delay_mean_us,
-    /// Chance that a message takes a thousand times as long.
+    /// Probability that a message takes a thousand times as long.
     slow_ppm,
     /// Whether the messages of a link keep their order.
     in_order,
-    /// Chance that a message is lost.
+    /// Probability that a message is lost.
     loss_ppm,
-    /// Chance that a message arrives twice.
+    /// Probability that a message arrives twice.
     duplicate_ppm,
-    /// Chance that a call to another server fails, or that its answer is lost.
+    /// Probability that a call to another server fails, or that its response is lost.
     http_fail_ppm,
     /// Mean time between two partitions into two halves.
     partition_mean_ms,
-    /// Mean time between two cuts of one direction of links.
+    /// Mean time between two one-way cuts of links.
     one_way_mean_ms,
     /// Mean time between two isolations of one member.
     isolate_mean_ms,
@@ -120,31 +119,31 @@ options! {
     pause_mean_ms,
     /// Mean length of a pause.
     pause_length_ms,
-    /// Greatest drift of a monotonic clock, in millionths.
+    /// Maximum drift of a monotonic clock.
     drift_ppm,
-    /// Greatest error of a wall clock at the start.
+    /// Maximum initial skew of a wall clock.
     skew_ms,
     /// Mean time between two jumps of a wall clock.
     jump_mean_ms,
-    /// Mean time between two changes of the membership.
+    /// Mean time between two membership changes.
     change_mean_ms,
     /// Mean latency of a disk operation other than a sync.
     disk_op_us,
     /// Mean latency of a sync.
     disk_sync_us,
-    /// Chance that a disk operation stalls.
+    /// Probability that a disk operation stalls.
     stall_ppm,
     /// Mean length of a stall.
     stall_ms,
-    /// Chance that a sync fails.
+    /// Probability that a sync fails.
     sync_error_ppm,
-    /// Mean time between two moments at which a disk becomes full.
+    /// Mean time until the next disk fills up.
     full_mean_ms,
     /// Mean time that a disk stays full.
     full_length_ms,
     /// Mean time between two corruptions of the data on a disk.
     rot_mean_ms,
-    /// Mean time between two reads that return wrong data from a sound disk.
+    /// Mean time between two reads that return wrong data from an intact disk.
     misread_mean_ms,
     /// Mean time between two losses of all data of a member.
     wipe_mean_ms,
@@ -155,10 +154,10 @@ options! {
     wipe_most,
     /// Mean time between two swaps of the directories of two members.
     swap_mean_ms,
-    /// Mean time between two starts of a duplicate: a process that runs as the member of another
-    /// host. The first is at the start.
+    /// Mean time between two starts of a twin: a process that runs as the member of another host.
+    /// The first is at time 0.
     twin_mean_ms,
-    /// Mean time between two starts with a wrong list of members. The first is at the start.
+    /// Mean time between two starts with a wrong member list. The first is at time 0.
     wrong_list_mean_ms,
     /// Mean time until a wrong list is corrected.
     wrong_list_length_ms,
@@ -168,64 +167,63 @@ options! {
     srv,
     /// Whether members find each other through the discovery service, without a list.
     discovery,
-    /// Whether the discovery service is itself a cluster of Quorate; only in `world`.
+    /// Whether the discovery service is itself a Quorate cluster; only in `world`.
     real_service,
-    /// Hosts beyond the number of members that the discovery token has places for.
+    /// Hosts in excess of the cluster size that the discovery token specifies.
     extra,
-    /// Mean time between two failures of the discovery service. The first is at the start.
+    /// Mean time between two failures of the discovery service. The first is at time 0.
     discovery_mean_ms,
     /// Mean length of a failure of the discovery service.
     discovery_length_ms,
-    /// Mean time between two failures of a host's resolver. The first is at the start.
+    /// Mean time between two failures of a host's resolver. The first is at time 0.
     dns_mean_ms,
     /// Mean length of a failure of a resolver.
     dns_length_ms,
-    /// Whether every second host has an additional address that never answers, and that clients of
-    /// its name try first; only in `world`.
+    /// Whether the name of every second host first resolves to an address that never responds; only
+    /// in `world`.
     dead_addresses,
-    /// Whether members speak TLS to each other.
+    /// Whether members use TLS between each other.
     tls,
-    /// Mean time between two faults of a host's certificate. The first is at the start.
+    /// Mean time between two faults of a host's certificate. The first is at time 0.
     certificate_mean_ms,
     /// Mean length of a fault of a certificate.
     certificate_length_ms,
-    /// Mean time between two moments at which a process runs out of file descriptors.
+    /// Mean time until the next process runs out of file descriptors.
     no_files_mean_ms,
     /// Mean time that a process stays out of file descriptors.
     no_files_length_ms,
     /// Whether the whole system runs out of file descriptors, so that starts and reads fail too.
     no_files_anywhere,
-    /// Chance that the sync of a directory fails.
+    /// Probability that a directory sync fails.
     dir_sync_error_ppm,
-    /// Mean time until the sender of a lost snapshot learns of the loss; 0 for a short one.
+    /// Mean time until the sender of a lost snapshot learns of the loss; 0 for a short delay.
     snapshot_news_ms,
     /// The length of every fourth value of registers and counters; 0 for short ones.
     value_bytes,
-    /// The most appends on their way to a follower. For this and the next options, 0 stands for the
-    /// default of the core.
+    /// Maximum appends in flight to a follower. For this and the next limits, 0 means the default.
     inflight,
-    /// The most bytes of entries on their way to a follower.
+    /// Maximum bytes of entries in flight to a follower.
     inflight_bytes,
-    /// Uncommitted bytes from which on proposals are refused.
+    /// Uncommitted bytes at which proposals are refused.
     uncommitted_bytes,
-    /// Quorum checks after which an unanswered snapshot counts as lost. If this is set, some senders
-    /// of lost snapshots never learn of the loss.
+    /// Quorum checks after which an unacknowledged snapshot counts as lost. If this is set, some
+    /// senders of lost snapshots never learn of the loss.
     snapshot_checks,
-    /// Entries that a learner may lack when it is promoted.
+    /// Maximum lag of a learner at its promotion, in entries.
     learner_lag,
     /// Bytes of entries that are applied at once.
     apply_bytes,
-    /// Whether damage hits only the files of checkpoints: snapshots and their segments.
+    /// Whether corruption hits only the files of checkpoints: snapshots and their segments.
     segment_rot,
     /// Bytes of entries between two snapshots. A segment of a checkpoint has a quarter of it.
     log_bytes,
-    /// Bytes of a snapshot that is made however little was written since the last; 0 for 1 MiB.
+    /// Size up to which a snapshot is made however little was written since the last; 0 for 1 MiB.
     small_snapshot,
     /// Bytes of entries that stay in the log although a snapshot covers them.
     catch_up_bytes,
-    /// Clients that may wait at a member.
+    /// Maximum pending client requests at a member.
     waiting_requests,
-    /// Messages that may wait until their senders are known.
+    /// Maximum messages that are held until their senders are identified.
     held_messages,
     /// The length of the driver's queues; only in `world`.
     queue,
@@ -238,37 +236,36 @@ options! {
     /// Longest time of a computation outside the loop, such as the encoding of a snapshot; 0 for
     /// 5 ms.
     compute_ms,
-    /// The most bytes of entries in one message to a follower; 0 for the default of the members.
+    /// Maximum bytes of entries in one message to a follower; 0 for the default.
     append_bytes,
-    /// Whether members are added as learners, which an operator must promote. This and the next two
-    /// only in `lockstep`.
+    /// Whether members are added as learners, which an operator must promote. This option and the
+    /// next two apply only in `lockstep`.
     manual_learners,
     /// Whether the cluster's version becomes 3.5.0, as after an import from etcd 3.5.
     imported,
     /// How long the first member that forms the cluster is down, before it has sent a message; 0 if
     /// it stays up.
     first_death_ms,
-    /// Clients of the v3 API that use registers; this and the next ones only in `lockstep`.
+    /// v3 clients that read and write registers. All v3 options apply only in `lockstep`.
     v3_registers,
-    /// Clients of the v3 API that increment a counter.
+    /// v3 clients that increment a counter.
     v3_counters,
-    /// Clients of the v3 API that have leases.
+    /// v3 clients that use leases.
     v3_leases,
-    /// Clients of the v3 API that read the past and compact it.
+    /// v3 clients that read old revisions and compact them.
     v3_historians,
-    /// Clients of the v3 API that watch.
+    /// v3 clients that watch.
     v3_watchers,
-    /// The time without a renewal after which a lease gets a checkpoint; 0 for the default of the members.
+    /// Time without a renewal after which a lease is checkpointed; 0 for the default.
     v3_checkpoint_s,
-    /// Clients of the v3 API that contend for a lock.
+    /// v3 clients that contend for a lock.
     v3_lockers,
 }
 
 impl Options {
     /// Draws the options of a seed.
     pub fn draw(seed: u64) -> Self {
-        let mut source = SimRng::new(seed, RngStream::Options);
-        let rng = &mut source;
+        let rng = &mut SimRng::new(seed, RngStream::Options);
         let mut options = Self {
             members: [3, 3, 3, 3, 5, 5, 1, 7][rng.index(8)],
             spares: [0, 1, 1, 2][rng.index(4)],
@@ -304,8 +301,10 @@ impl Options {
         options.draw_wrong_directories(rng);
         options.draw_fd_faults(rng);
         options.draw_corner_cases(rng);
-        options.draw_machines(rng);
-        options.draw_append_bytes(rng);
+        options.sync_error_kills = u64::from(rng.below(4) > 0);
+        options.compute_ms = [0, 0, 100, 2000][rng.index(4)];
+        // The writes are so small that by default the backlog of a follower fits into one message.
+        options.append_bytes = [0, 0, 0, 0, 600, 600, 4096, 1 << 20][rng.index(8)];
         options.draw_v3(rng);
         options.draw_checkpoints(rng);
         options.v3_lockers = if options.v3_leases > 1 { 3 } else { 0 };
@@ -318,29 +317,32 @@ impl Options {
     pub fn normalized(mut self) -> Self {
         if self.discovery > 0 {
             self.srv = 0;
-            // A member notices a lost poll only at the timeout, and its pauses may have grown by
-            // then. If that happened all the time, the cluster would never form.
+            // A member notices a lost long poll only at the timeout, and its backoff may have grown
+            // by then. If that happened all the time, the cluster would never form.
             self.liveness_ms = self.liveness_ms.max(120_000);
             self.http_fail_ppm = self.http_fail_ppm.min(30_000);
             // A member that registers from two directories uses up the token.
-            (self.wrong_list_mean_ms, self.swap_mean_ms, self.twin_mean_ms) = (0, 0, 0);
+            self.wrong_list_mean_ms = 0;
+            self.swap_mean_ms = 0;
+            self.twin_mean_ms = 0;
         }
-        // Suppose only one member still has its data, and is down. Its duplicate would form a
-        // second cluster with the wiped members, because no member is left that could object.
+        // Suppose only one member still has its data, and is down. Its twin would form a second
+        // cluster with the wiped members, because no member is left to object.
         if self.wipe_most > 0 {
             self.twin_mean_ms = 0;
         }
         self.extra = if self.discovery > 0 && self.members > 2 { self.extra.min(1) } else { 0 };
-        // The members of the cluster are known only once all places are taken. Before that, the
-        // simulator cannot tell which members the cluster can spare.
+        // The members are known only once the discovery token is full. Before that, the simulator
+        // cannot tell which members the cluster can spare.
         if self.extra > 0 {
-            (self.change_mean_ms, self.spares) = (0, 0);
+            self.change_mean_ms = 0;
+            self.spares = 0;
         }
         self
     }
 
     fn draw_network_faults(&mut self, rng: &mut SimRng) {
-        let mut maybe = |choices: [u64; 4]| if rng.coin() { choices[rng.index(4)] } else { 0 };
+        let mut maybe = |choices| zero_or_one_of(choices, rng);
         self.slow_ppm = maybe([100, 1000, 5000, 20_000]);
         self.loss_ppm = maybe([1000, 10_000, 50_000, 100_000]);
         self.duplicate_ppm = maybe([1000, 10_000, 50_000, 200_000]);
@@ -353,7 +355,7 @@ impl Options {
     }
 
     fn draw_host_faults(&mut self, rng: &mut SimRng) {
-        let mut maybe = |choices: [u64; 4]| if rng.coin() { choices[rng.index(4)] } else { 0 };
+        let mut maybe = |choices| zero_or_one_of(choices, rng);
         self.power_mean_ms = maybe([4000, 8000, 15_000, 30_000]);
         self.kill_mean_ms = maybe([4000, 8000, 15_000, 30_000]);
         self.all_mean_ms = maybe([20_000, 30_000, 60_000, 60_000]);
@@ -373,7 +375,7 @@ impl Options {
     }
 
     fn draw_data_faults(&mut self, rng: &mut SimRng) {
-        let mut maybe = |choices: [u64; 4]| if rng.coin() { choices[rng.index(4)] } else { 0 };
+        let mut maybe = |choices| zero_or_one_of(choices, rng);
         self.rot_mean_ms = maybe([10_000, 20_000, 30_000, 60_000]);
         self.misread_mean_ms = maybe([2000, 5000, 10_000, 20_000]);
         self.wipe_mean_ms = maybe([10_000, 20_000, 30_000, 60_000]);
@@ -388,40 +390,27 @@ impl Options {
 
     fn draw_tls_faults(&mut self, rng: &mut SimRng) {
         self.tls = rng.below(2);
-        self.certificate_mean_ms =
-            if rng.coin() { [2000, 5000, 10_000, 20_000][rng.index(4)] } else { 0 };
+        self.certificate_mean_ms = zero_or_one_of([2000, 5000, 10_000, 20_000], rng);
         self.certificate_length_ms = rng.between(500, 4000);
     }
 
     /// Draws the faults that give a process a wrong directory, or a directory a wrong process.
     fn draw_wrong_directories(&mut self, rng: &mut SimRng) {
-        let mut maybe = |choices: [u64; 4]| if rng.coin() { choices[rng.index(4)] } else { 0 };
+        let mut maybe = |choices| zero_or_one_of(choices, rng);
         self.swap_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
         self.twin_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
         self.old_copy_mean_ms = maybe([4000, 8000, 15_000, 30_000]);
     }
 
     fn draw_fd_faults(&mut self, rng: &mut SimRng) {
-        self.no_files_mean_ms =
-            if rng.coin() { [5000, 10_000, 20_000, 30_000][rng.index(4)] } else { 0 };
+        self.no_files_mean_ms = zero_or_one_of([5000, 10_000, 20_000, 30_000], rng);
         self.no_files_length_ms = rng.between(500, 8000);
-    }
-
-    /// Draws how a machine goes on after a failed sync, and how slowly it computes.
-    fn draw_machines(&mut self, rng: &mut SimRng) {
-        self.sync_error_kills = u64::from(rng.below(4) > 0);
-        self.compute_ms = [0, 0, 100, 2000][rng.index(4)];
-    }
-
-    /// Draws how many entries fit into one message. The writes are so small that by default all fit
-    /// into one, and no follower ever lacks more than that.
-    fn draw_append_bytes(&mut self, rng: &mut SimRng) {
-        self.append_bytes = [0, 0, 0, 0, 600, 600, 4096, 1 << 20][rng.index(8)];
     }
 
     /// Draws whether members use a discovery service, which replaces the list and the SRV records.
     fn draw_discovery(&mut self, rng: &mut SimRng) {
-        let (by_service, extra) = (rng.below(4) == 0, rng.coin());
+        let by_service = rng.below(4) == 0;
+        let extra = rng.coin();
         let mean_ms = [0, 0, 5000, 15_000][rng.index(4)];
         let length_ms = rng.between(200, 3000);
         if by_service && self.srv == 0 {
@@ -433,9 +422,30 @@ impl Options {
         }
     }
 
-    /// The options of a run in `world`. It simulates a third of the time, because it costs many
-    /// times as much as a run in `lockstep`. Every host gets a place, because a proxy's answers are
-    /// not its own.
+    /// Draws how the cluster starts and grows, and whether followers run out of log space. A
+    /// separate random stream keeps all other options of a seed unchanged.
+    fn draw_members(&mut self, seed: u64) {
+        let mut rng = SimRng::new(seed, RngStream::Members);
+        let mut one_in = |runs| rng.below(runs) == 0;
+        let grows = self.change_mean_ms > 0 && self.spares > 0;
+        self.manual_learners = u64::from(one_in(4) && grows);
+        self.imported = u64::from(one_in(6) && grows);
+        self.first_death_ms = if one_in(12) && self.members > 2 { 3000 } else { 0 };
+        // The log fills while the disk is full. It then has space for a client's short entry, but
+        // not for the leader's long one.
+        if one_in(6) && self.full_mean_ms > 0 && self.value_bytes == 0 {
+            self.value_bytes = 6000;
+            self.segment_bytes = 16_384;
+            self.full_mean_ms = 10_000;
+            self.full_length_ms = 8000;
+            self.think_mean_ms = 50;
+            self.client_timeout_ms = 1000;
+        }
+    }
+
+    /// Adapts the options to `world`. It simulates a third of the time, because it costs many times
+    /// as much as `lockstep`. It has no extra hosts: they would become proxies, which only relay
+    /// the responses of members.
     #[must_use]
     pub const fn for_world(mut self) -> Self {
         self.safety_ms = 20_000;
@@ -448,7 +458,9 @@ impl Options {
         self.real_service = self.discovery_length_ms % 2;
         self.dead_addresses = self.dns_length_ms % 2;
         self.exact_moments = 1;
-        (self.manual_learners, self.imported, self.first_death_ms) = (0, 0, 0);
+        self.manual_learners = 0;
+        self.imported = 0;
+        self.first_death_ms = 0;
         self.without_v3()
     }
 
@@ -470,12 +482,12 @@ impl Options {
         millis * 1_000_000
     }
 
-    /// How many members the discovery service has places for.
+    /// The cluster size that the discovery token specifies.
     pub(crate) fn discovery_size(&self) -> u64 {
         self.members.saturating_sub(self.extra).max(1)
     }
 
-    /// The number of hosts: first those of the first members, then the spares.
+    /// The number of hosts: those of the initial members, followed by the spares.
     pub const fn hosts(&self) -> usize {
         (self.members + self.spares) as usize
     }
@@ -501,7 +513,7 @@ impl Options {
         let field = self.field(name).ok_or_else(|| format!("there is no option {name:?}"))?;
         *field = value.parse().map_err(|_| format!("{name}: {value:?} is not a number"))?;
         if !(1..=16).contains(&self.members) || self.spares > 16 - self.members {
-            let (members, spares) = (self.members, self.spares);
+            let Self { members, spares, .. } = self;
             return Err(format!(
                 "there must be 1 to 16 members, and at most 16 with the spares: not {members} and \
                  {spares}"
@@ -514,6 +526,11 @@ impl Options {
     pub fn diff(&self, drawn: &Self) -> Vec<(&'static str, u64)> {
         self.values().zip(drawn.values()).filter(|(a, b)| a != b).map(|(a, _)| a).collect()
     }
+}
+
+/// Disables a fault in half of the runs, and picks one of its rates in the others.
+fn zero_or_one_of(choices: [u64; 4], rng: &mut SimRng) -> u64 {
+    if rng.coin() { choices[rng.index(4)] } else { 0 }
 }
 
 impl fmt::Display for Options {
@@ -562,7 +579,7 @@ mod tests {
     fn conflicting_options_are_turned_off() {
         for seed in 0..200 {
             let drawn = Options::draw(seed);
-            assert_eq!(drawn.clone().normalized(), drawn, "nothing of the kind is drawn");
+            assert_eq!(drawn.clone().normalized(), drawn, "drawn options never conflict");
         }
         let by_token =
             Options { discovery: 1, twin_mean_ms: 5000, ..Options::draw(1) }.normalized();

@@ -1,7 +1,8 @@
-//! The oracles: checks that every run must pass. Each is named after its property in the theory.
+//! The oracles: invariant checks that every run must pass, each named after its property.
 //!
-//! They see every note, every message and the logs of all members at once. The first violation ends
-//! the run.
+//! They observe all log events, messages and logs of all members. The first violation ends the run.
+//! `node` is always the number of a host, and *true time* is the simulator's own clock, without
+//! drift or skew.
 
 pub mod bootstrap;
 pub mod configurations;
@@ -45,8 +46,7 @@ use quorate_core::interface::{Exit, IndexStamp, Task, View};
 use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::identity::Introduction;
-use quorate_core::state::v2::store;
-use quorate_core::state::v2::store::{Command, Watch};
+use quorate_core::state::v2::store::{Command, StoreError, StoreEvent, Watch};
 
 pub use violation::{Kind, Violation};
 
@@ -54,7 +54,7 @@ use crate::disk::FileSystem;
 use crate::machine::{Machine, ReadResponse};
 use crate::options::Options;
 
-/// The oracles of one run that watch the members.
+/// The oracles of one run. A world reports each observation to the matching `on_*` method.
 #[derive(Debug)]
 pub struct Oracles {
     ledger: ledger::Ledger,
@@ -79,14 +79,15 @@ pub struct Oracles {
     transfers: transfers::Transfers,
     full_disk: full_disk::FullDisk,
     v3: v3::V3Oracles,
-    /// Whether a restored member has broken a promise that it could no longer know about.
+    /// Whether a restored member has violated safety because of a data loss that it could not
+    /// detect.
     undetected_loss: bool,
     /// The true time, in nanoseconds since the start of the run.
     time: u64,
 }
 
 impl Oracles {
-    /// Oracles for a cluster of `members` members.
+    /// Creates the oracles for `members` hosts.
     pub fn new(members: usize) -> Self {
         Self {
             ledger: ledger::Ledger::new(members),
@@ -121,8 +122,7 @@ impl Oracles {
         self.time = time;
     }
 
-    /// Sets what depends on the options of the run: how far clocks may drift, and how long elections
-    /// take.
+    /// Sets the clock drift and the election timeout from the options of the run.
     pub const fn set_options(&mut self, options: &Options) {
         self.ttl.set_drift(options.drift_ppm);
         self.v3.set_drift(options.drift_ppm);
@@ -130,10 +130,10 @@ impl Oracles {
         self.quorum_check.set_election_timeout(options.election_ms * 1_000_000);
     }
 
-    /// A member emitted a note.
+    /// Checks a log event of a member.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_note<M: Machine>(
         &mut self,
         node: usize,
@@ -174,7 +174,8 @@ impl Oracles {
                 if let Some(history) = machine.history() {
                     let expired = self.events.on_apply(node, *store_index, history)?;
                     if let Some(first) = expired {
-                        let (entries, events) = ((from, last.index), (first, *store_index));
+                        let entries = from + 1..=last.index;
+                        let events = first..=*store_index;
                         self.ttl.on_expire(node, self.time, entries, events, machine)?;
                     }
                 }
@@ -183,14 +184,14 @@ impl Oracles {
                 self.ttl.on_start(node);
                 self.bootstrap.on_apply(node);
                 self.ledger.on_install(node, *last)?;
-                self.state.on_install(node, last.index, machine)?;
+                self.state.compare(node, last.index, machine)?;
                 membership::Membership::on_apply(node, machine, self.ledger.configurations())?;
             }
             Note::BootDecided { member, cluster, restart } => {
                 self.durability.on_boot(node, *member, *restart, machine)?;
                 self.membership.on_boot(node, *member);
                 self.swapped_directories.on_boot(node, *member);
-                self.bootstrap.on_boot(node, (*member, *cluster), *restart)?;
+                self.bootstrap.on_boot(node, *member, *cluster, *restart)?;
             }
             Note::BroughtBack => self.durability.on_recovered(node),
             Note::DiskRecovered => self.repetition.on_disk_recovered(node),
@@ -201,12 +202,12 @@ impl Oracles {
         Ok(())
     }
 
-    /// Checks a note of a member that uses a discovery service. `own_id` returns the member that
-    /// belongs on this host. `first` returns the first members to register, as many as the
-    /// cluster's size, or none until all have registered.
+    /// Checks a log event of a member that uses a discovery service. `own_id` returns the member
+    /// assigned to this host. `first` returns the first members to register, as many as the cluster
+    /// size, or none until all have registered.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_discovery_note<M: Machine>(
         node: usize,
         machine: &M,
@@ -223,10 +224,10 @@ impl Oracles {
         }
     }
 
-    /// A member asks for a computation. With that, it may begin to dump its store for a snapshot.
+    /// Checks the state of a member if `task` begins to encode a snapshot.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_compute<M: Machine>(
         &mut self,
         node: usize,
@@ -243,15 +244,15 @@ impl Oracles {
         self.state.on_snapshot(node, applied, machine)
     }
 
-    /// A snapshot of a term has reached a member.
+    /// Records that a member received a snapshot offer in `term`.
     pub fn on_offer(&mut self, node: usize, term: u64) {
         self.transfers.on_offer(node, term);
     }
 
-    /// A member calls another server.
+    /// Checks a member's call to another server.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_call<M: Machine>(
         &self,
         node: usize,
@@ -264,10 +265,11 @@ impl Oracles {
         }
     }
 
-    /// A member reports on its download. The simulator has damaged data `corruptions` times so far.
+    /// Checks the status of a download. The simulator has corrupted data `corruptions` times so
+    /// far.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_download<M: Machine>(
         &mut self,
         node: usize,
@@ -279,10 +281,10 @@ impl Oracles {
         self.transfers.on_status(node, status, term, corruptions)
     }
 
-    /// A member sent a message.
+    /// Checks a message that a member sends.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_send<M: Machine>(
         &mut self,
         node: usize,
@@ -304,8 +306,8 @@ impl Oracles {
         self.excuse_unaware(node, verdict)
     }
 
-    /// Excuses a broken promise of a member that runs on an older copy of its directory, if nobody
-    /// has told it so. Later violations may follow from that, and do not count either.
+    /// Excuses a violation by a member that runs on an older copy of its directory, if no peer has
+    /// told it so. Later violations may follow from that, and do not count either.
     fn excuse_unaware(
         &mut self,
         node: usize,
@@ -318,13 +320,13 @@ impl Oracles {
         verdict
     }
 
-    /// Whether a restored member has broken a promise that it could no longer know about. Later
-    /// violations may follow from that.
+    /// Whether a restored member has violated safety because of a data loss that it could not
+    /// detect. Later violations may follow from that.
     pub const fn has_undetected_loss(&self) -> bool {
         self.undetected_loss
     }
 
-    /// A member starts.
+    /// Records that a member starts.
     pub fn on_start(&mut self, node: usize) {
         self.ttl.on_start(node);
         self.ledger.on_start(node);
@@ -341,18 +343,18 @@ impl Oracles {
         self.v3.on_start(node);
     }
 
-    /// The faults have ended.
+    /// Records that the faults have ended.
     pub const fn end_faults(&mut self) {
         self.repetition.end_faults();
     }
 
-    /// A member's process goes on after a pause.
+    /// Records that a process resumes after a pause.
     pub fn on_resume(&mut self, node: usize) {
         self.quorum_check.on_resume(node, self.time);
     }
 
-    /// A message is about to reach a member with this `view`; `said` is the sender's introduction.
-    /// A message of a peer that the member does not know yet has to wait.
+    /// Records a message that is about to reach a member with this `view`. The member holds back
+    /// messages from peers that it does not know yet.
     pub fn on_deliver(
         &mut self,
         node: usize,
@@ -371,8 +373,8 @@ impl Oracles {
         self.full_disk.on_deliver(node, message);
     }
 
-    /// The introduction of `from` is about to reach a member with this `view`. The member ignores
-    /// peers that were removed.
+    /// Records that the introduction of `from` is about to reach a member with this `view`. The
+    /// member ignores removed peers.
     pub fn on_intro(
         &mut self,
         node: usize,
@@ -388,95 +390,95 @@ impl Oracles {
         }
     }
 
-    /// A member has handled an input. Call this after reporting the notes and messages of that
-    /// input.
+    /// Checks a member after an input. Call this after reporting the outputs of that input.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         self.copies.on_handled(node, machine);
         self.full_disk.on_handled(node, machine);
         let verdict = self.durability.on_handled(node, machine);
         self.excuse_unaware(node, verdict)?;
-        let (own_id, configs) = (self.membership.member(node), self.ledger.configurations());
+        let own_id = self.membership.member(node);
+        let configs = self.ledger.configurations();
         self.publications.on_handled(node, own_id, machine, configs)?;
         self.membership.on_handled(node, machine, configs)
     }
 
-    /// A member has had a turn: it was woken, and has done everything that was due. Call this after
+    /// Checks a member after a turn, in which it did all due work. Call this after
     /// [`on_handled`](Self::on_handled) and [`on_publish`](Self::on_publish).
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_turn<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         self.ledger.on_turn(node, machine)?;
-        let (own_id, configs) = (self.membership.member(node), self.ledger.configurations());
+        let configs = self.ledger.configurations();
         v3_enabled::on_turn(node, machine, configs)?;
-        self.quorum_check.on_turn(node, own_id, machine, self.time, configs)
+        self.quorum_check.on_turn(node, self.membership.member(node), machine, self.time, configs)
     }
 
-    /// A member has saved a snapshot that ends with the entry `last`, in a file among `files`.
+    /// Checks a saved snapshot among `files`, which ends with the entry `last`.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_save(&self, node: usize, last: LogId, files: &FileSystem) -> Result<(), Violation> {
         snapshots::on_save(node, last, files, &self.ledger)
     }
 
-    /// A member publishes a view.
+    /// Checks a view that a member publishes.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
         self.quorum_check.on_publish(node, view, self.time);
-        self.v3.on_publish(node, view, self.time)?;
+        self.v3.renewals.on_publish(node, view, self.time)?;
         self.swapped_directories.on_publish(node, view)?;
         self.incarnations.on_publish(node, &view.peers, self.ledger.configurations())
     }
 
-    /// A member asks another one for its version.
+    /// Records that a member requests the version of a peer.
     pub fn on_version_call(&mut self, node: usize) {
         self.bootstrap.on_version_call(node);
     }
 
-    /// A member asks another one for its member list.
+    /// Records that a member requests the member list of a peer.
     pub fn on_members_call(&mut self, node: usize, call: CallId) {
         self.bootstrap.on_members_call(node, call, self.ledger.last_index());
     }
 
-    /// A member answers a request for its member list, from `view`. The answer may still be lost.
+    /// Records that a peer serves its member list from `view`. The response may still be lost.
     pub fn on_members_reply(&mut self, to: usize, call: CallId, view: &View) {
         self.bootstrap.on_members_reply(to, call, view);
     }
 
-    /// A member's call to another server has ended. `received` says whether an answer arrived.
+    /// Records that a member's call has completed. `received` says whether a response arrived.
     pub fn on_call_end(&mut self, node: usize, call: CallId, received: bool) {
         self.bootstrap.on_call_end(node, call, received);
-        self.v3.on_call_end(node, call);
+        self.v3.renewals.on_call_end(node, call);
     }
 
-    /// A member exits by itself.
+    /// Checks the exit of a member that halts by itself.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_halt(&mut self, node: usize, exit: &Exit) -> Result<(), Violation> {
         self.membership.on_halt(node, exit, self.ledger.configurations())?;
         self.bootstrap.on_halt(node, exit)
     }
 
-    /// A member's directory now holds other data, or none.
+    /// Records that a member's directory now holds other data, or none.
     pub fn on_data_replaced(&mut self, node: usize) {
         self.bootstrap.on_replace(node);
         self.incarnations.on_replace(node);
     }
 
-    /// The directory of a member is replaced by an older copy of itself.
+    /// Records that a member's directory was replaced by an older copy.
     pub fn on_restore(&mut self, node: usize) {
         self.copies.on_replace(node);
         self.durability.on_replace(node);
     }
 
-    /// A host's member and its data are gone.
+    /// Forgets the member of a host, whose data was deleted.
     pub fn on_vacate(&mut self, node: usize) {
         self.ledger.on_vacate(node);
         self.state.on_start(node);
@@ -491,7 +493,7 @@ impl Oracles {
         self.incarnations.on_replace(node);
     }
 
-    /// The directories of two members are swapped, and with them the promises.
+    /// Records that two hosts swapped directories, and with them their durability obligations.
     pub fn on_swap(&mut self, a: usize, b: usize) {
         self.ledger.on_swap(a, b);
         self.durability.on_swap(a, b);
@@ -504,30 +506,30 @@ impl Oracles {
         self.v3.on_swap(a, b);
     }
 
-    /// The next process on this host will impersonate another host's member.
+    /// Records that the next process on this host impersonates another host's member.
     pub fn on_twin(&mut self, node: usize) {
         self.bootstrap.on_twin(node);
     }
 
-    /// All data of a member is lost.
+    /// Records that all data of a member is lost.
     pub fn on_wipe(&mut self, node: usize) {
         self.durability.on_wipe(node);
     }
 
-    /// A member's process ends, for any reason.
+    /// Checks the log of a member whose process terminates, for any reason.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_exit<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         self.matching.check_log(node, machine)?;
         self.durability.on_exit(node, &self.ledger);
         Ok(())
     }
 
-    /// A member answered a plain read.
+    /// Checks a member's response to a plain read.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_read(
         &mut self,
         node: usize,
@@ -538,16 +540,16 @@ impl Oracles {
         plain_reads::check_read(node, &request.path, response, &self.events)
     }
 
-    /// The highest store index that a member showed or acknowledged.
+    /// The highest store index that a member has served or acknowledged.
     pub fn last_read_index(&self, node: usize) -> u64 {
         self.monotonic.last(node)
     }
 
-    /// A member answered a plain read. `before` is the [last store index](Self::last_read_index) that it
-    /// had shown when the client asked.
+    /// Checks a response to a plain read that others may have overtaken. `before` is the member's
+    /// [`last_read_index`](Self::last_read_index) when the client sent the request.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_read_after(
         &mut self,
         node: usize,
@@ -559,15 +561,15 @@ impl Oracles {
         plain_reads::check_read(node, &request.path, response, &self.events)
     }
 
-    /// A member answered a write or quorum read.
+    /// Records a member's response to a write or quorum read.
     pub fn on_ack(&mut self, node: usize, stamp: &IndexStamp) {
         self.monotonic.on_ack(node, stamp);
     }
 
-    /// A client got the answer to a read or write; `quorum` says whether it came through the log.
+    /// Checks the response that a client receives; `quorum` says whether it came through the log.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_response(
         &mut self,
         client: usize,
@@ -577,78 +579,71 @@ impl Oracles {
         self.monotonic.on_response(client, quorum, stamp)
     }
 
-    /// A member answered a write. `ttl_s` is the time to live that the client asked for, in seconds,
-    /// and `called` the true time of the request.
+    /// Checks the response to a write. `ttl_s` is the requested TTL in seconds, and `called` the
+    /// true time of the request.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_write(
         &mut self,
         node: usize,
         ttl_s: Option<u64>,
         called: u64,
-        event: &store::StoreEvent,
+        event: &StoreEvent,
     ) -> Result<(), Violation> {
         self.ttl.on_write(node, ttl_s, called, event)
     }
 
-    /// A client asks to watch.
+    /// Records a client's watch request.
     pub fn on_watch(&mut self, client: usize, request: &Watch) {
         self.watches.on_request(client, request);
     }
 
-    /// A client's watch has begun, at a member whose store index is `at`.
+    /// Records that a client's watch has begun, at a member whose store index is `at`.
     pub fn on_watch_begin(&mut self, client: usize, at: u64) {
         self.watches.on_begin(client, at);
     }
 
-    /// A client's watch gets an event.
+    /// Checks an event that a client's watch receives.
     ///
     /// # Errors
-    /// The promise that is broken.
-    pub fn on_watch_event(
-        &mut self,
-        client: usize,
-        event: &store::StoreEvent,
-    ) -> Result<(), Violation> {
+    /// The violation that an oracle detected.
+    pub fn on_watch_event(&mut self, client: usize, event: &StoreEvent) -> Result<(), Violation> {
         self.watches.on_event(client, event, &self.events)
     }
 
-    /// A client's watch is refused with an error of the store.
+    /// Checks the store error with which a client's watch is refused.
     ///
     /// # Errors
-    /// The promise that is broken.
-    pub fn on_watch_error(
-        &mut self,
-        client: usize,
-        error: &store::StoreError,
-    ) -> Result<(), Violation> {
+    /// The violation that an oracle detected.
+    pub fn on_watch_error(&mut self, client: usize, error: &StoreError) -> Result<(), Violation> {
         self.watches.on_error(client, error)
     }
 
-    /// A client's watch is over, for any reason.
+    /// Records that a client's watch has ended, for any reason.
     pub fn on_watch_end(&mut self, client: usize) {
         self.watches.on_end(client);
     }
 
-    /// The index of an event that the client's watch should have received by now from a member at
-    /// the store index `reached`, if there is one.
-    pub fn missing_event(&self, client: usize, reached: u64) -> Option<u64> {
-        self.watches.missing(client, reached, &self.events)
+    /// Describes an event that the client's watch should have received by now from a member at the
+    /// store index `reached`, if there is one.
+    pub fn missing_event(&self, client: usize, reached: u64) -> Option<String> {
+        let index = self.watches.missing(client, reached, &self.events)?;
+        Some(format!("client {client} has not received the watched event at index {index}"))
     }
 
-    /// A client saw an event.
+    /// Checks an event that a client received, in a response or from a watch.
     ///
     /// # Errors
-    /// The promise that is broken.
-    pub fn on_event(&mut self, event: &store::StoreEvent) -> Result<(), Violation> {
+    /// The violation that an oracle detected.
+    pub fn on_event(&mut self, event: &StoreEvent) -> Result<(), Violation> {
         self.indexes.on_event(event)
     }
 
     /// Compares the logs and states of members that should be equal by now.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_converged<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         self.matching.check_log(node, machine)?;
         if M::AVOIDS_RESENDS {
@@ -656,7 +651,7 @@ impl Oracles {
         }
         let index = self.ledger.applied_index(node);
         self.v3.on_converged(node, index, machine)?;
-        self.state.on_converged(node, index, machine)
+        self.state.compare(node, index, machine)
     }
 
     /// The oracles of the v3 API.
@@ -668,20 +663,10 @@ impl Oracles {
     pub const fn ledger(&self) -> &ledger::Ledger {
         &self.ledger
     }
-
-    /// The highest index that a member ever applied, across restarts.
-    pub fn max_applied(&self, node: usize) -> u64 {
-        self.ledger.max_applied(node)
-    }
-
-    /// The last index that a member applied since its start.
-    pub fn applied_index(&self, node: usize) -> u64 {
-        self.ledger.applied_index(node)
-    }
 }
 
-/// Whether the member with this `view` knows the peer `from` by another data directory than the
-/// sender's. It refuses such a sender.
+/// Whether the member with this `view` knows the peer `from` by another incarnation than the
+/// sender's. The member rejects such a sender.
 fn is_impostor(view: Option<&View>, from: MemberId, intro: Introduction) -> bool {
     let known = view.and_then(|view| view.peers.get(&from)).map(|known| known.incarnation);
     known.is_some() && known != intro.incarnation

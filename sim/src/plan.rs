@@ -1,11 +1,10 @@
-//! The plan of a run: all faults of its safety phase, and the members that stay healthy after it.
-//! The plan is complete before the run begins.
+//! The fault plan of a run: all faults of its safety phase, and the members that stay healthy
+//! afterwards. The plan is complete before the run begins.
 //!
-//! A world carries out the plan and adds no faults. Only the fate of single messages and disk
-//! operations is drawn during the run. So a plan can be printed, drawn as a timeline, kept in a
-//! file, and reduced entry by entry to what matters. For that, a plan stays valid whatever is
-//! removed from it: an entry that cannot apply does nothing, for example because its host is
-//! already down or does not exist.
+//! A world executes the plan and adds no faults. Only the fate of individual messages and disk
+//! operations is drawn during the run. So a plan can be printed, rendered as a timeline, stored in
+//! a file, and shrunk entry by entry. For that, a plan stays valid whatever is removed from it: an
+//! entry that cannot apply does nothing, for example if its host is already down or does not exist.
 
 mod display;
 mod draw;
@@ -32,50 +31,50 @@ pub struct Plan {
 pub struct TimedFault {
     /// Microseconds after the start of the run.
     pub at_us: u64,
-    /// What happens.
+    /// The fault.
     #[serde(flatten)]
     pub fault: Fault,
 }
 
-/// One fault, with all that was drawn for it. Hosts are numbers from 0; times are in microseconds.
+/// One fault with its parameters. Hosts are numbered from 0; times are in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Fault {
-    /// The hosts of one side cannot reach the others, nor the others them.
+    /// The network splits into two sides that cannot reach each other.
     Partition {
         /// One of the two sides.
         side: Vec<usize>,
         /// Until it heals.
         length_us: u64,
     },
-    /// Single directions of links are cut.
+    /// Links are cut in one direction.
     OneWay {
-        /// Sender and receiver of each.
+        /// The sender and the receiver of each cut.
         directions: Vec<(usize, usize)>,
         /// Until they heal.
         length_us: u64,
     },
-    /// A host cannot reach the others, nor the others it.
+    /// A host is cut off from all others, in both directions.
     Isolate {
         /// The host.
         host: usize,
         /// Until it heals.
         length_us: u64,
     },
-    /// A process ends unexpectedly.
+    /// A process crashes.
     Crash {
         /// The host.
         host: usize,
-        /// What ends it.
+        /// The kind of crash.
         by: Crash,
-        /// At which moment.
+        /// The moment of the crash.
         moment: Moment,
         /// Until it starts again.
         down_us: u64,
     },
-    /// All processes end at once.
+    /// All processes crash at once.
     CrashAll {
-        /// What ends them.
+        /// The kind of crash.
         by: Crash,
         /// Until they start again, for each host.
         down_us: Vec<u64>,
@@ -84,14 +83,14 @@ pub enum Fault {
     Stop {
         /// The host.
         host: usize,
-        /// From its end until it starts again.
+        /// From its exit until it starts again.
         down_us: u64,
     },
     /// A process gets no CPU time.
     Pause {
         /// The host.
         host: usize,
-        /// Until it goes on.
+        /// Until it resumes.
         length_us: u64,
     },
     /// A wall clock jumps.
@@ -101,8 +100,8 @@ pub enum Fault {
         /// How far, in milliseconds.
         by_ms: i64,
     },
-    /// Changes of the membership are requested, all at once. If there are several, each goes to
-    /// another member. These are no faults, but they come at any time too.
+    /// Membership changes are requested concurrently, each from a random member. They are not
+    /// faults, but can also happen at any time.
     Change {
         /// The changes.
         changes: Vec<Change>,
@@ -119,57 +118,57 @@ pub enum Fault {
     NoFiles {
         /// The host.
         host: usize,
-        /// Until it can again.
+        /// Until descriptors are available again.
         length_us: u64,
     },
-    /// A disk permanently damages what it holds. This happens to a minority of the hosts at most.
+    /// Data on a disk is corrupted permanently. This affects at most a minority of the hosts.
     Rot {
         /// The host.
         host: usize,
-        /// What and where.
+        /// The corruption.
         rot: Rot,
     },
-    /// A disk once reads something else than what it holds.
+    /// One read returns wrong data from an intact disk.
     Misread {
         /// The host.
         host: usize,
-        /// What and where.
+        /// The corruption of the returned data.
         rot: Rot,
     },
     /// A host starts with a wrong member list, until it is corrected.
     WrongList {
         /// The host.
         host: usize,
-        /// What is wrong.
+        /// The error in the list.
         list: WrongList,
         /// Until the process starts with the wrong list.
         down_us: u64,
         /// Until the list is corrected.
         length_us: u64,
     },
-    /// The resolver of a host gives wrong answers, or none.
+    /// The resolver of a host fails or returns wrong records.
     Names {
         /// The host.
         host: usize,
-        /// What is wrong.
+        /// The fault of the resolver.
         trouble: DnsFault,
-        /// Until that ends.
+        /// Until the fault is cleared.
         length_us: u64,
     },
     /// The certificate of a host is invalid. This has no effect on clusters without TLS.
     Certificate {
         /// The host.
         host: usize,
-        /// What is wrong.
+        /// The fault of the certificate.
         trouble: certificates::CertFault,
-        /// Until that ends.
+        /// Until the fault is cleared.
         length_us: u64,
     },
     /// The discovery service misbehaves.
     Service {
-        /// What is wrong.
+        /// The fault of the service.
         trouble: discovery::DiscoveryFault,
-        /// Until that ends.
+        /// Until the fault is cleared.
         length_us: u64,
     },
     /// A member loses all its data while it is down. This happens only after all members have
@@ -196,7 +195,7 @@ pub enum Fault {
         host: usize,
         /// The host whose member it impersonates.
         of: usize,
-        /// Until it is ended.
+        /// Until the twin is stopped.
         length_us: u64,
     },
     /// The data of a host is copied, if its member takes part.
@@ -213,24 +212,23 @@ pub enum Fault {
     },
 }
 
-/// How a list of members is wrong.
+/// An error in a member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WrongList {
-    /// It has another token.
+    /// The token is different.
     Token,
-    /// It lacks this member.
+    /// This member is missing.
     Lacks(usize),
-    /// It has another URL for this member.
+    /// This member has a different URL.
     Url(usize),
 }
 
-/// A change of the membership.
+/// A membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "change", rename_all = "snake_case")]
 pub enum Change {
-    /// The member is removed, if the others can do without it: a quorum of them must remain and
-    /// keep its data.
+    /// The member is removed, if a quorum remains without it and keeps its data.
     Remove {
         /// Its host.
         host: usize,
@@ -242,7 +240,7 @@ pub enum Change {
         host: usize,
         /// The peer URL that it is added with.
         at: AddUrl,
-        /// Whether it has to find out by itself that the cluster exists.
+        /// Whether the member must detect by itself that the cluster exists.
         auto: bool,
     },
     /// The member gets another peer URL, which leads to the same host.
@@ -258,21 +256,21 @@ pub enum Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AddUrl {
-    /// Its own.
+    /// The correct URL.
     Home,
-    /// Another member's.
+    /// The URL of another member.
     Elsewhere,
-    /// One where no member is.
+    /// A URL at which no member listens.
     Nowhere,
 }
 
-/// What ends a process unexpectedly.
+/// The kind of a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Crash {
-    /// A kill: what the process wrote stays.
+    /// The process is killed: its writes survive.
     Kill,
-    /// A loss of power: what the process did not sync may be gone.
+    /// The machine loses power: unsynced writes may be lost.
     Power,
 }
 
@@ -282,27 +280,27 @@ pub enum Crash {
 pub enum Moment {
     /// At once.
     Now,
-    /// In the middle of the next sync that has something to lose.
+    /// During the next sync, when there is data to lose.
     NextSync,
-    /// In the middle of the next sync that the member makes as a leader.
+    /// During the next sync that the member makes as the leader.
     NextLeaderSync,
-    /// Just after its next vote or election, when it has something to forget.
+    /// Just after the member's next vote or election, when it has state to forget.
     NextElection,
 }
 
 impl Moment {
-    /// Whether it comes with the next sync of a member; `is_leader` says whether the member leads.
+    /// Whether the crash comes with the next sync of a member that is the leader or not.
     pub(crate) const fn is_at_sync(self, is_leader: bool) -> bool {
         matches!((self, is_leader), (Self::NextSync, _) | (Self::NextLeaderSync, true))
     }
 }
 
-/// The healthy members of the liveness phase, and what happens to the others.
+/// The healthy members of the liveness phase, and what happens to the rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LivenessPlan {
     /// Hosts in the order in which they are chosen as healthy.
     pub order: Vec<usize>,
-    /// How many stay healthy; a quorum at least.
+    /// How many hosts stay healthy; at least a quorum.
     pub healthy: usize,
     /// Hosts that are down if they are not chosen. The hosts in neither list keep running, but are
     /// cut off.
@@ -310,7 +308,7 @@ pub struct LivenessPlan {
 }
 
 impl Fault {
-    /// The host that it concerns, if it is only one.
+    /// The host that the fault affects, if there is exactly one.
     pub const fn host(&self) -> Option<usize> {
         match self {
             Self::Partition { .. }
@@ -338,7 +336,7 @@ impl Fault {
         }
     }
 
-    /// The directions of links that it cuts among `hosts` hosts.
+    /// The directed links that the fault cuts among `hosts` hosts.
     pub fn directions(&self, hosts: usize) -> Vec<(usize, usize)> {
         let all = (0..hosts).flat_map(|a| (0..hosts).map(move |b| (a, b))).filter(|(a, b)| a != b);
         match self {
@@ -353,13 +351,7 @@ impl Fault {
 }
 
 impl LivenessPlan {
-    /// The hosts that stay healthy among the first `hosts`: at least a quorum, without those that
-    /// are `lost`.
-    pub fn quorum(&self, hosts: usize, lost: impl Fn(usize) -> bool) -> Vec<usize> {
-        self.quorum_of(&(0..hosts).collect::<Vec<usize>>(), lost)
-    }
-
-    /// The hosts that stay healthy among these members.
+    /// The hosts that stay healthy among `members`: at least a quorum, without the `lost` ones.
     pub fn quorum_of(&self, members: &[usize], lost: impl Fn(usize) -> bool) -> Vec<usize> {
         let missing = members.iter().filter(|host| !self.order.contains(host));
         let order = self.order.iter().filter(|host| members.contains(host)).chain(missing);

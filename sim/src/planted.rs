@@ -1,7 +1,7 @@
-//! The hunt for planted bugs, which proves that the unmodified swarm finds typical faults.
+//! The search for planted bugs, which proves that the unmodified swarm finds typical bugs.
 //!
-//! Each bug is turned on alone. From several unrelated base seeds, runs with their usual options
-//! follow until an oracle fires. The result is the number of seeds that this takes.
+//! Each bug is enabled alone. From several unrelated base seeds, ordinary runs follow until an
+//! oracle fires. The result is the number of seeds that this takes.
 
 use std::fmt;
 use std::panic;
@@ -16,7 +16,7 @@ use quorate_core::planted::choose;
 use crate::runner::run;
 use crate::scenario::Scenario;
 
-/// The base seeds of the hunts: the first digits of π.
+/// The base seeds of the searches: the first digits of π.
 pub const BASE_SEEDS: [u64; 10] = [
     0x243f_6a88_85a3_08d3,
     0x1319_8a2e_0370_7344,
@@ -30,10 +30,10 @@ pub const BASE_SEEDS: [u64; 10] = [
     0xd131_0ba6_98df_b5ac,
 ];
 
-/// The most seeds that are tried from each base.
+/// The maximum number of seeds tried from each base.
 pub const SEED_BUDGET: u64 = 300;
 
-/// The result of a hunt from one base.
+/// The result of a search from one base.
 #[derive(Clone, Debug)]
 pub struct Detection {
     /// The oracle that fired; `None` if the budget was spent.
@@ -44,7 +44,7 @@ pub struct Detection {
     pub simulated_ms: u64,
 }
 
-/// The results of the hunt for one bug.
+/// The results of the search for one bug.
 #[derive(Clone, Debug)]
 pub struct BugSearch {
     /// The bug.
@@ -53,14 +53,13 @@ pub struct BugSearch {
     pub detections: Vec<Detection>,
 }
 
-/// Only one bug can be turned on at a time.
+/// Only one bug can be enabled at a time.
 static ACTIVE_BUG: Mutex<()> = Mutex::new(());
 
-/// Hunts for a bug from each of `bases`, on `jobs` threads, with at most `budget` seeds for each
-/// base.
+/// Searches for a bug from each of `bases`, on `jobs` threads, with at most `budget` seeds each.
 pub fn search_bug(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearch {
     let _guard = ACTIVE_BUG.lock().unwrap_or_else(PoisonError::into_inner);
-    // A panic of a member counts as a find. Its message would only fill the terminal.
+    // A panic of a member counts as a detection. Its message would only fill the terminal.
     let hook = panic::take_hook();
     panic::set_hook(Box::new(|_| {}));
     choose(Some(bug));
@@ -69,11 +68,10 @@ pub fn search_bug(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearc
     thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
-                while let Some((at, base)) = {
-                    let at = next.fetch_add(1, Ordering::Relaxed);
-                    bases.get(at).map(|base| (at, *base))
-                } {
-                    let detection = search_from(base, budget);
+                while let at = next.fetch_add(1, Ordering::Relaxed)
+                    && let Some(base) = bases.get(at)
+                {
+                    let detection = search_from(*base, budget);
                     detections.lock().expect("no holder of this lock panics")[at] = Some(detection);
                 }
             });
@@ -148,7 +146,7 @@ impl fmt::Display for BugSearch {
     }
 }
 
-/// The head of the table that `sim-planted` prints.
+/// The header of the table that `sim-planted` prints.
 pub const TABLE_HEADER: &str = "\
 | bug | what is wrong | found by | seeds | simulated hours |
 |---|---|---|---|---|";

@@ -1,7 +1,7 @@
-//! The recording of a run: its events in order, typed.
+//! The trace of a simulated run: its typed events, in order.
 //!
-//! Both worlds write to it. The event log of a replay and the timeline read it. Without a
-//! recording, events are not even created.
+//! Both worlds write it. `sim replay` and `sim timeline` read it. If tracing is off, events are not
+//! even created.
 
 mod describe;
 mod text;
@@ -17,18 +17,18 @@ pub use text::TraceLine;
 use crate::plan::Fault;
 use crate::workload::{Outcome, V2Op};
 
-/// An event.
+/// An event in the trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceEntry {
-    /// When, in nanoseconds of simulated time.
+    /// The simulated time, in nanoseconds.
     pub time: u64,
-    /// To which member or client.
+    /// The member or client concerned.
     pub actor: Actor,
-    /// What.
+    /// The event.
     pub event: Traced,
 }
 
-/// What an event happens to.
+/// The subject of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Actor {
     /// The world as a whole.
@@ -39,28 +39,28 @@ pub enum Actor {
     Client(usize),
 }
 
-/// What happens.
+/// The kinds of events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Traced {
     /// A process starts. Processes are counted for each host, from 0.
     Start(u32),
-    /// The node ends its process, for this reason.
+    /// The node halts, for this reason.
     Halt(String),
-    /// A process was killed, lost its power, or has halted.
-    OpStatus(&'static str),
+    /// A process was killed, lost power, or exited.
+    Terminated(&'static str),
     /// A process is paused.
     Pause,
-    /// It goes on.
+    /// A process resumes.
     Resume,
-    /// A deadline of the node has come.
+    /// A timer of the node fires.
     Timer(String),
     /// The node gets an input other than a message.
     Input(String),
     /// The node requests a disk operation.
     Disk(String),
-    /// The node makes any other output.
+    /// The node emits any other output.
     Output(String),
-    /// The node emits a note.
+    /// The node emits a log event.
     Note(Note),
     /// The node sends a message.
     Send {
@@ -88,54 +88,54 @@ pub enum Traced {
         message: Box<Message>,
     },
     /// A client sends a request.
-    Ask {
+    Request {
         /// The host that gets it.
         host: usize,
-        /// The request, in words.
+        /// A description of the request.
         request: String,
         /// Whether it is a watch. Watches end when the client has seen enough.
         watch: bool,
     },
-    /// The request of the client has ended, with or without an answer.
-    Answer {
-        /// How it ended.
+    /// A client's request completes, with or without a response.
+    Response {
+        /// The outcome.
         status: OpStatus,
-        /// The answer, in words.
+        /// A description of the response.
         response: String,
     },
     /// A fault of the plan begins.
     Fault(Fault),
     /// The safety phase ends; these members stay healthy.
-    Calm(Vec<usize>),
+    LivenessBegin(Vec<usize>),
 }
 
-/// How a request of a client ends.
+/// The outcome of a client's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpStatus {
-    /// It succeeded.
+    /// The request succeeded.
     Done,
-    /// It was answered with an error of the store.
+    /// The store returned an error.
     Failed,
-    /// It was certainly not carried out.
+    /// The request certainly had no effect.
     Refused,
-    /// The client can never know.
+    /// The client never learned the outcome.
     Unknown,
 }
 
 impl Traced {
     /// A client's request.
     pub fn request(host: usize, op: &V2Op) -> Self {
-        Self::Ask { host, request: describe::op(op), watch: matches!(op, V2Op::Watch(_)) }
+        Self::Request { host, request: describe::op(op), watch: matches!(op, V2Op::Watch(_)) }
     }
 
     /// The end of a client's request.
     pub fn response(outcome: &Outcome) -> Self {
         let (status, response) = describe::outcome(outcome);
-        Self::Answer { status, response }
+        Self::Response { status, response }
     }
 }
 
-/// The debug output of a value, cut after about 300 bytes.
+/// The debug output of a value, truncated to about 300 bytes.
 pub fn brief(value: &impl Debug) -> String {
     let mut text = format!("{value:?}");
     if text.len() > 300 {
@@ -145,7 +145,7 @@ pub fn brief(value: &impl Debug) -> String {
     text
 }
 
-/// Records events. Clones write to the same recording, so it outlives a world that panics.
+/// Records events. Clones write to the same trace, so it outlives a world that panics.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder(Option<Arc<Mutex<Vec<TraceEntry>>>>);
 
@@ -175,10 +175,8 @@ impl Recorder {
 
     /// Takes all recorded events.
     pub fn take(&self) -> Vec<TraceEntry> {
-        let lock = |all: &Arc<Mutex<Vec<_>>>| {
-            std::mem::take(&mut *all.lock().unwrap_or_else(PoisonError::into_inner))
-        };
-        self.0.as_ref().map(lock).unwrap_or_default()
+        let Some(all) = &self.0 else { return Vec::new() };
+        std::mem::take(&mut all.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 

@@ -1,7 +1,7 @@
-//! Regressions: earlier failures, kept as scenarios under `sim/regressions/`.
+//! Regressions: earlier failures, stored as scenarios under `sim/regressions/`.
 //!
-//! A seed loses its meaning when the way of drawing changes; a scenario contains everything. Its
-//! run must break no promise, and must still get to the point where it once failed.
+//! A seed loses its meaning when the generator changes; a scenario contains the whole input. Its
+//! run must have no violation, and must still reach the situation in which it once failed.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use serde::Deserialize;
 use crate::report::Report;
 use crate::scenario::Scenario;
 
-/// A regression.
+/// The content of a regression file.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Regression {
@@ -22,7 +22,7 @@ pub struct Regression {
     pub world: String,
     /// The oracle that fired.
     pub oracle: String,
-    /// Counters of the run, with the least value that proves that the run still gets to the point.
+    /// Minimum values of counters, which prove that the run still reaches the situation.
     pub reaches: BTreeMap<String, u64>,
     /// The scenario to run.
     pub scenario: Scenario,
@@ -32,29 +32,25 @@ impl Regression {
     /// Reads a regression.
     ///
     /// # Errors
-    /// What is wrong with the text, and where.
+    /// A description of the parse error and its position.
     pub fn from_json(text: &str) -> Result<Self, String> {
         serde_json::from_str(text).map_err(|e| format!("not a regression: {e}"))
     }
 
-    /// Judges a run of the scenario.
+    /// Checks a run of the scenario.
     ///
     /// # Errors
-    /// The broken promise, or the counter that the run no longer reaches.
+    /// The violation, or the counter that the run no longer reaches.
     pub fn check(&self, report: &Report) -> Result<(), String> {
         if let Some((time, violation)) = &report.violation {
             return Err(format!("{violation} at {} ms", time / 1_000_000));
         }
         for (name, min) in &self.reaches {
-            match report.stats.values().find(|(counter, _)| counter == name) {
-                None => return Err(format!("there is no counter {name:?}")),
-                Some((_, value)) if value < *min => {
-                    return Err(format!(
-                        "{name} is {value}, but must be at least {min}: {}",
-                        report.stats
-                    ));
-                }
-                Some(_) => {}
+            let counter = report.stats.values().find(|(counter, _)| counter == name);
+            let (_, value) = counter.ok_or_else(|| format!("there is no counter {name:?}"))?;
+            if value < *min {
+                let stats = &report.stats;
+                return Err(format!("{name} is {value}, but must be at least {min}: {stats}"));
             }
         }
         Ok(())
@@ -83,11 +79,11 @@ mod tests {
         assert_eq!(regression.check(&good), Ok(()));
         let mut missed = good.clone();
         missed.stats.no_space = 0;
-        let message = regression.check(&missed).expect_err("it got nowhere");
+        let message = regression.check(&missed).expect_err("a counter is too low");
         assert!(message.starts_with("no_space is 0, but must be at least 1"), "{message}");
         let mut broken = good.clone();
         broken.violation = Some((5_000_000, Violation::safety("oracle", 1, "wrong".to_owned())));
-        let message = regression.check(&broken).expect_err("it broke a promise");
+        let message = regression.check(&broken).expect_err("the run has a violation");
         assert_eq!(message, "oracle at node 1: wrong at 5 ms");
         regression.reaches.insert("nonsense".to_owned(), 0);
         assert!(regression.check(&good).is_err());

@@ -16,7 +16,7 @@ pub struct Report {
     pub stats: Stats,
     /// The digest of all events.
     pub digest: u64,
-    /// The first broken promise, with the simulated time in nanoseconds.
+    /// The first violation, with its simulated time in nanoseconds.
     pub violation: Option<(u64, Violation)>,
     /// The events in order, if the run was recorded.
     pub recording: Vec<TraceEntry>,
@@ -25,9 +25,7 @@ pub struct Report {
 /// The violation for a member that panicked.
 pub(crate) fn panic_violation(panic: &(dyn Any + Send)) -> Violation {
     let text = panic.downcast_ref::<String>().map(String::as_str);
-    let message = text
-        .or_else(|| panic.downcast_ref::<&str>().copied())
-        .unwrap_or("a panic without a message");
-    let (kind, oracle, detail) = (Kind::Crash, "no_panic", message.to_owned());
-    Violation { kind, oracle, node: None, index: None, detail }
+    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+    let detail = text.unwrap_or("a panic without a message").to_owned();
+    Violation { kind: Kind::Crash, oracle: "no_panic", node: None, index: None, detail }
 }

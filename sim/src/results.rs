@@ -1,7 +1,7 @@
-//! The results file: the sum of all runs so far, over many processes.
+//! The results file, which accumulates simulation results across many invocations of `sim run`.
 //!
-//! A long simulation outlasts a single process. So each result is one line with a JSON object, and
-//! lines are only ever appended. An interrupted run loses only what it has not yet appended.
+//! Each batch of runs is one line with a JSON object, and lines are only ever appended. So an
+//! interrupted invocation loses only the results that it has not yet appended.
 
 mod batch;
 mod sum;
@@ -36,7 +36,7 @@ pub enum ResultsError {
         /// The error of the operating system.
         source: io::Error,
     },
-    /// Another process is appending to it.
+    /// Another process is appending to the file.
     #[error("{0} is in use by another run; use a second file, and add up both with `sim results`")]
     InUse(PathBuf),
     /// The highest possible seed has been used.
@@ -109,7 +109,8 @@ impl ResultsFile {
 }
 
 fn parse(path: &Path, text: &str) -> (Vec<Batch>, Vec<String>) {
-    let (mut batches, mut warnings) = (Vec::new(), Vec::new());
+    let mut batches = Vec::new();
+    let mut warnings = Vec::new();
     for (at, line) in text.lines().enumerate().filter(|(_, line)| !line.is_empty()) {
         match serde_json::from_str(line) {
             Ok(batch) => batches.push(batch),

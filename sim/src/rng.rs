@@ -6,7 +6,7 @@
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
-/// The subsystem that draws. The discriminant is the stream number.
+/// The subsystem that draws numbers. The discriminant is the stream number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RngStream {
     /// The options of the run.
@@ -17,22 +17,42 @@ pub enum RngStream {
     Network = 3,
     /// Latencies of the disks, and what a crash leaves on them.
     Disk = 4,
-    /// What clients do.
+    /// The requests of v2 clients.
     Clients = 5,
     /// Seeds and entropy of nodes, clocks, the batching of inputs.
     Hosts = 6,
-    /// What clients of the v3 API do.
+    /// The requests of v3 clients.
     V3 = 7,
-    /// The options about new clusters, added members and full followers.
+    /// The options for new clusters, added members and followers with full disks.
     Members = 9,
 }
 
-/// A deterministic source of numbers.
+/// The random streams that a world draws from during a run.
+#[derive(Debug)]
+pub(crate) struct Rngs {
+    pub(crate) network: SimRng,
+    pub(crate) disk: SimRng,
+    pub(crate) clients: SimRng,
+    pub(crate) hosts: SimRng,
+}
+
+impl Rngs {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            network: SimRng::new(seed, RngStream::Network),
+            disk: SimRng::new(seed, RngStream::Disk),
+            clients: SimRng::new(seed, RngStream::Clients),
+            hosts: SimRng::new(seed, RngStream::Hosts),
+        }
+    }
+}
+
+/// A deterministic random number generator.
 #[derive(Clone, Debug)]
 pub struct SimRng(ChaCha8Rng);
 
 impl SimRng {
-    /// The numbers that `stream` draws from `seed`.
+    /// Creates the generator of `stream` for `seed`.
     pub fn new(seed: u64, stream: RngStream) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(stream as u64);
@@ -63,7 +83,7 @@ impl SimRng {
         self.below(len as u64) as usize
     }
 
-    /// True in `ppm` of a million cases.
+    /// True with a probability of `ppm` parts per million.
     pub fn hit_ppm(&mut self, ppm: u64) -> bool {
         ppm > 0 && self.below(1_000_000) < ppm
     }
@@ -73,7 +93,7 @@ impl SimRng {
         self.next_u64() & 1 == 1
     }
 
-    /// A random waiting time with the given mean, nearly exponentially distributed. The position of
+    /// A random delay with the given mean, nearly exponentially distributed. The position of
     /// the highest set bit of a random word is geometric; between two powers of two, the curve is
     /// approximated by a line.
     pub fn exp_delay(&mut self, mean: u64) -> u64 {
@@ -97,7 +117,7 @@ impl SimRng {
         seed
     }
 
-    /// Brings `items` into a random order.
+    /// Shuffles `items`.
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for end in (1..items.len()).rev() {
             items.swap(end, self.index(end + 1));
@@ -105,11 +125,11 @@ impl SimRng {
     }
 }
 
-/// Reads a seed: a number, or the 40 hexadecimal digits of a commit. So the runs of a build can
-/// vary with each commit and still be repeated.
+/// Parses a seed: a number, or the 40 hexadecimal digits of a commit. So the runs of a build can
+/// vary with each commit and still be reproduced.
 ///
 /// # Errors
-/// What is wrong with the text.
+/// The text is neither.
 pub fn parse_seed(text: &str) -> Result<u64, String> {
     if text.len() == 40 && text.bytes().all(|b| b.is_ascii_hexdigit()) {
         return u64::from_str_radix(&text[..16], 16).map_err(|e| e.to_string());

@@ -11,11 +11,11 @@ use crate::machine::Machine;
 use crate::record::Recorder;
 use crate::report::Report;
 use crate::scenario::Scenario;
-use crate::worlds;
+use crate::worlds::WorldKind;
 
-/// A run that broke a promise, with its world. Displayed with the commands that repeat it.
+/// A run with a violation, and its world. Displayed with the commands that reproduce it.
 #[derive(Clone, Debug)]
-pub struct FailedRun(pub worlds::WorldKind, pub Report);
+pub struct FailedRun(pub WorldKind, pub Report);
 
 impl fmt::Display for FailedRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -50,8 +50,8 @@ pub fn run<M: Machine>(scenario: &Scenario, record: bool) -> Report {
     World::<M>::new(scenario.clone(), Recorder::new(record)).run()
 }
 
-/// Runs `count` seeds from `first` on, on `jobs` threads, and passes each report to `on_report`. Stops
-/// early once `on_report` returns false. `run` runs one seed.
+/// Runs `count` seeds from `first` on, on `jobs` threads, and passes each report to `on_report`.
+/// Stops early once `on_report` returns false. `run` runs one seed.
 pub fn run_many(
     first: u64,
     count: u64,
@@ -81,9 +81,9 @@ pub fn run_many(
     });
 }
 
-/// Runs `count` seeds from `first` on, on `jobs` threads, until one breaks a promise.
+/// Runs `count` seeds from `first` on, on `jobs` threads, until one has a violation.
 pub fn find_failure(
-    world: worlds::WorldKind,
+    world: WorldKind,
     first: u64,
     count: u64,
     jobs: usize,
@@ -98,17 +98,18 @@ pub fn find_failure(
     failure
 }
 
-/// Runs `count` seeds from 0 on, on all processors. Returns their reports if none broke a promise.
+/// Runs `count` seeds from 0 on, on all processors, and returns their reports.
 ///
 /// # Errors
-/// The first run that broke one.
+/// The first run that had a violation.
 pub fn run_checked(
-    world: worlds::WorldKind,
+    world: WorldKind,
     count: u64,
     scenario: &(dyn Fn(u64) -> Scenario + Sync),
 ) -> Result<Vec<Report>, Box<FailedRun>> {
     let jobs = thread::available_parallelism().map_or(1, usize::from);
-    let (mut reports, mut failure) = (Vec::new(), None);
+    let mut reports = Vec::new();
+    let mut failure = None;
     run_many(0, count, jobs, &|seed| world.run(&scenario(seed), false), &mut |report| {
         if report.violation.is_some() {
             failure.get_or_insert_with(|| Box::new(FailedRun(world, report)));

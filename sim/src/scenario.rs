@@ -1,7 +1,7 @@
-//! A scenario: the whole input of a run, which alone decides what the run does.
+//! A scenario: the complete input of a run, which fully determines it.
 //!
-//! A seed also gives a scenario, but a different one after any change to how options and faults are
-//! drawn. So a run worth keeping is kept as a scenario, in JSON.
+//! A seed also yields a scenario, but a different one after any change to how options and faults
+//! are drawn. So a run worth keeping is stored as a scenario, in JSON.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ use crate::rng::{RngStream, SimRng};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// Decides everything that is drawn during the run.
+    /// The seed of all random draws during the run.
     pub seed: u64,
     /// The settings of the run.
     pub options: Options,
@@ -34,10 +34,10 @@ impl Scenario {
         Self { seed, options, plan }
     }
 
-    /// Reads what [`to_json`](Self::to_json) wrote. Options that are missing are 0.
+    /// Parses the output of [`to_json`](Self::to_json). Missing options are 0.
     ///
     /// # Errors
-    /// What is wrong with the text, and where.
+    /// A description of the parse error and its position.
     pub fn from_json(text: &str) -> Result<Self, String> {
         serde_json::from_str(text).map_err(|e| format!("not a scenario: {e}"))
     }

@@ -1,8 +1,8 @@
-//! Reduces a failing scenario to what causes the failure.
+//! Shrinks a failing scenario to a minimal one that fails in the same way.
 //!
 //! Any change to a scenario also changes everything that is drawn later in the run. So a smaller
-//! scenario may miss the fault by bad luck alone. Each candidate therefore runs with a few seeds,
-//! its own first. It counts if it fails in the same way. The whole search is deterministic.
+//! scenario may miss the bug by bad luck alone. Each candidate therefore runs with a few seeds, its
+//! own first. The whole search is deterministic.
 
 mod steps;
 
@@ -35,7 +35,7 @@ struct Shrinker<'a> {
     log: &'a mut dyn FnMut(String),
     best: Scenario,
     sig: Signature,
-    /// The simulated time at which the promise is broken, in microseconds.
+    /// The simulated time of the violation, in microseconds.
     failure_us: u64,
     runs: u64,
     max_runs: u64,
@@ -51,7 +51,8 @@ pub fn shrink(
 ) -> Option<ShrinkResult> {
     let (time, violation) = run(scenario).violation?;
     log(format!("{violation}"));
-    let (best, sig) = (scenario.clone(), Signature::of(&violation));
+    let best = scenario.clone();
+    let sig = Signature::of(&violation);
     let failure_us = time / 1000;
     let mut shrinker = Shrinker { run, log, best, sig, failure_us, runs: 1, max_runs };
     // A step may become possible again after others.
@@ -64,8 +65,8 @@ pub fn shrink(
 #[derive(PartialEq, Eq)]
 struct Signature {
     oracle: &'static str,
-    /// `None` for a promise of safety. Runs can fail to make progress in many ways, so the text of
-    /// a liveness violation counts too, without its numbers.
+    /// `None` for a safety violation. Runs can fail to make progress in many ways, so the text of a
+    /// liveness violation counts too, without its numbers.
     message: Option<String>,
 }
 
@@ -95,8 +96,8 @@ impl Shrinker<'_> {
             if let Some((time, violation)) = (self.run)(&candidate).violation
                 && Signature::of(&violation) == self.sig
             {
-                let (runs, faults) = (self.runs, candidate.plan.faults.len());
-                (self.log)(format!("run {runs:>4}: {step}; {faults} faults are left"));
+                let faults = candidate.plan.faults.len();
+                (self.log)(format!("run {:>4}: {step}; {faults} faults are left", self.runs));
                 self.failure_us = time / 1000;
                 self.best = candidate;
                 return true;

@@ -9,6 +9,7 @@ use quorate_core::config::BoundsReached;
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v2::store::Action;
 
+use crate::disk::CrashDamage;
 use crate::oracle::ledger::Ledger;
 use crate::plan::Fault;
 use crate::workload::{Outcome, v3};
@@ -27,8 +28,7 @@ macro_rules! counters {
                 $(self.$name += other.$name;)+
             }
 
-            /// 1 for each counter that is not 0. The sum over many runs says in how many of them
-            /// something happened.
+            /// Caps each counter at 1. The sum over many runs then counts the runs with each event.
             #[must_use]
             pub fn seen(&self) -> Self {
                 Self { $($name: self.$name.min(1),)+ }
@@ -43,11 +43,11 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Events taken from the heap.
+    /// Events handled.
     events,
     /// Simulated time in milliseconds.
     simulated_ms,
-    /// Members that died as soon as they had formed the cluster.
+    /// Members that were killed as soon as they had formed the cluster.
     first_deaths,
     /// Clusters that got the version of etcd 3.5.
     imports,
@@ -61,9 +61,9 @@ counters! {
     commits,
     /// Writes that clients saw acknowledged.
     acknowledged,
-    /// Quorum reads answered.
+    /// Quorum reads served.
     quorum_reads,
-    /// Plain reads answered.
+    /// Plain reads served.
     plain_reads,
     /// Events that watchers saw.
     watched,
@@ -71,7 +71,7 @@ counters! {
     cleared,
     /// Requests whose outcome the client never learned.
     unknown,
-    /// Requests that were refused and not carried out.
+    /// Requests that were refused without effect.
     refused,
     /// Messages delivered between members.
     delivered,
@@ -125,7 +125,7 @@ counters! {
     files_refused,
     /// Corruptions of the data on a disk.
     rotten,
-    /// Reads that returned wrong data from a sound disk.
+    /// Reads that returned wrong data from an intact disk.
     misreads,
     /// Starts refused because of damaged data.
     damage_refused,
@@ -137,19 +137,18 @@ counters! {
     swapped,
     /// Starts refused because the directory belonged to another member.
     swapped_refused,
-    /// Starts of duplicates: processes that ran as the member of another host.
+    /// Starts of twins: processes that ran as the member of another host.
     twins,
-    /// Duplicates that were refused.
+    /// Twins that were refused.
     twins_refused,
     /// Starts from an older copy of the data.
     restored,
-    /// Times at which a member found that it had lost some of its past.
+    /// Data losses that members detected.
     behind,
-    /// Times at which such a member was brought back.
+    /// Recoveries from such a data loss.
     brought_back,
-    /// Runs without a verdict. A member ran on an older copy of its data, and broke a promise that
-    /// the copy does not have and that no other member had told it. After that, other promises
-    /// broke.
+    /// Runs without a verdict: a member ran on an older copy of its data, and violated safety
+    /// because no peer could tell it of the loss. Further violations followed.
     untold,
     /// Starts with a wrong list of members.
     wrong_lists,
@@ -159,13 +158,13 @@ counters! {
     certificate_troubles,
     /// Handshakes that failed because of a certificate.
     handshakes_failed,
-    /// Hosts for which the discovery service had no place.
+    /// Hosts that found the discovery token full.
     no_place,
     /// Starts refused because of a wrong list.
     lists_refused,
-    /// DNS lookups with a wrong answer, or none.
+    /// DNS lookups that failed or returned wrong records.
     names_wrong,
-    /// Starts refused because of a wrong DNS answer.
+    /// Starts refused because of such a lookup.
     names_refused,
     /// Unsynced writes that a power loss destroyed.
     writes_dropped,
@@ -173,15 +172,15 @@ counters! {
     writes_torn,
     /// Unsynced directory entries that a power loss destroyed.
     entries_dropped,
-    /// Changes of the membership requested.
+    /// Membership changes requested.
     changes,
     /// Members that were added and have joined.
     joined,
     /// Starts refused because the member was not added, or no member confirmed that it was.
     joins_refused,
-    /// Members that found that all members are Quorate.
+    /// Members that found that all members run Quorate.
     all_quorate,
-    /// Processes that ended because their member was removed.
+    /// Processes that exited because their member was removed.
     removed,
     /// Removals requested while the member was the leader.
     leaders_removed,
@@ -197,20 +196,20 @@ counters! {
     snapshots_saved,
     /// Snapshots installed from a leader.
     snapshots_installed,
-    /// Times that a follower has reported on fetching a checkpoint.
+    /// Status reports of followers that download a checkpoint.
     transfers,
-    /// Times that such a report had a failure.
+    /// Such reports with a failure.
     transfers_interrupted,
-    /// Running members that ended because one of their files was damaged.
+    /// Running members that exited because one of their files was corrupt.
     damage_exits,
     /// Lost snapshots whose senders learned of the loss late.
     late_news,
-    /// Processes that had too much on its way to a follower to send more. This and the next
-    /// counters are of processes that reached a bound, not of the times at which they did.
+    /// Leaders that reached the in-flight limit of a follower. This counter and the next ones count
+    /// the processes that reached a limit, not how often they did.
     held_back,
     /// Leaders that refused proposals because too much was uncommitted.
     uncommitted_full,
-    /// Leaders that gave up a snapshot without an answer.
+    /// Leaders that gave up on an unacknowledged snapshot.
     snapshots_given_up,
     /// Members that left committed entries for another turn.
     applied_in_parts,
@@ -218,37 +217,37 @@ counters! {
     snapshots_by_bytes,
     /// Members that compacted more of the log because of its length.
     compacted_by_bytes,
-    /// Members at which too many clients waited.
+    /// Members that reached the limit of pending client requests.
     clients_full,
     /// Members that dropped messages of senders that they did not know yet.
     unknown_dropped,
-    /// Torn tails that a member found and cut.
+    /// Torn log tails that a member found and truncated.
     torn_tails,
-    /// Histories too complex to be judged within the checker's budget.
+    /// Histories too complex for the budget of the linearizability checker.
     undecided,
-    /// Requests of the v3 API that went through the log and were answered.
+    /// Completed v3 requests that went through the log.
     written_v3,
-    /// Linearizable reads of the v3 API that were answered.
+    /// Completed linearizable v3 reads.
     read_v3,
-    /// Requests of the v3 API that were refused.
+    /// Refused v3 requests.
     refused_v3,
-    /// Requests of the v3 API whose outcome the client never learned.
+    /// v3 requests whose outcome the client never learned.
     unknown_v3,
-    /// Compactions of the v3 API.
+    /// Compactions.
     compactions,
-    /// Events that watchers of the v3 API saw.
+    /// Events that v3 watchers saw.
     watched_v3,
-    /// Watches of the v3 API that went on at another member.
+    /// v3 watches that resumed at another member.
     watches_moved,
-    /// Watches of the v3 API that ended because their next events were compacted.
+    /// v3 watches that were canceled because their next events were compacted.
     watches_compacted,
     /// Renewals of leases.
     leases_renewed,
-    /// Leases that ended because nobody renewed them.
+    /// Leases that expired.
     leases_expired,
 }
 
-/// The counters of what only clients of the v3 API do.
+/// The counters that only v3 clients increase.
 pub const V3_COUNTERS: [&str; 10] = [
     "written_v3",
     "read_v3",
@@ -263,7 +262,7 @@ pub const V3_COUNTERS: [&str; 10] = [
 ];
 
 impl Stats {
-    /// Counts what a member reported.
+    /// Counts a log event of a member.
     pub(crate) const fn count_note(&mut self, note: &Note) {
         match note {
             Note::BecameLeader { .. } => self.leaders += 1,
@@ -285,7 +284,7 @@ impl Stats {
         }
     }
 
-    /// Counts the bounds that a process has reached.
+    /// Counts the limits that a process has reached.
     pub(crate) fn count_limits(&mut self, reached: &BoundsReached) {
         let BoundsReached { apply_bytes, log_bytes, catch_up_bytes, requests, held_messages, raft } =
             *reached;
@@ -297,6 +296,13 @@ impl Stats {
         self.compacted_by_bytes += u64::from(catch_up_bytes);
         self.clients_full += u64::from(requests);
         self.unknown_dropped += u64::from(held_messages);
+    }
+
+    /// Counts the unsynced changes that a power loss destroyed.
+    pub(crate) const fn count_damage(&mut self, damage: CrashDamage) {
+        self.writes_dropped += damage.writes_dropped;
+        self.writes_torn += damage.writes_torn;
+        self.entries_dropped += damage.entries_dropped;
     }
 
     /// Counts a sync that has failed.
@@ -319,7 +325,7 @@ impl Stats {
         self.shrunk_to_one = times([2, 1]) as u64;
     }
 
-    /// Counts a fault that cut links in so many directions.
+    /// Counts a fault that cut this many directed links.
     pub(crate) fn count_cut(&mut self, fault: &Fault, directions: usize) {
         match fault {
             Fault::OneWay { .. } => self.one_way_cuts += directions as u64,
@@ -328,7 +334,7 @@ impl Stats {
         }
     }
 
-    /// Counts the end of a request of the v3 API.
+    /// Counts the outcome of a v3 request.
     pub(crate) const fn count_v3(&mut self, op: &v3::V3Op, outcome: &v3::Outcome) {
         match outcome {
             v3::Outcome::Written { .. } => self.written_v3 += 1,
@@ -348,7 +354,7 @@ impl Stats {
         }
     }
 
-    /// Counts the end of a write or quorum read. Returns true if it was an acknowledged write.
+    /// Counts the outcome of a write or quorum read. Returns true for an acknowledged write.
     pub(crate) fn count_v2(&mut self, outcome: &Outcome) -> bool {
         match outcome {
             Outcome::Refused => self.refused += 1,

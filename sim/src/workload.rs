@@ -1,7 +1,8 @@
-//! Workloads: the requests of the clients, and the checks on their answers.
+//! The v2 workloads: each generates client requests and checks the responses.
 
 mod counter;
 mod register;
+mod register_set;
 mod ttl;
 mod unique;
 pub mod v3;
@@ -11,12 +12,11 @@ use std::fmt;
 
 use bytes::Bytes;
 use quorate_core::interface::IndexStamp;
-use quorate_core::state::v2::store;
-use quorate_core::state::v2::store::{Command, Verb, Watch};
+use quorate_core::state::v2::store::{self, Command, Verb, Watch};
 
 use crate::machine::ReadResponse;
 use crate::options::Options;
-use crate::oracle::{Kind, Violation};
+use crate::oracle::Violation;
 use crate::rng::SimRng;
 use crate::stats::Stats;
 
@@ -25,39 +25,41 @@ use crate::stats::Stats;
 pub enum V2Op {
     /// A write or a quorum read.
     Keys(Command),
-    /// A plain read, which the member answers alone.
+    /// A plain read, which the member serves locally.
     Read(Command),
     /// A watch.
     Watch(Watch),
 }
 
-/// The outcome of a request. Nearly all outcomes are answers, so a box for those would save
-/// nothing.
+/// The outcome of a request. Nearly all outcomes are responses, so boxing them would save nothing.
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant)]
 pub enum Outcome {
-    /// The member answered.
+    /// The member responded.
     Answered {
         /// The event, or the store's error.
         result: Result<store::StoreEvent, store::StoreError>,
         /// The indexes.
         stamp: IndexStamp,
     },
-    /// The request was certainly not carried out.
+    /// The request certainly had no effect.
     Refused,
-    /// The client will never know.
+    /// The client never learned the outcome.
     Unknown,
 }
 
-/// The requests of one kind of clients.
+/// Reads from a member. Returns `None` if no member can serve the read.
+pub type ReadFn<'a> = &'a dyn Fn(&Command) -> Option<ReadResponse>;
+
+/// The requests and the checks of one kind of client.
 pub trait Workload: fmt::Debug + Send {
-    /// The client's next request.
+    /// Generates the client's next request.
     fn next(&mut self, client: usize, rng: &mut SimRng) -> V2Op;
 
-    /// Takes the outcome of the client's last request, made at `called` and ended at `now`.
+    /// Checks the outcome of the client's last request, sent at `called` and completed at `now`.
     ///
     /// # Errors
-    /// An answer that can never be right.
+    /// The response can never be correct.
     fn on_outcome(
         &mut self,
         client: usize,
@@ -66,62 +68,56 @@ pub trait Workload: fmt::Debug + Send {
         outcome: &Outcome,
     ) -> Result<(), Violation>;
 
-    /// Takes an event of the client's watch.
+    /// Checks an event of the client's watch.
     ///
     /// # Errors
-    /// An event that can never be right.
+    /// The event can never be correct.
     fn on_event(&mut self, _client: usize, _event: &store::StoreEvent) -> Result<(), Violation> {
         Ok(())
     }
 
-    /// Describes what a healthy cluster should have done by now. `now` is the clock by which the
-    /// leader counts times to live, in Unix nanoseconds; `read` reads from the leader.
-    fn overdue(
-        &self,
-        _now: i64,
-        _read: &dyn Fn(&Command) -> Option<ReadResponse>,
-    ) -> Option<String> {
+    /// Describes what a healthy cluster should have done by now. `now` is the leader's expiry
+    /// clock, in Unix nanoseconds; `read` reads from the leader.
+    fn overdue(&self, _now: i64, _read: ReadFn<'_>) -> Option<String> {
         None
     }
 
-    /// Judges the whole run at its end. `read` reads from a member that has applied everything
+    /// Checks the whole run at its end. `read` reads from a member that has applied everything
     /// committed, and returns `None` if no such member is left.
     ///
     /// # Errors
-    /// A contradiction between the answers, or with the final state.
-    fn finish(
-        &mut self,
-        stats: &mut Stats,
-        read: &dyn Fn(&Command) -> Option<ReadResponse>,
-    ) -> Result<(), Violation>;
+    /// The responses contradict each other, or the final state.
+    fn finish(&mut self, _stats: &mut Stats, _read: ReadFn<'_>) -> Result<(), Violation> {
+        Ok(())
+    }
 }
 
-/// The workloads of a run, and their clients. `new` makes a client from the number of its workload
-/// and its own number there.
+/// Creates the v2 workloads of a run, and their clients. `new` creates a client from the index of
+/// its workload and its number within that workload.
 pub fn all<C>(
     options: &Options,
     new: impl Fn(usize, usize) -> C,
 ) -> (Vec<Box<dyn Workload>>, Vec<C>) {
-    let (workloads, counts): (Vec<Box<dyn Workload>>, Vec<u64>) =
-        with_client_counts(options).into_iter().unzip();
-    let clients = counts.into_iter().enumerate();
-    let clients =
-        clients.flat_map(|(workload, count)| (0..count as usize).map(move |n| (workload, n)));
-    (workloads, clients.map(|(workload, number)| new(workload, number)).collect())
-}
-
-/// The workloads of a run, each with the number of its clients.
-fn with_client_counts(options: &Options) -> Vec<(Box<dyn Workload>, u64)> {
-    vec![
+    let workloads: [(Box<dyn Workload>, u64); _] = [
         (Box::new(counter::Counter::new(options)), options.counters),
         (Box::new(register::Registers::new(options)), options.registers),
         (Box::new(unique::Inserts::new(options.inserters)), options.inserters),
         (Box::new(ttl::TtlKeys::default()), options.ttl_writers),
         (Box::new(watcher::Watchers::new(options.watchers)), options.watchers),
-    ]
+    ];
+    with_clients(workloads.into(), new)
 }
 
-/// A request with nothing but a verb, a path and a value.
+/// Creates the given number of clients for each workload.
+fn with_clients<W, C>(all: Vec<(W, u64)>, new: impl Fn(usize, usize) -> C) -> (Vec<W>, Vec<C>) {
+    let mut clients = Vec::new();
+    for (workload, (_, count)) in all.iter().enumerate() {
+        clients.extend((0..*count as usize).map(|number| new(workload, number)));
+    }
+    (all.into_iter().map(|(workload, _)| workload).collect(), clients)
+}
+
+/// A request with only a verb, a path and a value.
 pub fn request(verb: Verb, path: &str, value: &str) -> Command {
     let value = Bytes::copy_from_slice(value.as_bytes());
     Command { value, ..Command::new(verb, path) }
@@ -137,17 +133,13 @@ pub fn method(verb: Verb) -> &'static str {
     }
 }
 
-/// A value: a decimal number. Zeros before it make every fourth one `len` bytes long.
+/// Encodes a number in decimal. Every fourth value is padded with zeros to `len` bytes.
 fn encode_value(value: u64, len: u64) -> String {
     let width = if value % 4 == 3 { len as usize } else { 0 };
     format!("{value:0width$}")
 }
 
-/// The number in a value: the values of workloads are decimal numbers.
+/// Decodes the output of [`encode_value`]; 0 for an absent or invalid value.
 fn decode_value(value: Option<&Bytes>) -> u64 {
     value.and_then(|v| std::str::from_utf8(v).ok()).and_then(|v| v.parse().ok()).unwrap_or(0)
-}
-
-fn violation(oracle: &'static str, index: Option<u64>, detail: String) -> Violation {
-    Violation { kind: Kind::Safety, oracle, node: None, index, detail }
 }

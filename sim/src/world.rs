@@ -1,12 +1,12 @@
-//! The world that runs the shell as it ships, with its HTTP, streams and tasks. The clock and the
-//! order of tasks come from the seed.
+//! The `world` simulation: runs the production driver, with its HTTP, streams and tasks. The clock
+//! and the order of tasks come from the seed.
 //!
 //! madsim provides the executor, the clock and the randomness of its scheduler. The network and the
-//! disks are written here, because madsim's own hide what matters most: half-open connections,
-//! resets, windows, connections that hang, and writes that were never synced. All future events are
-//! on one agenda, which the main task carries out. Members and clients are tasks beside it.
+//! disks are implemented here, because madsim's omit what matters most: half-open connections,
+//! resets, windows, hanging connections, and unsynced writes. All future events are in one queue,
+//! which the main task executes. Members and clients are separate tasks.
 //!
-//! The options, the plan, the workloads and the oracles are those of the `lockstep` world.
+//! The options, the plan, the workloads and the oracles are shared with the `lockstep` world.
 
 mod clients;
 mod discovery;
@@ -19,7 +19,6 @@ mod http;
 mod liveness;
 mod machine;
 mod platform;
-mod process;
 mod run;
 mod scheduler;
 mod sleep;
@@ -27,3 +26,10 @@ mod state;
 mod tcp;
 
 pub use run::run;
+
+/// Identifies a process by its host and boot count, so that its events never reach a successor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Process {
+    host: usize,
+    boot: u32,
+}

@@ -1,4 +1,4 @@
-//! The worlds by name.
+//! Selects the world in which a scenario runs.
 
 use std::fmt;
 
@@ -12,10 +12,10 @@ use crate::scenario::Scenario;
 /// The world in which a scenario runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WorldKind {
-    /// The core alone, on a heap of events.
+    /// The core alone, in a discrete-event simulation.
     #[default]
     Lockstep,
-    /// The shell as it ships, on simulated machines.
+    /// The core and the production driver, on simulated machines.
     #[cfg(feature = "world")]
     Shell,
 }
@@ -63,7 +63,7 @@ impl WorldKind {
         Scenario::with(seed, self.options(seed))
     }
 
-    /// The same, with the options that the environment sets.
+    /// Draws the scenario of a seed, with the overrides from the environment.
     ///
     /// # Errors
     /// A value that is not a number.

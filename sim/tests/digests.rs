@@ -6,7 +6,7 @@ use sim::digests;
 #[test]
 fn runs_match_the_recorded_digests() {
     let runs = digests::check(include_str!("digests.txt")).unwrap_or_else(|message| {
-        panic!("{message}; if a seed is to mean something else now, write them anew and say why")
+        panic!("{message}; if the change is intended, rewrite the digests and say why")
     });
-    assert!(runs >= 8, "only {runs} digests are written down");
+    assert!(runs >= 8, "only {runs} digests are recorded");
 }

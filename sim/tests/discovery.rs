@@ -1,8 +1,8 @@
-//! Clusters that form through a discovery service, while all other faults happen too. Calls and
-//! answers get lost. The service is slow, down or forgetful. More members register than it has
-//! places. Members crash while they join.
+//! Clusters that form through a discovery service, under all other faults. Requests and responses
+//! are lost. The service is slow, down, or drops registrations. More members register than the
+//! cluster size allows. Members crash while they join.
 //!
-//! The swarm draws this only sometimes; here every run has it.
+//! The swarm uses discovery only sometimes; here every run does.
 
 use sim::options::Options;
 use sim::runner::run_checked;
@@ -21,13 +21,15 @@ fn options(seed: u64) -> Options {
     options.srv = 0;
     // The swarm loses fewer calls in runs with a discovery service.
     options.http_fail_ppm = [0, 10_000, 100_000, 300_000][seed as usize / 3 % 4];
-    // Before the cluster has formed, nobody knows which members it can spare.
-    (options.change_mean_ms, options.spares) = (0, 0);
+    // Before the cluster has formed, the simulator cannot tell which members it can spare.
+    options.change_mean_ms = 0;
+    options.spares = 0;
     // There is no member list that could be wrong.
     options.wrong_list_mean_ms = 0;
-    // A member that registers from two directories takes two places of the token.
-    (options.swap_mean_ms, options.twin_mean_ms) = (0, 0);
-    // The beginning is what matters.
+    // A member that registers from two directories takes two slots of the token.
+    options.swap_mean_ms = 0;
+    options.twin_mean_ms = 0;
+    // Only the bootstrap matters.
     options.safety_ms = 40_000;
     options.liveness_ms = 120_000;
     options
@@ -45,16 +47,15 @@ fn token_forms_one_cluster_despite_faults() {
     let failing = runs_with(&|stats| stats.http_failed > 0);
     assert!(failing > RUNS / 4, "the service failed in {failing} runs only");
     let faulty = runs_with(&|stats| stats.service_troubles > 0);
-    assert!(faulty > RUNS / 2, "the service was in trouble in {faulty} runs only");
+    assert!(faulty > RUNS / 2, "the service had faults in {faulty} runs only");
     let excluded = runs_with(&|stats| stats.no_place > 0);
-    assert!(excluded > RUNS / 5, "somebody was one too many in {excluded} runs only");
+    assert!(excluded > RUNS / 5, "a member found the token full in {excluded} runs only");
     let written = runs_with(&|stats| stats.acknowledged >= 10);
-    assert!(written > RUNS / 2, "only {written} runs came to writes");
+    assert!(written > RUNS / 2, "only {written} runs acknowledged writes");
 }
 
-/// In half of the runs the service is a model, in the others a cluster of Quorate that loses its
-/// power. Every member has a place here: members without one would become proxies, and answer with
-/// what others say.
+/// In half of the runs the service is a model, in the rest a Quorate cluster that loses power.
+/// There are no extra members here: they would become proxies, which only relay responses.
 #[test]
 fn shell_forms_one_cluster_through_discovery() {
     let scenario = |seed| {
@@ -70,5 +71,5 @@ fn shell_forms_one_cluster_through_discovery() {
     let failing = runs_with(&|stats| stats.http_failed > 0);
     assert!(failing > WORLD_RUNS / 4, "the service failed in {failing} runs only");
     let written = runs_with(&|stats| stats.acknowledged >= 5);
-    assert!(written > WORLD_RUNS / 2, "only {written} runs came to writes");
+    assert!(written > WORLD_RUNS / 2, "only {written} runs acknowledged writes");
 }

@@ -1,4 +1,4 @@
-//! The swarm: thousands of short runs of the core with faults. None may break a promise.
+//! The swarm: thousands of short runs of the core with random faults. None may have a violation.
 //! `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
 
 use sim::report::Report;
@@ -51,7 +51,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     assert!(changed >= percent(30), "the leader changed in {changed} runs only");
     let crashed = runs_with(&|s| s.power_losses + s.kills > 0);
     assert!(crashed >= percent(30), "members crashed in {crashed} runs only");
-    // Runs with tiny segments have only clients of the v3 API.
+    // Runs with tiny segments have only v3 clients.
     let writes = |report: &Report| match report.scenario.options.registers {
         0 => report.stats.written_v3,
         _ => report.stats.acknowledged,
@@ -62,15 +62,15 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     for (at, (name, _)) in Stats::default().values().enumerate() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
         println!("{name} in {seen} runs");
-        // These need not happen. Undecided histories, stranded clusters and untold members are no
-        // goals, and a torn record counts only if it is read again. Members that form a cluster
-        // know each other before they send messages, so hardly any have to wait.
-        let rare =
+        // These need not happen. Undecided histories and runs without a verdict are not goals, and
+        // a torn record counts only if it is read again. Members that form a cluster know each
+        // other before they send messages, so hardly any message is held.
+        let optional =
             matches!(name, "undecided" | "torn_tails" | "stranded" | "untold" | "unknown_dropped");
-        // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to give
-        // a lost snapshot up. Most damage is found by a start, not by a running member. Few runs add
-        // members as learners.
-        let seldom = matches!(
+        // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
+        // give up on a lost snapshot. Most corruption is found at startup, not by a running member.
+        // Few runs add members as learners.
+        let rare = matches!(
             name,
             "leaders_removed"
                 | "removed_apart"
@@ -81,7 +81,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "promotions"
                 | "promotions_refused"
         );
-        let min = match (rare, seldom) {
+        let min = match (optional, rare) {
             (true, _) => 0,
             (_, true) => percent(1),
             _ => percent(5),
@@ -90,9 +90,9 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     }
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
     let undecided = runs_with(&|s| s.undecided > 0);
-    assert!(undecided <= percent(1), "{undecided} histories could not be judged");
+    assert!(undecided <= percent(1), "{undecided} histories exceeded the checker's budget");
     let untold = runs_with(&|s| s.untold > 0);
-    assert!(untold <= percent(2), "{untold} runs ended because nobody could tell");
+    assert!(untold <= percent(2), "{untold} runs ended with an undetectable data loss");
 }
 
 #[test]

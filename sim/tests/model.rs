@@ -66,7 +66,7 @@ fn run(name: &str, scope: Scope) {
     }
 }
 
-/// How an invariant was broken.
+/// Describes the steps that violate an invariant.
 fn counterexample(checker: &impl Checker<Cluster>, invariant: &'static str) -> String {
     let Some(path) = checker.discovery(invariant) else { return format!("{invariant} holds") };
     let violation = path.last_state().violation.clone().unwrap_or_default();

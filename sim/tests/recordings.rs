@@ -1,5 +1,5 @@
-//! Recordings of simulated members: a copy of a member goes on like the original, and a replay does
-//! what the member did.
+//! Tests of recordings with simulated members: a copy of a member behaves like the original, and a
+//! replay reproduces what the member did.
 
 #[path = "recordings/wrapped.rs"]
 mod wrapped;
@@ -32,9 +32,9 @@ impl CopyingWrapper {
 
 fn round_trip(node: &Node) -> Option<Node> {
     let copy = node.copy()?;
-    let state = StateSnapshot::decode(&copy.state().encode()).expect("a dump can be read");
-    let read = MemberCopy::decode(&copy.encode(), state).expect("a copy can be read");
-    assert_eq!(read.encode(), copy.encode(), "nothing is lost on the way");
+    let state = StateSnapshot::decode(&copy.state().encode()).expect("the snapshot decodes");
+    let read = MemberCopy::decode(&copy.encode(), state).expect("the copy decodes");
+    assert_eq!(read.encode(), copy.encode(), "the copy round-trips");
     Some(read.into())
 }
 
@@ -47,7 +47,8 @@ impl NodeWrapper for CopyingWrapper {
             && self.turns >= Self::TURNS
             && let Some(copy) = round_trip(node)
         {
-            (*node, self.turns) = (copy, 0);
+            *node = copy;
+            self.turns = 0;
         }
     }
 }
@@ -55,8 +56,8 @@ impl NodeWrapper for CopyingWrapper {
 /// Records the member, and replays each file as soon as the next one begins.
 #[derive(Default)]
 struct RecordingWrapper {
-    veil: Option<Redactor>,
-    tape: Option<Recorder>,
+    redactor: Option<Redactor>,
+    recorder: Option<Recorder>,
     file: Vec<u8>,
     turns: u32,
 }
@@ -73,21 +74,26 @@ impl RecordingWrapper {
     /// Begins a file, and replays the one before it.
     fn begin(&mut self, node: &Node, now: Now, copy: MemberCopy) {
         let (files, turns) = REPLAYED.get();
-        // Half of the members hide the values.
-        let veil = self.veil.get_or_insert_with(|| Redactor::new([7; 32], files % 2 == 1)).clone();
+        // Half of the members redact the values.
+        let redactor =
+            self.redactor.get_or_insert_with(|| Redactor::new([7; 32], files % 2 == 1)).clone();
         let head = RecordingHeader {
             release: RELEASE.to_owned(),
             name: String::new(),
             owner: copy.owner(),
             began: now,
-            hides_values: veil.hides_values(),
-            continues: self.tape.is_some(),
+            hides_values: redactor.hides_values(),
+            continues: self.recorder.is_some(),
         };
         let mut next = Vec::new();
-        let mut tape = Recorder::begin(head, copy, veil.clone());
-        tape.take().into_iter().for_each(|chunk| chunk.write(&veil, &mut next));
-        if let Some(mut old) = self.tape.replace(tape) {
-            old.take().into_iter().for_each(|chunk| chunk.write(&veil, &mut self.file));
+        let mut recorder = Recorder::begin(head, copy, redactor.clone());
+        for chunk in recorder.take() {
+            chunk.write(&redactor, &mut next);
+        }
+        if let Some(mut old) = self.recorder.replace(recorder) {
+            for chunk in old.take() {
+                chunk.write(&redactor, &mut self.file);
+            }
             let read =
                 |file: &[u8]| Recording::read(file.to_vec().into(), RELEASE).expect("a recording");
             let recording = read(&self.file);
@@ -101,27 +107,28 @@ impl RecordingWrapper {
             assert_eq!(replay.node().deadline(), node.deadline());
             REPLAYED.set((files + 1, turns + replay.turns()));
         }
-        (self.file, self.turns) = (next, 0);
+        self.file = next;
+        self.turns = 0;
     }
 }
 
 impl NodeWrapper for RecordingWrapper {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
         let woken = matches!(input, Input::Wake);
-        if let Some(tape) = &mut self.tape {
-            tape.input(now, &input);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.input(now, &input);
         }
         let before = out.len();
         node.handle(now, input, out);
-        if let Some(tape) = &mut self.tape {
-            tape.outputs(&out[before..]);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.outputs(&out[before..]);
             if woken {
-                tape.turn();
+                recorder.turn();
                 self.turns += 1;
             }
         }
         if woken
-            && (self.tape.is_none() || self.turns >= Self::TURNS)
+            && (self.recorder.is_none() || self.turns >= Self::TURNS)
             && let Some(copy) = node.copy()
         {
             self.begin(node, now, copy);

@@ -1,5 +1,5 @@
-//! Every scenario in `sim/regressions/` once failed. Now it must run without a broken promise, and
-//! still reach the situation that it is about.
+//! Every scenario in `sim/regressions/` once failed. Now it must run without a violation, and still
+//! reach the situation in which it failed.
 
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,5 @@
-//! The shell as it ships, with faults. It may not break a promise, and each run is repeated and
-//! must have the same digest. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an
-//! option.
+//! The swarm for the production driver. No run may have a violation, and each is repeated and must
+//! have the same digest. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,8 +15,7 @@ use sim::worlds::WorldKind;
 const RUNS: u64 = 145;
 const FEW_RUNS: u64 = 10;
 
-/// Counters that these runs need not reach: what is rare by its nature, and what only the lockstep
-/// world has.
+/// Counters that these runs need not reach: inherently rare events, and those of `lockstep` only.
 const RARE_COUNTERS: [&str; 20] = [
     "undecided",
     "torn_tails",
@@ -56,7 +54,8 @@ fn seed_from_env() -> Option<u64> {
 
 /// Runs each seed below `runs` twice, on all cores.
 fn run_all(runs: u64) -> Vec<Report> {
-    let (next, reports) = (AtomicU64::new(0), Mutex::new(Vec::new()));
+    let next = AtomicU64::new(0);
+    let reports = Mutex::new(Vec::new());
     let cores = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| {
         for _ in 0..cores {
@@ -103,14 +102,14 @@ fn swarm_passes_is_deterministic_and_covers_counters() {
     // The first election does not count as a change of the leader.
     let changed = runs_with(&|s| s.leaders > 1);
     assert!(changed >= percent(30), "the leader changed in {changed} runs only");
-    // A cluster forms only with all its members. In some runs, faults keep one away until they end.
+    // A cluster forms only with all its members. In some runs, one is down until the faults end.
     let written = runs_with(&|s| s.acknowledged >= 5);
     assert!(written >= percent(85), "5 writes were acknowledged in {written} runs only");
     let mut too_rare = Vec::new();
     for (at, (name, _)) in Stats::default().values().enumerate() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
         println!("{name} in {seen} runs");
-        // This world has no clients of the v3 API.
+        // This world has no v3 clients.
         let is_rare = RARE_COUNTERS.contains(&name) || V3_COUNTERS.contains(&name);
         let min = if is_rare { 0 } else { percent(2) };
         too_rare.extend((seen < min).then_some((name, seen)));

@@ -1,5 +1,5 @@
-//! The unmodified swarm finds every planted bug from unrelated seeds, within a budget. Each oracle
-//! is proven to fire. On the same seeds, the sound core breaks no promise.
+//! The unmodified swarm finds every planted bug from unrelated base seeds, within a budget, which
+//! proves that each oracle can fire. Without planted bugs, the same seeds cause no violation.
 //!
 //! `cargo run --release -p sim-planted` looks for the bugs from all ten bases.
 
@@ -14,9 +14,9 @@ use sim_planted::planted::{BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER
 /// How many of the bases are tried here, to save time.
 const BASE_COUNT: usize = 3;
 
-/// Oracles that other tests prove to fire. Of a leader without a majority, other oracles notice
-/// something earlier; the toy of `lockstep/tests.rs` shows it. A leader that repeats itself needs
-/// more seeds than fit here; the tests of the oracle show it.
+/// Oracles that other tests prove to fire. Other oracles detect a leader without a majority before
+/// `election_safety` does, so `lockstep/tests.rs` covers it with a toy node. `repetition` needs
+/// more seeds than fit here, so its unit tests cover it.
 const PROVEN_ELSEWHERE: [&str; 2] = ["election_safety", "repetition"];
 
 /// The oracles without a file of their own.
@@ -28,30 +28,30 @@ fn swarm_finds_every_planted_bug_and_nothing_else() {
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
     let bases = &BASE_SEEDS[..BASE_COUNT];
     println!("{TABLE_HEADER}");
-    let search = |bug: &Bug| {
+    let search_for = |bug: &Bug| {
         // Three oracles compete for this bug, and no other one proves `event_history`.
         let bases = if matches!(bug, Bug::LoseCreatedIndex) { &BASE_SEEDS[..] } else { bases };
-        let hunt = search_bug(*bug, bases, SEED_BUDGET, jobs);
-        println!("{hunt}");
-        hunt
+        let search = search_bug(*bug, bases, SEED_BUDGET, jobs);
+        println!("{search}");
+        search
     };
-    let hunts: Vec<BugSearch> = Bug::ALL.iter().map(search).collect();
-    let missed: Vec<&BugSearch> = hunts.iter().filter(|hunt| !hunt.succeeded()).collect();
+    let searches: Vec<BugSearch> = Bug::ALL.iter().map(search_for).collect();
+    let missed: Vec<&BugSearch> = searches.iter().filter(|search| !search.succeeded()).collect();
     assert!(missed.is_empty(), "not found within {SEED_BUDGET} seeds: {missed:#?}");
 
     let elsewhere = PROVEN_ELSEWHERE.into_iter();
     let fired: BTreeSet<&str> =
-        hunts.iter().flat_map(BugSearch::oracles).chain(elsewhere).collect();
+        searches.iter().flat_map(BugSearch::oracles).chain(elsewhere).collect();
     let oracles = oracle_names();
     assert!(oracles.len() >= 20, "{oracles:?} are the oracles");
     let silent: Vec<&String> = oracles.iter().filter(|o| !fired.contains(o.as_str())).collect();
     assert!(silent.is_empty(), "no planted bug is found by {silent:?}");
 
-    let seeds = hunts.iter().map(|hunt| hunt.seeds().1).max().unwrap_or(0);
+    let seeds = searches.iter().map(|search| search.seeds().1).max().unwrap_or(0);
     for base in bases {
         let failure = find_failure(WorldKind::Lockstep, *base, seeds, jobs);
         if let Some(failure) = failure {
-            panic!("the sound core fails: {failure}");
+            panic!("the core fails without planted bugs: {failure}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The progress of many runs: a bar on a terminal, nothing elsewhere.
+//! The progress bar and the totals of `sim run`. The bar is drawn only on a terminal.
 
 use std::time::Instant;
 
@@ -11,9 +11,7 @@ const STYLE: &str = "{prefix} {wide_bar} {pos}/{len} runs, {msg} simulated s/s, 
 pub(super) struct RunProgress {
     bar: ProgressBar,
     started_at: Instant,
-    /// Runs that have ended.
     pub(super) done: u64,
-    /// The totals of all runs.
     pub(super) stats: Stats,
     /// For each counter, the number of runs in which it is above 0.
     runs_with: Stats,
@@ -32,7 +30,6 @@ impl RunProgress {
         }
     }
 
-    /// Counts a finished run.
     pub(super) fn add(&mut self, stats: &Stats) {
         self.done += 1;
         self.stats.add(stats);
@@ -54,7 +51,8 @@ impl RunProgress {
     /// Removes the bar and prints the totals.
     pub(super) fn finish(self, world: &str) {
         self.bar.finish_and_clear();
-        let (runs, seconds) = (self.done, self.stats.simulated_ms / 1000);
+        let runs = self.done;
+        let seconds = self.stats.simulated_ms / 1000;
         let wall = self.started_at.elapsed().as_secs();
         let rate = self.rate();
         println!("{world}: {runs} runs, {seconds} s simulated in {wall} s, {rate} simulated s/s");

@@ -1,4 +1,4 @@
-//! `replay`: one run with its event log.
+//! `sim replay`: runs one scenario and prints its event log.
 
 use sim::record::TraceLine;
 use sim::runner::FailedRun;
@@ -17,7 +17,9 @@ impl Replay {
     pub(crate) fn run(self) -> CommandResult {
         let world = self.source.world;
         let report = world.run(&self.source.scenario()?, true);
-        report.recording.iter().for_each(|recorded| println!("{}", TraceLine(recorded)));
+        for recorded in &report.recording {
+            println!("{}", TraceLine(recorded));
+        }
         let kind = report.violation.as_ref().map(|(_, v)| v.kind);
         if kind.is_some() {
             println!("\n{}", FailedRun(world, report));

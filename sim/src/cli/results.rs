@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use sim::results::{ResultsFile as File, Totals};
+use sim::results::{ResultsFile, Totals};
 
 use super::CommandResult;
 
@@ -18,11 +18,13 @@ impl Results {
     pub(crate) fn run(self) -> CommandResult {
         let mut sum = Totals::default();
         for path in &self.files {
-            let (batches, damaged) = File::read(path).map_err(|e| e.to_string())?;
+            let (batches, damaged) = ResultsFile::read(path).map_err(|e| e.to_string())?;
             for message in damaged {
                 eprintln!("sim: {message}");
             }
-            batches.iter().for_each(|batch| sum.add(batch));
+            for batch in &batches {
+                sum.add(batch);
+            }
         }
         println!("{sum}");
         Ok(None)

@@ -1,23 +1,23 @@
-//! `run`: many seeds.
+//! `sim run`: runs a range of seeds in parallel.
 
 use std::path::PathBuf;
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use sim::oracle::Kind;
 use sim::report::Report;
-use sim::results::{FinishedRuns, ResultsFile};
+use sim::results::{FinishedRuns, Origin, ResultsFile};
 use sim::rng::parse_seed;
 use sim::runner::{FailedRun, run_many};
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
 
 use super::CommandResult;
-use super::origin::origin;
 use super::progress::RunProgress;
 use super::settings::Overrides;
 
-/// The real time that an interrupted run loses at most.
+/// How often results are saved, in real time. An interrupted batch loses at most this much.
 const APPEND_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Run many seeds.
@@ -57,8 +57,8 @@ fn parse_first(text: &str) -> Result<FirstSeed, String> {
 }
 
 fn parse_worlds(text: &str) -> Result<Worlds, String> {
-    let both = || WorldKind::ALL.to_vec();
-    let worlds = if text == "both" { both() } else { vec![WorldKind::parse(text)?] };
+    let worlds =
+        if text == "both" { WorldKind::ALL.to_vec() } else { vec![WorldKind::parse(text)?] };
     Ok(Worlds(worlds))
 }
 
@@ -109,13 +109,21 @@ impl Run {
             let options = self.settings.options(world, seed).expect("the settings were checked");
             world.run(&Scenario::with(seed, options), false)
         };
-        let origin = || origin(world.name(), self.settings.assignments());
-        let mut writer =
-            results.map(|results| ResultsWriter::new(results, FinishedRuns::new(origin(), first)));
+        let mut writer = results.map(|results| {
+            let origin = Origin {
+                commit: git(&["rev-parse", "HEAD"]),
+                dirty: git(&["status", "--porcelain"]).is_some_and(|changes| !changes.is_empty()),
+                settings: self.settings.assignments(),
+                world: world.name().to_owned(),
+            };
+            let finished = FinishedRuns::new(origin, first);
+            ResultsWriter { results, finished, since: Instant::now() }
+        });
         let jobs =
             self.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
         let mut progress = RunProgress::new(world.name(), self.seeds);
-        let (mut worst, mut error) = (None, None);
+        let mut worst = None;
+        let mut error = None;
         run_many(first, self.seeds, jobs, &run, &mut |report| {
             progress.add(&report.stats);
             if let Some(writer) = &mut writer
@@ -138,6 +146,13 @@ impl Run {
     }
 }
 
+/// Runs git and returns its output, or `None` if it fails, as it does outside a repository.
+fn git(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(arguments).output().ok()?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    output.status.success().then(|| text.trim().to_owned())
+}
+
 /// The worse of two kinds: safety before crashes before liveness.
 fn worse(one: Option<Kind>, other: Option<Kind>) -> Option<Kind> {
     let order = [Kind::Safety, Kind::Crash, Kind::Liveness];
@@ -151,11 +166,7 @@ struct ResultsWriter<'a> {
     since: Instant,
 }
 
-impl<'a> ResultsWriter<'a> {
-    fn new(results: &'a mut ResultsFile, finished: FinishedRuns) -> Self {
-        Self { results, finished, since: Instant::now() }
-    }
-
+impl ResultsWriter<'_> {
     fn wall_ms(&self) -> u64 {
         u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX)
     }

@@ -1,4 +1,4 @@
-//! Options of runs that the user sets.
+//! Overrides of simulation options, from `--set` and the environment.
 
 use sim::options::Options;
 use sim::worlds::WorldKind;
@@ -18,21 +18,20 @@ fn parse(text: &str) -> Result<(String, String), String> {
 }
 
 impl Overrides {
-    /// The options of a seed in a world, with the user's changes. A change that fails for one seed
-    /// fails for all.
+    /// The options of a seed in a world, with the overrides applied. An override that fails for one
+    /// seed fails for all.
     pub(super) fn options(&self, world: WorldKind, seed: u64) -> Result<Options, String> {
         let mut options = world.options(seed);
         self.apply(&mut options)?;
         Ok(options)
     }
 
-    /// Applies the changes to these options.
     pub(super) fn apply(&self, options: &mut Options) -> Result<(), String> {
         options.set_from_environment()?;
         self.set.iter().try_for_each(|(name, value)| options.set(name, value))
     }
 
-    /// All changes, as NAME=VALUE.
+    /// All overrides, as `NAME=VALUE`.
     pub(super) fn assignments(&self) -> Vec<String> {
         let from_env = |name: &&str| {
             let value = std::env::var(format!("SIM_{}", name.to_uppercase())).ok()?;

@@ -27,9 +27,9 @@ impl Shrink {
         let shrunk =
             sim::shrink::shrink(&scenario, &run, self.tries, &mut |message| eprintln!("{message}"));
         let _ = std::panic::take_hook();
-        let Some(shrunk) = shrunk else { return Err("this run breaks no promise".to_owned()) };
-        let (runs, oracle, seed) = (shrunk.runs, shrunk.oracle, shrunk.scenario.seed);
-        eprintln!("after {runs} runs, {oracle} still fires with seed {seed}");
+        let Some(shrunk) = shrunk else { return Err("this run has no violation".to_owned()) };
+        let seed = shrunk.scenario.seed;
+        eprintln!("after {} runs, {} still fires with seed {seed}", shrunk.runs, shrunk.oracle);
         let json = shrunk.scenario.to_json();
         match &self.output {
             None => print!("{json}"),

@@ -1,4 +1,4 @@
-//! The run that the user names: a seed or a file, and the world.
+//! The arguments that select a scenario: a seed or a file, and the world.
 
 use std::path::Path;
 
@@ -24,16 +24,15 @@ pub(super) struct ScenarioArgs {
 }
 
 impl ScenarioArgs {
-    /// The scenario of this run, with the user's options.
+    /// Loads or generates the scenario, and applies the overrides.
     pub(super) fn scenario(&self) -> Result<Scenario, String> {
         if let Ok(seed) = parse_seed(&self.source) {
             return Ok(Scenario::with(seed, self.settings.options(self.world, seed)?));
         }
         let text = read(Path::new(&self.source))
             .map_err(|e| format!("not a seed, and not a readable file: {e}"))?;
-        let scenario = Regression::from_json(&text).map(|regression| regression.scenario);
-        let mut scenario = match scenario {
-            Ok(scenario) => scenario,
+        let mut scenario = match Regression::from_json(&text) {
+            Ok(regression) => regression.scenario,
             Err(_) => Scenario::from_json(&text).map_err(|e| format!("{}: {e}", self.source))?,
         };
         self.settings.apply(&mut scenario.options)?;

@@ -1,4 +1,4 @@
-//! `timeline`: draws a run.
+//! `sim timeline`: renders a run as an HTML page.
 
 use std::path::PathBuf;
 

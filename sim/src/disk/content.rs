@@ -1,9 +1,7 @@
-//! The content of a file.
+//! The content of a simulated file.
 //!
-//! Most of a log is reserved space that holds nothing yet. So the zeros at the end of a file are
-//! counted, not stored.
+//! Most of a log is preallocated space. So trailing zeros are counted, not stored.
 
-/// The content of a file.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FileContent {
     /// Everything up to the last written byte.
@@ -13,7 +11,6 @@ pub(super) struct FileContent {
 }
 
 impl FileContent {
-    /// How long the file is, in bytes.
     pub(super) const fn len(&self) -> u64 {
         self.len
     }
@@ -29,13 +26,12 @@ impl FileContent {
         self.len = self.len.max(end as u64);
     }
 
-    /// Extends the file with zeros, or cuts it.
+    /// Truncates the file, or extends it with zeros.
     pub(super) fn resize(&mut self, len: u64) {
         self.written.truncate(len as usize);
         self.len = len;
     }
 
-    /// All bytes.
     pub(super) fn into_bytes(mut self) -> Vec<u8> {
         self.written.resize(self.len as usize, 0);
         self.written

@@ -1,4 +1,4 @@
-//! What remains on a disk after a process or the power has ended.
+//! The effect of a process kill or a power loss on the simulated file system.
 
 use std::collections::BTreeSet;
 
@@ -6,26 +6,26 @@ use super::file::survivors;
 use super::system::{FileSystem, parent};
 use crate::rng::SimRng;
 
-/// What a power loss destroyed.
+/// Counts of the unsynced changes that a power loss destroyed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CrashDamage {
     /// Unsynced writes that were lost.
     pub writes_dropped: u64,
-    /// Writes that survived in part.
+    /// Writes that were only partly persisted.
     pub writes_torn: u64,
-    /// Changes of directories that were lost.
+    /// Directory changes that were lost.
     pub entries_dropped: u64,
 }
 
 impl FileSystem {
-    /// Ends the process: releases the lock and closes the files. Everything written stays visible,
-    /// but does not become durable.
+    /// Kills the process: releases the lock and closes the files. Written data stays visible, but
+    /// does not become durable.
     pub fn kill(&mut self) {
         self.end_process();
         self.collect_garbage();
     }
 
-    /// Cuts the power: data that is not durable survives only by chance.
+    /// Cuts the power: only a random part of the unsynced data survives.
     pub fn lose_power(&mut self, rng: &mut SimRng) -> CrashDamage {
         self.kill();
         let mut damage = CrashDamage::default();

@@ -1,4 +1,4 @@
-//! One file: its content, and which part of it is durable.
+//! A simulated file: its durable content and its unsynced changes.
 
 use bytes::Bytes;
 
@@ -8,9 +8,7 @@ use crate::rng::SimRng;
 /// A write that is not synced yet.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
-    /// Bytes from the start of the file.
     pub(super) at: u64,
-    /// The data to write.
     pub(super) bytes: Bytes,
 }
 
@@ -20,8 +18,8 @@ enum PendingChange {
     Len(u64),
 }
 
-/// A file. The process sees the durable content with all pending changes. They are merged only at a
-/// read, because files are written all the time and read only at the start.
+/// A file. The process sees the durable content plus all pending changes. The two are merged only
+/// on a read, because files are written constantly and read only at startup.
 #[derive(Debug, Default)]
 pub(super) struct File {
     len: u64,
@@ -30,7 +28,7 @@ pub(super) struct File {
     /// Set by a failed sync: the content that the process still sees, although it never reaches the
     /// disk.
     page_cache: Option<FileContent>,
-    /// Whether durable bytes were changed behind the back of the process.
+    /// Whether a fault has corrupted durable bytes.
     corrupt: bool,
 }
 
@@ -39,14 +37,16 @@ impl File {
         self.len
     }
 
-    /// What the process reads.
+    /// The content that the process reads.
     pub(super) fn content(&self) -> Vec<u8> {
         self.visible().into_bytes()
     }
 
     fn visible(&self) -> FileContent {
         let mut content = self.page_cache.as_ref().unwrap_or(&self.durable).clone();
-        self.pending.iter().for_each(|change| apply(&mut content, change));
+        for change in &self.pending {
+            apply(&mut content, change);
+        }
         content
     }
 
@@ -75,7 +75,6 @@ impl File {
         changed
     }
 
-    /// Whether [`corrupt`](Self::corrupt) has ever changed it.
     pub(super) const fn is_corrupt(&self) -> bool {
         self.corrupt
     }
@@ -85,7 +84,7 @@ impl File {
         self.pending.push(PendingChange::Write(write));
     }
 
-    /// Extends the file with zeros, or cuts it.
+    /// Truncates the file, or extends it with zeros.
     pub(super) fn resize(&mut self, len: u64) {
         self.len = len;
         self.pending.push(PendingChange::Len(len));
@@ -100,8 +99,8 @@ impl File {
         }
     }
 
-    /// Lets a sync fail: some pending changes reach the disk. The others never will, although the
-    /// process still reads them.
+    /// Simulates a failed sync: a random subset of the pending changes reaches the disk. The rest
+    /// never does, although the process still reads it.
     pub(super) fn fail_sync(&mut self, rng: &mut SimRng) {
         self.page_cache = Some(self.visible());
         for change in std::mem::take(&mut self.pending) {

@@ -1,9 +1,9 @@
-//! Damage to stored data: bits flip, sectors are lost, and reads return the data of another place.
+//! Corruption of stored data: flipped bits, zeroed sectors and misdirected reads.
 //!
-//! Damage to the newest writes looks like the torn end that a crash leaves. So damage hits only
-//! bytes that the files themselves prove to have been durable. For the log, this takes a reader of
-//! its format. It is written again here, so that the core does not decide what the core must
-//! notice.
+//! Corruption of the newest writes looks like the torn tail that a crash leaves. So only bytes that
+//! the files themselves prove durable are corrupted. For the log, that requires parsing its format.
+//! The parser here is independent of the core's, so that the core does not decide which corruption
+//! it must detect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,23 +13,23 @@ use serde::{Deserialize, Serialize};
 use super::file::File;
 use super::system::{FileSystem, Inode, parent};
 
-/// The size of a damage that is not a single bit, in bytes.
+/// The bytes affected by any corruption other than a bit flip.
 const SECTOR: usize = 512;
 
-/// One damage: a file, a place, and a kind.
+/// One corruption: its file, position and kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rot {
     /// The kind of file.
     pub file: FileKind,
     /// Which file of that kind, counted from the newest. The oldest one if there are fewer.
     pub age: usize,
-    /// The place, in millionths of the part that is proven to be durable.
+    /// The position, in millionths of the part that is proven to be durable.
     pub place_ppm: u64,
-    /// The kind of damage.
+    /// The kind of corruption.
     pub damage: Corruption,
 }
 
-/// Kinds of files.
+/// The kinds of files in a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FileKind {
@@ -39,11 +39,11 @@ pub enum FileKind {
     Snapshot,
     /// The identity file.
     Identity,
-    /// A segment of a checkpoint. Their names do not tell their age.
+    /// A segment of a checkpoint. Segment names do not indicate age.
     Segment,
 }
 
-/// A kind of damage.
+/// The kinds of corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Corruption {
@@ -77,8 +77,7 @@ impl Rot {
         files.checked_sub(1).map(|newest| newest - self.age.min(newest))
     }
 
-    /// Damages `content`, of which only the first `durable_len` bytes may be hit. Returns whether it has
-    /// changed.
+    /// Corrupts the first `durable_len` bytes of `content`. Returns whether any byte changed.
     fn corrupt(&self, content: &mut [u8], durable_len: usize) -> bool {
         let durable_len = durable_len.min(content.len());
         if durable_len == 0 {
@@ -105,7 +104,7 @@ impl Rot {
 }
 
 impl FileSystem {
-    /// Damages durable data for good. Returns whether anything has changed.
+    /// Corrupts durable data permanently. Returns whether any byte changed.
     pub fn corrupt(&mut self, rot: &Rot) -> bool {
         let files: Vec<Inode> = rot.file.inodes(&self.durable_names);
         let Some(at) = rot.file_index(files.len()) else { return false };
@@ -121,7 +120,7 @@ impl FileSystem {
         self.misread = Some(rot);
     }
 
-    /// Whether a read is still to return wrong data.
+    /// Whether a misread is pending.
     pub const fn will_misread(&self) -> bool {
         self.misread.is_some()
     }
@@ -131,12 +130,12 @@ impl FileSystem {
         self.misreads
     }
 
-    /// Cancels a read that was to return wrong data.
+    /// Cancels a pending misread.
     pub const fn cancel_misread(&mut self) {
         self.misread = None;
     }
 
-    /// What a read of the file at `path` returns, given its `content`.
+    /// Applies the pending misread to `content`, if it targets the file at `path`.
     pub(super) fn apply_misread(&mut self, path: &str, mut content: Vec<u8>) -> Vec<u8> {
         let Some(rot) = self.misread.filter(|rot| rot.file.matches(path)) else { return content };
         let files = rot.file.inodes(&self.names);
@@ -154,8 +153,8 @@ impl FileSystem {
     }
 }
 
-/// How many bytes of a file were certainly durable. For a segment of the log, the next segment says
-/// so, or the segment itself.
+/// How many bytes of a file were certainly durable. For a log segment, the header of the next
+/// segment records that; the last segment records it in its batches.
 fn durable_len(kind: FileKind, content: &[u8], next: Option<&[u8]>) -> usize {
     match (kind, next) {
         (FileKind::Log, Some(next)) => read_u64(next, segment::PREV_END_OFFSET) as usize,
@@ -164,18 +163,13 @@ fn durable_len(kind: FileKind, content: &[u8], next: Option<&[u8]>) -> usize {
     }
 }
 
-/// The newest snapshots that a segment of the log names, oldest first, each by term and index.
-pub(super) fn snapshot_marks(segment: &[u8]) -> Vec<(u64, u64)> {
-    segment::snapshot_marks(segment)
-}
-
 fn read_u64(bytes: &[u8], at: usize) -> u64 {
     let bytes = bytes.get(at..at + 8).and_then(|bytes| bytes.try_into().ok());
     bytes.map_or(0, u64::from_le_bytes)
 }
 
-/// The format of a segment, as far as it shows what was durable.
-mod segment {
+/// A parser for the parts of a log segment that show what was durable.
+pub(super) mod segment {
     use super::read_u64;
 
     const HEADER_BYTES: usize = 256;
@@ -187,7 +181,7 @@ mod segment {
     const BATCH_HEADER: usize = 32;
     const MARK_OFFSET: usize = 16;
     const RECORD_HEADER: usize = 12;
-    /// The kinds of records that name a snapshot: the member's own, or one from the leader.
+    /// The kinds of records that mark a snapshot: saved locally, or installed from the leader.
     const SAVED: u8 = 3;
     const INSTALLED: u8 = 4;
 
@@ -198,7 +192,8 @@ mod segment {
     /// The highest offset up to which a batch in the segment claims that the segment was durable.
     pub(super) fn durable_mark(file: &[u8]) -> usize {
         let salt = read_u64(file, SALT_OFFSET);
-        let (mut at, mut mark) = (HEADER_BYTES, HEADER_BYTES.min(file.len()));
+        let mut at = HEADER_BYTES;
+        let mut mark = HEADER_BYTES.min(file.len());
         while let Some(len) = batch_len(file, at, salt) {
             mark = mark.max(read_u64(file, at + MARK_OFFSET) as usize);
             at += len;
@@ -206,13 +201,14 @@ mod segment {
         mark
     }
 
-    /// The snapshots that the header and the batches name, oldest first. The log does not reach back
-    /// to what was before a snapshot from the leader.
-    pub(super) fn snapshot_marks(file: &[u8]) -> Vec<(u64, u64)> {
+    /// The term and index of each snapshot that the header and the batches mark, oldest first. An
+    /// installed snapshot discards all earlier ones, because the log does not reach back to them.
+    pub(crate) fn snapshot_marks(file: &[u8]) -> Vec<(u64, u64)> {
         let mark = |at: usize| (read_u64(file, at), read_u64(file, at + 8));
         let count = read_u64(file, MARKS_OFFSET).min(3) as usize;
         let mut marks: Vec<_> = (0..count).map(|n| mark(MARKS_OFFSET + 8 + 16 * n)).collect();
-        let (mut at, salt) = (HEADER_BYTES, read_u64(file, SALT_OFFSET));
+        let salt = read_u64(file, SALT_OFFSET);
+        let mut at = HEADER_BYTES;
         while let Some(len) = batch_len(file, at, salt) {
             let end = at + BATCH_HEADER + read_u32(file, at + 8).unwrap_or(0) as usize;
             let mut record = at + BATCH_HEADER;

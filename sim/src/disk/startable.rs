@@ -1,21 +1,21 @@
-//! Judges from outside whether damage can keep a member from starting.
+//! Decides, independently of the core, whether corruption may prevent a member from starting.
 //!
-//! A start needs the whole log and the identity. Of the newest two snapshots that the log names, one
-//! is enough, with its segments: the log reaches back to both.
+//! A start needs the whole log and the identity file. It also needs one of the two newest snapshots
+//! that the log marks, with its segments: the log reaches back to both.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::file::File;
-use super::rot::{FileKind, snapshot_marks};
+use super::rot::{FileKind, segment::snapshot_marks};
 use super::system::{FileSystem, Inode};
 
 /// How many snapshots a member can start from.
 const USABLE_SNAPSHOTS: usize = 2;
 
 impl FileSystem {
-    /// Whether so much is damaged here, or was read wrongly by the last process, that a member may
-    /// refuse to start.
+    /// Whether enough is corrupt, or was misread by the last process, that a member may refuse to
+    /// start.
     pub(crate) fn may_refuse_start(&self) -> bool {
         let needed =
             [FileKind::Log, FileKind::Identity].map(|kind| kind.inodes(&self.names)).concat();
@@ -42,8 +42,8 @@ impl FileSystem {
         })
     }
 
-    /// The segments that are here, and whose IDs are somewhere in the snapshot at `path`. This does not
-    /// depend on the core's reader of manifests.
+    /// The existing segments whose IDs occur anywhere in the snapshot at `path`. The search is
+    /// independent of the core's manifest parser.
     fn segments_of(&self, path: &str) -> impl Iterator<Item = &Arc<str>> {
         let id = |path: &str| {
             let name = path.strip_prefix("quorate/segments/")?.strip_suffix(".seg")?;

@@ -20,17 +20,17 @@ use quorate_core::base::digest::Digest;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Inode(u64);
 
-/// The system's messages for the errors that a run brings about.
+/// The operating system's messages for the errors that a run injects.
 pub(crate) const NO_SPACE: &str = "no space left on device";
 /// See [`NO_SPACE`].
 pub(crate) const NO_FILES: &str = "too many open files";
 /// See [`NO_SPACE`].
 pub(crate) const IO_ERROR: &str = "input/output error";
 
-/// Who has run out of file descriptors.
+/// The scope of a file descriptor shortage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FdExhaustion {
-    /// Nobody.
+    /// No shortage.
     #[default]
     None,
     /// The running process, which can still read.
@@ -49,23 +49,22 @@ pub struct FileSystem {
     pub(super) durable_names: BTreeMap<Arc<str>, Inode>,
     pub(super) dirs: BTreeSet<Arc<str>>,
     pub(super) durable_dirs: BTreeSet<Arc<str>>,
-    /// Changes of directories since their last sync, in order.
+    /// Unsynced directory changes, in order.
     pub(super) pending: Vec<DirChange>,
     /// How many times each file is open.
     open: BTreeMap<Inode, u32>,
     locked: bool,
     full: bool,
     no_space: u64,
-    /// Who has run out of file descriptors.
     fd_exhaustion: FdExhaustion,
     failed_opens: u64,
     pub(super) misread: Option<Rot>,
     pub(super) misreads: u64,
-    /// The files that the last process has read wrongly.
+    /// The files that the last process misread.
     pub(super) misread_files: BTreeSet<Inode>,
 }
 
-/// A change of a directory that is not durable yet.
+/// A directory change that is not durable yet.
 #[derive(Clone, Debug)]
 pub(super) enum DirChange {
     Dir(Arc<str>),
@@ -75,7 +74,7 @@ pub(super) enum DirChange {
 }
 
 impl DirChange {
-    /// The directory whose sync makes it durable.
+    /// The directory whose sync makes the change durable.
     fn dir(&self) -> &str {
         match self {
             Self::Dir(path) | Self::Link(path, _) | Self::Unlink(path) => parent(path),
@@ -99,12 +98,12 @@ impl FileSystem {
         self.full = full;
     }
 
-    /// How many operations have found no space so far.
+    /// How many operations have failed for lack of space.
     pub const fn no_space_count(&self) -> u64 {
         self.no_space
     }
 
-    /// Takes away the file descriptors of a process or of the whole system, or gives them back.
+    /// Starts or ends a file descriptor shortage.
     pub const fn set_fd_exhaustion(&mut self, fd_exhaustion: FdExhaustion) {
         self.fd_exhaustion = fd_exhaustion;
     }
@@ -127,12 +126,12 @@ impl FileSystem {
         Ok(())
     }
 
-    /// The same for what a running process can do without a new descriptor.
+    /// Fails only in a system-wide shortage: for operations that need no new descriptor.
     fn check_system_fd(&mut self) -> Result<(), DiskError> {
         if self.fd_exhaustion == FdExhaustion::System { self.check_fd() } else { Ok(()) }
     }
 
-    /// Whether nothing here was ever durable.
+    /// Whether no file is durable.
     pub fn is_blank(&self) -> bool {
         self.durable_names.is_empty()
     }
@@ -162,10 +161,9 @@ impl FileSystem {
         }
     }
 
-    /// Replaces this directory with `other`. The free space and the counters stay.
+    /// Replaces this directory with `other`. The disk-full state and the counters stay.
     pub fn replace(&mut self, other: Self) {
-        let (full, no_space, misreads) = (self.full, self.no_space, self.misreads);
-        let (failed_opens, fd_exhaustion) = (self.failed_opens, self.fd_exhaustion);
+        let Self { full, no_space, misreads, failed_opens, fd_exhaustion, .. } = *self;
         *self = Self { full, no_space, misreads, failed_opens, fd_exhaustion, ..other };
     }
 
@@ -227,7 +225,7 @@ impl FileSystem {
         Ok(self.apply_misread(path, content).into())
     }
 
-    /// What a file holds, for a look from outside: no fault of reading strikes.
+    /// Reads a file for an oracle, without injecting read faults.
     pub fn peek(&self, path: &str) -> Option<Bytes> {
         let file = self.files.get(self.names.get(path)?)?;
         Some(file.content().into())
@@ -246,7 +244,8 @@ impl FileSystem {
         if self.names.contains_key(path) {
             return Err(error(DiskErrorKind::Other, "create: file exists"));
         }
-        let (path, inode): (Arc<str>, _) = (Arc::from(path), Inode(self.next_inode));
+        let path: Arc<str> = Arc::from(path);
+        let inode = Inode(self.next_inode);
         self.next_inode += 1;
         self.files.insert(inode, File::default());
         self.names.insert(path.clone(), inode);
@@ -308,7 +307,7 @@ impl FileSystem {
         Ok(())
     }
 
-    /// Cuts a file, or extends it with zeros.
+    /// Truncates a file, or extends it with zeros.
     pub fn truncate(&mut self, inode: Inode, len: u64) {
         if let Some(file) = self.files.get_mut(&inode) {
             file.resize(len);
@@ -322,8 +321,8 @@ impl FileSystem {
         }
     }
 
-    /// Lets a sync fail, and returns the error. The process still sees what it has written since
-    /// the last sync. On the disk, only a random part of that arrives.
+    /// Simulates a failed sync, and returns the error. The process still sees its unsynced writes,
+    /// but only a random subset reaches the disk.
     pub fn fail_sync(&mut self, inode: Option<Inode>, rng: &mut SimRng) -> DiskError {
         if let Some(file) = inode.and_then(|inode| self.files.get_mut(&inode)) {
             file.fail_sync(rng);
@@ -331,8 +330,8 @@ impl FileSystem {
         error(DiskErrorKind::Other, format!("sync: {IO_ERROR}"))
     }
 
-    /// Lets the sync of a directory fail, and returns the error. Its first changes may have become
-    /// durable; the others can still be lost.
+    /// Simulates a failed directory sync, and returns the error. A random prefix of the changes
+    /// becomes durable; the rest can still be lost.
     pub fn fail_sync_dir(&mut self, path: &str, rng: &mut SimRng) -> DiskError {
         let pending = std::mem::take(&mut self.pending);
         let here = pending.iter().filter(|change| change.dir() == path).count();
@@ -400,7 +399,7 @@ impl FileSystem {
         }
     }
 
-    /// Ends the process: releases its lock and closes its files.
+    /// Releases the lock of the process and closes its files.
     pub(super) fn end_process(&mut self) {
         self.locked = false;
         if self.fd_exhaustion == FdExhaustion::Process {

@@ -1,7 +1,7 @@
 //! The certificates of the hosts, for clusters with TLS.
 //!
-//! This needs no cryptography: a certificate names hosts, and a check passes or fails. A trouble
-//! concerns a single host for a while, and only connections that are made meanwhile.
+//! The model has no cryptography: a certificate names hosts, and verification passes or fails. A
+//! fault affects one host for a limited time, and only the connections made during that time.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +11,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::members;
 
-/// What is wrong with a certificate.
+/// A fault of a host's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CertFault {
-    /// It has expired.
+    /// The certificate has expired.
     Expired,
-    /// Its signer is not a trusted authority.
+    /// The certificate is not signed by a trusted CA.
     Unknown,
-    /// It is another host's certificate, with that host's key.
+    /// The host uses the certificate and key of another host.
     Of {
         /// The host.
         host: usize,
@@ -33,7 +33,7 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    /// Sets or ends the trouble with a host's certificate.
+    /// Sets or clears the fault of a host's certificate.
     pub fn set_fault(&mut self, host: usize, fault: Option<CertFault>) {
         match fault {
             Some(fault) => self.faults.insert(host, fault),
@@ -41,8 +41,8 @@ impl Certificates {
         };
     }
 
-    /// The TLS handshake of a connection, as the host `to` sees it. Returns the certificate that
-    /// `from` has shown.
+    /// Performs the TLS handshake from the view of the server `to`. Returns the certificate that
+    /// `from` presented.
     ///
     /// # Errors
     /// The check that failed, at either end.
@@ -54,13 +54,13 @@ impl Certificates {
     /// Checks a new connection between two hosts: both certificates must be valid.
     ///
     /// # Errors
-    /// The check that failed, in words.
+    /// A description of the failed check.
     pub fn verify_both(&self, from: usize, to: usize) -> Result<(), String> {
         let verify = |host| self.verify(host, &members::host_name(host));
         verify(to).and_then(|()| verify(from))
     }
 
-    /// The certificate that a host shows, or why others reject it.
+    /// The certificate that a host presents, or why its peers reject it.
     fn presented_by(&self, host: usize) -> Result<Certificate, String> {
         match self.faults.get(&host) {
             None => Ok(certificate_of(host)),
@@ -73,7 +73,7 @@ impl Certificates {
     /// Checks the certificate of a host that was addressed by the name or IP address `name`.
     ///
     /// # Errors
-    /// The check that failed, in words.
+    /// A description of the failed check.
     pub fn verify(&self, host: usize, name: &str) -> Result<(), String> {
         let certificate = self.presented_by(host)?;
         let url = Url::parse(&format!("{}://{name}:1", Scheme::Https.as_str()));
@@ -83,7 +83,8 @@ impl Certificates {
 }
 
 fn certificate_of(host: usize) -> Certificate {
-    let (name, address) = (members::host_name(host), members::host_address(host));
+    let name = members::host_name(host);
+    let address = members::host_address(host);
     Certificate { common_name: None, dns_names: vec![name], addresses: vec![address] }
 }
 

@@ -1,7 +1,7 @@
 //! A discovery service, as a joining member sees it: the keys below one token of the v2 API.
 //!
-//! It works correctly unless a [`DiscoveryFault`] is set. It has no clock: a waiting call is answered
-//! after a later call has changed something.
+//! The service works correctly unless a [`DiscoveryFault`] is set. It has no clock: a long poll
+//! completes when a later call registers a member.
 
 mod reply;
 
@@ -17,34 +17,33 @@ use serde::{Deserialize, Serialize};
 use crate::members::token_path;
 use crate::options::Options;
 
-/// What is wrong with the service.
+/// A fault of the discovery service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DiscoveryFault {
-    /// It answers late: by this many milliseconds.
+    /// Responses are delayed by this many milliseconds.
     Slow(u64),
-    /// It answers with status 503 and does nothing.
+    /// Requests fail with status 503 and have no effect.
     Unavailable,
-    /// It carries out the request, but the answer is lost.
+    /// Requests take effect, but the responses are lost.
     LosesAnswers,
-    /// It answers as if it had stored a registration, but has not.
+    /// Registrations are acknowledged, but not stored.
     Forgets,
-    /// It lists each registration twice.
+    /// Each registration is listed twice.
     Duplicates,
 }
 
 /// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Handled {
-    /// The answer, and how many milliseconds later than usual it comes.
+    /// The response, and its extra delay in milliseconds.
     Ready(CallResponse, u64),
-    /// It was carried out, but the answer is lost.
+    /// The call took effect, but the response is lost.
     Lost,
-    /// It waits for a change. The answer comes from [`Discovery::take_ready`] under this number.
+    /// A long poll. [`Discovery::take_ready`] returns its response under this number.
     Pending(u64),
 }
 
-/// A registration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Registration {
     value: String,
@@ -83,7 +82,7 @@ impl Discovery {
         Self::new(token_path(options), Some(&options.discovery_size().to_string()))
     }
 
-    /// Sets or ends the trouble.
+    /// Sets or clears the fault.
     pub const fn set_fault(&mut self, fault: Option<DiscoveryFault>) {
         self.fault = fault;
     }
@@ -131,20 +130,13 @@ impl Discovery {
         members.iter().take(size).filter_map(|(_, key)| MemberId::parse_hex(key)).collect()
     }
 
-    /// The waiting calls that were answered by a registration since the last time.
+    /// Removes the long polls that a registration has completed, and returns their responses.
     pub fn take_ready(&mut self) -> Vec<(u64, CallResponse)> {
-        let ready: Vec<(u64, u64)> = self
-            .waiting
-            .iter()
-            .filter(|(_, from)| **from <= self.index)
-            .map(|(n, f)| (*n, *f))
+        let responses: Vec<_> = (self.waiting.iter())
+            .filter_map(|(number, from)| Some((*number, self.event_since(*from)?)))
             .collect();
-        let mut responses = Vec::new();
-        for (number, from) in ready {
-            if let Some(response) = self.event_since(from) {
-                self.waiting.remove(&number);
-                responses.push((number, response));
-            }
+        for (number, _) in &responses {
+            self.waiting.remove(number);
         }
         responses
     }

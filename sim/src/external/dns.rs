@@ -1,7 +1,7 @@
 //! DNS, as each host sees it through its own resolver.
 //!
-//! There is one zone. Troubles concern single resolvers, for a while. So records appear late,
-//! differ between hosts, change to and fro, or are missing.
+//! There is one zone. A fault affects one resolver for a limited time. So records appear late,
+//! differ between hosts, flap, or are missing.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -9,28 +9,28 @@ use std::net::{IpAddr, Ipv4Addr};
 use quorate_core::base::dns::{DnsError, DnsQuery, DnsRecords, DnsResult, SrvRecord};
 use serde::{Deserialize, Serialize};
 
-/// What is wrong with a resolver.
+/// A fault of a resolver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DnsFault {
     /// No name exists yet.
     Absent,
-    /// The servers fail.
+    /// Queries fail with a server error.
     Server,
-    /// Nobody answers.
+    /// Queries time out.
     Silent,
-    /// All answers come from another zone: wrong addresses, other targets.
+    /// All records come from another zone: wrong addresses, other targets.
     Other,
-    /// Every second answer comes from another zone, beginning with the first.
+    /// Every second result comes from another zone, beginning with the first.
     Flips,
     /// Each service lacks one record, a different one on each host. Hosts without a record of their
     /// own see all records.
     Partial,
-    /// The records of services have wrong ports.
+    /// The SRV records have wrong ports.
     Ports,
-    /// Records for TLS exist beside those without, or the other way round.
+    /// SRV records exist both with and without TLS.
     Tls,
-    /// This host has no address record.
+    /// The target has no address record.
     Unresolved {
         /// The host.
         target: usize,
@@ -41,6 +41,9 @@ pub enum DnsFault {
 pub const DOMAIN: &str = "cluster";
 const SRV: &str = "_etcd-server._tcp.cluster";
 const SRV_TLS: &str = "_etcd-server-ssl._tcp.cluster";
+
+/// The timeout of a resolver, in nanoseconds.
+const RESOLVER_TIMEOUT: u64 = 5_000_000_000;
 
 /// The zone, and the resolvers of all hosts.
 #[derive(Debug, Default)]
@@ -69,7 +72,7 @@ impl Dns {
             }
             let number = u8::try_from(host).expect("few hosts");
             let mut addresses = vec![IpAddr::from([10, 0, 0, number])];
-            // Some hosts have a second address, which only they themselves ask for.
+            // Some hosts have a second address, which only they look up.
             addresses.extend((host % 2 == 1).then(|| IpAddr::from([10, 1, 0, number])));
             dns.set(DnsQuery::Addresses(name.into()), DnsRecords::Addresses(addresses));
         }
@@ -83,18 +86,18 @@ impl Dns {
         self.zone.insert(query, records);
     }
 
-    /// Sets or ends the trouble with a host's resolver.
+    /// Sets or clears the fault of a host's resolver.
     pub fn set_fault(&mut self, host: usize, fault: Option<DnsFault>) {
         self.resolvers.entry(host).or_default().fault = fault;
     }
 
-    /// Whether the resolver of a host does not answer.
-    pub fn is_silent(&self, host: usize) -> bool {
-        let resolver = self.resolvers.get(&host);
-        resolver.is_some_and(|resolver| resolver.fault == Some(DnsFault::Silent))
+    /// The latency of a query on a host, in nanoseconds: the network delay, or a timeout.
+    pub fn latency(&self, host: usize, network_delay: u64) -> u64 {
+        let fault = self.resolvers.get(&host).and_then(|resolver| resolver.fault);
+        if fault == Some(DnsFault::Silent) { RESOLVER_TIMEOUT } else { network_delay }
     }
 
-    /// The answer of a host's resolver, and whether it differs from the zone.
+    /// Resolves a query on a host. Also returns whether the result differs from the zone.
     pub fn resolve(&mut self, host: usize, query: &DnsQuery) -> (DnsResult, bool) {
         let correct = self.zone.get(query).cloned().ok_or(DnsError::Absent);
         let resolver = self.resolvers.entry(host).or_default();
@@ -135,9 +138,8 @@ fn is_address_of(query: &DnsQuery, host: usize) -> bool {
     matches!(query, DnsQuery::Addresses(name) if **name == format!("n{host}"))
 }
 
-/// Removes one server, a different one on each host. Two hosts that lacked the same server would
-/// rightly form a smaller cluster. There are only as many ways to remove one as there are servers,
-/// so other hosts see them all.
+/// Removes one SRV record, a different one on each host: two hosts that lacked the same record
+/// would legitimately form a smaller cluster. Hosts beyond the number of records see all of them.
 fn without_one(records: DnsRecords, host: usize) -> DnsRecords {
     match records {
         DnsRecords::Services(mut services) => {
@@ -229,7 +231,8 @@ mod tests {
     fn wrong_zone_is_returned_always_or_alternately() {
         let mut dns = Dns::new(3, 3, false);
         let all = |texts: [&str; 2]| Ok(texts.map(str::to_owned).to_vec());
-        let (right, wrong) = (all(["10.0.0.1", "10.1.0.1"]), all(["10.9.9.1", "10.9.9.1"]));
+        let right = all(["10.0.0.1", "10.1.0.1"]);
+        let wrong = all(["10.9.9.1", "10.9.9.1"]);
         dns.set_fault(0, Some(DnsFault::Other));
         assert_eq!(
             [addresses(&mut dns, 0), addresses(&mut dns, 0)],

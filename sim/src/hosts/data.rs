@@ -1,5 +1,4 @@
-//! Changes that operators and faults make to the data of hosts behind the back of their processes,
-//! and to the lists of members that the processes start with.
+//! Faults that change a host's data directory or the member list that its process starts with.
 
 use super::faults::{FaultEvent, Hosts, WorldParts};
 use super::{DataLoss, HostState};
@@ -7,13 +6,13 @@ use crate::disk::FileSystem;
 use crate::disk::rot::Rot;
 use crate::plan::{Crash, WrongList};
 
-/// Whether the cluster survives if this host loses its data for good.
+/// Whether the cluster survives if this host loses its data permanently.
 fn may_lose(world: &mut impl Hosts, host: usize) -> bool {
     let WorldParts { host_states, oracles, .. } = world.parts();
     host_states.may_lose(host, oracles)
 }
 
-/// Damages data on the disk of a host.
+/// Corrupts data on the disk of a host.
 pub(super) fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot) {
     if may_lose(world, host) && world.files(host).corrupt(rot) {
         let WorldParts { host_states, stats, .. } = world.parts();
@@ -23,16 +22,15 @@ pub(super) fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot) {
     }
 }
 
-/// Deletes all data of a host. A member that was added is wiped only once the log has its name.
-/// Before that, it does not count; it may then come as if for the first time, if the members that
-/// met it are gone.
+/// Deletes all data of a host. An added member is wiped only after the log has its name. Before
+/// that, it may legitimately join as if for the first time, if the peers that met it are gone.
 pub(super) fn wipe(world: &mut impl Hosts, host: usize, down_us: u64) {
     let WorldParts { options, host_states, oracles, .. } = world.parts();
     if !host_states[host].is_initial() && !host_states[host].published {
         return;
     }
     let may_end = options.wipe_most > 0 && host_states.may_lose_quorum(host, oracles);
-    // In a cluster of one, no other member can tell it that it has existed before.
+    // In a single-member cluster, no peer can tell the member that it existed before.
     if options.members == 1 && host_states[host].is_initial() {
         return;
     }
@@ -46,7 +44,7 @@ pub(super) fn wipe(world: &mut impl Hosts, host: usize, down_us: u64) {
     stats.wiped += 1;
 }
 
-/// Keeps a copy of a host's data.
+/// Saves a copy of a host's data directory.
 pub(super) fn back_up(world: &mut impl Hosts, host: usize) {
     if is_healthy(&world.parts().host_states[host]) && !world.parts().host_states.is_swapped(host) {
         let backup = world.files(host).durable_copy();
@@ -54,8 +52,8 @@ pub(super) fn back_up(world: &mut impl Hosts, host: usize) {
     }
 }
 
-/// Returns a host to its earlier copy, if the others are a quorum without it: they have to bring it
-/// back.
+/// Restores a host from its earlier copy, if the other members form a quorum without it: they
+/// must help it recover.
 pub(super) fn restore(world: &mut impl Hosts, host: usize, down_us: u64) {
     let WorldParts { host_states, oracles, .. } = world.parts();
     let configs = oracles.ledger().configurations();
@@ -66,13 +64,13 @@ pub(super) fn restore(world: &mut impl Hosts, host: usize, down_us: u64) {
     if let Some(backup) = world.parts().host_states[host].backup.take() {
         replace(world, host, backup, down_us);
         let WorldParts { host_states, oracles, stats, .. } = world.parts();
-        (host_states[host].data_lost, host_states[host].recovered) = (true, false);
+        host_states[host].mark_data_lost();
         oracles.on_restore(host);
         stats.restored += 1;
     }
 }
 
-/// Whether the member of a host has its own data, and is at the URL that the others know.
+/// Whether the member of a host has its data, and is reachable at the URL that its peers know.
 fn is_healthy(host_state: &HostState) -> bool {
     host_state.assigned.is_some()
         && host_state.formed
@@ -88,12 +86,12 @@ fn replace(world: &mut impl Hosts, host: usize, data: FileSystem, down_us: u64) 
 }
 
 /// Swaps the directories of two members.
-pub(super) fn swap(world: &mut impl Hosts, (a, b): (usize, usize), down_us: u64, length_us: u64) {
+pub(super) fn swap(world: &mut impl Hosts, a: usize, b: usize, down_us: u64, length_us: u64) {
     let by_srv = world.parts().options.srv > 0;
     let host_states = world.parts().host_states;
     let valid = a.max(b) < host_states.count() && a != b && host_states.swapped.is_none();
-    // The list of DNS has no names. So if a process publishes its name on the directory of another, that
-    // one cannot start under its own name later.
+    // A member list from DNS has no names. So if a process publishes its name from another member's
+    // directory, that member can no longer start under its real name.
     let is_named = |host: usize| !by_srv || host_states[host].published;
     let is_intact = |host: usize| {
         is_healthy(&host_states[host]) && !host_states[host].data_lost && is_named(host)
@@ -103,14 +101,14 @@ pub(super) fn swap(world: &mut impl Hosts, (a, b): (usize, usize), down_us: u64,
     }
     host_states.swapped = Some((a, b));
     world.parts().stats.swapped += 1;
-    exchange(world, (a, b), down_us);
+    exchange(world, a, b, down_us);
     world.schedule_fault(down_us + length_us, FaultEvent::SwapBack);
 }
 
 /// Gives each of the two hosts its own directory back.
 pub(super) fn swap_back(world: &mut impl Hosts) {
     if let Some((a, b)) = world.parts().host_states.swapped.take() {
-        exchange(world, (a, b), 0);
+        exchange(world, a, b, 0);
         for host in [a, b] {
             world.parts().host_states[host].permanent_exits = 0;
             if !world.is_running(host) {
@@ -121,10 +119,11 @@ pub(super) fn swap_back(world: &mut impl Hosts) {
 }
 
 /// Stops the processes of two hosts and exchanges their directories.
-fn exchange(world: &mut impl Hosts, (a, b): (usize, usize), down_us: u64) {
+fn exchange(world: &mut impl Hosts, a: usize, b: usize, down_us: u64) {
     restart(world, a, down_us);
     restart(world, b, down_us);
-    let (data_a, data_b) = (world.files(a).durable_copy(), world.files(b).durable_copy());
+    let data_a = world.files(a).durable_copy();
+    let data_b = world.files(b).durable_copy();
     world.files(a).replace(data_b);
     world.files(b).replace(data_a);
     let WorldParts { host_states, oracles, .. } = world.parts();
@@ -136,8 +135,8 @@ fn exchange(world: &mut impl Hosts, (a, b): (usize, usize), down_us: u64) {
 /// Gives a host a wrong list of members, and restarts its process.
 pub(super) fn break_list(world: &mut impl Hosts, host: usize, list: WrongList, down_us: u64) {
     let host_states = world.parts().host_states;
-    // A single member with a wrong list, or two members with the same one, may rightly form a
-    // cluster from it.
+    // A single member with a wrong list, or two members with the same wrong list, may legitimately
+    // form a cluster from it.
     let alone = host_states.others(host).all(|other| !other.is_initial());
     let is_first = host_states[host].is_initial();
     if alone || !is_first || host_states.others(host).any(|other| other.wrong_list.is_some()) {

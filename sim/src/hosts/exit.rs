@@ -1,5 +1,5 @@
-//! Judges how processes end: whether one had a reason to end by itself, and whether its message
-//! names the remedy.
+//! The `explained_exit` oracle: a process exits only for a reason that the simulator injected, and
+//! its message names the remedy.
 
 use quorate_core::base::disk::{DiskErrorKind, OpResult};
 use quorate_core::base::error::Refusal;
@@ -8,30 +8,31 @@ use quorate_core::interface::Exit;
 
 use super::{DataLoss, HostState, HostStates};
 use crate::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE};
+use crate::options::Options;
 use crate::oracle::configurations::ConfigHistory;
 use crate::oracle::{Kind, Violation};
-use crate::plan::WrongList;
+use crate::plan::{Crash, WrongList};
 use crate::stats::Stats;
 
-/// What a process has met that can explain its end.
+/// The faults that a process has encountered and that can explain its exit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ExitReasons {
-    /// Whether an operation found no space or no file descriptor. Once the process has decided how
-    /// to start, this explains an end only until its next turn.
+    /// Whether an operation found no space or no file descriptor. After the boot decision, this
+    /// explains an exit only until the next turn of the process.
     lacks_space: bool,
     /// Whether the node knows of a failed operation.
     must_halt: bool,
     /// Whether the process has not yet decided how to start.
     booting: bool,
-    /// What is wrong with the list of members that it started with.
+    /// The error in the member list that the process started with.
     wrong_list: Option<WrongList>,
-    /// Whether its resolver gave a wrong answer, or none.
+    /// Whether a DNS lookup failed or returned wrong records.
     bad_dns: bool,
-    /// The directory as the process found it, if that may be damaged.
+    /// The directory as the process found it, if it may be corrupt.
     dir_state: Option<DirState>,
 }
 
-/// A directory that may be damaged, before a process used it.
+/// The state of a possibly corrupt directory before a process used it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DirState {
     /// The digest of its content.
@@ -40,21 +41,21 @@ pub(crate) struct DirState {
     misreads: u64,
 }
 
-/// A process that has ended by itself.
+/// A process that has exited without being killed.
 #[derive(Debug)]
 pub(crate) struct ProcessExit<'a> {
     pub(crate) host: usize,
     pub(crate) exit: &'a Exit,
     /// Whether an operator asked it to stop.
     pub(crate) stop_requested: bool,
-    /// The data that it has left behind.
+    /// The data directory that it left.
     pub(crate) files: &'a FileSystem,
 }
 
-/// What happens to a host after its process has ended by itself.
+/// What happens to a host after its process has exited.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ExitAction {
-    /// Whether the process ended because its member was removed.
+    /// Whether the process exited because its member was removed.
     pub(crate) removed: bool,
     /// Whether the supervisor starts it again.
     pub(crate) restart: bool,
@@ -67,11 +68,11 @@ enum RefusalCause {
     Wiped,
     /// The member was not added, or not under its URL, or no member confirmed it.
     Join,
-    /// The process is a duplicate: its member runs on another host.
+    /// The process is a twin: its member runs on another host.
     Twin,
     /// The list of members was wrong.
     WrongList,
-    /// The resolver gave a wrong answer, or none.
+    /// A DNS lookup failed or returned wrong records.
     Dns,
     /// The data is damaged.
     Corruption,
@@ -90,14 +91,17 @@ impl HostState {
 impl ExitReasons {
     /// The reasons of a process that starts on this host, with this directory.
     pub(crate) fn new(host_state: &HostState, files: &FileSystem) -> Self {
-        let dir_state = host_state.suspect_dir(files);
-        let wrong_list = host_state.wrong_list;
-        let (lacks_space, must_halt, booting, bad_dns) = (false, false, true, false);
-        Self { lacks_space, must_halt, booting, wrong_list, bad_dns, dir_state }
+        Self {
+            lacks_space: false,
+            must_halt: false,
+            booting: true,
+            wrong_list: host_state.wrong_list,
+            bad_dns: false,
+            dir_state: host_state.suspect_dir(files),
+        }
     }
 
-    /// Records a change behind the back of the process. It matters only until the process has
-    /// decided how to start.
+    /// Records that a fault corrupted the directory. That matters only before the boot decision.
     pub(crate) fn on_corruption(&mut self, host_state: &HostState, files: &FileSystem) {
         if self.booting {
             // Earlier misreads are still a reason to refuse.
@@ -110,12 +114,12 @@ impl ExitReasons {
         }
     }
 
-    /// Records a DNS lookup; `wrong` says whether the answer was false.
+    /// Records a DNS lookup; `wrong` says whether the result differed from the zone.
     pub(crate) const fn on_lookup(&mut self, wrong: bool) {
         self.bad_dns |= wrong;
     }
 
-    /// Records what the process reported.
+    /// Records a log event of the process.
     pub(crate) const fn on_note(&mut self, note: &Note) {
         if matches!(note, Note::BootDecided { .. }) {
             self.booting = false;
@@ -124,7 +128,7 @@ impl ExitReasons {
         }
     }
 
-    /// Records that the process has had a turn and goes on. A running member tolerates a full disk.
+    /// Records that the process survived a turn. A running member tolerates a full disk.
     pub(crate) const fn on_turn(&mut self) {
         self.lacks_space &= self.booting;
     }
@@ -137,16 +141,21 @@ impl ExitReasons {
         }
     }
 
-    /// Whether the process ends because of a failed operation, and says so.
+    /// Whether the refusal names a disk error that the process has encountered.
     fn explains(&self, refusal: &Refusal) -> bool {
         let mentions = |cause: &str| refusal.message.contains(cause);
         self.lacks_space && (mentions(NO_SPACE) || mentions(NO_FILES))
             || self.must_halt && mentions(IO_ERROR)
     }
 
-    /// Whether the process must end at its next turn.
+    /// Whether the process must exit at its next turn.
     pub(crate) const fn must_halt(&self) -> bool {
         self.must_halt
+    }
+
+    /// How the process terminates when it halts: a failed sync may also cost the machine its power.
+    pub(crate) const fn crash_kind(&self, options: &Options) -> Crash {
+        if self.must_halt && options.sync_error_kills == 0 { Crash::Power } else { Crash::Kill }
     }
 
     /// Whether the process has a wrong list of members.
@@ -182,10 +191,10 @@ impl ExitReasons {
 }
 
 impl HostStates {
-    /// Judges the end of a process that ended by itself, and decides what happens to the host.
+    /// Checks that an exit is explained, and decides what happens to the host.
     ///
     /// # Errors
-    /// The process had no reason to end like that.
+    /// The process had no reason for this exit.
     pub(crate) fn on_exit(
         &mut self,
         process: &ProcessExit<'_>,
@@ -208,7 +217,7 @@ impl HostStates {
                 stats.files_refused += u64::from(lacks_files);
                 true
             }
-            // All members are of one release.
+            // All members run the same release, so a version mismatch explains nothing.
             Exit::Refused(refusal)
                 if refusal.hints.iter().any(|hint| hint.contains(" reports 3.")) =>
             {
@@ -230,7 +239,8 @@ impl HostStates {
         if explained {
             return Ok(ExitAction { removed, restart: host_state.should_restart(removed) });
         }
-        let (oracle, detail) = ("explained_exit", format!("{exit:?}"));
+        let detail = format!("{exit:?}");
+        let oracle = "explained_exit";
         Err(Violation { kind: Kind::Crash, oracle, node: Some(host), index: None, detail })
     }
 }
@@ -254,7 +264,6 @@ mod tests {
     use quorate_core::base::id::{ClusterId, MemberId};
 
     use super::*;
-    use crate::options::Options;
 
     /// Whether these reasons explain a fault.
     fn is_explained(reasons: &ExitReasons, cause: &str) -> bool {
@@ -273,7 +282,7 @@ mod tests {
 
     #[test]
     fn disk_error_explains_only_an_exit_that_mentions_it() {
-        let mut reasons = ExitReasons::new(&HostState::vacant(), &FileSystem::default());
+        let mut reasons = ExitReasons::new(&HostState::default(), &FileSystem::default());
         reasons.on_disk_result(&disk_error(DiskErrorKind::NoFiles));
         assert!(is_explained(&reasons, NO_FILES));
         assert!(!is_explained(&reasons, IO_ERROR));
@@ -285,18 +294,19 @@ mod tests {
     #[test]
     fn full_disk_explains_only_an_immediate_exit() {
         let is_explained = |reasons: &ExitReasons| is_explained(reasons, NO_SPACE);
-        let mut reasons = ExitReasons::new(&HostState::vacant(), &FileSystem::default());
+        let mut reasons = ExitReasons::new(&HostState::default(), &FileSystem::default());
         assert!(!is_explained(&reasons));
         reasons.on_disk_result(&disk_error(DiskErrorKind::NoSpace));
         reasons.on_turn();
-        assert!(is_explained(&reasons), "it has not decided yet who it is");
-        let (member, cluster) = (MemberId(1), ClusterId(1));
+        assert!(is_explained(&reasons), "the process is still booting");
+        let member = MemberId(1);
+        let cluster = ClusterId(1);
         reasons.on_note(&Note::BootDecided { member, cluster, restart: false });
         assert!(!is_explained(&reasons));
         reasons.on_disk_result(&disk_error(DiskErrorKind::NoSpace));
         assert!(is_explained(&reasons));
         reasons.on_turn();
-        assert!(!is_explained(&reasons), "it had its turn");
+        assert!(!is_explained(&reasons), "the process survived a turn");
         reasons.on_disk_result(&disk_error(DiskErrorKind::Other));
         reasons.on_turn();
         assert!(reasons.explains(&Refusal::new(IO_ERROR)), "a sync has failed");

@@ -1,4 +1,4 @@
-//! Carries out the faults of the plan at their times, in both worlds.
+//! Injects the faults of the plan at their scheduled times, in both worlds.
 
 use quorate_core::interface::MembersRequest;
 
@@ -13,19 +13,19 @@ use crate::stats::Stats;
 use super::membership::{self, ChangeResult};
 use super::{HostStates, data};
 
-/// A crash that waits for its moment.
+/// A crash that is armed for a particular [`Moment`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingCrash {
     pub(crate) by: Crash,
     pub(crate) down_us: u64,
 }
 
-/// An event of the plan that comes later by itself.
+/// A scheduled event that starts or ends a fault.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum FaultEvent {
-    /// The fault with this number in the plan strikes.
+    /// Injects the fault with this index in the plan.
     Inject(usize),
-    /// A cut of the network ends.
+    /// A network cut heals.
     Heal(u64),
     /// A disk has space again.
     FreeSpace(usize),
@@ -37,18 +37,18 @@ pub(crate) enum FaultEvent {
     FixDns(usize),
     /// The certificate of a host is valid again.
     FixCertificate(usize),
-    /// The change of the membership with this number is requested from another member.
+    /// The membership change with this number is retried at another member.
     RetryChange(usize),
     /// Swapped directories are swapped back.
     SwapBack,
-    /// The duplicate on a host ends.
+    /// The twin on a host is stopped.
     StopTwin(usize),
     /// The discovery service works again.
     FixDiscovery,
 }
 
 impl FaultEvent {
-    /// What distinguishes events in the digest of a run: a kind, and the host or fault concerned.
+    /// Identifies the event in the digest of a run: a kind, and the host or fault concerned.
     pub(crate) const fn digest_key(self) -> (u64, usize) {
         match self {
             Self::Inject(fault) => (14, fault),
@@ -80,26 +80,25 @@ pub(crate) struct WorldParts<'a> {
     pub(crate) in_liveness: bool,
 }
 
-/// What only a world can do to its hosts.
+/// The operations on hosts that each world implements for fault injection.
 pub(crate) trait Hosts {
     fn parts(&mut self) -> WorldParts<'_>;
 
-    /// Records that a fault strikes.
+    /// Adds an injected fault to the trace.
     fn record_fault(&self, fault: &Fault);
 
-    /// Schedules an event after so many microseconds.
+    /// Schedules an event after a delay.
     fn schedule_fault(&mut self, after_us: u64, event: FaultEvent);
 
     /// The data directory of a host.
     fn files(&mut self, host: usize) -> &mut FileSystem;
 
-    /// Whether a process runs on a host.
     fn is_running(&self, host: usize) -> bool;
 
-    /// Whether the process of a host is the leader, by its own notes.
+    /// Whether the process of a host last reported that it is the leader.
     fn is_leader(&self, host: usize) -> bool;
 
-    /// Ends the process of a host, if one runs.
+    /// Kills the process of a host, if one runs.
     fn kill_process(&mut self, host: usize, by: Crash);
 
     /// Cuts the power of a machine on which no process runs.
@@ -123,7 +122,7 @@ pub(crate) trait Hosts {
     /// Fills the disk of a host, or frees space. Returns whether that is a change.
     fn set_full(&mut self, host: usize, full: bool) -> bool;
 
-    /// Records that the directory of a host changed behind the back of its process.
+    /// Records that a fault corrupted the directory of a host.
     fn on_corruption(&mut self, host: usize);
 
     /// Whether the process of a host started with a wrong list of members.
@@ -132,20 +131,19 @@ pub(crate) trait Hosts {
     /// Draws a number below `bound`.
     fn random_index(&mut self, bound: usize) -> usize;
 
-    /// Requests a change of the membership from the process of a host. The answer goes to
-    /// [`told`](Injector::told) with this number, unless the process ends first.
+    /// Sends a membership change to the process of a host. The result goes to
+    /// [`Injector::on_change_result`] with this number, unless the process exits first.
     fn request_change(&mut self, host: usize, number: usize, request: MembersRequest);
 
-    /// Records a broken promise; the first one counts.
+    /// Records a violation. Only the first one of a run is reported.
     fn check(&mut self, verdict: Result<(), Violation>);
 
-    /// Sets or ends a failure of the discovery service.
+    /// Sets or clears the fault of the discovery service.
     fn set_discovery_fault(&mut self, fault: Option<discovery::DiscoveryFault>);
 }
 
-/// The faults that strike the hosts of either world.
+/// Fault injection, shared by both worlds.
 pub(crate) trait Injector: Hosts + Sized {
-    /// Schedules all faults.
     fn schedule_faults(&mut self) {
         let faults = &self.parts().plan.faults;
         let times: Vec<u64> = faults.iter().map(|planned| planned.at_us).collect();
@@ -154,7 +152,6 @@ pub(crate) trait Injector: Hosts + Sized {
         }
     }
 
-    /// Carries out a scheduled event.
     fn handle_fault_event(&mut self, event: FaultEvent) {
         match event {
             FaultEvent::Inject(number) => self.inject(number),
@@ -173,7 +170,7 @@ pub(crate) trait Injector: Hosts + Sized {
         }
     }
 
-    /// Carries out the fault with this number.
+    /// Injects the fault with this index in the plan.
     fn inject(&mut self, number: usize) {
         let parts = self.parts();
         let fault = parts.plan.faults[number].fault.clone();
@@ -241,18 +238,18 @@ pub(crate) trait Injector: Hosts + Sized {
                 self.schedule_fault(length_us, FaultEvent::FixDiscovery);
             }
             Fault::Wipe { host, down_us } => data::wipe(self, host, down_us),
-            Fault::Swap { hosts, down_us, length_us } => {
-                data::swap(self, hosts, down_us, length_us);
+            Fault::Swap { hosts: (a, b), down_us, length_us } => {
+                data::swap(self, a, b, down_us, length_us);
             }
             Fault::Twin { host, of, length_us } => {
-                membership::start_twin(self, host, of, length_us)
+                membership::start_twin(self, host, of, length_us);
             }
             Fault::Copy { host } => data::back_up(self, host),
             Fault::Restore { host, down_us } => data::restore(self, host, down_us),
         }
     }
 
-    /// Records the answer to the change of the membership with this number.
+    /// Records the result of the membership change with this number.
     fn on_change_result(&mut self, number: usize, result: ChangeResult) {
         membership::on_result(self, number, result);
     }
@@ -266,7 +263,7 @@ pub(crate) trait Injector: Hosts + Sized {
         self.schedule_fault(length_us, FaultEvent::Heal(number));
     }
 
-    /// Ends a process by a kill or a power loss, and schedules its next start.
+    /// Crashes a process by a kill or a power loss, and schedules its next start.
     fn crash(&mut self, host: usize, PendingCrash { by, down_us }: PendingCrash) {
         if self.is_running(host) {
             match by {
@@ -281,7 +278,7 @@ pub(crate) trait Injector: Hosts + Sized {
         }
     }
 
-    /// Ends all processes at once.
+    /// Crashes all processes at once.
     fn crash_all(&mut self, by: Crash, down_us: &[u64]) {
         self.parts().stats.all_down += 1;
         for host in 0..self.parts().host_states.count() {

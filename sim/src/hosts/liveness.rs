@@ -8,46 +8,46 @@ use quorate_core::state::v2::store::{Command, Verb};
 use super::faults::{FaultEvent, Injector, WorldParts};
 use crate::convergence::{MemberStatus, unconverged, unpromoted};
 use crate::machine::{Machine, ReadResponse};
-use crate::oracle::{Kind, Violation};
+use crate::oracle::Violation;
 use crate::plan::{Crash, Fault};
 use crate::workload::{Workload, request};
 
 /// What the liveness phase needs from a world.
 pub(crate) trait Liveness: Injector {
-    /// The state machine that its processes run.
+    /// The state machine that the processes run.
     type Node: Machine;
 
     /// Resumes the process of a host, if it is paused.
     fn resume_host(&mut self, host: usize);
 
-    /// Makes the clients stop waiting.
+    /// Aborts the pending requests of all clients.
     fn abort_requests(&mut self);
 
     /// Passes the node of a host and its published view to `f`, if a process runs there.
     fn inspect<T>(&self, host: usize, f: impl FnOnce(&Self::Node, Option<&View>) -> T)
     -> Option<T>;
 
-    /// The time by the clocks of a host.
+    /// Reads the clocks of a host.
     fn now(&self, host: usize) -> Now;
 
-    /// Compares the log and the state of a host with those of the others.
+    /// Compares the log and the state of a host with those of the other hosts.
     ///
     /// # Errors
-    /// The broken promise.
+    /// The violation, if they differ.
     fn check_converged(&mut self, host: usize) -> Result<(), Violation>;
 
-    /// What the clients do, and the checks on their answers.
+    /// The workloads, which generate client requests and check the responses.
     fn workloads(&mut self) -> &mut Vec<Box<dyn Workload>>;
 
     /// Whether a write was acknowledged since the faults ended, and whether a client is waiting.
     fn progress(&self) -> (bool, bool);
 
-    /// Describes a watch that lacks an event which its member has applied.
+    /// Describes a watch that has not received an event that its member has applied.
     fn missing_event(&self) -> Option<String>;
 }
 
 /// Ends the faults. Returns the hosts that stay healthy, or `None` if no quorum is left. In that
-/// case, the clients' answers are judged and the run ends.
+/// case, the client histories are checked and the run ends.
 pub(crate) fn begin(world: &mut impl Liveness) -> Option<Vec<usize>> {
     world.handle_fault_event(FaultEvent::SwapBack);
     let WorldParts { host_states, oracles, plan, network, stats, .. } = world.parts();
@@ -63,18 +63,15 @@ pub(crate) fn begin(world: &mut impl Liveness) -> Option<Vec<usize>> {
     healthy
 }
 
-/// Repairs all hosts, and starts the healthy ones. The others stay down or cut off.
+/// Repairs all hosts, and starts the healthy ones. The remaining hosts stay down or cut off.
 pub(crate) fn heal(world: &mut impl Liveness, healthy: &[usize]) {
     world.handle_fault_event(FaultEvent::FixDiscovery);
     for host in 0..world.parts().host_states.count() {
-        let repairs = [
-            FaultEvent::FreeSpace(host),
-            FaultEvent::FreeFds(host),
-            FaultEvent::FixList(host),
-            FaultEvent::FixDns(host),
-            FaultEvent::FixCertificate(host),
-        ];
-        repairs.into_iter().for_each(|later| world.handle_fault_event(later));
+        world.handle_fault_event(FaultEvent::FreeSpace(host));
+        world.handle_fault_event(FaultEvent::FreeFds(host));
+        world.handle_fault_event(FaultEvent::FixList(host));
+        world.handle_fault_event(FaultEvent::FixDns(host));
+        world.handle_fault_event(FaultEvent::FixCertificate(host));
         world.files(host).cancel_misread();
         if !healthy.contains(&host) {
             exclude_host(world, host);
@@ -108,15 +105,15 @@ pub(crate) fn statuses(world: &mut impl Liveness, healthy: &[usize]) -> Vec<Memb
     healthy.iter().map(status).collect()
 }
 
-/// The index up to which a host shows its applied state to readers. It shows an entry only once the
-/// promises made in the meantime are durable.
+/// The index up to which a host has published its applied state to readers. A member publishes an
+/// entry only once its preceding acknowledgements are durable.
 fn published_index(world: &mut impl Liveness, host: usize) -> u64 {
-    let applied = world.parts().oracles.applied_index(host);
+    let applied = world.parts().oracles.ledger().applied_index(host);
     let published = world.inspect(host, |_, view| view.map(|view| view.applied)).flatten();
     published.map_or(applied, |published| published.min(applied))
 }
 
-/// Describes what the quorum still lacks.
+/// Describes the first liveness condition that the quorum does not meet yet.
 pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> Option<String> {
     let quorum = statuses(world, healthy);
     let (progress, pending) = world.progress();
@@ -131,21 +128,19 @@ pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> O
         .or_else(|| overdue(world, healthy))
 }
 
-/// What the leader says about the learner on a host.
+/// The leader's reason for not promoting the learner on a host.
 fn promotion_blocker(world: &mut impl Liveness, healthy: &[usize], host: usize) -> Option<String> {
     let leader = healthy.iter().copied().find(|host| world.is_leader(*host))?;
     let learner = world.parts().host_states[host].assigned?;
     world.inspect(leader, |node, _| node.promotion_blocker(learner)).flatten()
 }
 
-/// The violation if the quorum has run out of time.
+/// The violation to report if the quorum does not converge in time.
 pub(crate) fn timeout_violation(healthy: &[usize], why: &str) -> Violation {
-    let (kind, node, index) = (Kind::Liveness, None, None);
-    let detail = format!("healthy members {healthy:?}: {why}");
-    Violation { kind, oracle: "liveness", node, index, detail }
+    Violation::liveness("liveness", format!("healthy members {healthy:?}: {why}"))
 }
 
-/// Describes what is overdue by the leader's clock, such as the expiry of a key.
+/// Describes an event that is overdue by the leader's clock, such as the expiry of a key.
 fn overdue(world: &mut impl Liveness, healthy: &[usize]) -> Option<String> {
     let leader = healthy.iter().copied().find(|host| world.is_leader(*host))?;
     let now = world.now(leader);
@@ -159,8 +154,8 @@ fn overdue(world: &mut impl Liveness, healthy: &[usize]) -> Option<String> {
     overdue
 }
 
-/// Judges the final state, once the healthy members have converged. Without healthy members, the
-/// clients' answers are judged alone.
+/// Checks the final state, once the healthy members have converged. Without healthy members, only
+/// the client histories are checked.
 pub(crate) fn finish(world: &mut impl Liveness, healthy: &[usize]) {
     super::membership::check_learners(world);
     for host in healthy {
@@ -179,7 +174,7 @@ pub(crate) fn finish(world: &mut impl Liveness, healthy: &[usize]) {
     world.check(verdict);
 }
 
-/// The answer of a host to a plain read.
+/// The response of a host to a plain read.
 fn plain_read<W: Liveness>(world: &W, host: usize, request: &Command) -> Option<ReadResponse> {
     world.inspect(host, |node, view| node.read(view, request)).flatten()
 }

@@ -1,5 +1,5 @@
-//! Operators that change the membership: they send requests to `/v2/members` as any client does,
-//! and start the members that they add.
+//! Simulated operators that change the membership: they send requests to `/v2/members` like any
+//! client, and start the members that they add.
 
 use std::collections::BTreeSet;
 
@@ -22,10 +22,10 @@ const MAX_ATTEMPTS: u32 = 3;
 /// How often an operator asks to promote a learner.
 const MAX_PROMOTE_ATTEMPTS: u32 = 10;
 
-/// The pause before another member receives the request.
+/// The delay before a request is retried at another member.
 const RETRY_DELAY_US: u64 = 1_000_000;
 
-/// The longest time until an added member starts.
+/// The maximum delay until an added member starts.
 const MAX_START_DELAY_US: u64 = 3_000_000;
 
 /// A change that an operator has requested.
@@ -34,7 +34,7 @@ pub(super) struct ChangeRequest {
     change: Change,
     request: MembersRequest,
     attempts: u32,
-    /// How many of the tries were refused.
+    /// How many of the attempts were refused.
     refused: u32,
 }
 
@@ -43,33 +43,28 @@ pub(super) struct ChangeRequest {
 pub(crate) enum ChangeResult {
     /// The change was made. If it added a member, this is its ID.
     Done(Option<MemberId>),
-    /// The change is not made.
+    /// The change was refused.
     Refused,
     /// The outcome is unknown.
     Unknown,
 }
 
-impl HostState {
-    /// How a process without data starts here.
-    fn first_start(
-        &self,
-        host: usize,
-        host_states: &HostStates,
-        configs: &ConfigHistory,
-    ) -> FirstStart {
-        let Some(join) = &self.join else {
-            return self.wrong_list.map_or(FirstStart::Bootstrap, FirstStart::WrongList);
+impl HostStates {
+    /// How a process without data starts on a host.
+    pub(super) fn first_start(&mut self, host: usize, configs: &ConfigHistory) -> FirstStart {
+        self.learn_ids(configs);
+        let Some(join) = &self[host].join else {
+            return self[host].wrong_list.map_or(FirstStart::Bootstrap, FirstStart::WrongList);
         };
         let mut own_url = join.real_url.clone();
         let mut list = Vec::new();
         for (number, (id, urls)) in configs.members().enumerate() {
             let Some(url) = urls.first() else { continue };
-            if self.assigned == Some(id) && join.url_kind == AddUrl::Home {
+            if self[host].assigned == Some(id) && join.url_kind == AddUrl::Home {
                 own_url = url.clone();
                 continue;
             }
-            let named =
-                host_states.all.iter().position(|host_state| host_state.assigned == Some(id));
+            let named = self.all.iter().position(|state| state.assigned == Some(id));
             let name = named.filter(|other| *other != host);
             list.push(match name {
                 Some(other) => format!("m{other}={url}"),
@@ -79,23 +74,12 @@ impl HostState {
         list.push(format!("m{host}={own_url}"));
         FirstStart::Join { list: list.join(","), auto: join.auto }
     }
-}
 
-impl HostStates {
-    /// How a process without data starts on a host.
-    pub(super) fn first_start(&mut self, host: usize, configs: &ConfigHistory) -> FirstStart {
-        self.learn_ids(configs);
-        self[host].first_start(host, self, configs)
-    }
-
-    /// Learns the IDs of added members, which it finds in the log by their URLs.
+    /// Finds the IDs of added members in the log, by their URLs.
     pub(super) fn learn_ids(&mut self, configs: &ConfigHistory) {
-        // A member that was there before is not the added one, even if the same URL was requested.
+        // An existing member is not the added one, even if the same URL was requested.
         let others: BTreeSet<MemberId> = self.all.iter().filter_map(|p| p.assigned).collect();
-        let unknown = |host_state: &&mut HostState| {
-            host_state.join.is_some() && host_state.assigned.is_none()
-        };
-        for host_state in self.all.iter_mut().filter(unknown) {
+        for host_state in self.all.iter_mut().filter(|state| state.assigned.is_none()) {
             let Some(join) = &host_state.join else { continue };
             let mut members = configs.members().filter(|(id, _)| !others.contains(id));
             let added = members.find(|(_, urls)| urls.contains(&join.url));
@@ -106,30 +90,25 @@ impl HostStates {
 
 /// Requests several changes at once.
 pub(super) fn request_changes(world: &mut impl Hosts, changes: &[Change]) {
-    for change in changes {
-        if let Some(request) = prepare_change(world, *change) {
+    for &change in changes {
+        if let Some(request) = prepare_change(world, change) {
             let WorldParts { host_states, stats, .. } = world.parts();
-            host_states.operations.push(ChangeRequest {
-                change: *change,
-                request,
-                attempts: 0,
-                refused: 0,
-            });
             stats.changes += 1;
-            let number = host_states.operations.len() - 1;
+            let number = host_states.add_operation(change, request);
             send_change(world, number);
         }
     }
 }
 
-/// Requests a change from some running member.
+/// Sends a change request to a random running member.
 pub(super) fn send_change(world: &mut impl Hosts, number: usize) {
     check_learners(world);
     let WorldParts { host_states, in_liveness, .. } = world.parts();
     if in_liveness {
         return;
     }
-    let (count, operation) = (host_states.count(), &mut host_states.operations[number]);
+    let count = host_states.count();
+    let operation = &mut host_states.operations[number];
     operation.attempts += 1;
     let request = operation.request.clone();
     let first = world.random_index(count);
@@ -167,10 +146,10 @@ pub(super) fn on_result(world: &mut impl Hosts, number: usize, result: ChangeRes
                 world.schedule_fault(RETRY_DELAY_US, FaultEvent::RetryChange(number));
             }
         }
-        // A late repetition could undo a newer update.
+        // A late retry could undo a newer update.
         (Change::Move { .. }, _) => {}
         (_, ChangeResult::Unknown) if attempts < MAX_ATTEMPTS => {
-            world.schedule_fault(RETRY_DELAY_US, FaultEvent::RetryChange(number))
+            world.schedule_fault(RETRY_DELAY_US, FaultEvent::RetryChange(number));
         }
         (Change::Add { host, .. }, ChangeResult::Refused)
             if host_states[host].assigned.is_none() =>
@@ -181,16 +160,14 @@ pub(super) fn on_result(world: &mut impl Hosts, number: usize, result: ChangeRes
     }
 }
 
-/// Has an operator ask to promote a learner, perhaps before it has started.
+/// Schedules an operator's request to promote a learner, possibly before the learner has started.
 fn schedule_promotion(world: &mut impl Hosts, change: Change, id: MemberId) {
-    let operations = &mut world.parts().host_states.operations;
-    let (number, request) = (operations.len(), MembersRequest::Promote { id });
-    operations.push(ChangeRequest { change, request, attempts: 0, refused: 0 });
+    let number = world.parts().host_states.add_operation(change, MembersRequest::Promote { id });
     let after_us = world.random_index(2 * MAX_START_DELAY_US as usize) as u64;
     world.schedule_fault(after_us, FaultEvent::RetryChange(number));
 }
 
-/// Checks that no member that was added as a learner has a vote, unless a request to promote it was
+/// Checks that a member added as a learner became a voter only after a promotion request that was
 /// not refused.
 pub(super) fn check_learners(world: &mut impl Hosts) {
     let WorldParts { host_states, oracles, .. } = world.parts();
@@ -211,7 +188,7 @@ pub(super) fn check_learners(world: &mut impl Hosts) {
     }
 }
 
-/// Checks that the log has an acknowledged change.
+/// Checks that an acknowledged change is in the committed log.
 fn check_committed(
     request: &MembersRequest,
     added: Option<MemberId>,
@@ -233,8 +210,8 @@ fn check_committed(
     Err(Violation::global("membership", detail))
 }
 
-/// The request for a change. `None` if the change makes no sense for its host, or if the cluster
-/// cannot spare the host.
+/// Builds the request for a change. Returns `None` if the change does not apply to its host, or if
+/// the cluster cannot spare the host.
 fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersRequest> {
     let WorldParts { options, host_states, oracles, plan, .. } = world.parts();
     let configs = oracles.ledger().configurations();
@@ -294,13 +271,19 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
 }
 
 impl HostStates {
+    /// Registers a change request, and returns its number.
+    fn add_operation(&mut self, change: Change, request: MembersRequest) -> usize {
+        self.operations.push(ChangeRequest { change, request, attempts: 0, refused: 0 });
+        self.operations.len() - 1
+    }
+
     /// The host whose URL an operator gives by mistake when it adds a member on this one.
     fn next_host(&self, host: usize) -> usize {
         (host + 1) % self.count()
     }
 
-    /// Whether the log would have two new members at one URL. A process there would run as the
-    /// first one that it hears of.
+    /// Whether the log would have two new members at one URL. A process there would run as
+    /// whichever member it learns of first.
     fn is_claimed(&self, host: usize, at: AddUrl) -> bool {
         let elsewhere = |host_state: &HostState| {
             host_state.join.as_ref().is_some_and(|j| j.url_kind == AddUrl::Elsewhere)
@@ -319,10 +302,10 @@ fn address_url(options: &Options, host: usize) -> Url {
     peer_url_at(options, &host_address(host).to_string())
 }
 
-/// Starts a duplicate of another host's member on a host without a member.
+/// Starts a twin (a duplicate of another host's member) on a vacant host.
 pub(super) fn start_twin(world: &mut impl Hosts, host: usize, of: usize, length_us: u64) {
     let WorldParts { host_states, oracles, .. } = world.parts();
-    // In a cluster of one, no other member knows which of the two is right.
+    // In a single-member cluster, no peer knows which of the two processes is the real one.
     let alone = host_states.all.iter().filter(|host_state| host_state.is_initial()).count() < 2;
     if of < host_states.count()
         && !alone
@@ -336,20 +319,20 @@ pub(super) fn start_twin(world: &mut impl Hosts, host: usize, of: usize, length_
     }
 }
 
-/// Ends a duplicate and deletes its data.
+/// Stops a twin and deletes its data.
 pub(super) fn stop_twin(world: &mut impl Hosts, host: usize) {
     if world.parts().host_states[host].twin_of.is_some() {
         vacate(world, host);
     }
 }
 
-/// Ends the process of a host, deletes its data, and leaves the host without a member.
+/// Kills the process of a host, deletes its data, and leaves the host without a member.
 fn vacate(world: &mut impl Hosts, host: usize) {
     if world.is_running(host) {
         world.kill_process(host, Crash::Kill);
     }
     world.files(host).replace(FileSystem::default());
     let WorldParts { host_states, oracles, .. } = world.parts();
-    host_states[host] = HostState::vacant();
+    host_states[host] = HostState::default();
     oracles.on_vacate(host);
 }

@@ -1,23 +1,24 @@
-//! Which hosts stay healthy when the faults end, and which ones the cluster can spare before.
+//! Quorum arithmetic for fault injection: which hosts the cluster can spare, and which hosts stay
+//! healthy in the liveness phase.
 
 use std::collections::BTreeSet;
 
 use quorate_core::base::id::MemberId;
 
-use super::HostStates;
+use super::{HostState, HostStates};
 use crate::oracle::Oracles;
 use crate::oracle::configurations::{ConfigHistory, Configuration};
 use crate::plan::{Fault, LivenessPlan, Plan};
 
 impl HostStates {
-    /// Chooses the hosts that stay healthy: the plan's quorum, if it is a quorum by what each of
-    /// its members knows; otherwise all members. If a member has not formed the cluster yet, all
-    /// must stay, because it waits for an answer from every voter. Members that are about to join
-    /// stay healthy too, unless their removal was requested.
+    /// Chooses the hosts that stay healthy: the plan's quorum, if it is a quorum in the
+    /// configuration of each of its members; otherwise all members. If a member has not formed the
+    /// cluster yet, all must stay, because it waits for a response from every voter. Members that
+    /// are about to join stay healthy too, unless their removal was requested.
     ///
-    /// Returns `None` if no quorum is left. Either one of two members was removed, and has left
+    /// Returns `None` if no quorum is left. Either one of two members was removed, and exited
     /// before the other learned that the removal is committed. Or a member that has not formed the
-    /// cluster waits for one that is gone.
+    /// cluster waits for a peer that is gone.
     pub(crate) fn choose_quorum(
         &mut self,
         plan: &LivenessPlan,
@@ -37,13 +38,13 @@ impl HostStates {
             .hosts_of(&config.learners)
             .into_iter()
             .partition(|host| lost(*host) || self[*host].removal_requested);
-        // A member that lags names voters that were removed since.
+        // The configuration of a lagging member may include voters that were removed since.
         let is_intact = |id: &MemberId| intact.iter().any(|host| self[*host].assigned == Some(*id));
-        let named = |host: &usize| configs.at(oracles.max_applied(*host));
+        let named = |host: &usize| configs.at(oracles.ledger().max_applied(*host));
         let named = intact.iter().filter_map(named);
         let all_named_stay = named.flat_map(|seen| &seen.voters).all(is_intact);
         // A learner that has taken part may be promoted at any moment. A member that has not formed
-        // the cluster then waits for its answer too.
+        // the cluster then waits for its response too.
         let all_stay = intact.len() == config.voters.len()
             && all_named_stay
             && leaving.iter().all(|host| !self[*host].formed)
@@ -51,7 +52,7 @@ impl HostStates {
         if !formed && !all_stay {
             return None;
         }
-        // A member that is behind cannot help the others before they have brought it back.
+        // A member that lost data cannot help its peers before they have helped it recover.
         let data_lost = |host: &usize| self[*host].data_lost;
         let chosen =
             formed.then(|| plan.quorum_of(&members, |host| lost(host) || data_lost(&host)));
@@ -73,7 +74,7 @@ impl HostStates {
         hosts.retain(|host| self[*host].assigned.is_some_and(|id| config.voters.contains(&id)));
     }
 
-    /// The configuration by the committed log; before that has one, the first members.
+    /// The configuration of the committed log; before the log has one, the initial members.
     fn latest_config(&self, configs: &ConfigHistory) -> Configuration {
         configs.latest().cloned().unwrap_or_else(|| {
             let first = self.all.iter().filter(|host_state| host_state.is_initial());
@@ -82,7 +83,7 @@ impl HostStates {
         })
     }
 
-    /// The hosts of these members, without members that are not at the URL that the others know.
+    /// The hosts of these members, except those that are unreachable at their known URL.
     fn hosts_of(&self, members: &BTreeSet<MemberId>) -> Vec<usize> {
         let is_member = |host: &usize| {
             let host_state = &self[*host];
@@ -92,14 +93,15 @@ impl HostStates {
         (0..self.count()).filter(is_member).collect()
     }
 
-    /// Whether these hosts are a quorum by the latest configuration that each of them has, and
-    /// remain one for every outcome of the changes whose outcome is unknown.
+    /// Whether these hosts are a quorum in the latest configuration that each of them has applied,
+    /// and remain one for every outcome of the pending changes.
     fn is_quorum(&self, chosen: &[usize], oracles: &Oracles) -> bool {
         let configs = oracles.ledger().configurations();
         let ids: Vec<MemberId> = chosen.iter().filter_map(|host| self[*host].assigned).collect();
         let count =
             |voters: &BTreeSet<MemberId>| ids.iter().filter(|id| voters.contains(id)).count();
-        let applied = chosen.iter().filter_map(|host| configs.at(oracles.max_applied(*host)));
+        let applied =
+            chosen.iter().filter_map(|host| configs.at(oracles.ledger().max_applied(*host)));
         if applied.into_iter().any(|seen| count(&seen.voters) <= seen.voters.len() / 2) {
             return false;
         }
@@ -111,11 +113,8 @@ impl HostStates {
             let may_be_promoted = host_state.formed && learners.contains(&id);
             may_change.extend((may_leave || may_be_promoted).then_some(id));
         }
-        // While a member of the cluster may still be etcd, an added member may have a vote at once.
-        let unknown = self
-            .all
-            .iter()
-            .filter(|host_state| host_state.join.is_some() && host_state.assigned.is_none());
+        // In a mixed cluster, an added member may be a voter at once.
+        let unknown = self.all.iter().filter(|it| it.join.is_some() && it.assigned.is_none());
         let unknown = if configs.all_quorate() { 0 } else { unknown.count() };
         (0..1_u32 << may_change.len()).all(|subset| {
             let mut voters = voters.clone();
@@ -129,12 +128,11 @@ impl HostStates {
         })
     }
 
-    /// Whether the cluster goes on if this host is lost for good and not replaced. A cluster that
-    /// has not formed yet can lose no member.
+    /// Whether the cluster survives if this host is lost permanently and not replaced. A cluster
+    /// that has not formed yet cannot lose any member.
     pub(super) fn may_lose(&self, host: usize, oracles: &Oracles) -> bool {
-        let is_missing = |host_state: &super::HostState| {
-            host_state.is_initial() && !host_state.formed && host_state.lost.is_none()
-        };
+        let is_missing =
+            |state: &HostState| state.is_initial() && !state.formed && state.lost.is_none();
         if oracles.ledger().last_index() == 0
             || !self[host].formed
             || self.is_swapped(host)
@@ -145,40 +143,34 @@ impl HostStates {
         self.is_quorum(&self.healthy_voters(Some(host), oracles), oracles)
     }
 
-    /// Whether this host may lose its data in a run that may lose the whole cluster. Another voter
-    /// must be left that has its data, is not behind, and is on the first list, whose members may
-    /// form a cluster again. A member that is not on that list can only warn them, if it does so in
-    /// time.
+    /// Whether this host may lose its data in a run that may lose the whole cluster. An initial
+    /// member must remain as a voter with intact data, to stop the wiped members from forming a new
+    /// cluster. A member that was added later can only warn them, and may be too late.
     pub(super) fn may_lose_quorum(&self, host: usize, oracles: &Oracles) -> bool {
-        let formed =
-            self.all.iter().all(|host_state| !host_state.is_initial() || host_state.formed);
-        let ids = self[host].formed && !self.is_swapped(host);
-        let is_left =
-            self.healthy_voters(Some(host), oracles).iter().any(|left| self[*left].is_initial());
-        formed && ids && is_left
+        self.all.iter().all(|state| !state.is_initial() || state.formed)
+            && self[host].formed
+            && !self.is_swapped(host)
+            && self.healthy_voters(Some(host), oracles).iter().any(|left| self[*left].is_initial())
     }
 
-    /// Whether the cluster goes on if another voter is added that never starts.
+    /// Whether the cluster survives the addition of a voter that never starts.
     pub(super) fn tolerates_voter(&self, oracles: &Oracles) -> bool {
         self.is_quorum(&self.healthy_voters(None, oracles), oracles)
     }
 
-    /// The hosts of voters that count and have their data, without `except`.
+    /// The hosts of the voters that have taken part and have intact data, without `except`.
     fn healthy_voters(&self, except: Option<usize>, oracles: &Oracles) -> Vec<usize> {
         let config = self.latest_config(oracles.ledger().configurations());
         let mut hosts = self.hosts_of(&config.voters);
         hosts.retain(|host| {
-            let host_state = &self[*host];
-            Some(*host) != except
-                && host_state.formed
-                && host_state.lost.is_none()
-                && !host_state.data_lost
+            let state = &self[*host];
+            Some(*host) != except && state.formed && state.lost.is_none() && !state.data_lost
         });
         hosts
     }
 
-    /// Whether a quorum remains without this host, made of members that lose no data by the plan
-    /// and that nobody asked to leave.
+    /// Whether a quorum remains without this host, made of members that lose no data in the plan
+    /// and whose removal was not requested.
     pub(super) fn can_spare(&self, host: usize, plan: &Plan, configs: &ConfigHistory) -> bool {
         let mut left = self.latest_config(configs).voters;
         let is_leaving = |other: usize| other == host || self[other].removal_requested;

@@ -1,5 +1,5 @@
-//! Clients: they send one request after the other, each to a member of their choice, and give up
-//! soon.
+//! The v2 clients of the `lockstep` world. Each sends one request at a time, to a random member,
+//! with a short timeout.
 
 use quorate_core::base::id::ClientId;
 use quorate_core::interface::{self, IndexStamp, Input, RequestFailure, Response};
@@ -11,15 +11,13 @@ use crate::machine::Machine;
 use crate::record::{Actor, Traced};
 use crate::workload::{Outcome, V2Op};
 
-/// One client.
 #[derive(Debug)]
 pub(super) struct Client {
-    /// The number of its workload, and its own number there.
+    /// The index of the client's workload, and the client's number within it.
     workload: usize,
     number: usize,
-    /// How many requests it has made.
+    /// How many requests the client has sent.
     seq: u64,
-    /// The request whose answer it is waiting for.
     pending: Option<InFlight>,
 }
 
@@ -29,13 +27,13 @@ struct InFlight {
     host: usize,
     id: ClientId,
     watch: bool,
-    /// Whether the answer comes through the log.
+    /// Whether the request goes through the log.
     quorum: bool,
-    /// The requested time to live, in seconds.
+    /// The requested TTL, in seconds.
     ttl_s: Option<u64>,
-    /// Whether a part of the answer was lost. The client then gets no later part either.
+    /// Whether a message of the response was lost. The client then gets no later message either.
     lost: bool,
-    /// When the last part of the answer arrives. The parts of one answer keep their order.
+    /// When the last message of the response arrives. The messages keep their order.
     last_at: u64,
 }
 
@@ -53,7 +51,8 @@ impl<M: Machine> World<M> {
         if self.clients_paused || done || self.clients[number].pending.is_some() {
             return;
         }
-        let host = self.choose_host();
+        let index = self.rngs.clients.index(self.candidate_count());
+        let host = self.candidate(index);
         let id = self.next_request_id();
         let client = &mut self.clients[number];
         let rng = &mut self.rngs.clients;
@@ -65,8 +64,9 @@ impl<M: Machine> World<M> {
             V2Op::Read(_) => (false, false, None),
             V2Op::Watch(_) => (true, false, None),
         };
-        let (called, lost, last_at) = (self.time, false, 0);
-        client.pending = Some(InFlight { called, host, id, watch, quorum, ttl_s, lost, last_at });
+        let called = self.time;
+        client.pending =
+            Some(InFlight { called, host, id, watch, quorum, ttl_s, lost: false, last_at: 0 });
         if let V2Op::Watch(request) = &op {
             self.oracles.on_watch(number, request);
         }
@@ -78,17 +78,12 @@ impl<M: Machine> World<M> {
         self.queue.push(self.time + delay, Event::Request { client: number, seq, host, op });
     }
 
-    fn choose_host(&mut self) -> usize {
-        let index = self.rngs.clients.index(self.candidate_count());
-        self.candidate(index)
-    }
-
     /// How many hosts a client can choose from.
     pub(super) fn candidate_count(&self) -> usize {
         self.healthy.as_ref().map_or(self.hosts.len(), Vec::len)
     }
 
-    /// The host that a client chooses by a number below [`candidate_count`](Self::candidate_count).
+    /// The host for an index below [`candidate_count`](Self::candidate_count).
     pub(super) fn candidate(&self, index: usize) -> usize {
         match &self.healthy {
             Some(healthy) => healthy[index],
@@ -107,15 +102,10 @@ impl<M: Machine> World<M> {
 
     /// Delivers a request to a host.
     pub(super) fn deliver_request(&mut self, number: usize, seq: u64, host: usize, op: V2Op) {
-        let Some(pending) =
-            self.clients[number].pending.filter(|_| self.clients[number].seq == seq)
-        else {
-            return;
-        };
-        let running = self.hosts[host].running.as_mut().filter(|r| r.listening);
-        let Some(running) = running else {
-            self.finish_later(number, seq, Outcome::Refused);
-            return;
+        let client = &self.clients[number];
+        let Some(pending) = client.pending.filter(|_| client.seq == seq) else { return };
+        let Some(running) = self.hosts[host].running.as_mut().filter(|r| r.listening) else {
+            return self.finish_later(number, seq, Outcome::Refused);
         };
         if running.paused.is_some() && matches!(op, V2Op::Read(_)) {
             return;
@@ -132,8 +122,7 @@ impl<M: Machine> World<M> {
                         Outcome::Answered { result: read.result, stamp: read.stamp }
                     }
                 };
-                self.finish_later(number, seq, outcome);
-                return;
+                return self.finish_later(number, seq, outcome);
             }
             V2Op::Keys(request) => interface::Request::Keys(request),
             V2Op::Watch(request) => interface::Request::Watch(request),
@@ -150,7 +139,7 @@ impl<M: Machine> World<M> {
         self.queue.push(self.time + delay, Event::Response { client, seq, outcome });
     }
 
-    /// Sends a node's answer to a client. If it is lost, the client waits in vain.
+    /// Sends a node's response to a client. If it is lost, the client times out.
     pub(super) fn send_response(
         &mut self,
         host: usize,
@@ -170,7 +159,7 @@ impl<M: Machine> World<M> {
             Response::Event(event) => {
                 let at = self.arrival_time(client);
                 let event = Box::new(event);
-                self.queue.push(at, Event::WatchEvent { client, seq, event });
+                self.queue.push(at, Event::WatchItem { client, seq, event });
                 if !last {
                     return;
                 }
@@ -183,13 +172,7 @@ impl<M: Machine> World<M> {
                 self.oracles.on_watch_begin(client, stamp.store_index);
                 return;
             }
-            Response::Failed(
-                RequestFailure::TooManyRequests
-                | RequestFailure::NoSpace
-                | RequestFailure::NoFiles
-                | RequestFailure::StoreFull
-                | RequestFailure::UnknownMethod,
-            ) => Outcome::Refused,
+            Response::Failed(failure) if has_no_effect(&failure) => Outcome::Refused,
             _ => Outcome::Unknown,
         };
         let at = self.arrival_time(client);
@@ -197,8 +180,7 @@ impl<M: Machine> World<M> {
         self.queue.push(at, Event::Response { client, seq, outcome });
     }
 
-    /// Whether a part of an answer does not reach its client, because it is lost or the client no
-    /// longer waits.
+    /// Whether a response message is lost, or its client no longer waits for it.
     fn is_lost(&mut self, client: usize, seq: u64) -> bool {
         let hit = self.healthy.is_none() && self.rngs.clients.hit_ppm(self.options.client_loss_ppm);
         let client = &mut self.clients[client];
@@ -211,7 +193,7 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// When the next part of an answer reaches a client.
+    /// When the next response message reaches a client.
     fn arrival_time(&mut self, client: usize) -> u64 {
         let at = self.time + self.client_delay();
         self.clients[client].pending.as_mut().map_or(at, |pending| {
@@ -220,22 +202,20 @@ impl<M: Machine> World<M> {
         })
     }
 
-    /// Delivers an event of a watch to a client.
+    /// Delivers a watch event to a client.
     pub(super) fn deliver_event(&mut self, number: usize, seq: u64, event: &store::StoreEvent) {
         let client = &self.clients[number];
         if client.seq != seq || client.pending.is_none() {
             return;
         }
         self.stats.watched += 1;
-        let verdict = self
-            .oracles
-            .on_event(event)
+        let verdict = (self.oracles.on_event(event))
             .and_then(|()| self.oracles.on_watch_event(number, event))
             .and_then(|()| self.workloads[client.workload].on_event(client.number, event));
         self.check(verdict);
     }
 
-    /// Ends a client's request, with its answer or with an unknown outcome.
+    /// Completes a client's request, with its response or with an unknown outcome.
     pub(super) fn finish_request(&mut self, number: usize, seq: u64, outcome: &Outcome) {
         let client = &mut self.clients[number];
         if client.seq != seq {
@@ -280,7 +260,7 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Ends a request at the client's timeout.
+    /// Completes a request with an unknown outcome, and tells the node that the client is gone.
     pub(super) fn time_out(&mut self, number: usize, seq: u64) {
         let client = &self.clients[number];
         let Some(pending) = client.pending.filter(|_| client.seq == seq) else { return };
@@ -293,31 +273,30 @@ impl<M: Machine> World<M> {
         self.finish_request(number, seq, &Outcome::Unknown);
     }
 
-    /// Ends the requests of all clients.
+    /// Times out the pending requests of all v2 clients.
     pub(super) fn abort_v2_requests(&mut self) {
         for number in 0..self.clients.len() {
-            if self.clients[number].pending.is_some() {
-                let seq = self.clients[number].seq;
-                self.time_out(number, seq);
-            }
+            self.time_out(number, self.clients[number].seq);
         }
     }
 
-    /// Describes a client whose watch lacks an event that its member has applied.
+    /// Describes a watch that has not received an event that its member has applied.
     pub(super) fn missing_event(&self) -> Option<String> {
         self.clients.iter().enumerate().find_map(|(number, client)| {
             let pending = client.pending.filter(|pending| pending.watch)?;
             let running = self.hosts[pending.host].running.as_ref()?;
-            let reached = running.machine.history()?.last();
-            let index = self.oracles.missing_event(number, reached)?;
-            Some(format!(
-                "client {number} has not received the event at index {index}, which it watches"
-            ))
+            self.oracles.missing_event(number, running.machine.history()?.last())
         })
     }
 
-    /// Whether a client is waiting for an answer other than a watch.
+    /// Whether a client has a pending request other than a watch.
     pub(super) fn has_pending_request(&self) -> bool {
         self.clients.iter().any(|client| client.pending.is_some_and(|pending| !pending.watch))
     }
+}
+
+/// Whether a request that failed in this way was certainly not applied.
+pub(super) const fn has_no_effect(failure: &RequestFailure) -> bool {
+    use RequestFailure::{NoFiles, NoSpace, StoreFull, TooManyRequests, UnknownMethod};
+    matches!(failure, TooManyRequests | NoSpace | NoFiles | StoreFull | UnknownMethod)
 }

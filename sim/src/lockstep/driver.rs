@@ -1,29 +1,30 @@
-//! The driver: does for a node what the shell's loop does, with a heap of events.
+//! The driver of the `lockstep` world: passes inputs to a node and executes its outputs.
 //!
 //! The node handles each input at once. The first input of a batch schedules the end of the batch
-//! at a random later time, and that wakes the node. Deadlines wake it too, a little late.
+//! after a random delay, which wakes the node. Deadlines also wake it, slightly late.
 
-use quorate_core::base::disk::{Op, OpResult};
+use quorate_core::base::disk::Op;
+use quorate_core::base::id::ClientId;
 use quorate_core::base::note::Note;
 use quorate_core::base::transfer::TransferDirection;
-use quorate_core::interface::{self, Input, Output};
+use quorate_core::interface::{Input, Output, Response};
 use quorate_core::raft::Body;
 
 use super::event::{Event, Process, QueuedOp};
-use super::v3::PeerCall;
+use super::host::PeerCall;
 use super::world::{MS, World};
 use crate::disk;
 use crate::hosts::{ChangeResult, Injector as _};
 use crate::machine::Machine;
 use crate::members::initial_id;
-use crate::oracle::Oracles;
-use crate::oracle::Violation;
+use crate::oracle::{Oracles, Violation};
+use crate::plan::Crash;
 use crate::record::{Actor, Traced, brief};
 use crate::workload::{self, Outcome};
 
 impl<M: Machine> World<M> {
-    /// Passes an input to a process: at once, or after its pause. If the process has ended, the
-    /// input is lost.
+    /// Passes an input to a process, or queues it while the process is paused. If the process has
+    /// exited, the input is lost.
     pub(super) fn deliver_input(&mut self, process: Process, input: Input) {
         let Some(running) = self.hosts[process.host].process(process) else { return };
         if let Some(waiting) = &mut running.paused {
@@ -53,7 +54,7 @@ impl<M: Machine> World<M> {
         let time = self.time;
         let Some(running) = self.hosts[process.host].process(process) else { return };
         if running.deadline_at != Some(time) {
-            // An earlier check was scheduled later, and has already scheduled the next one.
+            // An earlier deadline superseded this check, and has scheduled the next one.
             return;
         }
         running.deadline_at = None;
@@ -87,7 +88,7 @@ impl<M: Machine> World<M> {
         self.schedule_deadline(process);
     }
 
-    /// Schedules a check of the deadline, unless one is already scheduled that is early enough.
+    /// Schedules a deadline check, unless an early enough one is already scheduled.
     fn schedule_deadline(&mut self, process: Process) {
         let late = self.rngs.hosts.below(self.options.timer_late_us * 1000 + 1);
         let host = &mut self.hosts[process.host];
@@ -138,7 +139,7 @@ impl<M: Machine> World<M> {
         self.outputs = outputs;
     }
 
-    /// Shows the oracles what a node did, before it has any effect.
+    /// Passes a node's outputs to the oracles, before they take effect.
     fn check_outputs(&mut self, host: usize, outputs: &[Output]) {
         let Some(running) = &self.hosts[host].running else { return };
         let mut verdict = Ok(());
@@ -155,21 +156,16 @@ impl<M: Machine> World<M> {
             }
         }
         for output in outputs {
-            match output {
-                Output::Send(message) => {
-                    verdict = verdict
-                        .and_then(|()| self.oracles.on_send(host, &running.machine, message));
-                }
+            verdict = verdict.and_then(|()| match output {
+                Output::Send(message) => self.oracles.on_send(host, &running.machine, message),
                 Output::Http { request, .. } => {
-                    let calls = || self.oracles.on_call(host, &running.machine, &request.url);
-                    verdict = verdict.and_then(|()| calls());
+                    self.oracles.on_call(host, &running.machine, &request.url)
                 }
                 Output::Compute { task, .. } => {
-                    verdict = verdict
-                        .and_then(|()| self.oracles.on_compute(host, &running.machine, task));
+                    self.oracles.on_compute(host, &running.machine, task)
                 }
-                _ => {}
-            }
+                _ => Ok(()),
+            });
         }
         verdict = verdict.and_then(|()| self.oracles.on_handled(host, &running.machine));
         self.check(verdict);
@@ -246,14 +242,8 @@ impl<M: Machine> World<M> {
         }
     }
 
-    fn handle_reply(
-        &mut self,
-        process: Process,
-        id: quorate_core::base::id::ClientId,
-        response: interface::Response,
-        last: bool,
-    ) {
-        let verdict = self.oracles.v3().on_reply(process.host, id, &response, self.time);
+    fn handle_reply(&mut self, process: Process, id: ClientId, response: Response, last: bool) {
+        let verdict = self.oracles.v3().renewals.on_reply(process.host, id, &response, self.time);
         self.check(verdict);
         let Some(running) = self.hosts[process.host].process(process) else { return };
         if let Some(call) = running.calls_v3.remove(&id) {
@@ -265,8 +255,8 @@ impl<M: Machine> World<M> {
         if let Some(call) = running.peer_calls.remove(&id) {
             return self.reply_to_peer(call, process, &response);
         }
-        if let Some(client) = running.requests_v3.remove(&id) {
-            return self.respond_v3(process.host, client, response);
+        if let Some((client, seq)) = running.requests_v3.remove(&id) {
+            return self.respond_v3(process.host, client, seq, response);
         }
         let Some((client, seq)) = running.requests.get(&id).copied() else { return };
         if last {
@@ -303,71 +293,53 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Carries out the disk operations that have ended by now.
+    /// Executes the disk operations that are due, and passes their results to the node.
     pub(super) fn complete_disk_ops(&mut self, process: Process) {
-        while let Some(done) = self.next_disk_op(process) {
-            if let Some(done) = done {
-                self.deliver_disk_result(process, done);
+        while let Some(running) = self.hosts[process.host].process(process)
+            && let Some(QueuedOp { op, .. }) =
+                running.disk_queue.pop_front_if(|queued| queued.end <= self.time)
+        {
+            let ppm = match op {
+                Op::Sync { .. } => self.options.sync_error_ppm,
+                Op::SyncDir { .. } => self.options.dir_sync_error_ppm,
+                _ => 0,
+            };
+            let host = &mut self.hosts[process.host];
+            let done = if self.healthy.is_none() && self.rngs.disk.hit_ppm(ppm) {
+                self.stats.count_sync_error(&op);
+                host.disk.fail_sync(&op, &mut self.rngs.disk)
+            } else {
+                host.disk.perform(op)
+            };
+            if let (Some(done), Some(running)) = (done, host.process(process)) {
+                running.reasons.on_disk_result(&done);
+                self.deliver_input(process, Input::Disk(done));
             }
         }
     }
 
-    fn next_disk_op(&mut self, process: Process) -> Option<Option<OpResult>> {
-        let time = self.time;
-        let host = &mut self.hosts[process.host];
-        let running = host.process(process)?;
-        if running.disk_queue.front()?.end > time {
-            return None;
-        }
-        let op = running.disk_queue.pop_front()?.op;
-        let ppm = match op {
-            Op::Sync { .. } => self.options.sync_error_ppm,
-            Op::SyncDir { .. } => self.options.dir_sync_error_ppm,
-            _ => 0,
-        };
-        if self.healthy.is_none() && self.rngs.disk.hit_ppm(ppm) {
-            self.stats.count_sync_error(&op);
-            return Some(host.disk.fail_sync(&op, &mut self.rngs.disk));
-        }
-        Some(host.disk.perform(op))
-    }
-
-    fn deliver_disk_result(&mut self, process: Process, done: OpResult) {
-        let Some(running) = self.hosts[process.host].process(process) else { return };
-        running.reasons.on_disk_result(&done);
-        self.deliver_input(process, Input::Disk(done));
-    }
-
-    /// Ends the process of a host, by a kill or a power loss.
-    pub(super) fn kill_process(&mut self, host: usize, power: bool) {
+    /// Terminates the process of a host, by a kill or a power loss.
+    pub(super) fn kill_process(&mut self, host: usize, by: Crash) {
         let time = self.time;
         let state = &mut self.hosts[host];
         let Some(mut running) = state.running.take() else { return };
-        while running.disk_queue.front().is_some_and(|queued| queued.end <= time) {
-            if let Some(queued) = running.disk_queue.pop_front() {
-                state.disk.perform(queued.op);
-            }
+        while let Some(queued) = running.disk_queue.pop_front_if(|queued| queued.end <= time) {
+            state.disk.perform(queued.op);
         }
         state.boot += 1;
-        if power {
-            let damage = state.disk.lose_power(&mut self.rngs.disk);
-            self.stats.writes_dropped += damage.writes_dropped;
-            self.stats.writes_torn += damage.writes_torn;
-            self.stats.entries_dropped += damage.entries_dropped;
+        if by == Crash::Power {
+            self.stats.count_damage(state.disk.lose_power(&mut self.rngs.disk));
         } else {
             state.disk.kill();
-        }
-        if !power {
             self.close_connections(host);
         }
         self.stats.count_limits(&running.machine.limits_reached());
         let verdict = self.oracles.on_exit(host, &running.machine);
         self.check(verdict);
-        let cause = if power { "power loss" } else { "killed" };
-        self.recorder.record(time, Actor::Node(host), || Traced::OpStatus(cause));
+        let cause = if by == Crash::Power { "power loss" } else { "killed" };
+        self.recorder.record(time, Actor::Node(host), || Traced::Terminated(cause));
         for PeerCall { from, call, .. } in running.peer_calls.into_values() {
-            let input = Box::new(Input::Http { call, result: Err("connection reset".to_owned()) });
-            self.queue.push(time + MS, Event::Input(from, input));
+            self.finish_call(from, call, Err("connection reset".to_owned()), MS);
         }
         for (client, seq) in running.requests_v3.into_values() {
             self.finish_later_v3(client, seq, workload::v3::Outcome::Unknown);
@@ -380,7 +352,7 @@ impl<M: Machine> World<M> {
     }
 
     fn record_output(&self, host: usize, output: &Output) {
-        // A view shows nothing that the notes do not say.
+        // A view adds nothing to the log events in the trace.
         if matches!(output, Output::Publish(_)) {
             return;
         }
@@ -398,13 +370,11 @@ impl<M: Machine> World<M> {
     }
 }
 
-/// The outcome of a requested change of the membership.
-fn change_result(response: &interface::Response) -> ChangeResult {
+/// The outcome of a membership change request.
+fn change_result(response: &Response) -> ChangeResult {
     match response {
-        interface::Response::Members(Ok(added)) => {
-            ChangeResult::Done(added.as_ref().map(|member| member.id))
-        }
-        interface::Response::Members(Err(_)) => ChangeResult::Refused,
+        Response::Members(Ok(added)) => ChangeResult::Done(added.as_ref().map(|member| member.id)),
+        Response::Members(Err(_)) => ChangeResult::Refused,
         _ => ChangeResult::Unknown,
     }
 }

@@ -12,8 +12,7 @@ use crate::hosts::{FaultEvent, PendingCrash};
 use crate::workload::{Outcome, V2Op};
 use quorate_core::base::digest::Digest;
 
-/// A process: its host, and the number of its start. Events for one process do not reach the next
-/// one.
+/// Identifies a process by its host and boot count, so that its events never reach a successor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Process {
     pub(super) host: usize,
@@ -27,7 +26,7 @@ pub(super) struct PeerAddr {
     pub(super) host: usize,
 }
 
-/// An event with what it needs to be handled.
+/// A scheduled event.
 #[derive(Debug)]
 pub(super) enum Event {
     /// Time to check the node's deadline.
@@ -36,7 +35,7 @@ pub(super) enum Event {
     BatchEnd(Process),
     /// A message reaches a host. `sent` is the time at which it was sent.
     Deliver { from: Process, to: usize, sent: u64, message: Message, intro: Box<Introduction> },
-    /// The first operations in a disk's queue have ended.
+    /// The first operations in a disk's queue complete.
     DiskDone(Process),
     /// An input reaches the node: anything except messages and results of disk operations.
     Input(Process, Box<Input>),
@@ -50,13 +49,13 @@ pub(super) enum Event {
     ClientSend(usize),
     /// A client's request reaches a host.
     Request { client: usize, seq: u64, host: usize, op: Box<V2Op> },
-    /// A client receives an answer, or learns that none will come.
+    /// A client receives a response, or learns that none will come.
     Response { client: usize, seq: u64, outcome: Box<Outcome> },
     /// A client receives an event of its watch.
-    WatchEvent { client: usize, seq: u64, event: Box<quorate_core::state::v2::store::StoreEvent> },
-    /// A client's timeout.
+    WatchItem { client: usize, seq: u64, event: Box<quorate_core::state::v2::store::StoreEvent> },
+    /// A client's request times out.
     Timeout { client: usize, seq: u64 },
-    /// Something happens to a client of the v3 API.
+    /// An event of a v3 client.
     V3(V3Event),
     /// A crash that was delayed until a sync or an election.
     Crash(Process, PendingCrash),
@@ -64,9 +63,9 @@ pub(super) enum Event {
     Start(Process),
     /// A process resumes after a pause.
     Resume(Process),
-    /// The end of the time for a graceful stop.
+    /// A graceful stop times out.
     StopDeadline(Process),
-    /// An event that the plan has caused.
+    /// A fault starts or ends.
     Fault(FaultEvent),
     /// The faults end.
     BeginLiveness,
@@ -101,7 +100,7 @@ impl Event {
                     digest.add(stamp.store_index);
                 }
             }
-            Self::WatchEvent { client, event, .. } => {
+            Self::WatchItem { client, event, .. } => {
                 add_event(digest, 12, *client);
                 digest.add(event.index);
             }
@@ -147,7 +146,7 @@ const fn body_digest(body: &Body) -> u64 {
     }
 }
 
-/// An operation in a disk's queue, and the time at which it ends.
+/// A queued disk operation, and the time at which it completes.
 #[derive(Debug)]
 pub(super) struct QueuedOp {
     pub(super) end: u64,

@@ -1,5 +1,6 @@
-//! The part of the faults that differs between the worlds. The kinds of faults, and the times at
-//! which they strike, are shared.
+//! The `lockstep` side of fault injection. Both worlds share the rest, in `crate::hosts`.
+
+use std::collections::VecDeque;
 
 use quorate_core::interface::{Input, MembersRequest, Request};
 use quorate_core::state::cluster::record::VERSION_KEY;
@@ -53,7 +54,7 @@ impl<M: Machine> Hosts for World<M> {
     }
 
     fn kill_process(&mut self, host: usize, by: Crash) {
-        self.kill_process(host, by == Crash::Power);
+        self.kill_process(host, by);
     }
 
     fn lose_power(&mut self, host: usize) {
@@ -61,7 +62,12 @@ impl<M: Machine> Hosts for World<M> {
     }
 
     fn schedule_start(&mut self, host: usize, down_us: u64) {
-        self.schedule_start(host, down_us);
+        if self.healthy.as_ref().is_some_and(|healthy| !healthy.contains(&host)) {
+            return;
+        }
+        let delay = if self.healthy.is_some() { 500 * MS } else { down_us * 1000 };
+        let process = Process { host, boot: self.hosts[host].boot };
+        self.queue.push(self.time + delay, Event::Start(process));
     }
 
     fn arm_crash(&mut self, host: usize, moment: Moment, crash: PendingCrash) -> bool {
@@ -70,11 +76,25 @@ impl<M: Machine> Hosts for World<M> {
     }
 
     fn stop(&mut self, host: usize, down_us: u64) {
-        self.stop(host, down_us);
+        let Some(process) = self.process_on(host) else { return };
+        let Some(running) = self.hosts[host].process(process) else { return };
+        if running.stopping.is_none() {
+            running.stopping = Some(down_us);
+            self.stats.stops += 1;
+            self.queue.push(self.time + 20_000 * MS, Event::StopDeadline(process));
+            self.deliver_input(process, Input::Stop);
+        }
     }
 
     fn pause(&mut self, host: usize, length_us: u64) {
-        self.pause(host, length_us);
+        let Some(process) = self.process_on(host) else { return };
+        let Some(running) = self.hosts[host].process(process) else { return };
+        if running.paused.is_none() {
+            running.paused = Some(VecDeque::new());
+            self.stats.pauses += 1;
+            self.recorder.record(self.time, Actor::Node(host), || Traced::Pause);
+            self.queue.push(self.time + length_us * 1000, Event::Resume(process));
+        }
     }
 
     fn jump_clock(&mut self, host: usize, by_ms: i64) {
@@ -105,7 +125,8 @@ impl<M: Machine> Hosts for World<M> {
 
     fn request_change(&mut self, host: usize, number: usize, request: MembersRequest) {
         let Some(process) = self.process_on(host) else { return };
-        let (delay, id) = (self.client_delay(), self.next_request_id());
+        let delay = self.client_delay();
+        let id = self.next_request_id();
         if let Some(running) = self.hosts[host].process(process) {
             running.operations.insert(id, number);
         }
@@ -123,7 +144,7 @@ impl<M: Machine> Hosts for World<M> {
 }
 
 impl<M: Machine> World<M> {
-    /// Schedules a crash that was delayed until its member voted or was elected.
+    /// Schedules a crash that was armed for the member's next vote or election.
     pub(super) fn on_election(&mut self, process: Process) {
         let Some(running) = self.hosts[process.host].process(process) else { return };
         let armed_crash =
@@ -134,7 +155,7 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Kills the first member that has formed the cluster, before its peers hear of it.
+    /// Kills the first member that has formed the cluster, before its peers learn of that.
     pub(super) fn crash_first_member(&mut self, process: Process) {
         if self.options.first_death_ms > 0 && self.stats.first_deaths == 0 {
             self.stats.first_deaths = 1;
@@ -144,7 +165,8 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Writes the version of etcd 3.5, once the cluster has its own. No client of a real member can.
+    /// Overwrites the cluster version with 3.5.0, as an import from etcd 3.5 does. A real client
+    /// cannot write this key.
     pub(super) fn import_version(&mut self, process: Process) {
         if self.options.imported > 0 && self.stats.imports == 0 && self.healthy.is_none() {
             self.stats.imports = 1;
@@ -155,7 +177,7 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Carries out a crash that was delayed until a sync or an election.
+    /// Executes a crash that was armed for a sync or an election.
     pub(super) fn fire_crash(&mut self, process: Process, crash: PendingCrash) {
         if self.healthy.is_none() && self.process_on(process.host) == Some(process) {
             self.crash(process.host, crash);

@@ -1,30 +1,30 @@
-//! One host: its process if one runs, its clocks, and its disk.
+//! A host of the `lockstep` world: its clocks, its disk and its process.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use quorate_core::base::id::{ClientId, MemberId};
+use quorate_core::api::peer::leases::LeaseQuery;
+use quorate_core::base::id::{CallId, ClientId, MemberId};
 use quorate_core::interface::{Input, View};
 
 use super::event::{PeerAddr, Process, QueuedOp};
-use super::v3::{PeerCall, PendingCall};
+use super::v3::PendingCall;
 use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::hosts::{ExitReasons, PendingCrash};
 use crate::plan::Moment;
 
-/// One host. [`LiveProcess`] holds what is lost when its process ends.
+/// One host. Everything except [`LiveProcess`] survives a restart.
 #[derive(Debug)]
 pub(super) struct Host<M> {
     pub(super) boot: u32,
     pub(super) running: Option<LiveProcess<M>>,
     pub(super) clock: Clock,
     pub(super) disk: Disk,
-    /// Whether the disk is full.
     pub(super) full: bool,
 }
 
-/// A process.
+/// The volatile state of a running process.
 #[derive(Debug)]
 pub(super) struct LiveProcess<M> {
     pub(super) machine: M,
@@ -35,28 +35,36 @@ pub(super) struct LiveProcess<M> {
     pub(super) paused: Option<VecDeque<Input>>,
     /// Whether the end of a batch is scheduled.
     pub(super) batch_open: bool,
-    /// The time of the earliest scheduled check of the deadline.
+    /// The time of the earliest scheduled deadline check.
     pub(super) deadline_at: Option<u64>,
     pub(super) disk_queue: VecDeque<QueuedOp>,
     pub(super) disk_free_at: u64,
-    /// The clients that wait for an answer, each with the number of its request.
+    /// The pending v2 requests, each as a client and its sequence number.
     pub(super) requests: BTreeMap<ClientId, (usize, u64)>,
-    /// The same for clients of the v3 API.
+    /// The pending v3 requests, in the same form.
     pub(super) requests_v3: BTreeMap<ClientId, (usize, u64)>,
-    /// Calls of the v3 API with several steps that wait for the node.
+    /// Multi-step v3 calls that wait for the node.
     pub(super) calls_v3: BTreeMap<ClientId, PendingCall>,
-    /// The numbers of the requested changes of the membership.
+    /// The numbers of the pending membership changes.
     pub(super) operations: BTreeMap<ClientId, usize>,
-    /// Calls of other members that its loop answers.
+    /// Pending calls from other members.
     pub(super) peer_calls: BTreeMap<ClientId, PeerCall>,
-    /// If an operator asked it to stop: the time until the next start, in microseconds.
+    /// If an operator requested a stop: the delay until the next start, in microseconds.
     pub(super) stopping: Option<u64>,
-    /// What can explain its end.
     pub(super) reasons: ExitReasons,
-    /// A delayed crash, and the moment for which it waits.
+    /// An armed crash, and the moment that triggers it.
     pub(super) armed_crash: Option<(Moment, PendingCrash)>,
-    /// The term in which it is the leader, by its own notes.
+    /// The term of the member's leadership, according to its log events.
     pub(super) leader_term: Option<u64>,
+}
+
+/// A call from another member that waits for the node's response.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PeerCall {
+    pub(super) from: Process,
+    pub(super) call: CallId,
+    /// The lease query; `None` for a request for the member list.
+    pub(super) lease: Option<LeaseQuery>,
 }
 
 /// A connection to a peer.
@@ -64,7 +72,7 @@ pub(super) struct LiveProcess<M> {
 pub(super) struct Link {
     pub(super) peer: MemberId,
     pub(super) host: Option<usize>,
-    /// Whether the last attempt to reach it succeeded.
+    /// Whether the last attempt to reach the peer succeeded.
     pub(super) up: bool,
     /// When the last message arrives, if the link keeps the order.
     pub(super) last_at: u64,
@@ -76,7 +84,6 @@ impl<M> LiveProcess<M> {
         self.peers.iter_mut().find(|link| link.peer == to.peer && link.host == Some(to.host))
     }
 
-    /// Whether it is the leader, by its own notes.
     pub(super) const fn is_leader(&self) -> bool {
         self.leader_term.is_some()
     }
@@ -107,16 +114,15 @@ impl<M> LiveProcess<M> {
 
 impl<M> Host<M> {
     pub(super) fn new(clock: Clock) -> Self {
-        let disk = Disk::default();
-        Self { boot: 0, running: None, clock, disk, full: false }
+        Self { boot: 0, running: None, clock, disk: Disk::default(), full: false }
     }
 
-    /// The last published view of its process.
+    /// The last view that the process published.
     pub(super) fn view(&self) -> Option<&View> {
         self.running.as_ref()?.view.as_deref()
     }
 
-    /// This process, if it still runs.
+    /// The state of `process`, if it is still running.
     pub(super) fn process(&mut self, process: Process) -> Option<&mut LiveProcess<M>> {
         if self.boot == process.boot { self.running.as_mut() } else { None }
     }

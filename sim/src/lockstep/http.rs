@@ -1,18 +1,18 @@
-//! The calls of nodes to other servers, and their DNS lookups.
+//! The HTTP calls and DNS lookups of nodes in the `lockstep` world.
 
 use quorate_core::api::peer::leases;
 use quorate_core::base::dns::DnsQuery;
-use quorate_core::base::http::{Call, CallResponse};
+use quorate_core::base::http::{Call, CallResponse, RequestHead};
 use quorate_core::base::id::CallId;
 use quorate_core::base::url::Url;
-use quorate_core::interface::{Input, LinkEvent, Request, Response};
+use quorate_core::interface::{Input, Request, Response};
 
-use super::event::{Event, PeerAddr, Process};
+use super::event::{Event, Process};
+use super::host::PeerCall;
 use super::node::to_response;
-use super::v3::{PeerCall, lease_query};
 use super::world::{MS, World};
 use crate::external::discovery::Handled;
-use crate::machine::{Machine, PeerReply as At};
+use crate::machine::{Machine, PeerReply};
 use crate::members::{DISCOVERY_HOST, host_number};
 
 fn is_discovery(request: &Call) -> bool {
@@ -24,8 +24,14 @@ fn is_members_call(request: &Call) -> bool {
     request.url.split('?').next().is_some_and(|url| url.ends_with("/members"))
 }
 
-/// The timeout of a resolver, in nanoseconds.
-const RESOLVER_TIMEOUT: u64 = 5000 * MS;
+/// The lease query in a call, if it is one.
+fn lease_query(call: &Call) -> Option<leases::LeaseQuery> {
+    let (_, path) = call.url.split_once("://")?.1.split_once('/')?;
+    let path = Some(format!("/{path}")).filter(|path| leases::is_lease_path(path))?;
+    let headers = call.headers.clone();
+    let head = RequestHead { method: call.method, path, query: String::new(), headers };
+    leases::LeaseQuery::read(&head, &call.body).ok()
+}
 
 impl<M: Machine> World<M> {
     /// Sends a node's call.
@@ -42,7 +48,7 @@ impl<M: Machine> World<M> {
             && let Some(running) = &self.hosts[process.host].running
             && let Some(status) = running.machine.raft_status()
         {
-            self.oracles.v3().on_renewal_forward(process.host, lease, call, status.term);
+            self.oracles.v3().renewals.on_forward(process.host, lease, call, status.term);
         }
         let request = Box::new(request);
         self.queue.push(self.time + delay, Event::Call { from: process, to, call, request });
@@ -73,13 +79,24 @@ impl<M: Machine> World<M> {
         } else {
             match self.serve_at(from, to, call, request) {
                 Err(cause) => (Err(cause), delay),
-                Ok(At::Ready(answer)) => (Ok(answer), delay),
-                // If the confirmed answer arrives first, the node ignores this one.
-                Ok(At::Confirm) => (Err("timed out".to_owned()), timeout),
+                Ok(PeerReply::Ready(response)) => (Ok(response), delay),
+                // If the confirmed response arrives first, the node ignores this timeout.
+                Ok(PeerReply::Confirm) => (Err("timed out".to_owned()), timeout),
             }
         };
+        self.finish_call(from, call, result, delay);
+    }
+
+    /// Schedules the result of a call for the node that made it.
+    pub(super) fn finish_call(
+        &mut self,
+        caller: Process,
+        call: CallId,
+        result: Result<CallResponse, String>,
+        delay: u64,
+    ) {
         let input = Box::new(Input::Http { call, result });
-        self.queue.push(self.time + delay, Event::Input(from, input));
+        self.queue.push(self.time + delay, Event::Input(caller, input));
     }
 
     fn is_call_lost(&mut self) -> bool {
@@ -90,26 +107,23 @@ impl<M: Machine> World<M> {
     fn serve_discovery(&mut self, from: Process, call: CallId, request: &Call, delay: u64) {
         let timeout = u64::try_from(request.timeout.as_nanos()).unwrap_or(u64::MAX / 4);
         let lost = self.is_call_lost();
-        let outcome = match self.discovery.serve(request) {
-            Handled::Ready(..) if lost => Some((Err("timed out".to_owned()), timeout)),
-            Handled::Ready(answer, late_ms) if delay + late_ms * MS <= timeout => {
-                Some((Ok(answer), delay + late_ms * MS))
+        let (result, result_delay) = match self.discovery.serve(request) {
+            Handled::Ready(response, late_ms) if !lost && delay + late_ms * MS <= timeout => {
+                (Ok(response), delay + late_ms * MS)
             }
-            Handled::Ready(..) | Handled::Lost => Some((Err("timed out".to_owned()), timeout)),
+            Handled::Ready(..) | Handled::Lost => (Err("timed out".to_owned()), timeout),
             Handled::Pending(number) => {
                 self.long_polls.insert(number, (from, call));
-                // If an answer arrives first, the node ignores this one.
-                Some((Err("timed out".to_owned()), timeout))
+                // If a response arrives first, the node ignores this timeout.
+                (Err("timed out".to_owned()), timeout)
             }
         };
-        let woken = self.discovery.take_ready().into_iter().filter_map(|(number, answer)| {
-            self.long_polls.remove(&number).map(|(from, call)| (from, call, Ok(answer), delay))
-        });
-        let results = woken.chain(outcome.map(|(result, delay)| (from, call, result, delay)));
-        for (process, call, result, delay) in results {
-            let input = Box::new(Input::Http { call, result });
-            self.queue.push(self.time + delay, Event::Input(process, input));
+        for (number, response) in self.discovery.take_ready() {
+            if let Some((poller, poll)) = self.long_polls.remove(&number) {
+                self.finish_call(poller, poll, Ok(response), delay);
+            }
         }
+        self.finish_call(from, call, result, result_delay);
     }
 
     fn serve_at(
@@ -118,7 +132,7 @@ impl<M: Machine> World<M> {
         to: Option<usize>,
         call: CallId,
         request: &Call,
-    ) -> Result<At, String> {
+    ) -> Result<PeerReply, String> {
         let to = to.ok_or("no such host")?;
         match self.hosts[to].running.as_ref().filter(|running| running.listening) {
             None => return Err("connection refused".to_owned()),
@@ -130,13 +144,12 @@ impl<M: Machine> World<M> {
         if let Some(lease) = lease_query(request) {
             let peer_call = PeerCall { from, call, lease: Some(lease) };
             self.submit_peer_call(to, peer_call, Request::V3(Box::new(lease.ask())));
-            return Ok(At::Confirm);
+            return Ok(PeerReply::Confirm);
         }
         let not_found =
             CallResponse { status: 404, headers: Vec::new(), body: bytes::Bytes::new() };
-        let served = M::serve(view, request).unwrap_or(At::Ready(not_found));
-        if matches!(served, At::Confirm) {
-            // A quorum has to confirm the answer.
+        let served = M::serve(view, request).unwrap_or(PeerReply::Ready(not_found));
+        if matches!(served, PeerReply::Confirm) {
             self.submit_peer_call(to, PeerCall { from, call, lease: None }, Request::Confirm);
         } else if is_members_call(request) && self.process_on(from.host) == Some(from) {
             self.oracles.on_members_reply(from.host, call, view);
@@ -144,10 +157,10 @@ impl<M: Machine> World<M> {
         Ok(served)
     }
 
-    /// Has the loop of a member answer a call.
+    /// Passes a peer's call to the node of a member.
     fn submit_peer_call(&mut self, to: usize, peer_call: PeerCall, request: Request) {
-        let (id, target) = (self.next_request_id(), self.process_on(to));
-        if let Some(process) = target
+        let id = self.next_request_id();
+        if let Some(process) = self.process_on(to)
             && let Some(running) = self.hosts[to].process(process)
         {
             running.peer_calls.insert(id, peer_call);
@@ -155,13 +168,13 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Answers a call with what the loop of a member has said.
+    /// Completes a peer's call with the node's response.
     pub(super) fn reply_to_peer(&mut self, peer_call: PeerCall, by: Process, response: &Response) {
         let PeerCall { from, call, lease } = peer_call;
         let Some(view) = self.hosts[by.host].process(by).and_then(|r| r.view.clone()) else {
             return;
         };
-        let answer = match lease {
+        let reply = match lease {
             Some(lease) => to_response(lease.reply(response)),
             None => M::serve_confirmed(&view, response),
         };
@@ -169,14 +182,12 @@ impl<M: Machine> World<M> {
             self.oracles.on_members_reply(from.host, call, &view);
         }
         let (delay, _) = self.network.delay(&mut self.rngs.network);
-        let (lost, cut) = (self.is_call_lost(), self.network.is_cut(by.host, from.host));
-        if !lost && !cut {
-            let input = Box::new(Input::Http { call, result: Ok(answer) });
-            self.queue.push(self.time + delay, Event::Input(from, input));
+        if !self.is_call_lost() && !self.network.is_cut(by.host, from.host) {
+            self.finish_call(from, call, Ok(reply), delay);
         }
     }
 
-    /// Answers a node's DNS lookup.
+    /// Resolves a node's DNS query.
     pub(super) fn resolve(&mut self, process: Process, call: CallId, query: &DnsQuery) {
         let (answer, wrong) = self.dns.resolve(process.host, query);
         if let Some(running) = self.hosts[process.host].process(process) {
@@ -184,39 +195,8 @@ impl<M: Machine> World<M> {
         }
         self.stats.names_wrong += u64::from(wrong);
         let (delay, _) = self.network.delay(&mut self.rngs.network);
-        let latency = if self.dns.is_silent(process.host) { RESOLVER_TIMEOUT } else { delay };
+        let latency = self.dns.latency(process.host, delay);
         let input = Box::new(Input::Dns { call, answer });
         self.queue.push(self.time + latency, Event::Input(process, input));
-    }
-
-    /// Tells a member which peer has connected to it.
-    fn introduce(&mut self, acceptor: Process, by: Process) {
-        let (Some(peer), Some(own_id)) =
-            (self.host_states[by.host].member, self.host_states[acceptor.host].member)
-        else {
-            return;
-        };
-        let intro = self.intro_of(by, own_id);
-        self.deliver_input(acceptor, Input::Met { peer, said: intro });
-    }
-
-    /// Reports a change of a connection to the node, if it still has that peer.
-    pub(super) fn report_link_event(&mut self, process: Process, to: PeerAddr, event: LinkEvent) {
-        let Some(running) = self.hosts[process.host].process(process) else { return };
-        let peer = to.peer;
-        if running.link(to).is_some() {
-            self.deliver_input(process, Input::Link { peer, event });
-            // The peers identify themselves only if the connection has reached the intended member.
-            if event == LinkEvent::Connected
-                && self.host_states[to.host].member == Some(peer)
-                && let Some(acceptor) = self.process_on(to.host)
-            {
-                if let Some(own_id) = self.host_states[process.host].member {
-                    let intro = self.intro_of(acceptor, own_id);
-                    self.deliver_input(process, Input::Met { peer, said: intro });
-                }
-                self.introduce(acceptor, process);
-            }
-        }
     }
 }

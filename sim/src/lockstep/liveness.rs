@@ -1,5 +1,5 @@
-//! The liveness phase of this world. At first the clients send nothing: the leader must find out by
-//! itself what is committed.
+//! The liveness phase of the `lockstep` world. At first the clients send nothing: the leader must
+//! establish the commit index by itself.
 
 use quorate_core::base::time::Now;
 use quorate_core::interface::View;
@@ -12,7 +12,7 @@ use crate::oracle::Violation;
 use crate::record::{Actor, Traced};
 use crate::workload::Workload;
 
-/// The time between two checks whether the quorum has converged.
+/// The interval between convergence checks.
 const POLL_INTERVAL: u64 = 50 * MS;
 
 impl<M: Machine> Liveness for World<M> {
@@ -57,22 +57,21 @@ impl<M: Machine> Liveness for World<M> {
 }
 
 impl<M: Machine> World<M> {
-    /// Ends the faults.
+    /// Ends the faults, and starts the liveness phase.
     pub(super) fn begin_liveness(&mut self) {
         let Some(healthy) = liveness::begin(self) else {
             self.finish_v3(&[]);
             self.done = true;
             return;
         };
-        self.recorder.record(self.time, Actor::World, || Traced::Calm(healthy.clone()));
+        self.recorder.record(self.time, Actor::World, || Traced::LivenessBegin(healthy.clone()));
         self.liveness_since = self.time;
         self.healthy = Some(healthy.clone());
         self.clients_paused = true;
         // Without writers of the v2 API, only `unmet_v3` demands a write.
         self.progress |= !self.options.writes_v2() && self.options.writes_v3();
         liveness::heal(self, &healthy);
-        self.abort_v2_requests();
-        self.abort_v3_requests();
+        self.abort_requests();
         self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);
     }
 
@@ -84,7 +83,9 @@ impl<M: Machine> World<M> {
         let Some(healthy) = self.healthy.clone() else { return };
         if self.clients_paused && self.leader_has_committed(&healthy) {
             self.clients_paused = false;
-            (0..self.clients.len()).for_each(|client| self.send_request(client));
+            for client in 0..self.clients.len() {
+                self.send_request(client);
+            }
             self.send_all_v3();
         }
         self.wake_idle_v3();
@@ -110,7 +111,7 @@ impl<M: Machine> World<M> {
             && healthy.iter().filter_map(running).any(|running| running.leader_term == last)
     }
 
-    /// Describes what the quorum still lacks.
+    /// Describes the first liveness condition that the quorum does not meet yet.
     fn unmet_condition(&mut self, healthy: &[usize]) -> Option<String> {
         if !self.clients_paused {
             return liveness::unmet_condition(self, healthy).or_else(|| self.unmet_v3(healthy));

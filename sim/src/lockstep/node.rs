@@ -24,7 +24,7 @@ fn log(node: &Node) -> Option<&Log> {
     node.inspect().map(|Inspection { raft, .. }| raft.log())
 }
 
-/// A reply as the client of a call sees it.
+/// Converts a reply to the form in which the caller receives it.
 pub(super) fn to_response(reply: Reply) -> CallResponse {
     let headers = reply.headers.into_iter();
     let headers = headers.map(|(name, value)| (name.to_ascii_lowercase(), value));
@@ -52,7 +52,7 @@ impl Machine for Node {
         };
         match read.answer(view) {
             Response::Keys { result, stamp } => Some(ReadResponse { result, stamp }),
-            other => unreachable!("a read is answered with a node or an error, not {other:?}"),
+            other => unreachable!("a read returns a node or an error, not {other:?}"),
         }
     }
 
@@ -124,7 +124,7 @@ impl Machine for Node {
         let members = self.progress()?.members;
         let member = members.into_iter().find(|member| member.id == learner)?;
         let behind = member.followed.map_or(0, |followed| followed.behind);
-        let blocker = member.hurdle.map_or("nothing is in its way", PromotionBlocker::description);
+        let blocker = member.hurdle.map_or("nothing blocks it", PromotionBlocker::description);
         Some(format!("{behind} entries behind; {blocker}"))
     }
 

@@ -1,4 +1,4 @@
-//! The heap of events.
+//! The event queue of the `lockstep` world.
 //!
 //! The heap holds only times and slots. The events stay in a slab, because moving them within the
 //! heap would cost more than handling them.
@@ -26,16 +26,11 @@ impl<E> EventQueue<E> {
     }
 
     pub(super) fn push(&mut self, time: u64, event: E) {
-        let slot = match self.free.pop() {
-            Some(slot) => {
-                self.slab[slot as usize] = Some(event);
-                slot
-            }
-            None => {
-                self.slab.push(Some(event));
-                self.slab.len() as u32 - 1
-            }
-        };
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slab.push(None);
+            self.slab.len() as u32 - 1
+        });
+        self.slab[slot as usize] = Some(event);
         assert!(slot < 1 << SLOT_BITS, "too many events are waiting");
         self.next_seq += 1;
         let when = u128::from(time) << 64 | u128::from(self.next_seq << SLOT_BITS);

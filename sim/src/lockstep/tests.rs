@@ -1,5 +1,5 @@
-//! Tests of the `lockstep` world with a toy member. The sound toy passes, and the intended oracle
-//! finds each unsound one.
+//! Tests of the `lockstep` world with a toy member. The correct toy passes, and the intended oracle
+//! detects each buggy one.
 
 mod external;
 
@@ -12,9 +12,9 @@ use crate::runner;
 use crate::scenario::Scenario;
 use crate::stats::{Stats, V3_COUNTERS};
 
-/// Options for the toy. It has no watches and no expiry, and reads its list of members from its
-/// flags. It cannot handle full disks, a lack of file descriptors, lost data or changes of the
-/// membership. What it reads at its start, it syncs, but does not write again.
+/// Options for the toy. It has no watches and no expiry, and reads its member list from its flags.
+/// It cannot handle full disks, a lack of file descriptors, lost data or membership changes. At
+/// startup it syncs the data that it reads, but does not rewrite it.
 fn options(seed: u64) -> Options {
     Options {
         watchers: 0,
@@ -54,7 +54,7 @@ fn correct_toy_passes_all_oracles() {
     }
     println!("{stats}");
     let unused = [
-        // The toy has a single file, whose name is durable before the toy makes any promise.
+        // The toy has a single file, whose name is durable before the toy acknowledges anything.
         "entries_dropped",
         "no_space",
         "disks_full",
@@ -63,7 +63,7 @@ fn correct_toy_passes_all_oracles() {
         "files_refused",
         "dir_sync_errors",
         "late_news",
-        // Nor has the toy any bounds.
+        // The toy has no limits.
         "held_back",
         "uncommitted_full",
         "snapshots_given_up",
@@ -95,7 +95,7 @@ fn correct_toy_passes_all_oracles() {
         "imports",
         "promotions",
         "promotions_refused",
-        // Faults never damage the toy's file, and the toy starts without asking other members.
+        // Faults never corrupt the toy's file, and the toy starts without contacting its peers.
         "rotten",
         "misreads",
         "damage_refused",
@@ -118,7 +118,7 @@ fn correct_toy_passes_all_oracles() {
         "no_place",
     ];
     for (name, value) in stats.values() {
-        // Nor has the toy the v3 API.
+        // The toy has no v3 API.
         let is_unused = unused.contains(&name) || V3_COUNTERS.contains(&name);
         assert!(value > 0 || is_unused, "{name} never happened");
     }
@@ -262,10 +262,10 @@ fn trusting_an_unsynced_file_is_detected() {
         let report = runner::run::<Toy>(&Scenario::with(seed, options), false);
         report.violation.is_some_and(|(_, v)| v.oracle == "durability")
     });
-    assert!(detected, "the oracle of durability did not fire");
+    assert!(detected, "the durability oracle did not fire");
 }
 
-/// The toy keeps no record of its peers, so no member can tell another that its data is old.
+/// The toy keeps no record of its peers, so no member can detect that a peer's data is old.
 #[test]
 fn run_ends_without_verdict_if_data_loss_is_undetectable() {
     toy::FAULT.set(toy::NO_BUG);
@@ -276,7 +276,7 @@ fn run_ends_without_verdict_if_data_loss_is_undetectable() {
         assert_eq!(report.violation, None, "seed {seed}");
         untold += report.stats.untold;
     }
-    assert!(untold > 0, "no promise was broken");
+    assert!(untold > 0, "no run ended with an undetectable data loss");
 }
 
 /// Two of three members lose their data just before the end, so that no quorum is left.
@@ -298,7 +298,9 @@ fn client_history_is_checked_when_no_quorum_is_left() {
     };
     let mut correct = stranded_runs(toy::NO_BUG).peekable();
     assert!(correct.peek().is_some(), "none was stranded");
-    correct.for_each(|report| assert_eq!(report.violation, None, "{}", report.scenario.seed));
+    for report in correct {
+        assert_eq!(report.violation, None, "{}", report.scenario.seed);
+    }
     let violations = stranded_runs(toy::READS_LOCALLY).filter_map(|report| report.violation);
     assert!(violations.map(|(_, v)| v.oracle).any(|oracle| oracle == "linearizability"));
 }

@@ -1,7 +1,7 @@
-//! A toy member: a minimal Raft that survives this world, and variants with one planted fault each.
+//! A toy member: a minimal Raft implementation, with variants that have one bug each.
 //!
-//! It has no snapshots, watches or expiry. It serves to test the world and the oracles: the sound
-//! toy must pass, and the oracles must find each unsound one.
+//! It has no snapshots, watches or expiry. It tests the world and the oracles: the correct toy must
+//! pass, and the oracles must detect each buggy one.
 
 mod disk;
 mod election;
@@ -9,14 +9,14 @@ mod log;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use quorate_core::Config;
 use quorate_core::base::disk::{DiskOps, FileId, OpResult, Ticket};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::id::{ClientId, LogId, MemberId};
-use quorate_core::base::time::{Duration, Instant, Now};
+use quorate_core::base::note::Note;
+use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::interface::{
     Exit, IndexStamp, Input, Output, Peer, Request, RequestFailure, Response, View,
@@ -49,7 +49,7 @@ pub(super) const LEADS_WITHOUT_MAJORITY: u8 = 18;
 pub(super) const PANICS: u8 = 19;
 
 thread_local! {
-    /// The fault of the toys that this thread creates.
+    /// The bug of the toys that this thread creates.
     pub(super) static FAULT: Cell<u8> = const { Cell::new(NO_BUG) };
 }
 
@@ -82,7 +82,7 @@ pub(super) struct Toy {
     applied: u64,
     store: Store,
     ready: bool,
-    /// The last entry that was in the log at the start. What was shown before may go up to here.
+    /// The last index of the log at startup. Earlier processes may have published up to here.
     restored: u64,
     pending: BTreeMap<u64, (ClientId, Verb)>,
     failed: bool,
@@ -129,15 +129,11 @@ impl Toy {
 
     fn handle_request(&mut self, id: ClientId, request: Request, out: &mut Vec<Output>) {
         let Request::Keys(request) = request else {
-            let response = Response::Failed(RequestFailure::UnknownMethod);
-            out.push(Output::Reply { id, response: Box::new(response), last: true });
-            return;
+            return respond(id, Response::Failed(RequestFailure::UnknownMethod), out);
         };
         if self.fault == READS_LOCALLY && request.verb == Verb::Get {
             let read = self.read_local(&request);
-            let response = Response::Keys { result: read.result, stamp: read.stamp };
-            out.push(Output::Reply { id, response: Box::new(response), last: true });
-            return;
+            return respond(id, Response::Keys { result: read.result, stamp: read.stamp }, out);
         }
         let number = self.random(u64::MAX - 1) + 1;
         let entry = log::entry(self.id.0, number, &request);
@@ -159,9 +155,7 @@ impl Toy {
             return;
         }
         assert!(self.fault != PANICS || self.commit < 20, "twenty are too many");
-        out.push(Output::Note(quorate_core::base::note::Note::Committed {
-            last: self.log_id(self.commit),
-        }));
+        out.push(Output::Note(Note::Committed { last: self.log_id(self.commit) }));
         while self.applied < self.commit {
             self.applied += 1;
             let entry = self.entries[self.applied as usize - 1].clone();
@@ -179,8 +173,8 @@ impl Toy {
             }
         }
         self.ready |= self.applied >= self.restored && self.term_at(self.applied) == self.term;
-        let (last, store_index) = (self.log_id(self.applied), self.store.as_image().index());
-        out.push(Output::Note(quorate_core::base::note::Note::Applied { last, store_index }));
+        let store_index = self.store.as_image().index();
+        out.push(Output::Note(Note::Applied { last: self.log_id(self.applied), store_index }));
     }
 
     fn reply(
@@ -201,8 +195,7 @@ impl Toy {
         }
         let stamp =
             IndexStamp { store_index: self.store.as_image().index(), ..IndexStamp::default() };
-        let response = Box::new(Response::Keys { result, stamp });
-        out.push(Output::Reply { id, response, last: true });
+        respond(id, Response::Keys { result, stamp }, out);
     }
 
     const fn log_id(&self, index: u64) -> LogId {
@@ -233,7 +226,7 @@ impl Toy {
 }
 
 impl Machine for Toy {
-    /// It sends everything again that has no answer yet.
+    /// The toy resends every unacknowledged entry.
     const AVOIDS_RESENDS: bool = false;
 
     fn has_log(&self) -> bool {
@@ -289,7 +282,7 @@ impl Machine for Toy {
             Input::Wake if self.boot == BootPhase::New => self.begin_boot(),
             Input::Wake if self.boot == BootPhase::Running => self.tick(out),
             Input::Peer { message, .. } if self.boot == BootPhase::Running => {
-                self.step(message, out)
+                self.step(message, out);
             }
             Input::Client { id, request } => self.handle_request(id, request, out),
             Input::Disk(done) => self.handle_disk_result(done, out),
@@ -337,10 +330,10 @@ impl Machine for Toy {
     }
 
     fn raft_status(&self) -> Option<RaftStatus> {
-        let leads = matches!(self.role, Role::Leader(_));
-        let (term, commit, applied) = (self.term, self.commit, self.applied);
+        let Self { term, durable, commit, applied, .. } = *self;
+        let is_leader = matches!(self.role, Role::Leader(_));
         let vote = Some(self.vote).filter(|vote| vote.0 != 0);
-        Some(RaftStatus { term, vote, is_leader: leads, durable: self.durable, commit, applied })
+        Some(RaftStatus { term, vote, is_leader, durable, commit, applied })
     }
 
     fn voters(&self) -> Option<&BTreeSet<MemberId>> {
@@ -352,10 +345,6 @@ impl Machine for Toy {
     }
 }
 
-fn after(now: Instant, nanos: u64) -> Instant {
-    now + Duration::from_nanos(nanos)
-}
-
-fn log_path() -> Arc<str> {
-    Arc::from("log")
+fn respond(id: ClientId, response: Response, out: &mut Vec<Output>) {
+    out.push(Output::Reply { id, response: Box::new(response), last: true });
 }

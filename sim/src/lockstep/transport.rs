@@ -1,9 +1,9 @@
-//! Messages between members: which ones arrive, and what the sender learns about that.
+//! The peer transport of the `lockstep` world: message delivery, loss and link events.
 //!
-//! Peers speak over streams. A broken stream loses the messages on their way, but never repeats
-//! any. Repetition is simulated all the same, because Raft allows it and a driver may retry.
-//! Proposals and snapshots are not repeated: Raft cannot recognize a copy of a proposal, so each
-//! would be carried out, and the delivery of snapshots is confirmed.
+//! Peers use streams. A broken stream loses the messages in flight, but never duplicates one.
+//! Duplication is simulated anyway, because Raft allows it and a driver may retry. Proposals and
+//! snapshots are not duplicated: Raft would apply both copies of a proposal, and the delivery of a
+//! snapshot is confirmed.
 
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::{Input, LinkEvent, Peer};
@@ -17,19 +17,19 @@ use crate::machine::Machine;
 use crate::members::host_number;
 use crate::record::{Actor, Traced};
 
-/// One in so many messages is encoded and decoded on its way.
+/// One in this many messages passes through the wire encoding.
 const RECODE_ONE_IN: u64 = 4;
 
-/// The longest time until the sender of a lost snapshot learns of the loss.
+/// The maximum delay until the sender of a lost snapshot learns of the loss.
 const MAX_FAILURE_DELAY: u64 = 10_000 * MS;
 
-/// The pause before a member reconnects after its connection has ended.
+/// The delay before a member reconnects after its connection was closed.
 const REDIAL_DELAY: u64 = 100 * MS;
-/// The pause before a member reconnects after a peer has told it that it was removed.
+/// The delay before a member reconnects after a peer reported that it was removed.
 const REMOVED_REDIAL_DELAY: u64 = 10_000 * MS;
 
 impl<M: Machine> World<M> {
-    /// Takes the node's new list of peers.
+    /// Applies the node's new list of peers.
     pub(super) fn set_peers(&mut self, process: Process, peers: &[Peer]) {
         let members = self.hosts.len();
         let time = self.time;
@@ -48,18 +48,16 @@ impl<M: Machine> World<M> {
             }
         }
         let is_peer = |link: &Link| peers.iter().any(|peer| peer.id == link.peer);
-        let dropped = old.iter().filter(|link| !is_peer(link)).filter_map(|link| link.host);
-        dropped.for_each(|host| self.disconnect(process, host));
+        for host in old.iter().filter(|link| !is_peer(link)).filter_map(|link| link.host) {
+            self.disconnect(process, host);
+        }
     }
 
     /// Closes the connection of a host that is no longer a peer, so that the host reconnects. In
-    /// the safety phase, the host must notice by the fate of its messages instead, which is harder.
+    /// the safety phase, the host must instead notice that its messages fail, which is harder.
     fn disconnect(&mut self, process: Process, host: usize) {
-        let (Some(own_id), Some(other)) =
-            (self.host_states[process.host].member, self.process_on(host))
-        else {
-            return;
-        };
+        let Some(own_id) = self.host_states[process.host].member else { return };
+        let Some(other) = self.process_on(host) else { return };
         let to = PeerAddr { peer: own_id, host: process.host };
         let link = self.hosts[host].process(other).and_then(|running| running.link(to));
         if self.healthy.is_some()
@@ -70,7 +68,7 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Tries to connect to a peer, again and again until it succeeds.
+    /// Connects to a peer, and retries until that succeeds.
     pub(super) fn connect(&mut self, process: Process, to: PeerAddr) {
         let reachable = self.is_reachable(process.host, to.host);
         let Some(running) = self.hosts[process.host].process(process) else { return };
@@ -98,10 +96,10 @@ impl<M: Machine> World<M> {
             && self.hosts[to].running.as_ref().is_some_and(|running| running.listening)
     }
 
-    /// Opens a new connection, with a handshake if members speak TLS.
+    /// Opens a new connection, with a handshake if members use TLS.
     ///
     /// # Errors
-    /// Describes the check of a certificate that failed.
+    /// A description of the failed certificate check.
     pub(super) fn handshake(&mut self, from: usize, to: usize) -> Result<(), String> {
         if self.options.tls == 0 {
             return Ok(());
@@ -111,8 +109,8 @@ impl<M: Machine> World<M> {
         result
     }
 
-    /// Ends the connections of a host whose process has ended, as its system does. The others notice
-    /// that if they can be reached.
+    /// Closes the connections of a terminated process, as its operating system does. Only reachable
+    /// peers notice that.
     pub(super) fn close_connections(&mut self, host: usize) {
         let Some(member) = self.host_states[host].member else { return };
         let to = PeerAddr { peer: member, host };
@@ -131,6 +129,31 @@ impl<M: Machine> World<M> {
 
     fn link_event(&mut self, process: Process, to: PeerAddr, event: LinkEvent, after: u64) {
         self.queue.push(self.time + after, Event::Link { process, to, event });
+    }
+
+    /// Reports a link event to the node, if it still has that peer.
+    pub(super) fn report_link_event(&mut self, process: Process, to: PeerAddr, event: LinkEvent) {
+        let running = self.hosts[process.host].process(process);
+        if running.and_then(|running| running.link(to)).is_none() {
+            return;
+        }
+        self.deliver_input(process, Input::Link { peer: to.peer, event });
+        // The peers identify themselves only if the connection has reached the intended member.
+        if event == LinkEvent::Connected
+            && self.host_states[to.host].member == Some(to.peer)
+            && let Some(acceptor) = self.process_on(to.host)
+        {
+            self.introduce(acceptor, process);
+            self.introduce(process, acceptor);
+        }
+    }
+
+    /// Passes the introduction of the process `from` to the process `to`.
+    fn introduce(&mut self, from: Process, to: Process) {
+        let Some(peer) = self.host_states[from.host].member else { return };
+        let Some(receiver) = self.host_states[to.host].member else { return };
+        let intro = self.intro_of(from, receiver);
+        self.deliver_input(to, Input::Met { peer, said: intro });
     }
 
     /// Sends a node's message.
@@ -171,24 +194,19 @@ impl<M: Machine> World<M> {
         if !once && self.rngs.network.hit_ppm(self.network.link.duplicate_ppm) {
             self.stats.duplicated += 1;
             let (extra_delay, _) = self.network.delay(&mut self.rngs.network);
-            let copy = Event::Deliver {
-                from: process,
-                to,
-                sent,
-                message: message.clone(),
-                intro: intro.clone(),
-            };
+            let message = message.clone();
+            let copy = Event::Deliver { from: process, to, sent, message, intro: intro.clone() };
             self.queue.push(arrival + extra_delay, copy);
         }
         self.queue.push(arrival, Event::Deliver { from: process, to, sent, message, intro });
     }
 
-    /// How a process introduces itself with everything that it sends to a member.
-    pub(super) fn intro_of(&self, process: Process, to: MemberId) -> Introduction {
+    /// The introduction that a process attaches to every message for a member.
+    fn intro_of(&self, process: Process, to: MemberId) -> Introduction {
         self.hosts[process.host].view().map(|view| view.intro_for(to)).unwrap_or_default()
     }
 
-    /// Drops a message. The sender learns of it if its connection shows it.
+    /// Drops a message. If `noticed`, the sender's connection reports the failure.
     fn drop_message(
         &mut self,
         process: Process,
@@ -215,7 +233,7 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// How long it takes until the sender of a lost snapshot learns of the loss; `None` for ever.
+    /// The delay until the sender of a lost snapshot learns of the loss; `None` if it never does.
     fn snapshot_failure_delay(&mut self) -> Option<u64> {
         let mean = self.options.snapshot_news_ms;
         if mean == 0 || self.healthy.is_some() {
@@ -233,17 +251,15 @@ impl<M: Machine> World<M> {
         from: Process,
         to: usize,
         sent: u64,
-        (message, intro): (Message, Introduction),
+        message: Message,
+        intro: Introduction,
     ) {
-        if !self.is_reachable(from.host, to) {
-            self.drop_message(from, to, sent, &message, true);
-            return;
-        }
         let cluster = |host: usize| self.hosts[host].view().and_then(|view| view.cluster_id);
         let other_cluster = cluster(from.host).is_some()
             && self.process_on(from.host) == Some(from)
             && cluster(from.host) != cluster(to);
-        if other_cluster || self.host_states[to].member != Some(message.to) {
+        let wrong_member = self.host_states[to].member != Some(message.to);
+        if !self.is_reachable(from.host, to) || other_cluster || wrong_member {
             self.drop_message(from, to, sent, &message, true);
             return;
         }
@@ -260,8 +276,8 @@ impl<M: Machine> World<M> {
         if matches!(message.body, Body::Snapshot(_)) {
             self.link_event(from, peer, LinkEvent::SnapshotDelivered, MS);
         }
-        // Encoding costs as much as Raft itself, and treats all messages alike, so a part of them
-        // is enough.
+        // Encoding costs as much as Raft itself and treats all messages alike, so a sample
+        // suffices.
         let recoded = self.stats.delivered.is_multiple_of(RECODE_ONE_IN);
         let message = if recoded { M::recode(message) } else { message };
         self.recorder.record(self.time, Actor::Node(to), || Traced::Receive {
@@ -275,8 +291,8 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Adds an unknown sender to the peers, at the host from which it sends, until the node has a
-    /// new list of peers. The sender may know newer log entries, and it waits for answers.
+    /// Adds an unknown sender to the peers, at the host that it sends from, until the node has a
+    /// new list of peers. The sender may know newer log entries, and it waits for responses.
     fn add_unknown_peer(&mut self, process: Process, sender: MemberId, host: usize) {
         let Some(running) = self.hosts[process.host].process(process) else { return };
         if running.peers.iter().all(|link| link.peer != sender) {

@@ -1,15 +1,15 @@
-//! Clients of the v3 API. They send one request after the other, each to a member of their choice,
-//! and give up soon. Watchers follow the views of one member.
+//! The v3 clients of the `lockstep` world. Each sends one request at a time, to a random member,
+//! with a short timeout. Watchers follow the views of one member.
 
 mod calls;
-mod forwarded;
 mod watchers;
 
 use quorate_core::base::id::ClientId;
 use quorate_core::interface::v3::{self, NodeError, NodeRequest, NodeResponse, WriteRequest};
-use quorate_core::interface::{Input, Request, RequestFailure, Response};
+use quorate_core::interface::{Input, Request, Response};
 use quorate_core::proto::kv::{self, RangeRequest};
 
+use super::clients::has_no_effect;
 use super::event::Event;
 use super::world::{MS, World};
 use crate::machine::Machine;
@@ -20,7 +20,6 @@ use crate::rng::{RngStream, SimRng};
 use crate::workload::v3::{self as workload, Outcome, V3Op, Workload};
 
 pub(super) use calls::PendingCall;
-pub(super) use forwarded::{PeerCall, lease_query};
 
 /// The clients of the v3 API in a run.
 #[derive(Debug)]
@@ -31,19 +30,17 @@ pub(super) struct V3Clients {
     rng: SimRng,
     /// Whether a write was both requested and acknowledged in the liveness phase.
     progress: bool,
-    /// Whether a client has ended its work in the liveness phase.
+    /// Whether a client has stopped sending in the liveness phase.
     idle: bool,
 }
 
-/// One client.
 #[derive(Debug)]
 struct Client {
-    /// The number of its workload, and its own number there.
+    /// The index of the client's workload, and the client's number within it.
     workload: usize,
     number: usize,
-    /// How many requests it has made.
+    /// How many requests the client has sent.
     seq: u64,
-    /// The request whose answer it is waiting for.
     pending: Option<InFlight>,
 }
 
@@ -55,25 +52,25 @@ struct InFlight {
     op: V3Op,
 }
 
-/// What happens to a client or watcher with this number.
+/// An event of the client or watcher with the given number.
 #[derive(Debug)]
 pub(super) enum V3Event {
     /// The client sends its next request.
     ClientSend(usize),
     /// The client's request reaches its host.
     Request { client: usize, seq: u64 },
-    /// The client receives an answer, or learns that none will come.
+    /// The client receives a response, or learns that none will come.
     Response { client: usize, seq: u64, outcome: Box<Outcome> },
-    /// The client's timeout.
+    /// The client's request times out.
     Timeout { client: usize, seq: u64 },
-    /// The watcher is ready for more.
+    /// The watcher is ready for more messages.
     PollWatcher(usize),
-    /// A call that waits for a key looks at it again.
+    /// A call that waits for a key checks it again.
     Wake(Box<PendingCall>),
 }
 
 impl V3Event {
-    /// A number that distinguishes it from others, for the digest of the run.
+    /// Identifies the event in the digest of the run.
     pub(super) const fn digest_key(&self) -> usize {
         match self {
             Self::ClientSend(client) => *client,
@@ -88,12 +85,10 @@ impl V3Event {
 
 impl V3Clients {
     pub(super) fn new(options: &Options, seed: u64) -> Self {
-        let (workloads, counts): (Vec<_>, Vec<_>) = workload::all(options).into_iter().unzip();
-        let all = counts.into_iter().enumerate();
-        let all = all.flat_map(|(work, count)| (0..count as usize).map(move |n| (work, n)));
-        let new = |(workload, number)| Client { workload, number, seq: 0, pending: None };
+        let new = |workload, number| Client { workload, number, seq: 0, pending: None };
+        let (workloads, clients) = workload::all(options, new);
         Self {
-            clients: all.map(new).collect(),
+            clients,
             workloads,
             watchers: (0..options.v3_watchers).map(|_| watchers::Watcher::default()).collect(),
             rng: SimRng::new(seed, RngStream::V3),
@@ -126,9 +121,11 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Sends the next request of each client that waits for nothing.
+    /// Sends the next request of each client that has none pending.
     pub(super) fn send_all_v3(&mut self) {
-        (0..self.v3.clients.len()).for_each(|client| self.send_v3(client));
+        for client in 0..self.v3.clients.len() {
+            self.send_v3(client);
+        }
     }
 
     fn send_v3(&mut self, number: usize) {
@@ -145,7 +142,7 @@ impl<M: Machine> World<M> {
         client.seq += 1;
         let seq = client.seq;
         self.oracles.v3().on_request(&op);
-        self.recorder.record(self.time, self.actor_v3(number), || Traced::Ask {
+        self.recorder.record(self.time, self.actor_v3(number), || Traced::Request {
             host,
             request: brief(&op),
             watch: false,
@@ -166,7 +163,7 @@ impl<M: Machine> World<M> {
         MS / 10 + self.v3.rng.exp_delay(MS / 2)
     }
 
-    /// How the recording names a client.
+    /// The actor of a v3 client in the trace.
     const fn actor_v3(&self, number: usize) -> Actor {
         Actor::Client(self.clients.len() + number)
     }
@@ -184,15 +181,15 @@ impl<M: Machine> World<M> {
             }
             V3Op::Read(_) => NodeRequest::Latest,
             V3Op::KeepAlive(lease) => {
-                self.oracles.v3().on_renewal(host, id, lease, self.time);
+                self.oracles.v3().renewals.on_renewal(host, id, lease, self.time);
                 NodeRequest::KeepAlive(lease)
             }
             V3Op::TimeToLive(id) => NodeRequest::TimeToLive(id),
             V3Op::Serializable(_) | V3Op::Call(_) if running.paused.is_some() => return,
             V3Op::Call(request) => {
                 let Some(process) = self.process_on(host) else { return };
-                return self
-                    .begin_call(calls::CallOrigin { process, client: number, seq }, request);
+                let origin = calls::CallOrigin { process, client: number, seq };
+                return self.begin_call(origin, request);
             }
             V3Op::Serializable(request) => {
                 let ready = running.view.as_ref().is_some_and(|view| view.ready);
@@ -203,10 +200,8 @@ impl<M: Machine> World<M> {
         };
         running.requests_v3.insert(id, (number, seq));
         if let Some(process) = self.process_on(host) {
-            self.deliver_input(
-                process,
-                Input::Client { id, request: Request::V3(Box::new(node_request)) },
-            );
+            let request = Request::V3(Box::new(node_request));
+            self.deliver_input(process, Input::Client { id, request });
         }
     }
 
@@ -231,13 +226,8 @@ impl<M: Machine> World<M> {
         self.queue.push(at, Event::V3(V3Event::Response { client, seq, outcome }));
     }
 
-    /// Sends a node's answer to a client. If it is lost, the client waits in vain.
-    pub(super) fn respond_v3(
-        &mut self,
-        host: usize,
-        (number, seq): (usize, u64),
-        response: Response,
-    ) {
+    /// Sends a node's response to a client. If it is lost, the client times out.
+    pub(super) fn respond_v3(&mut self, host: usize, number: usize, seq: u64, response: Response) {
         let client = &self.v3.clients[number];
         let op = client.pending.as_ref().filter(|_| client.seq == seq).map(|w| w.op.clone());
         let outcome = match response {
@@ -253,13 +243,7 @@ impl<M: Machine> World<M> {
             },
             Response::V3(NodeResponse::Lease(remaining)) => Outcome::Lease(remaining),
             Response::V3(NodeResponse::Refused(refused)) => Outcome::Refused(Some(refused)),
-            Response::Failed(
-                RequestFailure::TooManyRequests
-                | RequestFailure::NoSpace
-                | RequestFailure::NoFiles
-                | RequestFailure::StoreFull
-                | RequestFailure::UnknownMethod,
-            ) => Outcome::Refused(None),
+            Response::Failed(failure) if has_no_effect(&failure) => Outcome::Refused(None),
             _ => Outcome::Unknown,
         };
         let lost = self.healthy.is_none() && self.v3.rng.hit_ppm(self.options.client_loss_ppm);
@@ -268,21 +252,21 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Ends a client's request, with its answer or with an unknown outcome.
+    /// Completes a client's request, with its response or with an unknown outcome.
     pub(super) fn complete_v3(&mut self, number: usize, seq: u64, outcome: &Outcome) {
         let client = &mut self.v3.clients[number];
         if client.seq != seq {
             return;
         }
-        let (workload, index) = (client.workload, client.number);
+        let Client { workload, number: index, .. } = *client;
         let Some(InFlight { called, op, .. }) = client.pending.take() else { return };
         self.recorder.record(self.time, self.actor_v3(number), || {
-            let end = match outcome {
+            let status = match outcome {
                 Outcome::Refused(_) => OpStatus::Refused,
                 Outcome::Unknown => OpStatus::Unknown,
                 _ => OpStatus::Done,
             };
-            Traced::Answer { status: end, response: brief(outcome) }
+            Traced::Response { status, response: brief(outcome) }
         });
         self.stats.count_v3(&op, outcome);
         let is_write = matches!(outcome, Outcome::Written { .. });
@@ -301,7 +285,7 @@ impl<M: Machine> World<M> {
     fn time_out_v3(&mut self, number: usize, seq: u64) {
         let client = &self.v3.clients[number];
         let pending = client.pending.as_ref().filter(|_| client.seq == seq);
-        let Some((host, id)) = pending.map(|pending| (pending.host, pending.id)) else { return };
+        let Some(&InFlight { host, id, .. }) = pending else { return };
         if let Some(process) = self.process_on(host) {
             let running = self.hosts[host].process(process);
             if running.is_some_and(|r| r.requests_v3.remove(&id).is_some()) {
@@ -311,15 +295,15 @@ impl<M: Machine> World<M> {
         self.complete_v3(number, seq, &Outcome::Unknown);
     }
 
-    /// Ends the requests of all clients.
+    /// Times out the pending requests of all v3 clients.
     pub(super) fn abort_v3_requests(&mut self) {
         for number in 0..self.v3.clients.len() {
             self.time_out_v3(number, self.v3.clients[number].seq);
         }
     }
 
-    /// Whether a write must still be acknowledged in the liveness phase. The cluster switches to the
-    /// v3 API only once all members were seen.
+    /// Whether a v3 write must still be acknowledged in the liveness phase. The cluster enables v3
+    /// only once the leader has heard from all members.
     fn needs_v3_write(&self) -> bool {
         let Some(healthy) = self.healthy.as_ref().filter(|_| !self.v3.progress) else {
             return false;
@@ -329,7 +313,7 @@ impl<M: Machine> World<M> {
             && views.any(|view| view.has_v3 || view.cluster.members.len() == healthy.len())
     }
 
-    /// Lets the clients go on that had nothing left to do, if the cluster has switched since.
+    /// Wakes the idle clients if the cluster has enabled v3 since they stopped.
     pub(super) fn wake_idle_v3(&mut self) {
         if self.v3.idle && self.needs_v3_write() {
             self.v3.idle = false;
@@ -337,19 +321,19 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Describes what the v3 API still lacks in the liveness phase.
+    /// Describes the first v3 liveness condition that is not met yet.
     pub(super) fn unmet_v3(&self, healthy: &[usize]) -> Option<String> {
         if self.needs_v3_write() {
             return Some("no write of the v3 API was acknowledged".to_owned());
         }
         if self.v3.clients.iter().any(|client| client.pending.is_some()) {
-            return Some("a client of the v3 API is waiting for an answer".to_owned());
+            return Some("a v3 client is waiting for a response".to_owned());
         }
         let mut views = healthy.iter().filter_map(|host| self.hosts[*host].view());
         views.find_map(|view| V3Oracles::overdue(&view.keys))
     }
 
-    /// Judges the answers, and the final state of the healthy members, once they have converged.
+    /// Checks the client histories, and the final state of the healthy members once they converge.
     pub(super) fn finish_v3(&mut self, healthy: &[usize]) {
         self.stats.leases_expired = self.oracles.v3().expired_leases();
         if !healthy.is_empty() {
@@ -365,7 +349,8 @@ impl<M: Machine> World<M> {
     }
 }
 
-/// Whether a request has changed keys, by its answer. That of a revoked lease does not tell.
+/// Whether a write changed keys, judging by its response. The response to a lease revocation does
+/// not show that.
 fn changed_keys(outcome: &v3::WriteOutcome) -> bool {
     match outcome {
         v3::WriteOutcome::Put(_) => true,

@@ -1,4 +1,4 @@
-//! The state of a run, and its main loop.
+//! The state and the event loop of a `lockstep` run.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,11 +19,11 @@ use crate::hosts::{HostStates, Injector as _};
 use crate::machine::Machine;
 use crate::network::Network;
 use crate::options::Options;
-use crate::oracle::{Kind, Oracles, Violation};
+use crate::oracle::{Oracles, Violation};
 use crate::plan::Plan;
 use crate::record::Recorder;
 use crate::report::{Report, panic_violation};
-use crate::rng::{RngStream, SimRng};
+use crate::rng::Rngs;
 use crate::scenario::Scenario;
 use crate::stats::Stats;
 use crate::workload::{self, Workload};
@@ -32,11 +32,11 @@ use quorate_core::base::digest::Digest;
 /// A millisecond in nanoseconds, the unit of simulated time.
 pub(super) const MS: u64 = 1_000_000;
 
-/// Far more events than any second of a run needs. Beyond this, a member asks to be woken without
-/// end, or two members answer each other without end.
+/// Far more events than any simulated second needs. More indicate a livelock: a member that keeps
+/// asking to be woken, or two members that keep replying to each other.
 const MAX_EVENTS_PER_SECOND: u64 = 250_000;
 
-/// One run.
+/// The state of one `lockstep` run.
 #[derive(Debug)]
 pub struct World<M> {
     seed: u64,
@@ -50,7 +50,7 @@ pub struct World<M> {
     pub(super) dns: Dns,
     pub(super) certificates: Certificates,
     pub(super) discovery: Discovery,
-    /// Calls that wait for a change at the discovery service, by the service's number for them.
+    /// The pending long polls at the discovery service, by the number that the service assigned.
     pub(super) long_polls: BTreeMap<u64, (Process, CallId)>,
     pub(super) clients: Vec<Client>,
     pub(super) workloads: Vec<Box<dyn Workload>>,
@@ -76,26 +76,12 @@ pub struct World<M> {
     digest: Digest,
 }
 
-/// The random numbers of a run, one stream for each subsystem.
-#[derive(Debug)]
-pub(super) struct Rngs {
-    pub(super) network: SimRng,
-    pub(super) disk: SimRng,
-    pub(super) clients: SimRng,
-    pub(super) hosts: SimRng,
-}
-
 impl<M: Machine> World<M> {
-    /// The world of a scenario at time 0. Events are recorded in `recorder`.
+    /// Creates the world of a scenario at time 0. Events are recorded in `recorder`.
     pub fn new(scenario: Scenario, recorder: Recorder) -> Self {
         let Scenario { seed, options, plan } = scenario;
         let members = options.hosts();
-        let mut rngs = Rngs {
-            network: SimRng::new(seed, RngStream::Network),
-            disk: SimRng::new(seed, RngStream::Disk),
-            clients: SimRng::new(seed, RngStream::Clients),
-            hosts: SimRng::new(seed, RngStream::Hosts),
-        };
+        let mut rngs = Rngs::new(seed);
         let host = |_| Host::new(Clock::random(&options, &mut rngs.hosts));
         let hosts = (0..members).map(host).collect();
         let (workloads, clients) = workload::all(&options, Client::new);
@@ -149,7 +135,7 @@ impl<M: Machine> World<M> {
         self.queue.push(self.options.safety_ms * MS, Event::BeginLiveness);
     }
 
-    /// Runs until the end, or until the first broken promise. A panic of a member counts as one.
+    /// Runs to the end, or to the first violation. A panic of a member counts as a violation.
     pub fn run(mut self) -> Report {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.run_events())) {
             self.violation.get_or_insert_with(|| panic_violation(panic.as_ref()));
@@ -169,21 +155,17 @@ impl<M: Machine> World<M> {
             event.add_to_digest(&mut self.digest);
             self.dispatch(event);
             if self.is_livelocked() {
-                self.fail(Violation {
-                    kind: Kind::Liveness,
-                    oracle: "progress",
-                    node: None,
-                    index: None,
-                    detail: "too many events: the run does not end".to_owned(),
-                });
+                let detail = "too many events: the run does not end".to_owned();
+                self.fail(Violation::liveness("progress", detail));
             }
         }
     }
 
     fn report(mut self) -> Report {
         self.stats.simulated_ms = self.time / MS;
-        let running = self.hosts.iter().filter_map(|host| host.running.as_ref());
-        running.for_each(|running| self.stats.count_limits(&running.machine.limits_reached()));
+        for running in self.hosts.iter().filter_map(|host| host.running.as_ref()) {
+            self.stats.count_limits(&running.machine.limits_reached());
+        }
         self.stats.count_commits(self.oracles.ledger(), self.options.members);
         self.stats.misreads = self.hosts.iter_mut().map(|h| h.disk.files().misreads()).sum();
         self.stats.no_space = self.hosts.iter().map(|h| h.disk.no_space_count()).sum();
@@ -202,7 +184,7 @@ impl<M: Machine> World<M> {
             Event::Deadline(process) => self.check_deadline(process),
             Event::BatchEnd(process) => self.end_batch(process),
             Event::Deliver { from, to, sent, message, intro } => {
-                self.deliver(from, to, sent, (message, *intro));
+                self.deliver(from, to, sent, message, *intro);
             }
             Event::DiskDone(process) => self.complete_disk_ops(process),
             Event::Input(process, input) => self.deliver_input(process, *input),
@@ -214,7 +196,7 @@ impl<M: Machine> World<M> {
                 self.deliver_request(client, seq, host, *op);
             }
             Event::Response { client, seq, outcome } => self.finish_request(client, seq, &outcome),
-            Event::WatchEvent { client, seq, event } => self.deliver_event(client, seq, &event),
+            Event::WatchItem { client, seq, event } => self.deliver_event(client, seq, &event),
             Event::Timeout { client, seq } => self.time_out(client, seq),
             Event::V3(event) => self.dispatch_v3(event),
             Event::Crash(process, crash) => self.fire_crash(process, crash),
@@ -237,11 +219,12 @@ impl<M: Machine> World<M> {
         self.event_rate.1 > MAX_EVENTS_PER_SECOND
     }
 
-    /// Records a broken promise; the first one counts. The run ends without a verdict if a member
-    /// on an older copy of its data has broken a promise that it could not know of.
+    /// Records a violation; only the first one is reported. If a member runs on an older copy of
+    /// its data and could not have detected that, the run ends without a verdict instead.
     pub(super) fn fail(&mut self, violation: Violation) {
         if self.oracles.has_undetected_loss() {
-            (self.stats.untold, self.done) = (1, true);
+            self.stats.untold = 1;
+            self.done = true;
         } else {
             self.violation.get_or_insert(violation);
         }

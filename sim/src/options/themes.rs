@@ -1,30 +1,30 @@
-//! Themes: sets of options that lead into a corner which independent draws hardly ever reach.
+//! Themes: sets of options that steer a run into a corner case that independent draws rarely reach.
 
-use super::Options;
+use super::{Options, zero_or_one_of};
 use crate::rng::SimRng;
 
 /// The options that a theme replaces, each with the values to choose from.
 type Theme = &'static [(&'static str, &'static [u64])];
 
 const THEMES: &[Theme] = &[
-    // Members start from the snapshot before the newest, because the newest is damaged.
+    // Members start from the second newest snapshot, because the newest is corrupt.
     &[
         ("rot_mean_ms", &[5000]),
         ("kill_mean_ms", &[4000]),
         ("snapshot_count", &[20, 50]),
         ("segment_bytes", &[16_384]),
     ],
-    // Snapshots are made in the middle of elections and changes of the membership, and followers
-    // that lag a little need them.
+    // Snapshots happen during elections and membership changes, and slightly lagging followers need
+    // them.
     &[
         ("snapshot_count", &[2, 5, 10]),
         ("catch_up_entries", &[1]),
         ("change_mean_ms", &[5000]),
         ("isolate_mean_ms", &[5000]),
     ],
-    // Members on older copies of their data end again before the others have brought them back.
+    // Members on older copies of their data crash again before they have recovered.
     &[("members", &[5]), ("old_copy_mean_ms", &[4000]), ("kill_mean_ms", &[4000])],
-    // Entries are long, and reach the limits on bytes.
+    // Entries are large, and reach the byte limits.
     &[
         ("value_bytes", &[1000, 8000]),
         ("snapshot_count", &[500, 10_000]),
@@ -36,7 +36,7 @@ const THEMES: &[Theme] = &[
         ("small_snapshot", &[1]),
         ("catch_up_bytes", &[10_000]),
     ],
-    // Queues are short, and snapshots are lost without news.
+    // Queues are short, and senders are not notified of lost snapshots.
     &[
         ("queue", &[4, 16]),
         ("inflight", &[1, 3]),
@@ -52,8 +52,8 @@ const THEMES: &[Theme] = &[
     ],
 ];
 
-/// Checkpoints with tiny segments, which followers fetch. A checkpoint is due once the log has grown as
-/// large as the v2 store, so that store stays small.
+/// Checkpoints with tiny segments, which followers fetch. A checkpoint is due once the log has
+/// grown as large as the v2 store, so that store stays small.
 const CHECKPOINTS: Theme = &[
     ("value_bytes", &[200, 400]),
     ("keys", &[4, 30]),
@@ -84,7 +84,7 @@ const CHECKPOINTS: Theme = &[
     ("one_way_mean_ms", &[0, 30_000]),
 ];
 
-/// What happens meanwhile, besides the faults that were drawn anyway.
+/// The faults added to the [`CHECKPOINTS`] theme, besides those that were drawn anyway.
 const CHECKPOINT_FAULTS: &[Theme] = &[
     &[("power_mean_ms", &[3000]), ("kill_mean_ms", &[4000]), ("down_ms", &[1000, 5000])],
     &[("full_mean_ms", &[4000]), ("no_files_mean_ms", &[10_000]), ("kill_mean_ms", &[8000])],
@@ -98,8 +98,8 @@ const CHECKPOINT_FAULTS: &[Theme] = &[
 const JOINS: Theme = &[("spares", &[2]), ("change_mean_ms", &[2000]), ("twin_mean_ms", &[3000])];
 
 impl Options {
-    /// Gives a fifth of the runs checkpoints with tiny segments, except runs that already have small ones.
-    /// Those runs have few faults of bootstrap, so some of the others get more.
+    /// Gives a fifth of the runs checkpoints with tiny segments, unless they already have small
+    /// ones. Those runs have few bootstrap faults, so some of the other runs get more.
     pub(super) fn draw_checkpoints(&mut self, rng: &mut SimRng) {
         if rng.below(5) == 0 && self.log_bytes == 0 {
             self.apply_theme(CHECKPOINTS, rng);
@@ -115,8 +115,7 @@ impl Options {
     pub(super) fn draw_corner_cases(&mut self, rng: &mut SimRng) {
         self.election_ms = self.heartbeat_ms * [5, 10, 10, 20][rng.index(4)];
         self.no_files_anywhere = rng.below(2);
-        self.dir_sync_error_ppm =
-            if rng.coin() { [200, 1000, 3000, 10_000][rng.index(4)] } else { 0 };
+        self.dir_sync_error_ppm = zero_or_one_of([200, 1000, 3000, 10_000], rng);
         self.snapshot_news_ms = [0, 0, 1000, 5000][rng.index(4)];
         if rng.coin() {
             self.apply_theme(THEMES[rng.index(THEMES.len())], rng);

@@ -1,19 +1,18 @@
-//! The promises of bootstrap, as far as a run can break them.
+//! The `bootstrap` oracle: checks the guarantees for forming and joining a cluster.
 //!
 //! 1. "While at least one member of a cluster still has its data and can be reached, no second
 //!    cluster forms from the same list." A member forms only after every other listed member has
-//!    said that it is empty and has the same list. If some have data, they must say that the
-//!    cluster is the same and that this member never started, and all voters there must have
-//!    answered.
+//!    reported that it is empty and has the same list. Peers that have data must report the same
+//!    cluster and that this member never started, and all their voters must have responded.
 //! 2. "A member that has data never loses it to one that has none." A directory with a durable log
 //!    is never treated as empty.
 //! 3. "A running cluster that has my cluster ID and lists me as never started takes me in with the
 //!    same bootstrap entries; one that lists me as started, or has another cluster ID, is a
 //!    refusal."
 //!    A learner that was added at run time joins only after confirmation by a member that knew all
-//!    committed entries when it was asked: a lagging member may not know that the learner was there
-//!    before. A new member that votes from the start may be needed for the quorum. So every other
-//!    member that may have counted it must confirm.
+//!    committed entries at the time of the request: a lagging member may not know that the learner
+//!    ran before. A new member that votes from the start may be needed for the quorum. So every
+//!    other member that may have counted it must confirm.
 //! 4. "Every refusal names its cause, both sides of the comparison, and the remedy": it has a
 //!    message and at least one hint.
 
@@ -31,7 +30,7 @@ use crate::machine::Machine;
 
 const NAME: &str = "bootstrap";
 
-/// What the oracle knows about the starts of all members.
+/// The startup state of all members.
 #[derive(Debug)]
 pub struct Bootstrap {
     members: Vec<BootState>,
@@ -39,37 +38,37 @@ pub struct Bootstrap {
 
 #[derive(Debug, Default)]
 struct BootState {
-    /// The member and cluster that it has decided to be.
+    /// The member ID and cluster ID that the process has chosen.
     identity: Option<(MemberId, ClusterId)>,
-    /// Whether its directory holds a durable log.
+    /// Whether the directory holds a durable log.
     has_data: bool,
-    /// Whether it impersonates another host's member.
+    /// Whether the process impersonates another host's member.
     twin: bool,
-    /// The answers that this process has received; `in_flight` has those that are still on their way.
+    /// The responses that this process has received; `in_flight` has those still on their way.
     reports: Vec<MemberReport>,
     in_flight: BTreeMap<CallId, MemberReport>,
     /// The last committed index at the time of each request.
     commit_at_call: BTreeMap<CallId, u64>,
-    /// How many answers it had when it decided to join: those before it asked for a version.
+    /// How many responses the process had when it decided to join and requested a version.
     decided_after: Option<usize>,
     /// The members that had data when this process started.
     had_data: BTreeSet<MemberId>,
 }
 
-/// A member's answer to a starting member.
+/// A peer's response to a starting member.
 #[derive(Clone, Debug)]
 struct MemberReport {
     from: Option<MemberId>,
     cluster: Option<ClusterId>,
     formed: bool,
-    /// Whether it knew all committed entries when it was asked.
+    /// Whether the peer knew all committed entries at the time of the request.
     is_current: bool,
-    /// The members that it lists.
+    /// The members that the peer lists.
     members: Arc<Cluster>,
 }
 
 impl MemberReport {
-    /// Whether it lists `member` as started; absent if it does not list it.
+    /// Whether the peer lists `member` as started; `None` if it does not list it.
     fn has_started(&self, member: MemberId) -> Option<bool> {
         self.members.members.get(&member).map(|member| !member.client_urls.is_empty())
     }
@@ -80,7 +79,6 @@ impl Bootstrap {
         Self { members: (0..members).map(|_| BootState::default()).collect() }
     }
 
-    /// A member starts.
     pub(super) fn on_start(&mut self, node: usize) {
         let others = self.members.iter().filter(|start| start.has_data && !start.twin);
         let had_data = others.filter_map(|start| Some(start.identity?.0)).collect();
@@ -89,52 +87,47 @@ impl Bootstrap {
         *start = BootState { identity, has_data, twin, had_data, ..BootState::default() };
     }
 
-    /// The directories of two members are swapped.
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
     }
 
-    /// The next process on this host will impersonate another host's member. Its data is not that
-    /// member's.
+    /// Marks the next process on this host as a twin, whose data is not the real member's.
     pub(super) fn on_twin(&mut self, node: usize) {
         self.members[node].twin = true;
     }
 
-    /// A host's member and its data are gone.
     pub(super) fn on_vacate(&mut self, node: usize) {
         self.members[node] = BootState::default();
     }
 
-    /// A member's directory now holds other data, or none.
     pub(super) fn on_replace(&mut self, node: usize) {
         self.members[node].has_data = false;
     }
 
-    /// A member asks another one for its member list. `committed` is the last committed index.
+    /// Records a request for a member list. `committed` is the last committed index.
     pub(super) fn on_members_call(&mut self, node: usize, call: CallId, committed: u64) {
         self.members[node].commit_at_call.insert(call, committed);
     }
 
-    /// A member asks another one for its version. A joining member has then heard enough from the
-    /// members.
+    /// Records a version request, which shows that a joining member has enough responses.
     pub(super) fn on_version_call(&mut self, node: usize) {
         let start = &mut self.members[node];
         start.decided_after.get_or_insert(start.reports.len());
     }
 
-    /// A member answers a request for its member list, from `view`.
     pub(super) fn on_members_reply(&mut self, to: usize, call: CallId, view: &View) {
         let start = &mut self.members[to];
-        let (by, cluster, formed) = (view.member, view.cluster_id, view.formed);
-        let is_current =
-            start.commit_at_call.remove(&call).is_some_and(|commit| commit <= view.applied);
-        let members = Arc::clone(&view.cluster);
-        start
-            .in_flight
-            .insert(call, MemberReport { from: by, cluster, formed, is_current, members });
+        let commit = start.commit_at_call.remove(&call);
+        let report = MemberReport {
+            from: view.member,
+            cluster: view.cluster_id,
+            formed: view.formed,
+            is_current: commit.is_some_and(|commit| commit <= view.applied),
+            members: Arc::clone(&view.cluster),
+        };
+        start.in_flight.insert(call, report);
     }
 
-    /// A call of a member was answered, or has failed.
     pub(super) fn on_call_end(&mut self, node: usize, call: CallId, received: bool) {
         let start = &mut self.members[node];
         if let Some(report) = start.in_flight.remove(&call).filter(|_| received) {
@@ -142,31 +135,31 @@ impl Bootstrap {
         }
     }
 
-    /// A member decided how to start.
+    /// Checks a member's boot decision.
     ///
     /// # Errors
     /// If it treats its directory as empty although that holds data.
     pub(super) fn on_boot(
         &mut self,
         node: usize,
-        identity: (MemberId, ClusterId),
+        member: MemberId,
+        cluster: ClusterId,
         restart: bool,
     ) -> Result<(), Violation> {
         let start = &mut self.members[node];
         if start.has_data && !restart {
-            let detail =
-                format!("{} starts as a new member, but its directory holds a log", identity.0);
+            let detail = format!("{member} starts as a new member, but its directory holds a log");
             return Err(Violation::safety(NAME, node, detail));
         }
-        start.identity = Some(identity);
+        start.identity = Some((member, cluster));
         start.has_data |= restart;
         Ok(())
     }
 
-    /// A member has made its first log durable.
+    /// Checks a member that has formed the cluster by making its first log durable.
     ///
     /// # Errors
-    /// If the answers that it has received did not allow that.
+    /// If the responses that it has received did not allow that.
     pub(super) fn on_formed<M: Machine>(
         &mut self,
         node: usize,
@@ -182,26 +175,25 @@ impl Bootstrap {
             let reports: Vec<_> =
                 start.reports.iter().map(|report| (report.from, report.formed)).collect();
             let detail =
-                format!("{own_id} forms {cluster}, although {cause}; it heard {reports:?}");
+                format!("{own_id} forms {cluster}, although {cause}; it received {reports:?}");
             Violation::safety(NAME, node, detail)
         })
     }
 
-    /// A member has applied entries.
     pub(super) fn on_apply(&mut self, node: usize) {
         self.members[node].has_data = true;
     }
 
-    /// A member joins a cluster: its log is durable, and still empty.
+    /// Checks a member that joins a cluster: its log is durable, and still empty.
     ///
     /// # Errors
-    /// If no member that can know it has said that this one was added and has never started.
+    /// If no sufficiently current peer has confirmed that the member was added and never started.
     pub(super) fn on_joined(&mut self, node: usize) -> Result<(), Violation> {
         let start = &self.members[node];
         let Some((own_id, cluster)) = start.identity else {
             return Err(Violation::safety(NAME, node, "joins before it has an ID".to_owned()));
         };
-        // Answers that arrive after the decision do not count.
+        // Responses that arrive after the decision do not count.
         let reports = &start.reports[..start.decided_after.unwrap_or(start.reports.len())];
         let is_ok = |report: &MemberReport| {
             report.formed
@@ -234,7 +226,7 @@ impl Bootstrap {
         Err(Violation::safety(NAME, node, detail))
     }
 
-    /// A member ends by itself.
+    /// Checks the message of a member that halts.
     ///
     /// # Errors
     /// If it gives no reason, or no remedy.
@@ -251,8 +243,8 @@ impl Bootstrap {
 }
 
 impl BootState {
-    /// Whether its answers allowed it to form at any one moment. Later answers do not count: the
-    /// cluster may have removed it since, before it ever took part.
+    /// Checks that the responses allowed forming at some moment. Later responses do not count: the
+    /// cluster may have removed the member since, before it ever took part.
     fn may_form(
         &self,
         own_id: MemberId,
@@ -276,7 +268,8 @@ impl BootState {
                 && (report.cluster != Some(cluster) || report.has_started(own_id) != Some(false))
         };
         if let Some(report) = reports.iter().find(refused) {
-            let (by, started) = (report.from, report.has_started(own_id));
+            let by = report.from;
+            let started = report.has_started(own_id);
             return Err(format!("{by:?} refuses it (listed as started: {started:?})"));
         }
         let replied = |id: MemberId| {
@@ -288,7 +281,7 @@ impl BootState {
         };
         let mut formed = reports.iter().filter(|report| report.formed).peekable();
         if formed.peek().is_some() {
-            let error = "the members that accept it list others, which did not answer";
+            let error = "the members that accept it list others, which did not respond";
             return if formed.any(all_confirm) { Ok(()) } else { Err(error.to_owned()) };
         }
         if let Some(with_data) = others.iter().find(|id| self.had_data.contains(id)) {
@@ -301,7 +294,7 @@ impl BootState {
     }
 }
 
-/// The members in the first entries of a log.
+/// The members that the first entries of a log add.
 pub(super) fn initial_members<M: Machine>(machine: &M) -> impl Iterator<Item = MemberId> + '_ {
     let first = (1..).map_while(|index| machine.entry(index));
     let changes = first.take_while(|entry| entry.kind == EntryKind::ConfChange);

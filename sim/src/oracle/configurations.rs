@@ -1,8 +1,8 @@
-//! The configuration after each entry, computed from the committed log alone.
+//! The Raft configuration after each entry, computed from the committed log alone.
 //!
-//! Members are compared with this, not with what they believe. So the rules are implemented here a
-//! second time: a change takes effect once it is applied, and a change that contradicts the
-//! membership has no effect.
+//! The oracles compare members with this history, not with what the members believe. So the rules
+//! are implemented here independently: a change takes effect once it is applied, and a change that
+//! conflicts with the membership has no effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use quorate_core::state::cluster::record::{VERSION_KEY, member_of_attributes};
 use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use quorate_core::state::v2::store::{Command, Verb};
 
-/// The most learners at a time: once all members are Quorate, and before that.
+/// The maximum number of learners: once all members run Quorate, and in a mixed cluster.
 const MAX_LEARNERS: [usize; 2] = [8, 1];
 
 /// The voters and the learners.
@@ -31,7 +31,7 @@ pub struct Configuration {
 pub struct ConfigHistory {
     /// The index of the last entry that was processed.
     last: u64,
-    /// Committed entries that cannot be processed yet, because no member has shown an earlier one.
+    /// Committed entries that cannot be processed yet, because an earlier one is still unknown.
     out_of_order: BTreeMap<u64, Entry>,
     /// Each configuration, with the index of the entry that made it.
     configs: Vec<(u64, Configuration)>,
@@ -39,7 +39,7 @@ pub struct ConfigHistory {
     urls: BTreeMap<MemberId, Vec<Url>>,
     /// The removed members, with the index of the entry that removed each.
     removed: BTreeMap<MemberId, u64>,
-    /// The entries with which members published themselves, in order.
+    /// The entries with which members published their attributes, in order.
     publications: Vec<(u64, MemberId)>,
     /// Whether the log says that all members are Quorate.
     all_quorate: bool,
@@ -50,7 +50,7 @@ pub struct ConfigHistory {
 }
 
 impl ConfigHistory {
-    /// An entry is committed. Each is reported once.
+    /// Processes a committed entry. Each entry is reported once.
     pub(super) fn on_commit(&mut self, entry: &Entry) {
         if entry.index != self.last + 1 {
             self.out_of_order.insert(entry.index, entry.clone());
@@ -99,7 +99,7 @@ impl ConfigHistory {
         if self.removed.contains_key(&id) {
             return false;
         }
-        let Ok((urls, promote)) = context(change) else { return false };
+        let Some((urls, promote)) = context(change) else { return false };
         match change.kind {
             ConfChangeKind::RemoveNode => {
                 let removed = config.voters.remove(&id) || config.learners.remove(&id);
@@ -138,7 +138,7 @@ impl ConfigHistory {
         others.any(|(_, theirs)| theirs.iter().any(|url| urls.contains(url)))
     }
 
-    /// The configuration of a member that has applied everything up to `index`; absent if unknown.
+    /// The configuration of a member that has applied everything up to `index`, if known.
     pub fn at(&self, index: u64) -> Option<&Configuration> {
         if index > self.last {
             return None;
@@ -146,7 +146,7 @@ impl ConfigHistory {
         self.configs.iter().rev().find(|(from, _)| *from <= index).map(|(_, config)| config)
     }
 
-    /// The configuration after all that is known to be committed.
+    /// The latest committed configuration, if known.
     pub fn latest(&self) -> Option<&Configuration> {
         self.configs.last().filter(|_| self.out_of_order.is_empty()).map(|(_, config)| config)
     }
@@ -159,17 +159,17 @@ impl ConfigHistory {
         later.map(move |configs| [count(&configs[0]), count(&configs[1])])
     }
 
-    /// Members and their peer URLs, after all that is known to be committed.
+    /// The members of the latest committed configuration, with their peer URLs.
     pub fn members(&self) -> impl Iterator<Item = (MemberId, &[Url])> {
         self.urls.iter().map(|(id, urls)| (*id, urls.as_slice()))
     }
 
-    /// Whether a member is in the cluster, after all that is known to be committed.
+    /// Whether a member is in the latest committed configuration.
     pub fn contains(&self, member: MemberId) -> bool {
         self.urls.contains_key(&member)
     }
 
-    /// Whether a member has a vote, after all that is known to be committed.
+    /// Whether a member is a voter in the latest committed configuration.
     pub fn is_voter(&self, member: MemberId) -> bool {
         self.configs.last().is_some_and(|(_, config)| config.voters.contains(&member))
     }
@@ -212,23 +212,19 @@ fn published_member(entry: &Entry) -> Option<MemberId> {
     member_of_attributes(&command.path).filter(|_| command.verb == Verb::Put)
 }
 
-/// The command in an entry that contains this text. Few entries do, so few are decoded.
+/// Decodes the command of an entry that contains `text`. The search avoids decoding most entries.
 fn command_with(entry: &Entry, text: &[u8]) -> Option<Command> {
     let may_be = entry.data.windows(text.len()).any(|window| window == text);
     may_be.then(|| Command::decode(&entry.data).ok()).flatten()
 }
 
-/// The URLs in a change, and whether it promotes a learner.
-fn context(change: &ConfChange) -> Result<(Vec<Url>, bool), ()> {
+/// The URLs in a change, and whether it promotes a learner. `None` if the context is invalid.
+fn context(change: &ConfChange) -> Option<(Vec<Url>, bool)> {
     if change.context.is_empty() {
-        return Ok((Vec::new(), false));
+        return Some((Vec::new(), false));
     }
-    match ConfChangeContext::decode(&change.context) {
-        Ok(ConfChangeContext { member, promote }) if member.id == change.node => {
-            Ok((member.peer_urls, promote))
-        }
-        _ => Err(()),
-    }
+    let ConfChangeContext { member, promote } = ConfChangeContext::decode(&change.context).ok()?;
+    (member.id == change.node).then_some((member.peer_urls, promote))
 }
 
 #[cfg(test)]
@@ -242,7 +238,7 @@ mod tests {
     struct Log {
         history: ConfigHistory,
         index: u64,
-        /// Whether the next entries are not shown.
+        /// Whether the next entries are withheld from the history.
         hides: bool,
         hidden: Vec<Entry>,
     }
@@ -260,9 +256,9 @@ mod tests {
 
         fn change(&mut self, kind: ConfChangeKind, node: u64, url: &str, promote: bool) {
             let peer_urls = Url::parse(url).into_iter().collect();
-            let (name, client_urls) = (String::new(), Vec::new());
             let id = MemberId(node);
-            let member = Member { id, name, peer_urls, client_urls, learner: false };
+            let name = String::new();
+            let member = Member { id, name, peer_urls, client_urls: Vec::new(), learner: false };
             let context = match kind {
                 ConfChangeKind::RemoveNode => String::new(),
                 _ => ConfChangeContext { member, promote }.encode(),
@@ -291,7 +287,9 @@ mod tests {
         assert!(log.history.at(2).is_none() && log.history.at(3).is_none());
         assert_eq!(log.history.latest(), None);
         let hidden = std::mem::take(&mut log.hidden);
-        hidden.iter().for_each(|entry| log.history.on_commit(entry));
+        for entry in &hidden {
+            log.history.on_commit(entry);
+        }
         assert_eq!(log.latest(), (vec![1, 2, 3], vec![]));
     }
 
@@ -314,12 +312,12 @@ mod tests {
         log.change(AddNode, 2, "", true);
         assert_eq!(log.latest(), (vec![1, 2], vec![3]));
         log.change(AddNode, 4, "http://f:1", false);
-        assert_eq!(log.latest(), (vec![1, 2], vec![3, 4]), "nobody votes at once any more");
+        assert_eq!(log.latest(), (vec![1, 2], vec![3, 4]), "new members now start as learners");
         log.change(RemoveNode, 4, "", false);
         log.change(UpdateNode, 3, "http://d:1", false);
         log.change(RemoveNode, 1, "", false);
         log.change(AddNode, 1, "http://e:1", false);
-        assert_eq!(log.latest(), (vec![2], vec![3]), "who was removed never comes back");
+        assert_eq!(log.latest(), (vec![2], vec![3]), "a removed member never comes back");
         assert!(log.history.was_removed(MemberId(1)) && log.history.all_quorate());
         let urls: Vec<&str> =
             log.history.members().flat_map(|(_, urls)| urls).map(Url::as_str).collect();

@@ -1,13 +1,13 @@
-//! A member keeps its promises across restarts.
+//! The `durability` oracle: a member keeps its Raft promises across restarts.
 //!
-//! A promise is a message that was sent: a vote, an acknowledgement of entries, anything said in a
+//! A *promise* is a sent message: a vote, an acknowledgement of entries, or a leader's message in a
 //! term. After every restart, the member remembers its term and vote. It does not vote twice in a
-//! term or speak in an older one. It still has every entry that it acknowledged. Uncommitted
-//! entries it may drop, but only for a later leader than the one that it acknowledged them to.
+//! term or send messages of an older term. It still has every entry that it acknowledged. It may
+//! drop uncommitted entries, but only for a later leader than the one it acknowledged them to.
 //!
-//! A member whose directory was replaced by an older copy has forgotten some promises. Until it is
-//! brought back, it is checked only when it makes a new promise: it must then hold the last entry
-//! that it acknowledged, even if that is not known to be committed.
+//! A member whose directory was replaced by an older copy has forgotten some promises. Until it has
+//! recovered, it is checked only when it makes a new promise: it must then hold the last entry that
+//! it acknowledged, even if that entry is not known to be committed.
 
 use std::collections::BTreeMap;
 
@@ -23,22 +23,22 @@ const NAME: &str = "durability";
 #[derive(Debug, Default)]
 struct Promises {
     votes: BTreeMap<u64, Option<MemberId>>,
-    /// The highest term in which it spoke.
+    /// The highest term in which the member made a promise.
     term: u64,
-    /// The highest term in which it spoke before its last restart. Within one process a message
-    /// of an older term may leave late; after a restart it shows that the term was forgotten.
+    /// The value of `term` at the last restart. Within one process, a message of an older term may
+    /// leave late; after a restart, it shows that the term was forgotten.
     min_term: u64,
     /// Acknowledged indexes whose entries are still in the log and not known to be committed.
     acknowledged: BTreeMap<u64, AckedEntry>,
     /// The last index that was acknowledged and is committed.
     acked: u64,
-    /// Whether its data was lost: it must never speak again.
+    /// Whether the data was wiped: the member must never send a message again.
     wiped: bool,
     /// Whether `acked` is still to be compared with the log after a restart.
     restarted: bool,
-    /// The highest term and index that it acknowledged, and the term of the entry there.
+    /// The highest acknowledged term and index, and the term of the entry there.
     last_ack: Option<(u64, u64, u64)>,
-    /// Whether its data was replaced by an older copy and it has not been brought back since.
+    /// Whether the data was replaced by an older copy, and the member has not recovered since.
     replaced: bool,
 }
 
@@ -62,7 +62,7 @@ impl Durability {
         Self { members: (0..members).map(|_| Promises::default()).collect() }
     }
 
-    /// A member became the leader, hence voted for itself.
+    /// Checks a new leader, which has implicitly voted for itself.
     ///
     /// # Errors
     /// If it had voted for another member, or holds less than it acknowledged before its data was
@@ -82,8 +82,8 @@ impl Durability {
         self.check_last_ack(node, machine)
     }
 
-    /// A member learned that everything up to `last` is committed. A leader with these entries on
-    /// disk has itself counted towards that.
+    /// Records a commit up to `last`. A leader with these entries on disk has counted itself toward
+    /// the quorum.
     pub(super) fn on_commit<M: Machine>(&mut self, node: usize, last: LogId, machine: &M) {
         let counts = |raft: &RaftStatus| raft.is_leader && raft.durable >= last.index;
         if machine.raft_status().as_ref().is_some_and(counts) {
@@ -93,34 +93,30 @@ impl Durability {
         }
     }
 
-    /// The data of a member is replaced by an older copy.
     pub(super) fn on_replace(&mut self, node: usize) {
         self.members[node].replaced = true;
     }
 
-    /// The leader has brought a member back. The member again holds everything that was committed
+    /// Records the recovery from a data loss. The member again holds everything that was committed
     /// with its acknowledgement, and the candidates that it voted for can no longer win.
     pub(super) fn on_recovered(&mut self, node: usize) {
         let Promises { acked, wiped, .. } = self.members[node];
         self.members[node] = Promises { acked, wiped, restarted: true, ..Promises::default() };
     }
 
-    /// All data of a member is lost.
-    pub fn on_wipe(&mut self, node: usize) {
+    pub(super) fn on_wipe(&mut self, node: usize) {
         self.members[node].wiped = true;
     }
 
-    /// The directories of two members are swapped.
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
     }
 
-    /// The member on a host, and all that was its, is gone.
     pub(super) fn on_vacate(&mut self, node: usize) {
         self.members[node] = Promises::default();
     }
 
-    /// A member decided how to start.
+    /// Checks a member's boot decision.
     ///
     /// # Errors
     /// If it starts without data although it had acknowledged some, or has forgotten its term and
@@ -136,7 +132,7 @@ impl Durability {
         if restart && !promises.wiped && !promises.replaced {
             return self.check_restart(node, own_id, machine);
         }
-        // A member without data may ask the others, which refuse it.
+        // A member without data may contact its peers, which refuse it.
         if restart || promises.wiped || promises.acked == 0 && promises.term == 0 {
             return Ok(());
         }
@@ -147,7 +143,7 @@ impl Durability {
         Err(Violation::safety(NAME, node, detail).at(promises.acked))
     }
 
-    /// A member sent a message.
+    /// Checks a message that a member sends.
     ///
     /// # Errors
     /// If the message breaks a promise.
@@ -171,7 +167,7 @@ impl Durability {
                 self.vote(node, message.term, Some(message.to))?;
                 self.record_term(node, message.term)
             }
-            // Index 0 only says that the receiver's term is over. It promises nothing.
+            // Index 0 only tells the receiver that its term is over. It promises nothing.
             Body::Appended { index: 0 } if self.members[node].replaced => Ok(()),
             Body::Appended { index } => {
                 self.check_last_ack(node, machine)?;
@@ -192,16 +188,16 @@ impl Durability {
             Body::Append { .. } | Body::Snapshot(_) | Body::Heartbeat { .. } => {
                 self.record_term(node, message.term)
             }
-            // These promise nothing: requests for votes, answers to pre-votes, refusals, and what
-            // is sent on behalf of a client.
+            // These promise nothing: vote requests, pre-vote responses, rejections, and forwarded
+            // client requests.
             _ => Ok(()),
         }
     }
 
-    /// A member has handled an input.
+    /// Checks a member's log after an input.
     ///
     /// # Errors
-    /// If an entry is gone that it had acknowledged to the leader of its term.
+    /// If the log lacks an entry that the member acknowledged to the leader of its term.
     pub(super) fn on_handled<M: Machine>(
         &mut self,
         node: usize,
@@ -212,7 +208,8 @@ impl Durability {
         }
         let promises = &mut self.members[node];
         while let Some(last) = promises.acknowledged.last_entry() {
-            let (index, AckedEntry { term, to }) = (*last.key(), *last.get());
+            let index = *last.key();
+            let AckedEntry { term, to } = *last.get();
             let Some(raft) = machine.raft_status().filter(|_| !has_entry(machine, index, term))
             else {
                 break;
@@ -229,8 +226,7 @@ impl Durability {
         Ok(())
     }
 
-    /// A member ends.
-    pub fn on_exit(&mut self, node: usize, ledger: &Ledger) {
+    pub(super) fn on_exit(&mut self, node: usize, ledger: &Ledger) {
         let promises = &mut self.members[node];
         let is_committed = |(index, entry): &(&u64, &AckedEntry)| {
             ledger.get(**index).is_some_and(|committed| committed.term == entry.term)
@@ -256,8 +252,8 @@ impl Durability {
         let promised = promises.votes.get(&term).map(|to| to.unwrap_or(own_id));
         let voted = promises.votes.keys().next_back().copied().unwrap_or(0);
         let min_term = promises.min_term.max(voted);
-        // It still held its last acknowledged entry when it ended: no other leader had spoken to it
-        // since.
+        // The member still held its last acknowledged entry when it exited: no later leader had
+        // overwritten it.
         if let Some((index, entry)) = promises.acknowledged.last_key_value()
             && !has_entry(machine, *index, entry.term)
         {

@@ -1,4 +1,4 @@
-//! At most one leader is elected in a term.
+//! The `election_safety` oracle: at most one leader is elected in a term.
 
 use std::collections::BTreeMap;
 
@@ -15,34 +15,29 @@ pub struct ElectionSafety {
 }
 
 impl ElectionSafety {
-    /// A member became the leader.
+    /// Checks a newly elected leader.
     ///
     /// # Errors
     /// If the term already had a leader, even the same member: after a restart it must campaign in
     /// a new term.
     pub fn on_elected(&mut self, node: usize, term: u64) -> Result<(), Violation> {
-        match self.leaders.insert(term, node) {
-            None => Ok(()),
-            Some(other) => {
-                let detail = format!("node {other} has already won term {term}");
-                Err(Violation::safety(NAME, node, detail))
-            }
-        }
+        let Some(other) = self.leaders.insert(term, node) else { return Ok(()) };
+        Err(Violation::safety(NAME, node, format!("node {other} has already won term {term}")))
     }
 
-    /// A member sent a message.
+    /// Checks a message that a member sends.
     ///
     /// # Errors
-    /// If it speaks as the leader of a term that it did not win.
+    /// If the member acts as the leader of a term that it did not win.
     pub fn on_send(&self, node: usize, message: &Message) -> Result<(), Violation> {
         let as_leader = matches!(
             message.body,
             Body::Append { .. } | Body::Heartbeat { .. } | Body::Snapshot(_)
         );
-        if !as_leader || self.leaders.get(&message.term) == Some(&node) {
+        let winner = self.leaders.get(&message.term);
+        if !as_leader || winner == Some(&node) {
             return Ok(());
         }
-        let winner = self.leaders.get(&message.term);
         let detail = format!("sends as the leader of term {}, which {winner:?} won", message.term);
         Err(Violation::safety(NAME, node, detail))
     }

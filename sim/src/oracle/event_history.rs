@@ -1,7 +1,7 @@
-//! All members make the same change at the same store index.
+//! The `event_history` oracle: all members make the same change at the same v2 store index.
 //!
-//! The first member to reach an index defines its true event. The oracles of watches and plain
-//! reads compare with this sequence.
+//! The first member to reach an index defines its reference event. The oracles for watches and
+//! plain reads compare with this sequence.
 
 use std::sync::Arc;
 
@@ -11,24 +11,24 @@ use super::Violation;
 
 const NAME: &str = "event_history";
 
-/// The true events of a run.
+/// The reference events of a run.
 #[derive(Debug)]
 pub struct EventHistory {
-    /// The event of each store index, from 1 on; absent where no member showed it in time.
+    /// The event of each store index, from 1 on; `None` where no member still had it when checked.
     events: Vec<Option<Arc<StoreEvent>>>,
     /// The index up to which each member's events were compared.
     compared: Vec<u64>,
 }
 
-/// Whether an event is sent to a watcher.
+/// Whether a watcher is to receive an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// It must be.
+    /// The event must be delivered.
     Must,
-    /// It may be. etcd's rules are wider for past events than for live ones, and it is not known
-    /// here what was below a directory that was deleted or expired.
+    /// The event may be delivered. etcd's rules are wider for past events than for live ones, and
+    /// the oracle does not know the content of a directory that was deleted or expired.
     May,
-    /// It must not be.
+    /// The event must not be delivered.
     Never,
 }
 
@@ -37,12 +37,10 @@ impl EventHistory {
         Self { events: Vec::new(), compared: vec![0; members] }
     }
 
-    /// The directories of two members are swapped.
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.compared.swap(a, b);
     }
 
-    /// The member on a host, and all that was its, is gone.
     pub(super) fn on_vacate(&mut self, node: usize) {
         self.compared[node] = 0;
     }
@@ -52,14 +50,13 @@ impl EventHistory {
         self.events.len() as u64
     }
 
-    /// The true event of a store index, if it is known.
+    /// The reference event of a store index, if it is known.
     pub fn event(&self, index: u64) -> Option<&StoreEvent> {
         let at = usize::try_from(index.checked_sub(1)?).ok()?;
         self.events.get(at)?.as_deref()
     }
 
-    /// A member reached a store index. Returns the index of the first expiry on the way there, if
-    /// there was any.
+    /// Checks a member's events up to `store_index`. Returns the index of the first expiry in them.
     ///
     /// # Errors
     /// If one of its events differs from that of the first member to reach that index.
@@ -92,17 +89,12 @@ impl EventHistory {
         if self.events.len() <= at {
             self.events.resize(at + 1, None);
         }
-        match &self.events[at] {
-            Some(first) if **first != **event => {
-                let detail = format!("the event is {event:?} here and {first:?} elsewhere");
-                Err(Violation::safety(NAME, node, detail).at(index))
-            }
-            Some(_) => Ok(()),
-            None => {
-                self.events[at] = Some(event.clone());
-                Ok(())
-            }
+        let first = self.events[at].get_or_insert_with(|| event.clone());
+        if first == event {
+            return Ok(());
         }
+        let detail = format!("the event is {event:?} here and {first:?} elsewhere");
+        Err(Violation::safety(NAME, node, detail).at(index))
     }
 }
 

@@ -1,4 +1,4 @@
-//! A fake member for the tests of the oracles. It has only what oracles look at.
+//! A fake member for the unit tests of the oracles, with only the state that they inspect.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use quorate_core::state::v2::store::{Command, Store, StoreImage};
 
 use crate::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
 
-/// The member. Its log begins at index 1.
+/// A member whose log begins at index 1.
 #[derive(Debug, Default)]
 pub(super) struct FakeNode {
     pub(super) entries: Vec<Entry>,
@@ -23,13 +23,11 @@ pub(super) struct FakeNode {
 }
 
 impl FakeNode {
-    /// Appends an entry.
     pub(super) fn push(&mut self, term: u64, kind: EntryKind, data: impl Into<bytes::Bytes>) {
         let index = self.entries.len() as u64 + 1;
         self.entries.push(Entry { term, index, kind, data: data.into() });
     }
 
-    /// Changes the store.
     pub(super) fn apply(&mut self, command: &Command) {
         let applied = self.store.apply(command);
         assert!(applied.result.is_none_or(|result| result.is_ok()), "{command:?} is refused");
@@ -56,7 +54,7 @@ impl Machine for FakeNode {
     }
 
     fn serve_confirmed(_: &View, _: &Response) -> CallResponse {
-        unreachable!("the double serves no request that needs confirmation")
+        unreachable!("the fake serves no request that needs confirmation")
     }
 
     fn base(&self) -> LogId {

@@ -1,6 +1,6 @@
-//! A follower that has no room for the leader's entries forwards no write of a client.
+//! The `full_disk` oracle: a follower without space for the leader's entries forwards no writes.
 //!
-//! The write would be applied by the others, while its client waits for a timeout.
+//! The other members would apply such a write, while its client waits for a timeout.
 
 use quorate_core::base::id::LogId;
 use quorate_core::base::note::Note;
@@ -13,11 +13,11 @@ use crate::machine::Machine;
 
 const NAME: &str = "full_disk";
 
-/// How often a follower must have ignored its next entries. It may ignore some for other reasons:
-/// it does not know the leader yet, or is just asking the disk for space again.
+/// How many appends a follower must have ignored. It may ignore some for other reasons: it does
+/// not know the leader yet, or is just probing the disk for space.
 const MIN_IGNORED_APPENDS: u32 = 3;
 
-/// What the members have done with the appends of their leaders.
+/// How each member has handled the appends of its leader.
 #[derive(Debug)]
 pub(super) struct FullDisk {
     followers: Vec<Follower>,
@@ -25,15 +25,15 @@ pub(super) struct FullDisk {
 
 #[derive(Clone, Debug, Default)]
 struct Follower {
-    /// Whether it has reported a lack of space or of file descriptors.
+    /// Whether the follower has reported a lack of space or of file descriptors.
     is_full: bool,
-    /// The term of the append that it is handling, and the entry before those in it.
+    /// The term of the append being handled, and the entry that precedes its entries.
     append: Option<(u64, LogId)>,
-    /// The last entry of its log. The other fields count from when that has changed.
+    /// The last entry of the log. The fields below are reset when it changes.
     last: LogId,
-    /// Whether it was sent a snapshot. It takes no entries while it installs one.
+    /// Whether the follower was sent a snapshot. It accepts no entries while it installs one.
     has_snapshot: bool,
-    /// Whether it has responded to a heartbeat since it last ignored entries.
+    /// Whether the follower has responded to a heartbeat since it last ignored entries.
     responded: bool,
     ignored: u32,
 }
@@ -43,22 +43,19 @@ impl FullDisk {
         Self { followers: vec![Follower::default(); members] }
     }
 
-    /// A member starts.
     pub(super) fn on_start(&mut self, node: usize) {
         self.followers[node] = Follower::default();
     }
 
-    /// A member emitted a note.
     pub(super) fn on_note(&mut self, node: usize, note: &Note) {
         let follower = &mut self.followers[node];
         match note {
             Note::DiskFull { .. } | Note::NoFiles { .. } => follower.is_full = true,
-            Note::DiskRecovered => (follower.is_full, follower.ignored) = (false, 0),
+            Note::DiskRecovered => *follower = Follower { is_full: false, ignored: 0, ..*follower },
             _ => {}
         }
     }
 
-    /// A message is about to reach a member.
     pub(super) fn on_deliver(&mut self, node: usize, message: &Message) {
         let follower = &mut self.followers[node];
         match &message.body {
@@ -70,9 +67,9 @@ impl FullDisk {
         }
     }
 
-    /// A member has handled an input.
     pub(super) fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) {
-        let (follower, last) = (&mut self.followers[node], machine.last());
+        let follower = &mut self.followers[node];
+        let last = machine.last();
         if follower.last != last {
             *follower = Follower { is_full: follower.is_full, last, ..Follower::default() };
         }
@@ -83,10 +80,10 @@ impl FullDisk {
         }
     }
 
-    /// A member sends a message.
+    /// Checks a message that a member sends.
     ///
     /// # Errors
-    /// It forwards a write that it cannot apply.
+    /// If it forwards a write that it cannot apply.
     pub(super) fn on_send(&mut self, node: usize, message: &Message) -> Result<(), Violation> {
         let follower = &mut self.followers[node];
         match &message.body {
@@ -95,7 +92,7 @@ impl FullDisk {
                 if follower.ignored >= MIN_IGNORED_APPENDS
                     && entries.iter().any(is_client_write) =>
             {
-                let detail = "forwards a write, but has no room for the next entries".to_owned();
+                let detail = "forwards a write, but has no space for the next entries".to_owned();
                 return Err(Violation::safety(NAME, node, detail).at(follower.last.index));
             }
             _ => {}

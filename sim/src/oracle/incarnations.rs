@@ -1,9 +1,9 @@
-//! A member remembers the incarnation of each peer.
+//! The `incarnations` oracle: a member remembers the incarnation of each peer.
 //!
-//! Otherwise a member that lost its directory could take part again under its old ID, once its peer
-//! had restarted. So a member must still know every incarnation that it has shown, after each of
-//! its starts, until the peer is removed or its own directory is lost or replaced. A member that
-//! has not read its records yet shows none.
+//! Otherwise a member that lost its directory could rejoin under its old ID, once its peer had
+//! restarted. So a member must keep every incarnation that it has published, across restarts, until
+//! the peer is removed or its own directory is lost or replaced. A member that has not read its
+//! peer records yet publishes none.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use super::configurations::ConfigHistory;
 
 const NAME: &str = "incarnations";
 
-/// The incarnations of its peers that each member has shown.
+/// The peer incarnations that each member has published.
 #[derive(Debug)]
 pub(super) struct Incarnations {
     members: Vec<BTreeMap<MemberId, Incarnation>>,
@@ -24,23 +24,21 @@ pub(super) struct Incarnations {
 
 impl Incarnations {
     pub(super) fn new(members: usize) -> Self {
-        Self { members: (0..members).map(|_| BTreeMap::new()).collect() }
+        Self { members: vec![BTreeMap::new(); members] }
     }
 
-    /// The directories of two members are swapped.
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
     }
 
-    /// The directory of a member holds other data than before, or none.
     pub(super) fn on_replace(&mut self, node: usize) {
         self.members[node].clear();
     }
 
-    /// A member shows the incarnations of its peers.
+    /// Checks the peer records in a published view.
     ///
     /// # Errors
-    /// If it has forgotten one that it knew, or shows another in its place.
+    /// If an incarnation that the member knew is missing or different.
     pub(super) fn on_publish(
         &mut self,
         node: usize,
@@ -81,15 +79,16 @@ mod tests {
 
     #[test]
     fn forgotten_or_changed_incarnation_is_detected() {
-        let (mut oracle, configs) = (Incarnations::new(2), ConfigHistory::default());
+        let mut oracle = Incarnations::new(2);
+        let configs = ConfigHistory::default();
         let mut publish =
             |node, list: &[(u64, u8)]| oracle.on_publish(node, &peers(list), &configs);
         assert_eq!(publish(0, &[(2, 20)]), Ok(()));
         assert_eq!(publish(0, &[(2, 20), (3, 30)]), Ok(()));
-        assert_eq!(publish(0, &[]), Ok(()), "it is started anew, and has read nothing yet");
-        assert_eq!(publish(1, &[(3, 31)]), Ok(()), "one may be mistaken");
-        assert!(publish(0, &[(2, 20)]).is_err(), "the third is forgotten");
-        assert!(publish(0, &[(2, 20), (3, 31)]).is_err(), "the third is another one");
+        assert_eq!(publish(0, &[]), Ok(()), "a restarted member has read no records yet");
+        assert_eq!(publish(1, &[(3, 31)]), Ok(()), "members may disagree");
+        assert!(publish(0, &[(2, 20)]).is_err(), "peer 3 is forgotten");
+        assert!(publish(0, &[(2, 20), (3, 31)]).is_err(), "peer 3 has changed");
         oracle.on_swap(0, 1);
         assert_eq!(oracle.on_publish(0, &peers(&[(3, 31)]), &configs), Ok(()));
         assert!(oracle.on_publish(1, &peers(&[(3, 30)]), &configs).is_err());

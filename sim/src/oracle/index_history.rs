@@ -1,10 +1,10 @@
-//! A store index stands for one change: all clients see the same key and value at it.
+//! The `index_history` oracle: all clients see the same key and value at a given v2 store index.
 
 use std::collections::BTreeMap;
 
 use quorate_core::state::v2::store::{NodeView, StoreEvent};
 
-use super::{Kind, Violation};
+use super::Violation;
 use quorate_core::base::digest::Digest;
 
 const NAME: &str = "index_history";
@@ -16,7 +16,7 @@ pub struct IndexHistory {
 }
 
 impl IndexHistory {
-    /// A client saw an event.
+    /// Checks an event that a client received.
     ///
     /// # Errors
     /// If another client saw something else at one of its indexes.
@@ -36,13 +36,7 @@ impl IndexHistory {
                     "{} has the value {value:?}, but a client saw another change at this index",
                     node.path
                 );
-                return Err(Violation {
-                    kind: Kind::Safety,
-                    oracle: NAME,
-                    node: None,
-                    index: Some(node.modified_index),
-                    detail,
-                });
+                return Err(Violation::global(NAME, detail).at(node.modified_index));
             }
         }
         node.nodes.iter().try_for_each(|child| self.check_node(child))

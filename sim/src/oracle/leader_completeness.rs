@@ -1,5 +1,5 @@
-//! A leader's log holds every entry that was committed in an earlier term. This depends on a rule
-//! that is checked too: a leader never commits an entry of an earlier term by counting.
+//! The `leader_completeness` oracle: a leader's log holds every entry committed in an earlier term.
+//! It also checks that a leader never commits an entry of an earlier term by counting replicas.
 
 use std::collections::BTreeMap;
 
@@ -12,19 +12,17 @@ use crate::machine::Machine;
 
 const NAME: &str = "leader_completeness";
 
-/// The leaders by their own notes, with their terms. All else comes from the ledger.
+/// The current leaders according to their log events, with their terms.
 #[derive(Debug, Default)]
 pub struct LeaderCompleteness {
     leaders: BTreeMap<usize, u64>,
 }
 
 impl LeaderCompleteness {
-    /// A member starts.
     pub(super) fn on_start(&mut self, node: usize) {
         self.leaders.remove(&node);
     }
 
-    /// A member emitted a note.
     pub(super) fn on_note(&mut self, node: usize, note: &Note) {
         match note {
             Note::BecameLeader { term, .. } => {
@@ -37,10 +35,10 @@ impl LeaderCompleteness {
         }
     }
 
-    /// A member learned that everything up to `last` is committed.
+    /// Checks a member's commit up to `last`.
     ///
     /// # Errors
-    /// If it leads and `last` is an entry of an earlier term.
+    /// If the member is the leader and `last` is an entry of an earlier term.
     pub fn on_commit(&self, node: usize, last: LogId) -> Result<(), Violation> {
         match self.leaders.get(&node) {
             Some(term) if last.term != *term => {
@@ -51,7 +49,7 @@ impl LeaderCompleteness {
         }
     }
 
-    /// A member became the leader of `term`.
+    /// Checks the log of the new leader of `term`.
     ///
     /// # Errors
     /// If it lacks the last entry that was committed before its term; log matching extends this to
@@ -69,11 +67,8 @@ impl LeaderCompleteness {
             .rev()
             .find_map(|i| ledger.get(i).filter(|e| e.committed_in < term).map(|e| (i, e)));
         let Some((index, committed)) = last else { return Ok(()) };
-        if index <= machine.base().index {
-            return Ok(());
-        }
         let actual = machine.entry(index).map(|e| e.term);
-        if actual == Some(committed.term) {
+        if index <= machine.base().index || actual == Some(committed.term) {
             return Ok(());
         }
         let detail = format!(
@@ -95,13 +90,15 @@ mod tests {
 
     fn member(terms: &[u64], commit: u64) -> FakeNode {
         let mut member = FakeNode::default();
-        terms.iter().for_each(|term| member.push(*term, EntryKind::Normal, ""));
+        for term in terms {
+            member.push(*term, EntryKind::Normal, "");
+        }
         member.status.commit = commit;
         member
     }
 
     /// An entry of term 1 was committed in term 3, and applied before the entry that shows that.
-    /// The oracle once blamed a leader of term 2, whose votes had arrived late.
+    /// The oracle must not blame a leader of term 2 whose votes arrived late.
     #[test]
     fn leader_may_lack_entries_committed_in_a_later_term() {
         let mut ledger = Ledger::new(2);

@@ -1,8 +1,8 @@
-//! State machine safety: all members commit and apply the same entries in the same order. What a
-//! member applies, it has reported as committed.
+//! The `state_machine_safety` oracle: all members commit and apply the same entries in the same
+//! order, and apply only entries that they have reported as committed.
 //!
-//! The ledger is the one sequence of committed entries, as the members' notes reveal it. The other
-//! oracles compare with it.
+//! The ledger is the single sequence of committed entries, collected from the members' log events.
+//! The other oracles compare with it.
 
 use quorate_core::base::id::LogId;
 use quorate_core::raft::{Entry, EntryKind};
@@ -17,9 +17,9 @@ const NAME: &str = "state_machine_safety";
 /// A committed entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Committed {
-    /// Its term.
+    /// The term of the entry.
     pub term: u64,
-    /// Digest of its kind and data.
+    /// The digest of its kind and data.
     pub digest: u64,
     /// An upper bound of the term in which it was committed: the term of the last entry that the
     /// reporting member knew to be committed. A leader commits only through an entry of its own
@@ -27,7 +27,7 @@ pub struct Committed {
     pub committed_in: u64,
 }
 
-/// The committed entries of a cluster, and how far each member has come.
+/// The committed entries of a cluster, and the progress of each member.
 #[derive(Debug)]
 pub struct Ledger {
     entries: Vec<Option<Committed>>,
@@ -37,7 +37,6 @@ pub struct Ledger {
     /// turn.
     reported: Vec<Option<u64>>,
     applied: Vec<u64>,
-    /// The highest index that each member ever applied, across restarts.
     max_applied: Vec<u64>,
 }
 
@@ -61,7 +60,7 @@ impl Ledger {
         }
     }
 
-    /// The configurations that the committed entries make.
+    /// The configurations that result from the committed entries.
     pub const fn configurations(&self) -> &ConfigHistory {
         &self.configurations
     }
@@ -77,20 +76,20 @@ impl Ledger {
         self.entries.get(at).copied().flatten()
     }
 
-    pub(super) fn applied_index(&self, node: usize) -> u64 {
+    /// The last index that a member applied since its start.
+    pub fn applied_index(&self, node: usize) -> u64 {
         self.applied[node]
     }
 
-    pub(super) fn max_applied(&self, node: usize) -> u64 {
+    /// The highest index that a member ever applied, across restarts.
+    pub fn max_applied(&self, node: usize) -> u64 {
         self.max_applied[node]
     }
 
-    /// The directories of two members are swapped.
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.max_applied.swap(a, b);
     }
 
-    /// A host's member and its data are gone.
     pub(super) fn on_vacate(&mut self, node: usize) {
         self.on_start(node);
         self.max_applied[node] = 0;
@@ -102,7 +101,7 @@ impl Ledger {
         self.applied[node] = 0;
     }
 
-    /// A member has done everything that was due, and has reported it.
+    /// Checks a member after a turn, when it has reported all its work.
     ///
     /// # Errors
     /// If it has applied more than it has reported as committed.
@@ -112,19 +111,19 @@ impl Ledger {
         machine: &M,
     ) -> Result<(), Violation> {
         let Some(raft) = machine.raft_status() else { return Ok(()) };
-        let (reported, applied) = (*self.reported[node].get_or_insert(raft.commit), raft.applied);
-        if applied <= reported {
+        let reported = *self.reported[node].get_or_insert(raft.commit);
+        if raft.applied <= reported {
             return Ok(());
         }
         let detail =
             format!("the entry is applied, but only {reported} entries were reported as committed");
-        Err(Violation::safety(NAME, node, detail).at(applied))
+        Err(Violation::safety(NAME, node, detail).at(raft.applied))
     }
 
-    /// A member learned that everything up to `last` is committed.
+    /// Checks a member's commit up to `last`.
     ///
     /// # Errors
-    /// If its log has another entry there than another member has committed.
+    /// If its log differs from the entries that another member has committed.
     pub(super) fn on_commit<M: Machine>(
         &mut self,
         node: usize,
@@ -141,7 +140,7 @@ impl Ledger {
         self.compare(node, from, last, last.term, machine)
     }
 
-    /// A member applied everything up to `last`.
+    /// Checks the entries that a member applied up to `last`.
     ///
     /// # Errors
     /// If it applied another entry than another member, or one that is not in its log, or went
@@ -165,7 +164,7 @@ impl Ledger {
         self.compare(node, from, last, committed_in, machine)
     }
 
-    /// A member took over a snapshot.
+    /// Checks a snapshot that a member installed.
     ///
     /// # Errors
     /// If its last entry is not the committed one.
@@ -204,7 +203,8 @@ impl Ledger {
                 let detail = "the entry is committed or applied, but not in the log".to_owned();
                 return Err(Violation::safety(NAME, node, detail).at(index));
             };
-            let (term, digest) = (entry.term, entry_digest(entry));
+            let term = entry.term;
+            let digest = entry_digest(entry);
             match self.get(index) {
                 Some(committed) if (committed.term, committed.digest) != (term, digest) => {
                     let detail = format!(
@@ -240,11 +240,16 @@ mod tests {
 
     #[test]
     fn apply_before_reported_commit_is_detected() {
-        let (mut ledger, mut member) = (Ledger::new(1), FakeNode::default());
-        (1..=5).for_each(|_| member.push(1, EntryKind::Normal, ""));
-        (member.status.commit, member.status.applied) = (3, 3);
-        assert_eq!(ledger.on_turn(0, &member), Ok(()), "it started with that");
-        (member.status.commit, member.status.applied) = (5, 4);
+        let mut ledger = Ledger::new(1);
+        let mut member = FakeNode::default();
+        for _ in 1..=5 {
+            member.push(1, EntryKind::Normal, "");
+        }
+        member.status.commit = 3;
+        member.status.applied = 3;
+        assert_eq!(ledger.on_turn(0, &member), Ok(()), "the commit index at startup");
+        member.status.commit = 5;
+        member.status.applied = 4;
         assert!(ledger.on_turn(0, &member).is_err());
         assert_eq!(ledger.on_commit(0, LogId { term: 1, index: 4 }, &member), Ok(()));
         assert_eq!(ledger.on_turn(0, &member), Ok(()));

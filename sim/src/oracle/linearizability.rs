@@ -1,16 +1,16 @@
-//! Registers are linearizable: all operations on a key can be put into one order that respects
-//! real time and explains every answer.
+//! The linearizability checker for registers: all operations on a key must fit one order that
+//! respects real time and explains every response.
 //!
-//! An operation whose outcome is unknown may have happened at any time after its call, or never.
+//! An operation with an unknown outcome may have happened at any time after its call, or never.
 //!
-//! In general this takes a search over all orders. Here every answer carries the store index at
-//! which it was true, and the order must follow these indexes. So the order of the answered
-//! operations is fixed, except among those that saw the same state. The search only has to place
-//! the operations of unknown outcome. An unknown write whose value was read has a known index too,
+//! In general this takes a search over all orders. Here every response carries the store index at
+//! which it was true, and the order must follow these indexes. So the order of completed operations
+//! is fixed, except among those that saw the same state. The search only has to place the
+//! operations with unknown outcomes. An unknown write whose value was read has a known index too,
 //! since values are unique.
 //!
 //! stateright's tester cannot use these indexes, and takes seconds for histories of this length.
-//! That is why there is a checker here. The tests compare the two on short histories.
+//! The tests compare this checker with it on short histories.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ mod reference;
 #[cfg(test)]
 mod tests;
 
-/// What a client asked of a register. Values are unique numbers; 0 means absent.
+/// An operation on a register. Values are unique numbers; 0 means absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegOp {
     /// Read with `quorum=true`.
@@ -36,29 +36,41 @@ pub enum RegOp {
     Delete,
 }
 
-/// What was answered.
+impl RegOp {
+    /// The value that the operation writes, unless it is a read or a deletion.
+    pub const fn value(self) -> Option<u64> {
+        match self {
+            Self::Set(value)
+            | Self::Create(value)
+            | Self::SwapValue(_, value)
+            | Self::SwapIndex(_, value) => Some(value),
+            Self::Read | Self::Delete => None,
+        }
+    }
+}
+
+/// The result of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegRet {
-    /// The value and the index of its last change; 0 and 0 if absent. `at` is the store index of
-    /// the read.
+    /// A read: the value and the index of its last change, both 0 if the key is absent.
     Found {
         /// The value.
         value: u64,
         /// The index of its last change.
         modified: u64,
-        /// The store index at which this was so.
+        /// The store index of the read.
         at: u64,
     },
     /// The change was made.
     Done {
         /// The index of the change.
         at: u64,
-        /// The value before, if the answer has it; 0 for absent.
+        /// The previous value, if the response has it; 0 for absent.
         before: Option<u64>,
     },
     /// Refused: the comparison failed, or the key is absent or present against the condition.
     Refused {
-        /// The store index at which this was so.
+        /// The store index at which the condition failed.
         at: u64,
     },
 }
@@ -66,22 +78,22 @@ pub enum RegRet {
 /// One operation of a history.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation {
-    /// When the client asked.
+    /// When the client sent the request.
     pub called: u64,
-    /// When the client knew the answer, and what it was; `None` if it never learned it.
+    /// When the client received the result, and the result; `None` if the outcome is unknown.
     pub returned: Option<(u64, RegRet)>,
-    /// What it asked.
-    pub ask: RegOp,
+    /// The request.
+    pub op: RegOp,
 }
 
-/// What the search found.
+/// The result of the search for a valid order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is such an order.
+    /// A valid order exists.
     Linearizable,
-    /// There is none.
+    /// No valid order exists.
     Violated,
-    /// The search was given up.
+    /// The search exceeded its budget.
     Undecided,
 }
 
@@ -90,7 +102,7 @@ pub enum Verdict {
 pub(crate) struct Register {
     value: u64,
     modified: ModIndex,
-    /// The store index has come at least this far.
+    /// A lower bound of the store index.
     min_index: u64,
 }
 
@@ -98,13 +110,13 @@ pub(crate) struct Register {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum ModIndex {
     Exact(u64),
-    /// The change was never answered. Until a read shows its index, only these bounds are known.
+    /// The change has an unknown outcome. Until a read shows its index, only bounds are known.
     Within {
-        /// The index is above this one,
+        /// The exclusive lower bound.
         floor: u64,
-        /// at most this one,
+        /// The inclusive upper bound.
         ceiling: u64,
-        /// and none of these: a comparison with them has failed.
+        /// Indexes that are ruled out, because a comparison with them has failed.
         excluded: BTreeSet<u64>,
     },
 }
@@ -119,7 +131,7 @@ impl ModIndex {
         }
     }
 
-    /// What is known once `op` was refused at the store index `at`. `None` if no index is left.
+    /// Narrows the bounds after `op` was refused at store index `at`. `None` if no index is left.
     fn after_refusal(mut self, op: RegOp, at: u64) -> Option<Self> {
         if let Self::Within { floor, ceiling, excluded } = &mut self {
             *ceiling = at.min(*ceiling);
@@ -141,20 +153,19 @@ impl Register {
         Self { value, modified: if value == 0 { ModIndex::Exact(0) } else { modified }, min_index }
     }
 
-    /// The register after an operation, or `None` if the register does not explain the answer. Also
-    /// `None` for an operation of unknown outcome that would change nothing: it needs no place in
-    /// the order.
+    /// The register after an operation, or `None` if it does not explain the result. Also `None`
+    /// for a no-op with an unknown outcome, which needs no position in the order.
     pub(crate) fn step(&self, operation: &Operation) -> Option<Self> {
         // A change comes after the one that it was compared with.
-        let min_index = match operation.ask {
+        let min_index = match operation.op {
             RegOp::SwapIndex(index, _) => self.min_index.max(index),
             _ => self.min_index,
         };
         let Some((_, result)) = operation.returned else {
             let excluded = BTreeSet::new();
             let modified = ModIndex::Within { floor: min_index, ceiling: u64::MAX, excluded };
-            // Its index is unknown, but it took one.
-            let value = self.value_after(operation.ask)?;
+            // The index of the change is unknown, but it consumed one.
+            let value = self.value_after(operation.op)?;
             return Some(Self::after_write(value, modified, min_index + 1));
         };
         match result {
@@ -163,33 +174,33 @@ impl Register {
                     && self.modified.may_be(modified)
                     && at >= self.min_index
                     && at >= modified;
-                (operation.ask == RegOp::Read && explained).then_some(Self {
+                (operation.op == RegOp::Read && explained).then_some(Self {
                     value,
                     modified: ModIndex::Exact(modified),
                     min_index: at,
                 })
             }
             RegRet::Done { at, before } => {
-                let value = self.value_after(operation.ask)?;
+                let value = self.value_after(operation.op)?;
                 let explained = at > min_index && before.is_none_or(|b| b == self.value);
                 explained.then_some(Self::after_write(value, ModIndex::Exact(at), at))
             }
             RegRet::Refused { at } => {
                 // A comparison with an unknown index may well fail.
-                let unknown = matches!(operation.ask, RegOp::SwapIndex(..))
+                let unknown = matches!(operation.op, RegOp::SwapIndex(..))
                     && matches!(self.modified, ModIndex::Within { .. });
-                if at < self.min_index || self.value_after(operation.ask).is_some() && !unknown {
+                if at < self.min_index || self.value_after(operation.op).is_some() && !unknown {
                     return None;
                 }
-                let modified = self.modified.clone().after_refusal(operation.ask, at)?;
+                let modified = self.modified.clone().after_refusal(operation.op, at)?;
                 Some(Self { min_index: at, modified, ..*self })
             }
         }
     }
 
     /// The value after a write, if its condition holds.
-    fn value_after(&self, ask: RegOp) -> Option<u64> {
-        match ask {
+    fn value_after(&self, op: RegOp) -> Option<u64> {
+        match op {
             RegOp::Read => None,
             RegOp::Set(value) => Some(value),
             RegOp::Create(value) => (self.value == 0).then_some(value),
@@ -211,19 +222,9 @@ impl Operation {
             Some((_, RegRet::Found { at, .. } | RegRet::Refused { at })) => (at, true, self.called),
         }
     }
-
-    const fn value(&self) -> Option<u64> {
-        match self.ask {
-            RegOp::Set(value)
-            | RegOp::Create(value)
-            | RegOp::SwapValue(_, value)
-            | RegOp::SwapIndex(_, value) => Some(value),
-            RegOp::Read | RegOp::Delete => None,
-        }
-    }
 }
 
-/// Judges the history of one key, visiting at most `budget` states. Values must be unique.
+/// Checks the history of one key, visiting at most `budget` states. Values must be unique.
 pub fn check(history: &[Operation], budget: usize) -> Verdict {
     let read_at: BTreeMap<u64, u64> = history
         .iter()
@@ -232,16 +233,17 @@ pub fn check(history: &[Operation], budget: usize) -> Verdict {
             _ => None,
         })
         .collect();
-    let (mut completed, mut unknown) = (Vec::new(), Vec::new());
+    let mut completed = Vec::new();
+    let mut unknown = Vec::new();
     for operation in history {
-        let index = operation.value().and_then(|value| read_at.get(&value));
+        let index = operation.op.value().and_then(|value| read_at.get(&value));
         match (operation.returned, index) {
             (Some(_), _) => completed.push(*operation),
             (None, Some(at)) => {
                 let result = RegRet::Done { at: *at, before: None };
                 completed.push(Operation { returned: Some((u64::MAX, result)), ..*operation });
             }
-            (None, None) if operation.ask == RegOp::Read => {}
+            (None, None) if operation.op == RegOp::Read => {}
             (None, None) => unknown.push(*operation),
         }
     }
@@ -265,10 +267,10 @@ pub fn check(history: &[Operation], budget: usize) -> Verdict {
 }
 
 struct Search {
-    /// In their fixed order.
+    /// The completed operations, in their fixed order.
     completed: Vec<Operation>,
-    /// For each answered operation, the earliest time at which it or a later one returned. What is
-    /// placed before it must have been called by then.
+    /// For each completed operation, the earliest time at which it or a later one returned. Any
+    /// operation placed before it must have been called by then.
     horizons: Vec<u64>,
     unknown: Vec<Operation>,
     used: Vec<bool>,
@@ -276,9 +278,9 @@ struct Search {
     budget: usize,
 }
 
-/// A point of the search: the register before the answered operation `next`, and the unknown
-/// operation that led here. `tried` counts the ways on that were tried: first without an unknown
-/// operation, then with each of them.
+/// A search state: the register before the completed operation `next`, and the unknown operation
+/// `via` that led here. `tried` counts the explored branches: first without an unknown operation,
+/// then with each of them.
 struct SearchNode {
     register: Register,
     next: usize,
@@ -311,16 +313,15 @@ impl Search {
         Verdict::Violated
     }
 
-    /// The point after the next answered operation, or after an unknown one before it. `None` if
-    /// the register does not explain the operation, or if the search was there before.
+    /// The state after the next completed operation, or after an unknown one before it. `None` if
+    /// the register does not explain the operation, or if that state was visited before.
     fn expand(&mut self, node: &SearchNode, unknown: Option<usize>) -> Option<SearchNode> {
         let (operation, next) = match unknown {
             None => (&self.completed[node.next], node.next + 1),
             Some(at) => {
                 let operation = &self.unknown[at];
-                // This would hide the unknown write before it. The order without that one is tried
-                // too.
-                let overwrites = matches!(operation.ask, RegOp::Set(_) | RegOp::Delete);
+                // This would mask the preceding unknown write; the order without it is tried too.
+                let overwrites = matches!(operation.op, RegOp::Set(_) | RegOp::Delete);
                 let late = operation.called > self.horizons[node.next];
                 if self.used[at] || late || overwrites && node.via.is_some() {
                     return None;

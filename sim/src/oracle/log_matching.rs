@@ -1,4 +1,4 @@
-//! If two logs hold an entry with the same index and term, they are equal up to there.
+//! The `log_matching` oracle: two logs with an entry of the same index and term agree up to there.
 //!
 //! It is enough to check that an index and term always come with the same data and the same term
 //! before them. The rest follows by induction.
@@ -12,7 +12,7 @@ use crate::machine::Machine;
 
 const NAME: &str = "log_matching";
 
-/// What was seen at each index and term.
+/// The entries seen so far, by index and term.
 #[derive(Debug, Default)]
 pub struct LogMatching {
     /// By index; nearly always there is one term.
@@ -27,7 +27,7 @@ struct Seen {
 }
 
 impl LogMatching {
-    /// A member sent a message.
+    /// Checks a message that a member sends.
     ///
     /// # Errors
     /// If it carries or acknowledges an entry that differs from what was seen at its position.
@@ -53,11 +53,9 @@ impl LogMatching {
         index: u64,
     ) -> Result<(), Violation> {
         let base = machine.base();
-        let before = match index.checked_sub(1) {
-            Some(before) if before == base.index => Some(base.term),
-            Some(before) => machine.entry(before).map(|entry| entry.term),
-            None => None,
-        };
+        let before = index.checked_sub(1).and_then(|before| {
+            if before == base.index { Some(base.term) } else { Some(machine.entry(before)?.term) }
+        });
         match (machine.entry(index), before) {
             (Some(entry), Some(before)) => self.check_entry(node, entry, before),
             _ => Ok(()),

@@ -1,13 +1,13 @@
-//! One configuration change at a time, and only members of the configuration count.
+//! The `membership` oracle: one configuration change at a time, and only voters count.
 //!
-//! A leader has at most one change in its log that it has not applied; a second one becomes an
-//! empty entry. A member that wins an election or commits has heard from a majority of the
-//! configuration that it has applied. It counts itself if it is in that configuration, for a commit
-//! only with what is durable. The votes and acknowledgements of others do not count.
+//! A leader has at most one unapplied change in its log; a second one becomes an empty entry. A
+//! member that wins an election or commits has heard from a majority of its applied configuration.
+//! It counts itself if it is in that configuration, and for a commit only with its durable entries.
+//! Votes and acknowledgements from non-voters do not count.
 //!
-//! Each member's configuration is that of the entries that it has applied, so a removed member
-//! never comes back. A member that says that it was removed was indeed removed. A leader promotes a
-//! learner only after the learner has published itself and caught up.
+//! Each member's configuration is that of its applied entries, so a removed member never comes
+//! back. A member that exits as removed was indeed removed. A leader promotes a learner only after
+//! the learner has published its attributes and caught up.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,10 +25,10 @@ use crate::machine::{Machine, RaftStatus};
 
 const NAME: &str = "membership";
 
-/// How many entries a learner may lack when it is promoted.
+/// The maximum lag of a learner at its promotion, in entries.
 const MAX_LEARNER_LAG: u64 = 256;
 
-/// What each member has heard.
+/// The votes and acknowledgements that each member has received.
 #[derive(Debug)]
 pub struct Membership {
     members: Vec<Received>,
@@ -38,23 +38,23 @@ pub struct Membership {
 struct Received {
     /// The member on this host, once it is known.
     member: Option<MemberId>,
-    /// Its Raft status when it was last checked.
+    /// The Raft status at the last check.
     status: RaftStatus,
-    /// The highest term in which it received votes, and the voters.
+    /// The highest term in which the member received votes, and the voters.
     votes: (u64, BTreeSet<MemberId>),
-    /// The highest term in which it received acknowledgements. For each peer: the index, and
-    /// whether the acknowledgement counts.
+    /// The highest term in which the member received acknowledgements. For each peer: the index,
+    /// and whether the acknowledgement counts toward a quorum.
     acks: (u64, BTreeMap<SenderId, (u64, bool)>),
-    /// The highest index that each member acknowledged in that term while it counted.
+    /// The highest index that each peer acknowledged in that term while it counted.
     matched: BTreeMap<MemberId, u64>,
-    /// Whether it received proposed changes, and may have appended them.
+    /// Whether the member received proposed changes, and may have appended them.
     got_proposal: bool,
-    /// The last start of each peer that it has heard of.
+    /// The latest known boot of each peer.
     boots: BTreeMap<SenderId, Boot>,
 }
 
-/// A sender: a member and its data directory. Another process may speak in the member's name until
-/// it is known which of them is the member.
+/// A sender: a member and its incarnation. Another process may use the member's ID until the
+/// receiver knows which of the two is the real member.
 type SenderId = (MemberId, Option<Incarnation>);
 
 impl Membership {
@@ -62,12 +62,10 @@ impl Membership {
         Self { members: (0..members).map(|_| Received::default()).collect() }
     }
 
-    /// A member starts, and has forgotten what it heard before.
     pub(super) fn on_start(&mut self, node: usize) {
         self.members[node] = Received { member: self.members[node].member, ..Received::default() };
     }
 
-    /// The member on a host, and all that was its, is gone.
     pub(super) fn on_vacate(&mut self, node: usize) {
         self.members[node] = Received::default();
     }
@@ -77,15 +75,14 @@ impl Membership {
         self.members[node].member
     }
 
-    /// A member runs on a host.
     pub(super) fn on_boot(&mut self, node: usize, member: MemberId) {
         self.members[node].member = Some(member);
     }
 
-    /// A message is about to reach a member; `intro` is the sender's introduction.
     pub(super) fn on_deliver(&mut self, node: usize, message: &Message, intro: Introduction) {
         let state = &mut self.members[node];
-        let (from, term, boots) = (message.from, message.term, intro.boots);
+        let Message { from, term, .. } = *message;
+        let boots = intro.boots;
         let peer = (from, intro.incarnation);
         let last = state.boots.entry(peer).or_default();
         let earlier = boots.is_some_and(|boots| !boots.holds(*last));
@@ -99,7 +96,7 @@ impl Membership {
                     state.votes.1.insert(from);
                 }
             }
-            // What an earlier start has lost says nothing about the current one.
+            // A data loss that an earlier boot reported says nothing about the current boot.
             Body::Held { .. } if earlier => {}
             Body::Appended { index } | Body::Held { index } => {
                 let counts = matches!(message.body, Body::Appended { .. });
@@ -109,8 +106,8 @@ impl Membership {
                 }
                 if term == state.acks.0 {
                     let ack = state.acks.1.entry(peer).or_insert((0, counts));
-                    // A member that has lost data holds no more than it says. Once it counts again,
-                    // it still holds that much.
+                    // A member that has lost data holds no more than it reports. Once it counts
+                    // again, it still holds that much.
                     let lost = ack.1 && !counts;
                     *ack = (if lost { *index } else { ack.0.max(*index) }, counts);
                     if counts {
@@ -124,7 +121,7 @@ impl Membership {
         }
     }
 
-    /// A member has handled an input.
+    /// Checks a member after an input.
     ///
     /// # Errors
     /// If it leads or commits without a majority of its configuration, or has appended a second
@@ -150,28 +147,24 @@ impl Membership {
                 state.member == Some(id)
                     || state.votes.0 == raft.term && state.votes.1.contains(&id)
             };
-            state.check_quorum(node, &raft, configs, voted, || {
-                format!("leads in term {}", raft.term)
-            })?;
+            check_quorum(node, &raft, configs, voted, || format!("leads in term {}", raft.term))?;
         }
         let own_term = machine.entry(raft.commit).is_some_and(|entry| entry.term == raft.term);
         if raft.commit > before.commit && own_term {
             let (term, acks) = &state.acks;
             let holds = |id: MemberId| {
-                let local = self.members[node].member == Some(id) && raft.durable >= raft.commit;
+                let local = state.member == Some(id) && raft.durable >= raft.commit;
                 let acked = acks
                     .iter()
                     .any(|((from, _), (i, counts))| *from == id && *counts && *i >= raft.commit);
                 local || *term == raft.term && acked
             };
-            state.check_quorum(node, &raft, configs, holds, || {
-                format!("commits index {}", raft.commit)
-            })?;
+            check_quorum(node, &raft, configs, holds, || format!("commits index {}", raft.commit))?;
         }
         Ok(())
     }
 
-    /// A member sends a message.
+    /// Checks a message that a member sends.
     ///
     /// # Errors
     /// If the leader sends a second change of its own before it has applied the first, or promotes
@@ -183,22 +176,20 @@ impl Membership {
         message: &Message,
         configs: &ConfigHistory,
     ) -> Result<(), Violation> {
-        match &message.body {
-            Body::Append { entries, .. } if entries.iter().any(is_change) => {
-                Self::check_one_change(node, machine)?;
-                let own_entries = entries.iter().filter(|entry| entry.term == message.term);
-                own_entries
-                    .filter_map(|entry| Some((entry, promoted_learner(entry)?)))
-                    .try_for_each(|(entry, learner)| {
-                        check_published(node, entry, learner, configs)?;
-                        self.check_lag(node, entry, learner)
-                    })
-            }
-            _ => Ok(()),
+        let Body::Append { entries, .. } = &message.body else { return Ok(()) };
+        if entries.iter().any(is_change) {
+            Self::check_one_change(node, machine)?;
         }
+        for entry in entries.iter().filter(|entry| entry.term == message.term) {
+            if let Some(learner) = promoted_learner(entry) {
+                check_published(node, entry, learner, configs)?;
+                self.check_lag(node, entry, learner)?;
+            }
+        }
+        Ok(())
     }
 
-    /// A member has applied entries, or taken over a snapshot.
+    /// Checks a member that has applied entries or installed a snapshot.
     ///
     /// # Errors
     /// If its configuration is not that of the entries that it has applied.
@@ -208,13 +199,19 @@ impl Membership {
         configs: &ConfigHistory,
     ) -> Result<(), Violation> {
         let Some(raft) = machine.raft_status() else { return Ok(()) };
-        check_voters(node, raft.applied, machine.voters(), configs)
+        match (machine.voters(), configs.at(raft.applied)) {
+            (Some(voters), Some(expected)) if *voters != expected.voters => {
+                let detail = format!("counts the voters {voters:?}, but the log has {expected:?}");
+                Err(Violation::safety(NAME, node, detail).at(raft.applied))
+            }
+            _ => Ok(()),
+        }
     }
 
-    /// A member ends by itself.
+    /// Checks the exit of a member that halts.
     ///
     /// # Errors
-    /// If it says that it was removed, and was not.
+    /// If it claims that it was removed, and was not.
     pub(super) fn on_halt(
         &self,
         node: usize,
@@ -272,29 +269,25 @@ impl Membership {
     }
 }
 
-impl Received {
-    /// Checks that a majority of the applied configuration is `counted`.
-    fn check_quorum(
-        &self,
-        node: usize,
-        raft: &RaftStatus,
-        configs: &ConfigHistory,
-        counted: impl Fn(MemberId) -> bool,
-        action: impl Fn() -> String,
-    ) -> Result<(), Violation> {
-        let Some(Configuration { voters, .. }) = configs.at(raft.applied) else { return Ok(()) };
-        let agreeing: Vec<MemberId> = voters.iter().copied().filter(|id| counted(*id)).collect();
-        if agreeing.len() > voters.len() / 2 {
-            return Ok(());
-        }
-        let detail =
-            format!("{} without a majority: {agreeing:?} of the voters {voters:?}", action());
-        Err(Violation::safety(NAME, node, detail).at(raft.applied))
+/// Checks that a majority of the applied configuration is `counted`.
+fn check_quorum(
+    node: usize,
+    raft: &RaftStatus,
+    configs: &ConfigHistory,
+    counted: impl Fn(MemberId) -> bool,
+    action: impl Fn() -> String,
+) -> Result<(), Violation> {
+    let Some(Configuration { voters, .. }) = configs.at(raft.applied) else { return Ok(()) };
+    let agreeing: Vec<MemberId> = voters.iter().copied().filter(|id| counted(*id)).collect();
+    if agreeing.len() > voters.len() / 2 {
+        return Ok(());
     }
+    let detail = format!("{} without a majority: {agreeing:?} of the voters {voters:?}", action());
+    Err(Violation::safety(NAME, node, detail).at(raft.applied))
 }
 
-/// Checks that a learner is promoted only after its publication was applied. Before that, nobody
-/// knows that it runs with its own flags.
+/// Checks that a learner is promoted only after its publication was applied. Before that, the
+/// cluster cannot know that it runs with its own flags.
 fn check_published(
     node: usize,
     entry: &Entry,
@@ -319,23 +312,6 @@ fn promoted_learner(entry: &Entry) -> Option<MemberId> {
     let context = ConfChangeContext::decode(&change.context).ok()?;
     // A request that the leader has not approved names no member.
     (context.promote && context.member.id == change.node).then_some(change.node)
-}
-
-fn check_voters(
-    node: usize,
-    index: u64,
-    voters: Option<&BTreeSet<MemberId>>,
-    configs: &ConfigHistory,
-) -> Result<(), Violation> {
-    match (voters, configs.at(index)) {
-        (Some(voters), Some(expected)) if *voters != expected.voters => {
-            let detail = format!(
-                "counts the voters {voters:?}, but by the log the configuration is {expected:?}"
-            );
-            Err(Violation::safety(NAME, node, detail).at(index))
-        }
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
-//! The store index never goes back. That holds for what one member shows, even across a restart. It
-//! also holds for what one client learns through the log, whichever member it asks.
+//! The `monotonic_reads` oracle: the store index never decreases, neither at one member, even
+//! across restarts, nor for one client's requests through the log, whichever member serves them.
 
 use quorate_core::interface::IndexStamp;
 
-use super::{Kind, Violation};
+use super::Violation;
 
 const NAME: &str = "monotonic_reads";
 
@@ -21,20 +21,18 @@ impl MonotonicReads {
         Self { by_member: vec![(0, 0); members], by_client: Vec::new() }
     }
 
-    /// The directories of two members are swapped.
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.by_member.swap(a, b);
     }
 
-    /// A host's member and its data are gone.
     pub(super) fn on_vacate(&mut self, node: usize) {
         self.by_member[node] = (0, 0);
     }
 
-    /// A member showed these indexes to a reader.
+    /// Checks the indexes that a member served to a reader.
     ///
     /// # Errors
-    /// If it had shown a higher one, or acknowledged a write of a higher one.
+    /// If the member had served a higher index, or acknowledged a write at a higher one.
     pub fn on_read(&mut self, node: usize, stamp: &IndexStamp) -> Result<(), Violation> {
         let before = self.by_member[node];
         let current = (stamp.store_index, stamp.raft_index);
@@ -47,16 +45,16 @@ impl MonotonicReads {
         Ok(())
     }
 
-    /// A member answered a write or quorum read. From now on, its readers must not see less.
+    /// Records the response to a write or quorum read. Later reads must not see lower indexes.
     pub fn on_ack(&mut self, node: usize, stamp: &IndexStamp) {
         let seen = &mut self.by_member[node];
         *seen = (seen.0.max(stamp.store_index), seen.1.max(stamp.raft_index));
     }
 
-    /// A client got an answer. `quorum` says whether it came through the log.
+    /// Checks a response that a client receives. `quorum` says whether it came through the log.
     ///
     /// # Errors
-    /// If it came through the log and is older than what the client knew when it asked.
+    /// If it came through the log and is older than a response that the client received before.
     pub fn on_response(
         &mut self,
         client: usize,
@@ -66,28 +64,26 @@ impl MonotonicReads {
         if self.by_client.len() <= client {
             self.by_client.resize(client + 1, 0);
         }
-        let (before, index) = (self.by_client[client], stamp.store_index);
+        let before = self.by_client[client];
+        let index = stamp.store_index;
         if quorum && index < before {
-            let detail = format!(
-                "client {client} got an answer through the log that is older than index {before}"
-            );
-            let (kind, oracle, node) = (Kind::Safety, NAME, None);
-            return Err(Violation { kind, oracle, node, index: Some(index), detail });
+            let detail = format!("client {client} got a quorum response older than index {before}");
+            return Err(Violation::global(NAME, detail).at(index));
         }
         self.by_client[client] = before.max(index);
         Ok(())
     }
 
-    /// The highest store index that a member showed or acknowledged.
+    /// The highest store index that a member has served or acknowledged.
     pub fn last(&self, node: usize) -> u64 {
         self.by_member[node].0
     }
 
-    /// A member showed these indexes to a reader. `before` is the last store index that it had
-    /// shown when the reader asked. Later answers to others may have overtaken this one.
+    /// Checks a read that later responses may have overtaken. `before` is the last store index that
+    /// the member had served when the reader sent its request.
     ///
     /// # Errors
-    /// If it showed less than `before`.
+    /// If the member served an index below `before`.
     pub fn on_read_after(
         &mut self,
         node: usize,

@@ -1,13 +1,12 @@
-//! A member that has lost acknowledged data does not count.
+//! The `old_copies` oracle: a member that has lost acknowledged data does not count in a quorum.
 //!
-//! Its directory was replaced by an older copy of itself. Once it says that it is behind, or a peer
-//! has told it of something that it lacks, it grants no vote, acknowledges nothing and is not
-//! elected, until the leader has brought it back. No other member says that it is behind.
+//! Such a member's directory was replaced by an older copy. Once it reports the loss, or a peer has
+//! given it evidence, it grants no vote, acknowledges nothing and is not elected until it has
+//! recovered through the leader. No other member reports a data loss.
 //!
-//! A member cannot know what no peer has told it: for example, if the copy is of the same start,
-//! and the leader that remembers more is gone. It may then break an old promise, and other promises
-//! may break because of that. The first of these ends the run without a verdict. Such runs are
-//! counted.
+//! A member cannot detect a loss without evidence: for example, if the copy is from the same boot,
+//! and the leader that remembers more is gone. It may then violate safety, and cause further
+//! violations. The first one ends the run without a verdict; the counter `untold` counts such runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +21,7 @@ use crate::machine::Machine;
 
 const NAME: &str = "old_copies";
 
-/// What the oracle knows about the past of all members.
+/// The data loss state of all members.
 #[derive(Debug)]
 pub(super) struct OldCopies {
     members: Vec<CopyState>,
@@ -30,21 +29,21 @@ pub(super) struct OldCopies {
 
 #[derive(Debug, Default)]
 struct CopyState {
-    /// Whether its directory was ever replaced by an older copy.
+    /// Whether the directory was ever replaced by an older copy.
     replaced: bool,
-    /// The highest number of its own starts that it has heard of.
+    /// The highest of its own boot numbers that the member has seen.
     max_boot: u64,
-    /// If it was brought back: the number of its last start before that.
+    /// If the member has recovered: its last boot number before that.
     recovered_at: Option<u64>,
-    /// The term and the end of its log when the process started, or when it was brought back.
+    /// The term and the end of the log when the process started or recovered.
     baseline: Option<AckPosition>,
-    /// What it has promised to each peer since.
+    /// What the member has acknowledged to each peer since.
     acked_to: BTreeMap<MemberId, AckPosition>,
-    /// The end of its log, durable or not.
+    /// The end of the log, durable or not.
     last: LogId,
-    /// What it lacks, as it said itself or a peer has told it.
+    /// The evidence of a data loss, from the member itself or from a peer.
     loss: Option<String>,
-    /// Whether it has sent anything since. Then `loss` is durable.
+    /// Whether the member has sent a message since, which implies that `loss` is durable.
     persisted: bool,
 }
 
@@ -53,22 +52,19 @@ impl OldCopies {
         Self { members: (0..members).map(|_| CopyState::default()).collect() }
     }
 
-    /// A member's directory is replaced by an older copy.
     pub(super) fn on_replace(&mut self, node: usize) {
         self.members[node] = CopyState { replaced: true, ..CopyState::default() };
     }
 
-    /// The directories of two members are swapped.
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
     }
 
-    /// The member on a host, and all that was its, is gone.
     pub(super) fn on_vacate(&mut self, node: usize) {
         self.members[node] = CopyState::default();
     }
 
-    /// A member starts. It remembers what it lacks if it had the time to write that down.
+    /// Records a restart. The member remembers its data loss only if it had persisted it.
     pub(super) fn on_start(&mut self, node: usize) {
         let CopyState { replaced, max_boot, recovered_at, loss, persisted, .. } =
             std::mem::take(&mut self.members[node]);
@@ -84,7 +80,7 @@ impl OldCopies {
         *replaced && recovered_at.is_none() && loss.is_none()
     }
 
-    /// A member with the introduction `own_intro` is about to receive that of `from`.
+    /// Records the evidence in the introduction of `from`, which the member is about to receive.
     pub(super) fn on_intro(
         &mut self,
         node: usize,
@@ -111,11 +107,11 @@ impl OldCopies {
         }
     }
 
-    /// A member emitted a note.
+    /// Checks a log event of a member.
     ///
     /// # Errors
-    /// If it says that it is behind although its directory was never replaced, or is elected while
-    /// it lacks something.
+    /// If it reports a data loss although its directory was never replaced, or is elected despite a
+    /// known loss.
     pub(super) fn on_note<M: Machine>(
         &mut self,
         node: usize,
@@ -131,13 +127,11 @@ impl OldCopies {
             }
             Note::Behind { cause } => member.record_loss(cause.clone()),
             Note::BroughtBack => {
-                let CopyState { replaced, max_boot, .. } = *member;
-                let (baseline, recovered_at) = (Some(log_end(machine)), Some(max_boot));
                 *member = CopyState {
-                    replaced,
-                    max_boot,
-                    recovered_at,
-                    baseline,
+                    replaced: member.replaced,
+                    max_boot: member.max_boot,
+                    recovered_at: Some(member.max_boot),
+                    baseline: Some(log_end(machine)),
                     ..CopyState::default()
                 };
             }
@@ -149,7 +143,6 @@ impl OldCopies {
         Ok(())
     }
 
-    /// A member has handled an input.
     pub(super) fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) {
         let member = &mut self.members[node];
         if machine.has_log() {
@@ -158,10 +151,10 @@ impl OldCopies {
         }
     }
 
-    /// A member sent a message.
+    /// Checks a message that a member sends.
     ///
     /// # Errors
-    /// If it makes a promise while it lacks something.
+    /// If it votes or acknowledges despite a known data loss.
     pub(super) fn on_send<M: Machine>(
         &mut self,
         node: usize,
@@ -179,7 +172,7 @@ impl OldCopies {
         };
         let acked_to = member.acked_to.entry(message.to).or_default();
         *acked_to = acked.max(*acked_to);
-        // Index 0 acknowledges nothing. It only says that the receiver's term is over.
+        // Index 0 acknowledges nothing. It only tells the receiver that its term is over.
         if matches!(message.body, Body::Appended { index: 0 }) {
             return Ok(());
         }
@@ -189,8 +182,8 @@ impl OldCopies {
 }
 
 impl CopyState {
-    /// Whether it has received again what it had acknowledged. Once that is durable, it
-    /// acknowledges that first.
+    /// Whether the member has again received the entries that it had acknowledged. Once they are
+    /// durable, it acknowledges them first.
     const fn has_regained(&self, acked: AckPosition) -> bool {
         acked.index > 0 && self.last.term == acked.term && self.last.index >= acked.index
     }
@@ -199,14 +192,14 @@ impl CopyState {
         self.loss.get_or_insert(cause);
     }
 
-    /// Checks that a member that promises something, or is elected, lacks nothing.
+    /// Checks that a member that votes, acknowledges or is elected has no known data loss.
     fn check_no_loss<M: Machine>(
         &self,
         node: usize,
         machine: &M,
         action: impl Fn() -> String,
     ) -> Result<(), Violation> {
-        // A single voter cannot get anything back from others.
+        // A single voter has no peer to recover from.
         let alone = |voters: &BTreeSet<MemberId>| voters.len() == 1;
         match &self.loss {
             Some(loss) if !machine.voters().is_some_and(alone) => {

@@ -1,8 +1,8 @@
-//! A plain read shows the key as it was at the store index that comes with the answer: its value, its
-//! index and its expiry.
+//! The `plain_reads` oracle: a plain read returns the key's value, index and expiry as of the store
+//! index in the response.
 //!
-//! With monotonic reads, this means: the value was committed, and is not older than what the member
-//! has shown before.
+//! With monotonic reads, this means that the value was committed, and is not older than anything
+//! that the member has served before.
 
 use quorate_core::state::v2::store::{Action, StoreErrorCode, StoreEvent};
 
@@ -15,10 +15,10 @@ const NAME: &str = "plain_reads";
 /// How many changes are searched for the last one of a key.
 const MAX_LOOKBACK: u64 = 2000;
 
-/// A member answered a plain read of a key, or of a path that does not exist.
+/// Checks the response to a plain read of a key, or of a path that does not exist.
 ///
 /// # Errors
-/// If that is not the last change of the key up to the index in the answer.
+/// If it does not match the last change of the key up to the index in the response.
 pub fn check_read(
     node: usize,
     path: &str,
@@ -33,7 +33,7 @@ pub fn check_read(
         Err(_) => return Ok(()),
     };
     if read_index != index {
-        let detail = format!("the answer is of index {read_index}, but reports index {index}");
+        let detail = format!("the response is of index {read_index}, but reports index {index}");
         return Err(Violation::safety(NAME, node, detail).at(index));
     }
     if index > history.last() {

@@ -1,9 +1,9 @@
-//! A member is ready only once its newest publication has come back.
+//! The `publications` oracle: a member is ready only once it has applied its newest publication.
 //!
-//! After each start, a member publishes its name and client URLs through the log. When that entry
-//! comes back, the member has applied everything that was committed before. Only then may it answer
-//! plain reads, and count again if it was behind. An entry of an earlier start proves nothing: all
-//! that was committed in between may still be missing.
+//! After each start, a member publishes its name and client URLs through the log. When it applies
+//! that entry, it has applied everything that was committed before. Only then may it serve plain
+//! reads, or count again after a data loss. An entry from an earlier start proves nothing: all
+//! entries committed in between may still be missing.
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
@@ -14,7 +14,7 @@ use crate::machine::Machine;
 
 const NAME: &str = "publications";
 
-/// What each member must have caught up with.
+/// The index that each member must catch up to.
 #[derive(Debug)]
 pub(super) struct Publications {
     members: Vec<ReadyState>,
@@ -22,7 +22,7 @@ pub(super) struct Publications {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct ReadyState {
-    /// The last entry that was committed when the member started, or when it fell behind.
+    /// The commit index when the member started, or when it detected a data loss.
     committed: u64,
     /// What the member has just reported.
     claim: Option<&'static str>,
@@ -33,27 +33,25 @@ impl Publications {
         Self { members: vec![ReadyState::default(); members] }
     }
 
-    /// A member starts. `committed` is the last entry that is known to be committed.
+    /// Records a start. `committed` is the last index that is known to be committed.
     pub(super) fn on_start(&mut self, node: usize, committed: u64) {
         self.members[node] = ReadyState { committed, claim: None };
     }
 
-    /// A member emitted a note.
     pub(super) const fn on_note(&mut self, node: usize, note: &Note, committed: u64) {
         let state = &mut self.members.as_mut_slice()[node];
         match note {
             Note::Behind { .. } => state.committed = committed,
             Note::Ready => state.claim = Some("is ready"),
-            Note::BroughtBack => state.claim = Some("was brought back"),
+            Note::BroughtBack => state.claim = Some("has recovered"),
             _ => {}
         }
     }
 
-    /// A member has handled an input. `own_id` is the member.
+    /// Checks the member `own_id` after an input.
     ///
     /// # Errors
-    /// If it has just reported that it is ready or was brought back, and has not applied a
-    /// publication since its start.
+    /// If it has just reported readiness or recovery, without applying a new publication.
     pub(super) fn on_handled<M: Machine>(
         &mut self,
         node: usize,
@@ -95,10 +93,11 @@ mod tests {
 
     const OWN_ID: MemberId = MemberId(1);
 
-    /// Whether a member may send this note, after it has applied `applied` entries. It published
-    /// itself in entries 2 and 5, and fell behind or started when `committed` were committed.
+    /// Whether a member may emit this note after applying `applied` entries. It published itself in
+    /// entries 2 and 5, and started or detected a data loss at the commit index `committed`.
     fn may_report(note: &Note, committed: u64, applied: u64) -> bool {
-        let (mut configs, mut member) = (ConfigHistory::default(), FakeNode::default());
+        let mut configs = ConfigHistory::default();
+        let mut member = FakeNode::default();
         let context = bytes::Bytes::new();
         let change = ConfChange { id: 1, kind: ConfChangeKind::AddNode, node: OWN_ID, context };
         member.push(1, EntryKind::ConfChange, change.encode());
@@ -106,7 +105,9 @@ mod tests {
         for data in [published.clone(), bytes::Bytes::new(), bytes::Bytes::new(), published] {
             member.push(1, EntryKind::Normal, data);
         }
-        member.entries.iter().for_each(|entry| configs.on_commit(entry));
+        for entry in &member.entries {
+            configs.on_commit(entry);
+        }
         member.status.applied = applied;
         let verdicts = [false, true].map(|data_lost| {
             let mut publications = Publications::new(1);
@@ -130,6 +131,6 @@ mod tests {
             assert!(may_report(&note, 0, 2), "this is its first start");
             assert!(!may_report(&note, 0, 1), "it has not been published at all");
         }
-        assert!(may_report(&Note::Joined, 5, 0), "that says nothing");
+        assert!(may_report(&Note::Joined, 5, 0), "joining does not claim readiness");
     }
 }

@@ -1,9 +1,9 @@
-//! A leader that is cut off from a quorum stops leading (Raft thesis, 6.2).
+//! The `quorum_check` oracle: a leader that is cut off from a quorum steps down (Raft thesis, 6.2).
 //!
 //! Once per election timeout, a leader checks whether it has heard from a quorum since the last
-//! check. So it stops within two timeouts. A third one allows for clocks that drift and for timers
-//! that are late. The time begins anew when the leader could not have noticed: after a pause of its
-//! process, and when the voters change.
+//! check. So it steps down within two timeouts. A third one allows for clock drift and late timers.
+//! The time restarts when the leader could not have noticed: after a pause of its process, and when
+//! the voters change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,10 +16,10 @@ use crate::machine::Machine;
 
 const NAME: &str = "quorum_check";
 
-/// How many election timeouts a leader may go on without a quorum.
+/// For how many election timeouts a leader may continue without a quorum.
 const MAX_TIMEOUTS: u64 = 3;
 
-/// What each member has heard, and when. All times are true times, in nanoseconds.
+/// The last contacts of each member with its peers. All times are true times, in nanoseconds.
 #[derive(Debug)]
 pub(super) struct QuorumCheck {
     election_timeout: u64,
@@ -30,12 +30,12 @@ pub(super) struct QuorumCheck {
 struct Contacts {
     /// When the last message of each peer arrived.
     peers: BTreeMap<MemberId, u64>,
-    /// Peers whose messages wait until the disk has recorded who they are. That may take long, and
-    /// the messages count only then.
+    /// Peers whose messages are held until their identity is persisted. That may take long, and the
+    /// messages count only then.
     waiting: BTreeSet<MemberId>,
-    /// The term in which it leads, and the voters.
+    /// The term in which the member leads, and the voters.
     leadership: Option<(u64, BTreeSet<MemberId>)>,
-    /// When the time of this leader began.
+    /// When the leader's time limit last restarted.
     since: u64,
 }
 
@@ -50,17 +50,14 @@ impl QuorumCheck {
         self.election_timeout = nanos;
     }
 
-    /// A member starts.
     pub(super) fn on_start(&mut self, node: usize) {
         self.members[node] = Contacts::default();
     }
 
-    /// A process goes on after a pause.
     pub(super) fn on_resume(&mut self, node: usize, now: u64) {
         self.members[node].since = now;
     }
 
-    /// A message of `from` is about to reach a member with this `view`.
     pub(super) fn on_deliver(
         &mut self,
         node: usize,
@@ -75,14 +72,14 @@ impl QuorumCheck {
         }
     }
 
-    /// A member publishes a view. It has handled the messages of all peers that are known in it.
+    /// Records a published view. The member has handled the messages of all peers known in it.
     pub(super) fn on_publish(&mut self, node: usize, view: &View, now: u64) {
         let Contacts { peers, waiting, .. } = &mut self.members[node];
         let known = waiting.extract_if(.., |peer| view.peers.contains_key(peer));
         peers.extend(known.map(|peer| (peer, now)));
     }
 
-    /// A member has done everything that was due. `own_id` is the member.
+    /// Checks the member `own_id` after a turn.
     ///
     /// # Errors
     /// If it has led for too long without hearing from a quorum.
@@ -102,11 +99,8 @@ impl QuorumCheck {
             state.leadership = None;
             return Ok(());
         };
-        if state
-            .leadership
-            .as_ref()
-            .is_none_or(|(last_term, voters)| (*last_term, voters) != (term, &conf.voters))
-        {
+        let is_same = |last: &(u64, BTreeSet<_>)| last.0 == term && last.1 == conf.voters;
+        if !state.leadership.as_ref().is_some_and(is_same) {
             state.leadership = Some((term, conf.voters.clone()));
             state.since = now;
         }
@@ -116,18 +110,17 @@ impl QuorumCheck {
         };
         let mut times: Vec<u64> = conf.voters.iter().map(last).collect();
         times.sort_unstable();
-        // A majority was heard at this time or later.
+        // The leader has heard from a majority at this time or later.
         let quorum = times.get(times.len().saturating_sub(1) / 2).copied().unwrap_or(now);
         let silent = now - quorum.max(state.since);
         if silent <= MAX_TIMEOUTS * self.election_timeout {
             return Ok(());
         }
-        let millis = |nanos: u64| nanos / 1_000_000;
         let detail = format!(
             "still leads in term {term}, although it has not heard from a quorum for {} ms; the \
              election timeout is {} ms",
-            millis(silent),
-            millis(self.election_timeout),
+            silent / 1_000_000,
+            self.election_timeout / 1_000_000,
         );
         Err(Violation { kind: Kind::Liveness, ..Violation::safety(NAME, node, detail) })
     }
@@ -169,10 +162,12 @@ mod tests {
         fn new() -> Self {
             let mut check = QuorumCheck::new(1);
             check.set_election_timeout(TIMEOUT);
-            let (configs, mut member) = (ConfigHistory::default(), FakeNode::default());
-            (member.status.is_leader, member.status.term) = (true, 1);
-            let mut leader = Self { check, configs, member };
-            (1..=3).for_each(|id| leader.change(ConfChangeKind::AddNode, id));
+            let mut member = FakeNode::default();
+            member.status = RaftStatus { is_leader: true, term: 1, ..member.status };
+            let mut leader = Self { check, configs: ConfigHistory::default(), member };
+            for id in 1..=3 {
+                leader.change(ConfChangeKind::AddNode, id);
+            }
             leader.may_lead(0);
             leader
         }
@@ -181,7 +176,7 @@ mod tests {
             let context = bytes::Bytes::new();
             let change = ConfChange { id: 1, kind, node: MemberId(id), context };
             self.member.push(1, EntryKind::ConfChange, change.encode());
-            self.member.entries.last().into_iter().for_each(|entry| self.configs.on_commit(entry));
+            self.configs.on_commit(self.member.entries.last().expect("just pushed"));
             self.member.status.applied += 1;
         }
 
@@ -200,7 +195,7 @@ mod tests {
     #[test]
     fn isolated_leader_must_step_down() {
         let mut leader = TestLeader::new();
-        assert!(leader.may_lead(3) && !leader.may_lead(4), "it has heard nobody");
+        assert!(leader.may_lead(3) && !leader.may_lead(4), "no peer has responded");
         leader.receive(3, 10);
         assert!(leader.may_lead(13), "two of three are a quorum");
         assert!(!leader.may_lead(14));

@@ -1,7 +1,7 @@
-//! A leader sends entries again only if they may be lost.
+//! The `repetition` oracle: a leader resends entries only if they may be lost.
 //!
-//! This is judged after the faults have ended: before, the leader has reasons that nobody else can
-//! see. Only what arrives counts, so lost messages are no excuse and need none.
+//! This is checked only after the faults have ended: before, the leader has reasons that an
+//! observer cannot see. Only delivered entries count, so lost messages do not matter.
 
 use std::collections::BTreeSet;
 
@@ -11,53 +11,50 @@ use super::Violation;
 
 const NAME: &str = "repetition";
 
-/// How often an entry may arrive again, on average. A slow answer looks like a lost message, so a
-/// careful leader repeats itself too.
+/// How often an entry may be redelivered, on average. A slow response looks like a lost message, so
+/// even a careful leader resends.
 const MAX_RESENDS_PER_ENTRY: usize = 3;
 
-/// Entries that may arrive again in any case. Some are sent while a follower cannot take them: it
-/// may be installing a snapshot.
+/// Redeliveries that are always allowed. Some entries are sent while a follower cannot accept them,
+/// for example while it installs a snapshot.
 const RESEND_ALLOWANCE: usize = 300;
 
-/// What arrived at the members since the faults have ended.
+/// The entries delivered to each member since the faults have ended.
 #[derive(Debug)]
 pub struct Repetition {
     in_liveness: bool,
     followers: Vec<Arrivals>,
 }
 
-/// What arrived at one member from the leader of one term.
+/// The entries delivered to one member from the leader of one term.
 #[derive(Clone, Debug, Default)]
 struct Arrivals {
     term: u64,
     indexes: BTreeSet<u64>,
-    /// How many entries arrived again.
+    /// How many entries were redelivered.
     resent: usize,
 }
 
 impl Repetition {
-    /// Nothing has arrived at these members.
-    pub fn new(members: usize) -> Self {
+    pub(super) fn new(members: usize) -> Self {
         Self { in_liveness: false, followers: vec![Arrivals::default(); members] }
     }
 
-    /// The faults have ended.
-    pub const fn end_faults(&mut self) {
+    pub(super) const fn end_faults(&mut self) {
         self.in_liveness = true;
     }
 
-    /// A member starts, and has lost what was not durable.
-    pub fn on_start(&mut self, node: usize) {
+    /// Resets the count at a start, because the member has lost its unsynced entries.
+    pub(super) fn on_start(&mut self, node: usize) {
         self.followers[node] = Arrivals::default();
     }
 
-    /// The disk of a member has space again. Until then it could keep nothing.
-    pub fn on_disk_recovered(&mut self, node: usize) {
+    /// Resets the count when the disk has space again. Until then, the member could store nothing.
+    pub(super) fn on_disk_recovered(&mut self, node: usize) {
         self.followers[node] = Arrivals::default();
     }
 
-    /// A message reaches a member.
-    pub fn on_deliver(&mut self, node: usize, message: &Message) {
+    pub(super) fn on_deliver(&mut self, node: usize, message: &Message) {
         let Body::Append { entries, .. } = &message.body else { return };
         if !self.in_liveness {
             return;
@@ -71,10 +68,10 @@ impl Repetition {
         }
     }
 
-    /// The members have converged.
+    /// Checks a member once the cluster has converged.
     ///
     /// # Errors
-    /// Far more entries reached this one again than can have been necessary.
+    /// If far more entries were redelivered than can have been necessary.
     pub fn on_converged(&self, node: usize) -> Result<(), Violation> {
         let Arrivals { indexes, resent, .. } = &self.followers[node];
         let first = indexes.len();
@@ -103,19 +100,25 @@ mod tests {
     #[test]
     fn excessive_resends_are_detected_after_faults_end() {
         let mut repetition = Repetition::new(2);
-        (0..10).for_each(|_| repetition.on_deliver(1, &append(1)));
+        for _ in 0..10 {
+            repetition.on_deliver(1, &append(1));
+        }
         assert_eq!(repetition.on_converged(1), Ok(()), "there were faults");
         repetition.end_faults();
-        (0..7).for_each(|_| repetition.on_deliver(1, &append(1)));
+        for _ in 0..7 {
+            repetition.on_deliver(1, &append(1));
+        }
         assert_eq!(repetition.on_converged(1), Ok(()));
         repetition.on_deliver(1, &append(1));
         assert!(repetition.on_converged(1).is_err());
         assert_eq!(repetition.on_converged(0), Ok(()));
         repetition.on_deliver(1, &append(2));
-        assert_eq!(repetition.on_converged(1), Ok(()), "another leader begins anew");
-        (0..9).for_each(|_| repetition.on_deliver(1, &append(2)));
+        assert_eq!(repetition.on_converged(1), Ok(()), "a new leader resets the count");
+        for _ in 0..9 {
+            repetition.on_deliver(1, &append(2));
+        }
         assert!(repetition.on_converged(1).is_err());
         repetition.on_disk_recovered(1);
-        assert_eq!(repetition.on_converged(1), Ok(()), "it could keep nothing");
+        assert_eq!(repetition.on_converged(1), Ok(()), "the disk was full");
     }
 }

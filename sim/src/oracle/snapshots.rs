@@ -1,6 +1,6 @@
-//! A snapshot names the committed entry at which it was taken, with its term, and has the
-//! membership of that index. This holds for the files that a member starts from, and for what a
-//! leader sends. The segments of a snapshot that counts are durable.
+//! The `snapshots` oracle: a snapshot names the committed entry at which it was taken, and has the
+//! membership of that index. This holds for saved files and for the snapshots that a leader sends.
+//! The segments of a saved snapshot are durable.
 
 use quorate_core::base::id::LogId;
 use quorate_core::raft::Snapshot;
@@ -13,7 +13,7 @@ use crate::disk::FileSystem;
 
 const NAME: &str = "snapshots";
 
-/// A member has saved a snapshot among its `files`, which ends with the entry `last`.
+/// Checks a saved snapshot among `files`, which ends with the entry `last`.
 ///
 /// # Errors
 /// If its term or its membership is not that of the log.
@@ -30,14 +30,14 @@ pub(super) fn on_save(
         return Err(Violation::safety(NAME, node, detail).at(last.index));
     }
     let content = file.and_then(|file| files.peek(&file.path));
-    // The disk may have damaged the file since.
+    // A fault may have corrupted the file since.
     let Some(Ok((_, snapshot))) = content.map(|content| snap::decode(&content)) else {
         return Ok(());
     };
     compare(node, "saves", &snapshot, ledger)
 }
 
-/// A leader sends a snapshot.
+/// Checks a snapshot that a leader sends.
 ///
 /// # Errors
 /// If its term or its membership is not that of the log.
@@ -78,9 +78,11 @@ mod tests {
 
     /// Three entries of the terms 1, 1 and 2. Each adds the member of its index.
     fn ledger() -> Ledger {
-        let (mut ledger, mut member) = (Ledger::new(1), FakeNode::default());
+        let mut ledger = Ledger::new(1);
+        let mut member = FakeNode::default();
         for (term, id) in [(1, 1), (1, 2), (2, 3)] {
-            let (kind, context) = (ConfChangeKind::AddNode, bytes::Bytes::new());
+            let kind = ConfChangeKind::AddNode;
+            let context = bytes::Bytes::new();
             let change = ConfChange { id, kind, node: MemberId(id), context };
             member.push(term, EntryKind::ConfChange, change.encode());
         }

@@ -1,10 +1,9 @@
-//! Members that have applied the same index have the same state.
+//! The `state_equality` oracle: members that have applied the same index have the same v2 store.
 //!
-//! The store index is compared after each application. A digest of the whole store costs more, so
-//! it is compared only at some indexes: where members dump and restore their stores, wherever
-//! another member has done so, and for all members at the end of a run. The states themselves are
-//! kept too, which costs little, because they share what is equal. So a finding can name the first
-//! key that differs.
+//! The store index is compared after each batch. A digest of the whole store costs more, so it is
+//! compared only at some indexes: where members save or install snapshots, wherever another member
+//! was compared, and at the end of a run. The stores are retained too, which is cheap because they
+//! share structure. So a violation can name the first key that differs.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +15,7 @@ use crate::machine::Machine;
 const NAME: &str = "state_equality";
 const SAMPLE_INTERVAL: u64 = 256;
 
-/// The least number of entries between two dumps of a member that are compared.
+/// The minimum distance between two compared snapshots of a member, in entries.
 const MIN_SNAPSHOT_GAP: u64 = 32;
 
 /// The state after each index, as the first member to get there had it.
@@ -38,9 +37,12 @@ struct StoreSample {
 
 impl StateEquality {
     pub(super) fn new(members: usize) -> Self {
-        let (store_indexes, states) = (BTreeMap::new(), BTreeMap::new());
-        let compared = vec![None; members];
-        Self { store_indexes, states, store_index: vec![0; members], compared }
+        Self {
+            store_indexes: BTreeMap::new(),
+            states: BTreeMap::new(),
+            store_index: vec![0; members],
+            compared: vec![None; members],
+        }
     }
 
     pub(super) fn on_start(&mut self, node: usize) {
@@ -48,7 +50,7 @@ impl StateEquality {
         self.compared[node] = None;
     }
 
-    /// A member applied up to `index`.
+    /// Checks a member that has applied up to `index`.
     ///
     /// # Errors
     /// If its state differs from that of another member at this index, or its store index went
@@ -78,7 +80,7 @@ impl StateEquality {
         if due && is_at_index() { self.compare(node, index, machine) } else { Ok(()) }
     }
 
-    /// A member at this index begins to dump its store for a snapshot.
+    /// Checks a member that begins to encode a snapshot at this index.
     ///
     /// # Errors
     /// If its state differs from that of another member at this index.
@@ -94,33 +96,11 @@ impl StateEquality {
         self.compare(node, index, machine)
     }
 
-    /// A member took over a snapshot.
+    /// Compares the whole store of a member that has applied exactly up to `index`.
     ///
     /// # Errors
     /// If its state differs from that of another member at this index.
-    pub fn on_install<M: Machine>(
-        &mut self,
-        node: usize,
-        index: u64,
-        machine: &M,
-    ) -> Result<(), Violation> {
-        self.compare(node, index, machine)
-    }
-
-    /// A member has nothing more to apply at the end of a run.
-    ///
-    /// # Errors
-    /// If its state differs from that of another member at this index.
-    pub fn on_converged<M: Machine>(
-        &mut self,
-        node: usize,
-        index: u64,
-        machine: &M,
-    ) -> Result<(), Violation> {
-        self.compare(node, index, machine)
-    }
-
-    fn compare<M: Machine>(
+    pub fn compare<M: Machine>(
         &mut self,
         node: usize,
         index: u64,
@@ -162,9 +142,9 @@ mod tests {
     #[test]
     fn violation_names_first_differing_key_and_both_values() {
         let mut states = StateEquality::new(3);
-        assert_eq!(states.on_converged(0, 7, &member("x")), Ok(()));
-        assert_eq!(states.on_converged(1, 7, &member("x")), Ok(()));
-        let violation = states.on_converged(2, 7, &member("y")).expect_err("it differs");
+        assert_eq!(states.compare(0, 7, &member("x")), Ok(()));
+        assert_eq!(states.compare(1, 7, &member("x")), Ok(()));
+        let violation = states.compare(2, 7, &member("y")).expect_err("the value differs");
         let written = "(created at index 1, modified at 1, never expires)";
         let expected = format!(
             "state_equality at node 2, index 7: /1/a is \"y\" {written} here, and \"x\" {written} at \

@@ -1,8 +1,8 @@
-//! No member runs on the data directory of another one.
+//! The `swapped_directories` oracle: no member runs on another member's data directory.
 //!
-//! If the store there has what both members have published about themselves, the process is refused
-//! before it shows anything. Otherwise it may learn this later, and is refused at the latest when
-//! it has something to publish. That is not checked here.
+//! If the store there has the published attributes of both members, the process refuses to start
+//! before it publishes a view. Otherwise it may detect the swap later, at the latest when it
+//! publishes its attributes. This oracle does not check that case.
 
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::View;
@@ -11,7 +11,7 @@ use super::Violation;
 
 const NAME: &str = "swapped_directories";
 
-/// Which member belongs to which host.
+/// The assignment of members to hosts.
 #[derive(Debug)]
 pub(super) struct SwappedDirectories {
     hosts: Vec<HostRecord>,
@@ -21,9 +21,9 @@ pub(super) struct SwappedDirectories {
 
 #[derive(Clone, Debug, Default)]
 struct HostRecord {
-    /// The member that belongs there.
+    /// The member assigned to the host.
     assigned: Option<MemberId>,
-    /// Whether the process has shown that it takes part.
+    /// Whether the process has published a view in which it takes part.
     is_active: bool,
 }
 
@@ -32,39 +32,29 @@ impl SwappedDirectories {
         Self { hosts: vec![HostRecord::default(); members], pair: None }
     }
 
-    /// The directories of two members are swapped, or each has its own again.
+    /// Records a swap of two directories, or the swap back.
     pub(super) const fn on_swap(&mut self, a: usize, b: usize) {
-        self.pair = match self.pair {
-            None => Some((a, b)),
-            Some(_) => None,
-        };
+        self.pair = if self.pair.is_none() { Some((a, b)) } else { None };
     }
 
-    fn is_swapped(&self, node: usize) -> bool {
-        self.pair.is_some_and(|(a, b)| a == node || b == node)
-    }
-
-    /// A member starts.
     pub(super) fn on_start(&mut self, node: usize) {
         self.hosts[node].is_active = false;
     }
 
-    /// The member on a host, and all that was its, is gone.
     pub(super) fn on_vacate(&mut self, node: usize) {
         self.hosts[node] = HostRecord::default();
     }
 
-    /// A process has decided which member it is.
     pub(super) fn on_boot(&mut self, node: usize, member: MemberId) {
-        if !self.is_swapped(node) {
+        if !self.pair.is_some_and(|(a, b)| a == node || b == node) {
             self.hosts[node].assigned = Some(member);
         }
     }
 
-    /// A member publishes a view.
+    /// Checks a view that a member publishes.
     ///
     /// # Errors
-    /// If it takes part although it can know that the directory is another member's.
+    /// If it takes part although it can tell that the directory is another member's.
     pub(super) fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
         let host = &mut self.hosts[node];
         if !view.formed || std::mem::replace(&mut host.is_active, true) {
@@ -95,7 +85,9 @@ mod tests {
     /// have published themselves there.
     fn after_swap(published: [bool; 2]) -> (SwappedDirectories, View) {
         let mut swapped = SwappedDirectories::new(2);
-        (0..2).for_each(|node| swapped.on_boot(node, IDS[node]));
+        for (node, id) in IDS.into_iter().enumerate() {
+            swapped.on_boot(node, id);
+        }
         swapped.on_swap(0, 1);
         swapped.on_start(0);
         swapped.on_boot(0, IDS[1]);
@@ -115,8 +107,8 @@ mod tests {
             swapped.on_publish(0, &view)
         };
         assert!(verdict([true, true]).is_err());
-        assert_eq!(verdict([true, false]), Ok(()), "it can't know whose directory this is");
-        assert_eq!(verdict([false, true]), Ok(()), "it can't know whose place this is");
+        assert_eq!(verdict([true, false]), Ok(()), "the directory's member is unpublished");
+        assert_eq!(verdict([false, true]), Ok(()), "the host's member is unpublished");
     }
 
     #[test]

@@ -1,6 +1,6 @@
-//! "A discovery token forms at most one cluster for ever": that of the first members to register,
-//! as many as the size says. A cluster forms with exactly these. None of them is told that there is
-//! no place for it.
+//! The `one_token` oracle: a discovery token forms at most one cluster, ever. It consists of
+//! exactly the first members to register, up to the cluster size. None of them is told that it is
+//! full.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::Violation;
 
 const NAME: &str = "one_token";
 
-/// A member has made its first log durable; `listed` are the members in it.
+/// Checks a member that has made its first log durable; `listed` are the members in that log.
 ///
 /// # Errors
 /// If these are not the `first` to register. `first` is empty until all have registered.
@@ -26,7 +26,7 @@ pub(super) fn check_formed(
     Err(Violation::safety(NAME, node, detail))
 }
 
-/// A member gives up because the cluster is full.
+/// Checks a member that gives up because the cluster is full.
 ///
 /// # Errors
 /// If it is one of the `first` to register, or not all have registered yet.

@@ -1,5 +1,5 @@
-//! A transfer of a checkpoint does not repeat what cannot succeed: a follower fetches only from the
-//! leader of its term, and one damage does not make it fail again and again.
+//! The `transfers` oracle: a checkpoint transfer does not retry what cannot succeed. A follower
+//! fetches only from the leader of its term, and one corruption does not cause endless failures.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +9,16 @@ use super::Violation;
 
 const NAME: &str = "transfers";
 
-/// How often a transfer may fail for the same damage. The leader may have replaced its offer, or be about
-/// to exit.
+/// How often a transfer may fail for the same corruption. The leader may have replaced its offer,
+/// or be about to exit.
 const MAX_FAILURES: u32 = 3;
 
-/// What the followers were offered, and how they failed.
+/// The snapshot offers and the transfer failures of each follower.
 #[derive(Debug, Default)]
 pub(super) struct Transfers {
     /// The highest term in which a snapshot has reached each member.
     offered_in: BTreeMap<usize, u64>,
-    /// The last failure of each member for a damaged file, and how often it came.
+    /// The last failure of each member for a corrupt file, and how often it occurred.
     failures: BTreeMap<usize, (TransferFailure, u32)>,
 }
 
@@ -26,30 +26,26 @@ pub(super) struct Transfers {
 struct TransferFailure {
     cause: String,
     term: u64,
-    /// How often the simulator had damaged data by then.
+    /// How often the simulator had corrupted data by then.
     corruptions: u64,
 }
 
 impl Transfers {
-    /// A snapshot of a term has reached a member.
     pub(super) fn on_offer(&mut self, node: usize, term: u64) {
         let highest = self.offered_in.entry(node).or_default();
         *highest = term.max(*highest);
     }
 
-    /// A member in `term` requests a chunk.
+    /// Checks that a member in `term` requests a chunk only after an offer in that term.
     pub(super) fn on_fetch(&self, node: usize, term: u64) -> Result<(), Violation> {
-        match self.offered_in.get(&node) {
-            Some(offered) if *offered >= term => Ok(()),
-            _ => {
-                let detail =
-                    format!("fetches a checkpoint that the leader of term {term} did not offer");
-                Err(Violation::safety(NAME, node, detail))
-            }
+        if self.offered_in.get(&node).is_some_and(|offered| *offered >= term) {
+            return Ok(());
         }
+        let detail = format!("fetches a checkpoint that the leader of term {term} did not offer");
+        Err(Violation::safety(NAME, node, detail))
     }
 
-    /// A member in `term` reports on its download. The simulator has damaged data `corruptions` times.
+    /// Checks the status of a download. The simulator has corrupted data `corruptions` times.
     pub(super) fn on_status(
         &mut self,
         node: usize,

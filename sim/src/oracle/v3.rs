@@ -1,6 +1,6 @@
-//! The promises of the v3 API.
+//! The oracles of the v3 API.
 //!
-//! These oracles look at the applied keyspace of each member, and at what clients are told.
+//! They observe the applied keyspace of each member, and the responses that clients receive.
 
 mod changes;
 mod keyspace_equality;
@@ -9,8 +9,6 @@ mod leases;
 mod renewals;
 mod watches;
 
-use quorate_core::base::id::{CallId, ClientId};
-use quorate_core::interface::{Response, View};
 use quorate_core::proto::kv::{RangeRequest, RangeResponse};
 use quorate_core::proto::watch::{WatchCreateRequest, WatchResponse};
 use quorate_core::state::v3::keyspace::KeyspaceImage;
@@ -26,7 +24,7 @@ pub struct V3Oracles {
     equality: keyspace_equality::KeyspaceEquality,
     leases: leases::LeaseOracle,
     expiry: lease_expiry::LeaseExpiry,
-    renewals: renewals::Renewals,
+    pub(crate) renewals: renewals::Renewals,
     watches: watches::V3WatchOracle,
 }
 
@@ -53,10 +51,10 @@ impl V3Oracles {
         self.renewals.set_election_timeout(nanos);
     }
 
-    /// A member applied the entries up to `index`, at the true time `now`.
+    /// Checks a member that has applied the entries up to `index`, at the true time `now`.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub(super) fn on_apply<M: Machine>(
         &mut self,
         node: usize,
@@ -78,10 +76,10 @@ impl V3Oracles {
         Ok(())
     }
 
-    /// Compares a member that has nothing more to apply with the others.
+    /// Compares a member that has nothing more to apply with its peers.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub(super) fn on_converged<M: Machine>(
         &mut self,
         node: usize,
@@ -91,84 +89,39 @@ impl V3Oracles {
         machine.keys().map_or(Ok(()), |keys| self.equality.compare(node, index, keys))
     }
 
-    /// A member starts.
     pub(super) fn on_start(&mut self, node: usize) {
         self.equality.on_start(node);
         self.renewals.on_start(node);
     }
 
-    /// A member publishes a view.
-    ///
-    /// # Errors
-    /// The promise that is broken.
-    pub(super) fn on_publish(
-        &mut self,
-        node: usize,
-        view: &View,
-        now: u64,
-    ) -> Result<(), Violation> {
-        self.renewals.on_publish(node, view, now)
-    }
-
-    /// A client's renewal of a lease reaches a member.
-    pub fn on_renewal(&mut self, node: usize, id: ClientId, lease: i64, now: u64) {
-        self.renewals.on_renewal(node, id, lease, now);
-    }
-
-    /// A member forwards a renewal in `term`.
-    pub fn on_renewal_forward(&mut self, node: usize, lease: i64, call: CallId, term: u64) {
-        self.renewals.on_forward(node, lease, call, term);
-    }
-
-    /// A member's call to another server has ended.
-    pub(super) fn on_call_end(&mut self, node: usize, call: CallId) {
-        self.renewals.on_call_end(node, call);
-    }
-
-    /// A member responds to a client, which may be gone.
-    ///
-    /// # Errors
-    /// The promise that is broken.
-    pub fn on_reply(
-        &mut self,
-        node: usize,
-        id: ClientId,
-        response: &Response,
-        now: u64,
-    ) -> Result<(), Violation> {
-        self.renewals.on_reply(node, id, response, now)
-    }
-
-    /// The directories of two members are swapped.
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.changes.on_swap(a, b);
     }
 
-    /// A host's member and its data are gone.
     pub(super) fn on_vacate(&mut self, node: usize) {
         self.changes.on_vacate(node);
         self.equality.on_start(node);
     }
 
-    /// A client sends a request.
+    /// Records a client's request.
     pub fn on_request(&mut self, op: &V3Op) {
         self.leases.on_request(op);
         self.expiry.on_request(op);
     }
 
-    /// A member answers a request that went through the log. `revision` is that of the keyspace
-    /// after it, and `wrote` says whether the request has changed keys.
+    /// Checks the response to a request that went through the log. `revision` is that of the
+    /// keyspace after it, and `wrote` says whether the request has changed keys.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_write(&mut self, node: usize, revision: i64, wrote: bool) -> Result<(), Violation> {
         self.changes.on_write(node, revision, wrote)
     }
 
-    /// A client got the answer to a request that it made at `called`.
+    /// Checks the outcome of a request that a client sent at `called`.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_response(
         &mut self,
         op: &V3Op,
@@ -180,10 +133,10 @@ impl V3Oracles {
         self.leases.on_response(op, called, now, outcome)
     }
 
-    /// A member shows keys from a view at `revision`.
+    /// Checks the keys that a member serves from a view at `revision`.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_read(
         &mut self,
         node: usize,
@@ -194,7 +147,7 @@ impl V3Oracles {
         self.changes.on_read(node, request, response, revision)
     }
 
-    /// A watcher begins a watch at a member that shows `image`.
+    /// Records that a watcher begins a watch at a member with the keyspace `image`.
     pub fn on_watch_begin(
         &mut self,
         watcher: usize,
@@ -204,10 +157,10 @@ impl V3Oracles {
         self.watches.on_begin(watcher, request, image);
     }
 
-    /// A watcher gets a message.
+    /// Checks a message that a watcher receives.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_watch_event(
         &mut self,
         watcher: usize,
@@ -217,20 +170,20 @@ impl V3Oracles {
         self.watches.on_event(watcher, message, image, &self.changes)
     }
 
-    /// There is nothing more to tell a watcher at a member that shows `revision`.
+    /// Checks a watcher that has caught up with a member at `revision`.
     ///
     /// # Errors
-    /// The promise that is broken.
+    /// The violation that an oracle detected.
     pub fn on_watch_synced(&mut self, watcher: usize, revision: i64) -> Result<(), Violation> {
         self.watches.on_synced(watcher, revision, &self.changes)
     }
 
-    /// Describes a lease that should have ended long ago, in a cluster at rest.
+    /// Describes a lease that should have expired long ago, in an idle cluster.
     pub fn overdue(keys: &KeyspaceImage) -> Option<String> {
         leases::overdue(keys)
     }
 
-    /// How many leases have ended because nobody renewed them.
+    /// How many leases have expired.
     pub const fn expired_leases(&self) -> u64 {
         self.leases.expired()
     }

@@ -1,4 +1,5 @@
-//! The first leader of a new cluster enables the v3 API, whichever members it has heard.
+//! The `v3_enabled` oracle: the first leader of a new cluster enables the v3 API, even if it has
+//! not heard from all members.
 
 use super::Violation;
 use super::configurations::ConfigHistory;
@@ -6,11 +7,11 @@ use crate::machine::Machine;
 
 const NAME: &str = "v3_enabled";
 
-/// A member has had a turn.
+/// Checks a member after a turn.
 ///
 /// # Errors
-/// It has written the cluster's nonce, and applied later entries and all of its log, but none of
-/// them enables the API.
+/// If the leader that wrote the cluster's nonce has since applied its whole log, well beyond the
+/// nonce, without enabling v3.
 pub(super) fn on_turn<M: Machine>(
     node: usize,
     machine: &M,

@@ -1,8 +1,8 @@
-//! A broken promise, in a form that every oracle and every world can report.
+//! The violation type that all oracles and worlds report.
 
 use std::fmt;
 
-/// What kind of promise was broken; the runner's exit code tells them apart.
+/// The kind of a violation, which determines the exit code of `sim`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Something happened that must never happen.
@@ -13,33 +13,38 @@ pub enum Kind {
     Crash,
 }
 
-/// A broken promise.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which kind of promise.
+    /// The kind of violation.
     pub kind: Kind,
-    /// The oracle that noticed.
+    /// The oracle that detected it.
     pub oracle: &'static str,
-    /// The member at which it was noticed.
+    /// The host at which it was detected.
     pub node: Option<usize>,
     /// The log index, or store index, in question.
     pub index: Option<u64>,
-    /// What is wrong.
+    /// A description of what is wrong.
     pub detail: String,
 }
 
 impl Violation {
-    /// A broken promise of safety.
+    /// A safety violation at one member.
     pub fn safety(oracle: &'static str, node: usize, detail: String) -> Self {
         Self { kind: Kind::Safety, oracle, node: Some(node), index: None, detail }
     }
 
-    /// A broken promise of safety that concerns the cluster as a whole.
+    /// A safety violation of the cluster as a whole.
     pub const fn global(oracle: &'static str, detail: String) -> Self {
         Self { kind: Kind::Safety, oracle, node: None, index: None, detail }
     }
 
-    /// The same with the index in question.
+    /// A liveness violation of the cluster as a whole.
+    pub const fn liveness(oracle: &'static str, detail: String) -> Self {
+        Self { kind: Kind::Liveness, oracle, node: None, index: None, detail }
+    }
+
+    /// Adds the index in question.
     #[must_use]
     pub const fn at(mut self, index: u64) -> Self {
         self.index = Some(index);

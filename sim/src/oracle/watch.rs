@@ -1,14 +1,14 @@
-//! A watcher gets every event exactly once, in order, or error 401. It never gets an event that did
-//! not happen.
+//! The `watch` oracle: a v2 watcher gets every event exactly once and in order, or error 401. It
+//! never gets an event that did not happen.
 //!
-//! Each watch is compared with the true events from the first index that it asked for: every event
-//! that it gets must be the next one that concerns it. A watch may end, but it may not skip or
-//! repeat an event. Error 401 is right only if the requested event is not among the last 1000.
+//! Each watch is compared with the reference events from its requested index: every event that it
+//! gets must be the next matching one. A watch may end, but it may not skip or repeat an event.
+//! Error 401 is correct only if the requested event is not among the last 1000.
 
 use quorate_core::state::v2::store::{StoreError, StoreErrorCode, StoreEvent, Watch};
 
+use super::Violation;
 use super::event_history::{Delivery, EventHistory, delivery};
-use super::{Kind, Violation};
 
 const NAME: &str = "watch";
 
@@ -25,34 +25,34 @@ pub struct WatchOracle {
 #[derive(Clone, Debug)]
 struct WatchState {
     request: Watch,
-    /// The lowest index that its next event may have. 0 while that is unknown: the client asked for
-    /// the next event, and the watch has not begun yet.
+    /// The lowest index that the next event may have. 0 while that is unknown: the client gave no
+    /// index, and the watch has not begun yet.
     next: u64,
     /// The store index of the member when the watch began, once that is known.
     began: Option<u64>,
-    /// The index of the last event it was told; 0 before the first.
+    /// The index of the last event received; 0 before the first.
     last_index: u64,
 }
 
 impl WatchOracle {
-    /// A client asks to watch. Its earlier watch is over.
+    /// Records a watch request, which replaces the client's earlier watch.
     pub fn on_request(&mut self, client: usize, request: &Watch) {
         if self.watches.len() <= client {
             self.watches.resize(client + 1, None);
         }
-        let (watch, next) = (request.clone(), request.since);
+        let request = request.clone();
         self.watches[client] =
-            Some(WatchState { request: watch, next, began: None, last_index: 0 });
+            Some(WatchState { next: request.since, request, began: None, last_index: 0 });
     }
 
-    /// The client's watch is over.
+    /// Records that the client's watch has ended.
     pub fn on_end(&mut self, client: usize) {
         if let Some(watch) = self.watches.get_mut(client) {
             *watch = None;
         }
     }
 
-    /// The watch has begun at a member whose store index was `at`.
+    /// Records that the watch has begun at a member whose store index was `at`.
     pub fn on_begin(&mut self, client: usize, at: u64) {
         let Some(Some(watch)) = self.watches.get_mut(client) else { return };
         watch.began = Some(at);
@@ -61,10 +61,10 @@ impl WatchOracle {
         }
     }
 
-    /// The client gets an event.
+    /// Checks an event that the client receives.
     ///
     /// # Errors
-    /// If it is not the next one.
+    /// If it is not the next matching event.
     pub fn on_event(
         &mut self,
         client: usize,
@@ -89,17 +89,18 @@ impl WatchOracle {
         if delivery(event, path, *recursive) == Delivery::Never {
             return Err(violation(watch, index, &format!("got {event:?}, which is not watched")));
         }
-        if let Some(missed) =
-            (watch.next > 0).then(|| watch.first_required(history, index)).flatten()
+        if watch.next > 0
+            && let Some(missed) = watch.first_required(history, index)
         {
             let detail = format!("got index {index}, but not {missed}");
             return Err(violation(watch, missed, &detail));
         }
-        (watch.last_index, watch.next) = (index, index + 1);
+        watch.last_index = index;
+        watch.next = index + 1;
         Ok(())
     }
 
-    /// The client's watch is refused.
+    /// Checks the error with which the client's watch is refused.
     ///
     /// # Errors
     /// If the error is not 401, or the members still keep the requested events.
@@ -117,8 +118,8 @@ impl WatchOracle {
     pub fn missing(&self, client: usize, reached: u64, history: &EventHistory) -> Option<u64> {
         let watch = self.watches.get(client)?.as_ref()?;
         let began = watch.began?;
-        // As in etcd, a watch that got an event of the past gets no other one, though a stream
-        // stays open.
+        // As in etcd, a watch that got a past event gets no further one, though a stream stays
+        // open.
         let past = watch.last_index > 0 && watch.last_index <= began;
         let ended = past || watch.last_index > 0 && !watch.request.stream;
         if ended { None } else { watch.first_required(history, reached + 1) }
@@ -126,7 +127,7 @@ impl WatchOracle {
 }
 
 impl WatchState {
-    /// The first event before `end` that the watcher must be told next, if there is one.
+    /// The first event before `end` that the watcher must receive next, if there is one.
     fn first_required(&self, history: &EventHistory, end: u64) -> Option<u64> {
         let Watch { path, recursive, .. } = &self.request;
         (self.next..end).find(|index| {
@@ -136,7 +137,7 @@ impl WatchState {
     }
 }
 
-/// Whether a client got the true event, as far as the answer shows that.
+/// Whether a client got the reference event, in all fields that the response contains.
 fn is_same_event(expected: &StoreEvent, actual: &StoreEvent) -> bool {
     let prev =
         |event: &StoreEvent| event.prev.as_ref().map(|p| (p.modified_index, p.value.clone()));
@@ -151,7 +152,7 @@ fn is_same_event(expected: &StoreEvent, actual: &StoreEvent) -> bool {
 
 fn violation(watch: &WatchState, index: u64, detail: &str) -> Violation {
     let detail = format!("{detail}; the watch is {:?}, begun at {:?}", watch.request, watch.began);
-    Violation { kind: Kind::Safety, oracle: NAME, node: None, index: Some(index), detail }
+    Violation::global(NAME, detail).at(index)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Short descriptions of faults.
+//! One-line descriptions of faults, for traces and timelines.
 
 use std::fmt;
 
@@ -50,21 +50,20 @@ impl fmt::Display for Fault {
             Self::Misread { host, rot } => {
                 write!(f, "the disk of n{host} returns wrong data: {rot:?}")
             }
-            Self::WrongList { host, list, down_us, length_us } => write!(
-                f,
-                "n{host} gets a wrong list ({list:?}) {}, down {}",
-                for_us(*length_us),
-                for_us(*down_us)
-            ),
+            Self::WrongList { host, list, down_us, length_us } => {
+                let length = for_us(*length_us);
+                write!(
+                    f,
+                    "n{host} gets a wrong list ({list:?}) {length}, down {}",
+                    for_us(*down_us)
+                )
+            }
             Self::Names { host, trouble, length_us } => {
                 write!(f, "the resolver of n{host} is wrong ({trouble:?}) {}", for_us(*length_us))
             }
             Self::Certificate { host, trouble, length_us } => {
-                write!(
-                    f,
-                    "the certificate of n{host} is wrong ({trouble:?}) {}",
-                    for_us(*length_us)
-                )
+                let length = for_us(*length_us);
+                write!(f, "the certificate of n{host} is wrong ({trouble:?}) {length}")
             }
             Self::Service { trouble, length_us } => {
                 write!(f, "the discovery service is wrong ({trouble:?}) {}", for_us(*length_us))
@@ -72,12 +71,10 @@ impl fmt::Display for Fault {
             Self::Wipe { host, down_us } => {
                 write!(f, "the data of n{host} is lost, down {}", for_us(*down_us))
             }
-            Self::Swap { hosts: (a, b), down_us, length_us } => write!(
-                f,
-                "n{a} and n{b} get each other's data {}, down {}",
-                for_us(*length_us),
-                for_us(*down_us)
-            ),
+            Self::Swap { hosts: (a, b), down_us, length_us } => {
+                let length = for_us(*length_us);
+                write!(f, "n{a} and n{b} get each other's data {length}, down {}", for_us(*down_us))
+            }
             Self::Twin { host, of, length_us } => {
                 write!(f, "n{host} is started as the member of n{of} {}", for_us(*length_us))
             }
@@ -95,13 +92,12 @@ impl fmt::Display for Change {
             Self::Remove { host } => write!(f, "removal of n{host}"),
             Self::Add { host, at, auto } => {
                 let state = if *auto { "auto" } else { "existing" };
-                match at {
-                    AddUrl::Home => write!(f, "addition of n{host} ({state})"),
-                    AddUrl::Elsewhere => {
-                        write!(f, "addition of n{host} at another's URL ({state})")
-                    }
-                    AddUrl::Nowhere => write!(f, "addition of n{host} at a dead URL ({state})"),
-                }
+                let url = match at {
+                    AddUrl::Home => "",
+                    AddUrl::Elsewhere => " at another's URL",
+                    AddUrl::Nowhere => " at a dead URL",
+                };
+                write!(f, "addition of n{host}{url} ({state})")
             }
             Self::Move { host, by_name: true } => write!(f, "n{host} is listed by its name"),
             Self::Move { host, by_name: false } => write!(f, "n{host} is listed by its address"),

@@ -1,8 +1,9 @@
-//! Draws a plan. During the safety phase, each kind of fault recurs with its own mean interval.
+//! Generates a random fault plan. During the safety phase, each kind of fault recurs with its own
+//! mean interval.
 
 use super::{AddUrl, Change, Crash, Fault, LivenessPlan, Moment, Plan, TimedFault, WrongList};
 use crate::disk::rot::{Corruption, FileKind, Rot};
-use crate::external::{certificates, discovery, dns::DnsFault};
+use crate::external::{certificates::CertFault, discovery::DiscoveryFault, dns::DnsFault};
 use crate::options::Options;
 use crate::rng::SimRng;
 
@@ -10,7 +11,7 @@ use crate::rng::SimRng;
 const MS: u64 = 1000;
 
 impl Plan {
-    /// A plan for a run with these options.
+    /// Draws a plan for a run with these options.
     pub fn draw(options: &Options, rng: &mut SimRng) -> Self {
         let calm = LivenessPlan::draw(options, rng);
         let mut builder = PlanBuilder { options, rng, faults: Vec::new() };
@@ -20,8 +21,10 @@ impl Plan {
         builder.data();
         builder.membership();
         builder.dns();
-        builder.discovery();
-        builder.certificates();
+        builder.repeat_from_start(options.discovery_mean_ms, PlanBuilder::discovery_fault);
+        if options.tls > 0 {
+            builder.repeat_from_start(options.certificate_mean_ms, PlanBuilder::certificate_fault);
+        }
         builder.descriptors();
         let mut faults = builder.faults;
         faults.sort_by_key(|planned| planned.at_us);
@@ -47,7 +50,7 @@ struct PlanBuilder<'a> {
 }
 
 impl PlanBuilder<'_> {
-    /// Adds a fault again and again, `mean_ms` apart on average.
+    /// Adds a recurring fault, `mean_ms` apart on average.
     fn repeat(&mut self, mean_ms: u64, make: impl Fn(&mut Self) -> Fault) {
         if mean_ms == 0 {
             return;
@@ -58,6 +61,16 @@ impl PlanBuilder<'_> {
             self.faults.push(TimedFault { at_us, fault });
             at_us += self.rng.exp_delay(mean_ms * MS).max(1);
         }
+    }
+
+    /// Like [`repeat`](Self::repeat), but the first fault is at time 0. This suits the faults that
+    /// matter most while members first connect and form their cluster.
+    fn repeat_from_start(&mut self, mean_ms: u64, make: impl Fn(&mut Self) -> Fault) {
+        if mean_ms > 0 {
+            let fault = make(self);
+            self.faults.push(TimedFault { at_us: 0, fault });
+        }
+        self.repeat(mean_ms, make);
     }
 
     fn hosts(&self) -> usize {
@@ -77,36 +90,36 @@ impl PlanBuilder<'_> {
     }
 
     fn network(&mut self) {
-        self.repeat(self.options.partition_mean_ms, |d| {
-            let side = (0..d.hosts()).filter(|_| d.rng.coin()).collect();
-            Fault::Partition { side, length_us: d.cut_us() }
+        self.repeat(self.options.partition_mean_ms, |it| {
+            let side = (0..it.hosts()).filter(|_| it.rng.coin()).collect();
+            Fault::Partition { side, length_us: it.cut_us() }
         });
-        self.repeat(self.options.one_way_mean_ms, |d| {
-            let hosts = d.hosts();
+        self.repeat(self.options.one_way_mean_ms, |it| {
+            let hosts = it.hosts();
             let all = (0..hosts).flat_map(|a| (0..hosts).map(move |b| (a, b)));
-            let directions = all.filter(|(a, b)| a != b && d.rng.below(3) == 0).collect();
-            Fault::OneWay { directions, length_us: d.cut_us() }
+            let directions = all.filter(|(a, b)| a != b && it.rng.below(3) == 0).collect();
+            Fault::OneWay { directions, length_us: it.cut_us() }
         });
-        self.repeat(self.options.isolate_mean_ms, |d| Fault::Isolate {
-            host: d.host(),
-            length_us: d.cut_us(),
+        self.repeat(self.options.isolate_mean_ms, |it| Fault::Isolate {
+            host: it.host(),
+            length_us: it.cut_us(),
         });
     }
 
     fn processes(&mut self) {
-        self.repeat(self.options.power_mean_ms, |d| d.crash(Crash::Power));
-        self.repeat(self.options.kill_mean_ms, |d| d.crash(Crash::Kill));
-        self.repeat(self.options.all_mean_ms, |d| {
-            let by = if d.rng.coin() { Crash::Power } else { Crash::Kill };
-            Fault::CrashAll { by, down_us: (0..d.hosts()).map(|_| d.down_us()).collect() }
+        self.repeat(self.options.power_mean_ms, |it| it.crash(Crash::Power));
+        self.repeat(self.options.kill_mean_ms, |it| it.crash(Crash::Kill));
+        self.repeat(self.options.all_mean_ms, |it| {
+            let by = if it.rng.coin() { Crash::Power } else { Crash::Kill };
+            Fault::CrashAll { by, down_us: (0..it.hosts()).map(|_| it.down_us()).collect() }
         });
-        self.repeat(self.options.stop_mean_ms, |d| Fault::Stop {
-            host: d.host(),
-            down_us: d.down_us(),
+        self.repeat(self.options.stop_mean_ms, |it| Fault::Stop {
+            host: it.host(),
+            down_us: it.down_us(),
         });
-        self.repeat(self.options.pause_mean_ms, |d| {
-            let length_us = d.rng.exp_delay(d.options.pause_length_ms * MS);
-            Fault::Pause { host: d.host(), length_us }
+        self.repeat(self.options.pause_mean_ms, |it| {
+            let length_us = it.rng.exp_delay(it.options.pause_length_ms * MS);
+            Fault::Pause { host: it.host(), length_us }
         });
     }
 
@@ -117,14 +130,14 @@ impl PlanBuilder<'_> {
     }
 
     fn membership(&mut self) {
-        self.repeat(self.options.change_mean_ms, |d| {
-            let count = if d.rng.below(3) == 0 { 2 } else { 1 };
+        self.repeat(self.options.change_mean_ms, |it| {
+            let count = if it.rng.below(3) == 0 { 2 } else { 1 };
             let changes = (0..count).map(|_| {
-                let host = d.host();
-                match d.rng.below(5) {
+                let host = it.host();
+                match it.rng.below(5) {
                     0 | 1 => Change::Remove { host },
-                    2 => Change::Move { host, by_name: d.rng.coin() },
-                    _ => d.addition(),
+                    2 => Change::Move { host, by_name: it.rng.coin() },
+                    _ => it.addition(),
                 }
             });
             Fault::Change { changes: changes.collect() }
@@ -132,17 +145,12 @@ impl PlanBuilder<'_> {
     }
 
     fn addition(&mut self) -> Change {
-        let at = [
-            AddUrl::Home,
-            AddUrl::Home,
-            AddUrl::Home,
-            AddUrl::Home,
-            AddUrl::Elsewhere,
-            AddUrl::Nowhere,
-        ];
-        let at = at[self.rng.index(6)];
-        // Hosts without a member at first are more likely to get one than those that must lose
-        // theirs.
+        let at = match self.rng.below(6) {
+            0..4 => AddUrl::Home,
+            4 => AddUrl::Elsewhere,
+            _ => AddUrl::Nowhere,
+        };
+        // Prefer the spares: any other host must first lose its member.
         let spares = self.options.spares as usize;
         let host = if spares > 0 && self.rng.coin() {
             self.hosts() - 1 - self.rng.index(spares)
@@ -153,45 +161,37 @@ impl PlanBuilder<'_> {
     }
 
     fn machines(&mut self) {
-        self.repeat(self.options.jump_mean_ms, |d| {
-            let max_ms = [1000, 60_000, 3_600_000, 86_400_000 * 400][d.rng.index(4)];
-            let by_ms = d.rng.between(0, 2 * max_ms) as i64 - max_ms as i64;
-            Fault::Jump { host: d.host(), by_ms }
+        self.repeat(self.options.jump_mean_ms, |it| {
+            let max_ms = [1000, 60_000, 3_600_000, 86_400_000 * 400][it.rng.index(4)];
+            let by_ms = it.rng.between(0, 2 * max_ms) as i64 - max_ms as i64;
+            Fault::Jump { host: it.host(), by_ms }
         });
-        self.repeat(self.options.full_mean_ms, |d| {
-            let length_us = d.rng.exp_delay(d.options.full_length_ms * MS);
-            Fault::Full { host: d.host(), length_us }
+        self.repeat(self.options.full_mean_ms, |it| {
+            let length_us = it.rng.exp_delay(it.options.full_length_ms * MS);
+            Fault::Full { host: it.host(), length_us }
         });
     }
 
     fn data(&mut self) {
-        self.repeat(self.options.rot_mean_ms, |d| Fault::Rot { host: d.host(), rot: d.rot() });
-        self.repeat(self.options.misread_mean_ms, |d| Fault::Misread {
-            host: d.host(),
-            rot: d.rot(),
+        self.repeat(self.options.rot_mean_ms, |it| Fault::Rot { host: it.host(), rot: it.rot() });
+        self.repeat(self.options.misread_mean_ms, |it| Fault::Misread {
+            host: it.host(),
+            rot: it.rot(),
         });
-        self.repeat(self.options.wipe_mean_ms, |d| Fault::Wipe {
-            host: d.host(),
-            down_us: d.down_us(),
+        self.repeat(self.options.wipe_mean_ms, |it| Fault::Wipe {
+            host: it.host(),
+            down_us: it.down_us(),
         });
-        self.wrong_lists();
-        self.repeat(self.options.swap_mean_ms, |d| {
-            let hosts = (d.host(), d.host());
-            let length_us = d.rng.exp_delay(d.options.wrong_list_length_ms * MS);
-            Fault::Swap { hosts, down_us: d.down_us(), length_us }
+        self.repeat_from_start(self.options.wrong_list_mean_ms, Self::wrong_list);
+        self.repeat(self.options.swap_mean_ms, |it| {
+            let hosts = (it.host(), it.host());
+            let length_us = it.rng.exp_delay(it.options.wrong_list_length_ms * MS);
+            Fault::Swap { hosts, down_us: it.down_us(), length_us }
         });
-        self.twins();
-        self.copies();
-    }
-
-    /// The first of these processes starts with the run: that is when members get to know each
-    /// other.
-    fn twins(&mut self) {
-        if self.options.twin_mean_ms > 0 && self.options.spares > 0 {
-            let fault = self.twin();
-            self.faults.push(TimedFault { at_us: 0, fault });
-            self.repeat(self.options.twin_mean_ms, Self::twin);
+        if self.options.spares > 0 {
+            self.repeat_from_start(self.options.twin_mean_ms, Self::twin);
         }
+        self.copies();
     }
 
     fn twin(&mut self) -> Fault {
@@ -201,8 +201,7 @@ impl PlanBuilder<'_> {
         Fault::Twin { host, of, length_us }
     }
 
-    /// The first trouble with names begins with the run: members resolve names before they form
-    /// their cluster.
+    /// The first DNS fault is at time 0: members resolve names before they form their cluster.
     fn dns(&mut self) {
         if self.options.dns_mean_ms > 0 {
             let fault = self.dns_fault();
@@ -228,7 +227,7 @@ impl PlanBuilder<'_> {
             DnsFault::Unresolved { target },
         ];
         let mut trouble = choices[self.rng.index(choices.len())];
-        // If a partial answer agreed with a wrong list, the hosts would rightly form a smaller
+        // If a partial result agreed with a wrong list, the hosts would legitimately form a smaller
         // cluster.
         if trouble == DnsFault::Partial && self.options.wrong_list_mean_ms > 0 {
             trouble = DnsFault::Absent;
@@ -237,7 +236,7 @@ impl PlanBuilder<'_> {
         Fault::Names { host: self.host(), trouble, length_us }
     }
 
-    /// One host gets its address later than its service record. All resolvers see that.
+    /// One host gets its address record later than its SRV record, at all resolvers.
     fn late_address(&mut self) {
         let trouble = DnsFault::Unresolved { target: self.host() };
         let length_us = self.rng.exp_delay(self.options.dns_length_ms * MS);
@@ -247,61 +246,37 @@ impl PlanBuilder<'_> {
         }
     }
 
-    /// The first trouble with the discovery service begins with the run.
-    fn discovery(&mut self) {
-        if self.options.discovery_mean_ms > 0 {
-            let fault = self.discovery_fault();
-            self.faults.push(TimedFault { at_us: 0, fault });
-        }
-        self.repeat(self.options.discovery_mean_ms, Self::discovery_fault);
-    }
-
     fn discovery_fault(&mut self) -> Fault {
         let choices = [
-            discovery::DiscoveryFault::Slow(self.rng.below(15_000)),
-            discovery::DiscoveryFault::Unavailable,
-            discovery::DiscoveryFault::LosesAnswers,
-            discovery::DiscoveryFault::Forgets,
-            discovery::DiscoveryFault::Duplicates,
+            DiscoveryFault::Slow(self.rng.below(15_000)),
+            DiscoveryFault::Unavailable,
+            DiscoveryFault::LosesAnswers,
+            DiscoveryFault::Forgets,
+            DiscoveryFault::Duplicates,
         ];
         let trouble = choices[self.rng.index(choices.len())];
         let length_us = self.rng.exp_delay(self.options.discovery_length_ms * MS);
         Fault::Service { trouble, length_us }
     }
 
-    /// The first trouble with a certificate begins with the run: that is when members first
-    /// connect.
-    fn certificates(&mut self) {
-        if self.options.tls == 0 || self.options.certificate_mean_ms == 0 {
-            return;
-        }
-        let fault = self.certificate_fault();
-        self.faults.push(TimedFault { at_us: 0, fault });
-        self.repeat(self.options.certificate_mean_ms, Self::certificate_fault);
-    }
-
     fn certificate_fault(&mut self) -> Fault {
-        let choices = [
-            certificates::CertFault::Expired,
-            certificates::CertFault::Unknown,
-            certificates::CertFault::Of { host: self.host() },
-        ];
+        let choices = [CertFault::Expired, CertFault::Unknown, CertFault::Of { host: self.host() }];
         let trouble = choices[self.rng.index(choices.len())];
         let length_us = self.rng.exp_delay(self.options.certificate_length_ms * MS);
         Fault::Certificate { host: self.host(), trouble, length_us }
     }
 
     fn descriptors(&mut self) {
-        self.repeat(self.options.no_files_mean_ms, |d| {
-            let length_us = d.rng.exp_delay(d.options.no_files_length_ms * MS);
-            Fault::NoFiles { host: d.host(), length_us }
+        self.repeat(self.options.no_files_mean_ms, |it| {
+            let length_us = it.rng.exp_delay(it.options.no_files_length_ms * MS);
+            Fault::NoFiles { host: it.host(), length_us }
         });
     }
 
     fn copies(&mut self) {
         let mean_ms = self.options.old_copy_mean_ms;
         let before = self.faults.len();
-        self.repeat(mean_ms, |d| Fault::Copy { host: d.host() });
+        self.repeat(mean_ms, |it| Fault::Copy { host: it.host() });
         for copy in before..self.faults.len() {
             let TimedFault { at_us, fault: Fault::Copy { host } } = self.faults[copy] else {
                 continue;
@@ -312,15 +287,6 @@ impl PlanBuilder<'_> {
                 self.faults.push(TimedFault { at_us, fault });
             }
         }
-    }
-
-    /// The first wrong list is there from the start: lists matter most while a cluster forms.
-    fn wrong_lists(&mut self) {
-        if self.options.wrong_list_mean_ms > 0 {
-            let fault = self.wrong_list();
-            self.faults.push(TimedFault { at_us: 0, fault });
-        }
-        self.repeat(self.options.wrong_list_mean_ms, Self::wrong_list);
     }
 
     fn wrong_list(&mut self) -> Fault {

@@ -37,13 +37,13 @@ fn plan_round_trips_as_flat_json() {
         at_us: 5,
         fault: Fault::Crash { host: 2, by: Crash::Power, moment: Moment::NextSync, down_us: 7 },
     };
-    let text = serde_json::to_string(&planned).expect("numbers and words");
+    let text = serde_json::to_string(&planned).expect("a fault is serializable");
     let expect =
         r#"{"at_us":5,"kind":"crash","host":2,"by":"power","moment":"next_sync","down_us":7}"#;
     assert_eq!(text, expect);
     for seed in 0..50 {
         let (_, plan) = draw(seed);
-        let text = serde_json::to_string(&plan).expect("numbers and words");
+        let text = serde_json::to_string(&plan).expect("a plan is serializable");
         assert_eq!(serde_json::from_str::<Plan>(&text).expect("just written"), plan);
     }
 }
@@ -59,12 +59,13 @@ fn cuts_ignore_nonexistent_hosts() {
 
 #[test]
 fn healthy_hosts_form_a_quorum_for_any_cluster_size() {
-    let calm = LivenessPlan { order: vec![4, 0, 3, 1, 2], healthy: 3, down: Vec::new() };
-    let all = |_| false;
-    assert_eq!(calm.quorum(5, all), [0, 3, 4]);
-    assert_eq!(calm.quorum(3, all), [0, 1, 2]);
-    assert_eq!(calm.quorum(1, all), [0]);
-    assert_eq!(calm.quorum(7, all).len(), 4);
-    assert_eq!(LivenessPlan::default().quorum(3, all), [0, 1]);
-    assert_eq!(calm.quorum(5, |host| host == 0), [1, 3, 4]);
+    let plan = LivenessPlan { order: vec![4, 0, 3, 1, 2], healthy: 3, down: Vec::new() };
+    let hosts = |count| (0..count).collect::<Vec<usize>>();
+    let none_lost = |_| false;
+    assert_eq!(plan.quorum_of(&hosts(5), none_lost), [0, 3, 4]);
+    assert_eq!(plan.quorum_of(&hosts(3), none_lost), [0, 1, 2]);
+    assert_eq!(plan.quorum_of(&hosts(1), none_lost), [0]);
+    assert_eq!(plan.quorum_of(&hosts(7), none_lost).len(), 4);
+    assert_eq!(LivenessPlan::default().quorum_of(&hosts(3), none_lost), [0, 1]);
+    assert_eq!(plan.quorum_of(&hosts(5), |host| host == 0), [1, 3, 4]);
 }

@@ -1,4 +1,4 @@
-//! Short descriptions of requests and answers.
+//! One-line descriptions of v2 requests and responses, for the trace.
 
 use std::fmt::Write as _;
 
@@ -7,20 +7,15 @@ use quorate_core::state::v2::store::{Command, Verb};
 use super::{OpStatus, brief};
 use crate::workload::{Outcome, V2Op, method};
 
-/// A client's request.
 pub(super) fn op(op: &V2Op) -> String {
     match op {
         V2Op::Keys(request) if request.verb == Verb::Get => format!("{} quorum", command(request)),
         V2Op::Keys(request) => command(request),
         V2Op::Read(request) => format!("{}, from this member alone", command(request)),
         V2Op::Watch(watch) => {
-            let mut out = format!("watch {}", watch.path);
-            if watch.recursive {
-                out.push_str(" recursive");
-            }
-            if watch.stream {
-                out.push_str(" stream");
-            }
+            let recursive = if watch.recursive { " recursive" } else { "" };
+            let stream = if watch.stream { " stream" } else { "" };
+            let mut out = format!("watch {}{recursive}{stream}", watch.path);
             if watch.since > 0 {
                 let _ = write!(out, " waitIndex={}", watch.since);
             }
@@ -57,15 +52,15 @@ fn command(request: &Command) -> String {
     out
 }
 
-/// How a request ended.
 pub(super) fn outcome(outcome: &Outcome) -> (OpStatus, String) {
     match outcome {
         Outcome::Answered { result: Ok(event), stamp } => {
             let node = &event.node;
             let value = node.value.as_ref().map(|v| format!("={}", escape(v))).unwrap_or_default();
-            let (action, path, changed) = (event.action, &node.path, node.modified_index);
-            let index = stamp.store_index;
-            let out = format!("{action:?} {path}{value} changed at {changed}, index {index}");
+            let out = format!(
+                "{:?} {}{value} changed at {}, index {}",
+                event.action, node.path, node.modified_index, stamp.store_index
+            );
             (OpStatus::Done, out)
         }
         Outcome::Answered { result: Err(error), .. } => (OpStatus::Failed, brief(error)),

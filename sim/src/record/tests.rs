@@ -27,14 +27,14 @@ fn lines_have_four_columns() {
         " 12.034887120 n0    receive  from n1 sent 12.000001 term 3 append after 7 of term 2 up to \
          7, commit 5"
     );
-    let calm = entry(Actor::World, Traced::Calm(vec![0, 2]));
+    let calm = entry(Actor::World, Traced::LivenessBegin(vec![0, 2]));
     assert_eq!(TraceLine(&calm).to_string(), " 12.034887120       calm     healthy: [0, 2]");
 }
 
 #[test]
 fn disabled_recorder_builds_no_events() {
     let off = Recorder::new(false);
-    off.record(1, Actor::World, || unreachable!("nobody asked for a recording"));
+    off.record(1, Actor::World, || unreachable!("the recorder is off"));
     assert_eq!(off.take(), []);
     let on = Recorder::new(true);
     let copy = on.clone();

@@ -1,14 +1,14 @@
-//! The event log: one aligned line for each event, with seconds, member or client, event, details.
+//! The text form of a trace: one aligned line per event, with time, actor, event and details.
 //!
 //! | event | details |
 //! |---|---|
-//! | `start` `halt` `status` | a process starts; exits with a reason; is gone |
-//! | `pause` `resume` | a process is paused; goes on |
-//! | `send` `receive` `lost` | a message leaves its sender; reaches its receiver; never will |
-//! | `input` `timer` | any other input of the node; the deadline that has come |
+//! | `start` `halt` `end` | a process starts; halts with a reason; is terminated |
+//! | `pause` `resume` | a process is paused; resumes |
+//! | `send` `receive` `lost` | a message is sent; is received; is lost |
+//! | `input` `timer` | any other input of the node; a timer that fires |
 //! | `disk` `output` | a disk operation that the node requests; any other output |
-//! | `note` | a note of the node: elections, commits, snapshots, trouble |
-//! | `ask` `response` | a request; its outcome: `done`, `failed`, `refused`, `unknown` |
+//! | `note` | a log event of the node: elections, commits, snapshots, errors |
+//! | `ask` `answer` | a request; its outcome: `done`, `failed`, `refused`, `unknown` |
 //! | `fault` `calm` | a fault of the plan begins; the liveness phase begins |
 
 use std::fmt;
@@ -24,7 +24,8 @@ pub struct TraceLine<'a>(pub &'a TraceEntry);
 impl fmt::Display for TraceLine<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let TraceEntry { time, actor, event } = self.0;
-        let (seconds, nanos) = (time / 1_000_000_000, time % 1_000_000_000);
+        let seconds = time / 1_000_000_000;
+        let nanos = time % 1_000_000_000;
         let actor = actor.to_string();
         write!(f, "{seconds:>3}.{nanos:09} {actor:<5} {:<8} {event}", event.name())
     }
@@ -46,7 +47,7 @@ impl Traced {
         match self {
             Self::Start(_) => "start",
             Self::Halt(_) => "halt",
-            Self::OpStatus(_) => "end",
+            Self::Terminated(_) => "end",
             Self::Pause => "pause",
             Self::Resume => "resume",
             Self::Timer(_) => "timer",
@@ -57,10 +58,10 @@ impl Traced {
             Self::Send { .. } => "send",
             Self::Receive { .. } => "receive",
             Self::Lost { .. } => "lost",
-            Self::Ask { .. } => "ask",
-            Self::Answer { .. } => "answer",
+            Self::Request { .. } => "ask",
+            Self::Response { .. } => "answer",
             Self::Fault(_) => "fault",
-            Self::Calm(_) => "calm",
+            Self::LivenessBegin(_) => "calm",
         }
     }
 }
@@ -71,7 +72,7 @@ impl fmt::Display for Traced {
         match self {
             Self::Start(number) => write!(f, "process {number}"),
             Self::Pause | Self::Resume => Ok(()),
-            Self::OpStatus(text) => f.write_str(text),
+            Self::Terminated(text) => f.write_str(text),
             Self::Timer(text)
             | Self::Input(text)
             | Self::Disk(text)
@@ -88,24 +89,24 @@ impl fmt::Display for Traced {
                 write!(f, "from n{from} sent {sent}.{us:06} {}", describe_message(message))
             }
             Self::Lost { to, message, .. } => {
-                let (kind, term) = (message_kind(&message.body), message.term);
-                write!(f, "to n{to} {kind} of term {term}")
+                write!(f, "to n{to} {} of term {}", message_kind(&message.body), message.term)
             }
-            Self::Ask { host, request, .. } => write!(f, "n{host} {request}"),
-            Self::Answer { status, response } => write!(f, "{status} {response}"),
+            Self::Request { host, request, .. } => write!(f, "n{host} {request}"),
+            Self::Response { status, response } => write!(f, "{} {response}", status.name()),
             Self::Fault(fault) => write!(f, "{fault}"),
-            Self::Calm(healthy) => write!(f, "healthy: {healthy:?}"),
+            Self::LivenessBegin(healthy) => write!(f, "healthy: {healthy:?}"),
         }
     }
 }
 
-impl fmt::Display for OpStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+impl OpStatus {
+    /// The word for this outcome in traces and timelines.
+    pub const fn name(self) -> &'static str {
+        match self {
             Self::Done => "done",
             Self::Failed => "failed",
             Self::Refused => "refused",
             Self::Unknown => "unknown",
-        })
+        }
     }
 }

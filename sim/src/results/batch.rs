@@ -1,10 +1,10 @@
-//! A batch: the runs of consecutive seeds.
+//! A batch of results: the runs of consecutive seeds, stored as one line of the results file.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// The source and the options of the runs, equal for all batches of one process.
+/// The source version and the options of the runs, equal for all batches of one process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     /// The commit, if it is known.
@@ -30,14 +30,14 @@ pub struct Batch {
     pub seeds: u64,
     /// The total simulated time, in milliseconds.
     pub simulated_ms: u64,
-    /// The seeds that broke a promise.
+    /// The seeds that had a violation.
     pub violations: Vec<u64>,
     /// Real milliseconds since the previous batch, or since the start.
     pub wall_ms: u64,
 }
 
-/// Finished runs that no batch has yet. Threads finish out of order, so a run may have to wait for
-/// the runs before it.
+/// Finished runs that are in no batch yet. Threads finish out of order, so a run may have to wait
+/// for the runs before it.
 #[derive(Debug)]
 pub struct FinishedRuns {
     origin: Origin,
@@ -53,7 +53,7 @@ struct RunSummary {
 }
 
 impl FinishedRuns {
-    /// Starts without finished runs. The first seed will be `first`.
+    /// Creates an empty set. The first seed will be `first`.
     pub const fn new(origin: Origin, first: u64) -> Self {
         Self { origin, next: first, runs: BTreeMap::new() }
     }
@@ -63,7 +63,7 @@ impl FinishedRuns {
         self.runs.insert(seed, RunSummary { simulated_ms, violation });
     }
 
-    /// The finished runs from the last batch up to the first seed that is still running.
+    /// Takes the finished runs from the last batch up to the first seed that is still running.
     pub fn take(&mut self, wall_ms: u64) -> Option<Batch> {
         let mut batch = Batch {
             origin: self.origin.clone(),
@@ -82,9 +82,8 @@ impl FinishedRuns {
         (batch.seeds > 0).then_some(batch)
     }
 
-    /// All finished runs, including those after seeds that never ran.
-    pub fn take_all(&mut self, wall_ms: u64) -> Vec<Batch> {
-        let mut wall_ms = wall_ms;
+    /// Takes all finished runs, including those after seeds that never ran.
+    pub fn take_all(&mut self, mut wall_ms: u64) -> Vec<Batch> {
         let mut batches = Vec::new();
         loop {
             batches.extend(self.take(std::mem::take(&mut wall_ms)));

@@ -1,4 +1,4 @@
-//! The sum of the batches of results files.
+//! The totals over the batches of results files, as `sim results` prints them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,7 +19,7 @@ pub struct WorldTotals {
     pub simulated_ms: u128,
     /// Real time, in milliseconds.
     pub wall_ms: u128,
-    /// Seeds that broke a promise.
+    /// Seeds that had a violation.
     pub violations: BTreeSet<u64>,
     /// The commits of the runs.
     pub commits: BTreeSet<String>,
@@ -72,7 +72,8 @@ impl WorldTotals {
         let touched: Vec<(u64, u64)> = touched.map(|(a, b)| (*a, *b)).collect();
         for (begin, end) in touched {
             self.ranges.remove(&begin);
-            (from, to) = (from.min(begin), to.max(end));
+            from = from.min(begin);
+            to = to.max(end);
         }
         self.ranges.insert(from, to);
     }

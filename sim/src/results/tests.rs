@@ -7,8 +7,8 @@ fn origin(world: &str) -> Origin {
 }
 
 fn batch(world: &str, first: u64, seeds: u64) -> Batch {
-    let (simulated_ms, violations) = (seeds * 1000, Vec::new());
-    Batch { origin: origin(world), first, seeds, simulated_ms, violations, wall_ms: 10 }
+    let simulated_ms = seeds * 1000;
+    Batch { origin: origin(world), first, seeds, simulated_ms, violations: Vec::new(), wall_ms: 10 }
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn second_writer_is_locked_out() {
     assert!(matches!(ResultsFile::open(&path), Err(ResultsError::InUse(_))));
     assert!(ResultsFile::read(&path).is_ok());
     drop(first);
-    ResultsFile::open(&path).expect("nobody has it");
+    ResultsFile::open(&path).expect("the lock is released");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The steps of the search, in order: those that remove most come first.
+//! The steps of shrinking a scenario, ordered so that those that remove the most come first.
 
 use super::Shrinker;
 use crate::options::Options;
@@ -7,8 +7,8 @@ use crate::plan::Fault;
 /// Faults shorter than this stay as they are.
 const MIN_LENGTH_US: u64 = 100_000;
 
-/// Options with their simpler values, the simplest first. The options that only the drawing of the
-/// plan uses are not here.
+/// Options with their simpler values, the simplest first. Options that only affect the generation
+/// of the plan are omitted.
 const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("extra", &[0]),
     ("real_service", &[0]),
@@ -51,11 +51,11 @@ impl Shrinker<'_> {
         self.best != before
     }
 
-    /// Removes everything after the broken promise.
+    /// Removes everything after the violation.
     fn truncate_after_failure(&mut self) {
         let safety_us = self.best.options.safety_ms * 1000;
         let last = self.failure_us.min(safety_us);
-        self.try_change("no faults after the broken promise", |s| {
+        self.try_change("no faults after the violation", |s| {
             s.plan.faults.retain(|planned| planned.at_us <= last);
         });
         if self.failure_us < safety_us {
@@ -63,7 +63,7 @@ impl Shrinker<'_> {
             self.try_change(&format!("safety phase of {ms} ms"), |s| s.options.safety_ms = ms);
             return;
         }
-        // The promise is broken in the liveness phase, or at its end.
+        // The violation is in the liveness phase, or at its end.
         for divisor in [8, 4, 2] {
             let ms = safety_us / 1000 / divisor;
             let cut = self.try_change(&format!("safety phase of {ms} ms"), |s| {
@@ -78,18 +78,15 @@ impl Shrinker<'_> {
 
     fn fewer_members(&mut self) {
         for members in [1, 3, 5] {
-            if members < self.best.options.members {
-                let fewer = self.try_change(&format!("{members} members"), |s| {
-                    s.options.members = members;
-                });
-                if fewer {
-                    return;
-                }
+            if members < self.best.options.members
+                && self.try_change(&format!("{members} members"), |s| s.options.members = members)
+            {
+                return;
             }
         }
     }
 
-    /// Removes parts of the plan: first halves, at last single faults.
+    /// Removes chunks of the plan: first halves, finally single faults.
     fn fewer_faults(&mut self) {
         let mut chunk = self.best.plan.faults.len();
         while chunk > 0 {
@@ -125,7 +122,7 @@ impl Shrinker<'_> {
                 set(&mut candidate.options, name, *value);
                 // Without a client that writes, no write can be acknowledged, and the run would
                 // fail for that reason.
-                if writers(&candidate.options) > 0
+                if candidate.options.writes_v2()
                     && self.try_candidate(&format!("{name}={value}"), &candidate)
                 {
                     break;
@@ -140,11 +137,6 @@ impl Shrinker<'_> {
             self.try_change("one fault half as long", |s| halve(&mut s.plan.faults[at].fault));
         }
     }
-}
-
-/// The number of clients that write.
-const fn writers(options: &Options) -> u64 {
-    options.registers + options.inserters + options.counters + options.ttl_writers
 }
 
 /// Whether an option is a mean time between two faults.

@@ -4,9 +4,8 @@ use crate::oracle::Violation;
 use crate::plan::Fault;
 use crate::stats::Stats;
 
-/// A run that breaks the promise `right` if it has at least three members and a client of
-/// registers, and its plan pauses host 1 and later stops it. Without both faults, it breaks the
-/// promise `wrong`.
+/// A run in which the oracle `right` fires if it has at least three members and a register client,
+/// and its plan pauses host 1 and later stops it. Without both faults, the oracle `wrong` fires.
 fn fake_run(scenario: &Scenario) -> Report {
     let faults = &scenario.plan.faults;
     let at = |is: &dyn Fn(&Fault) -> bool| faults.iter().position(|p| is(&p.fault));
@@ -22,8 +21,8 @@ fn fake_run(scenario: &Scenario) -> Report {
         (None, None) => Some((0, Violation::safety("wrong", 1, "of none".to_owned()))),
         _ => None,
     };
-    let (scenario, stats) = (scenario.clone(), Stats::default());
-    Report { scenario, stats, digest: 0, violation, recording: Vec::new() }
+    let scenario = scenario.clone();
+    Report { scenario, stats: Stats::default(), digest: 0, violation, recording: Vec::new() }
 }
 
 fn failing() -> Scenario {

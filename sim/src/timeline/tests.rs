@@ -43,8 +43,8 @@ fn page_is_self_contained_and_has_every_referenced_id() {
         assert!(!html.contains(filled), "{filled}");
     }
     for kind in ["html", "head", "style", "body", "script", "canvas", "table", "nav", "header"] {
-        let (begin, end) = (format!("<{kind}"), format!("</{kind}>"));
-        let begins = html.matches(&begin).filter(|_| true).count();
+        let end = format!("</{kind}>");
+        let begins = html.matches(&format!("<{kind}")).count();
         assert!(begins >= html.matches(&end).count() && html.contains(&end), "{kind}");
     }
 }
@@ -58,7 +58,7 @@ fn data_is_escaped_in_the_page() {
     assert!(!html.contains("alert(1)</script>"));
     assert_eq!(html.matches("<script").count(), 2);
     let data = data(&html);
-    let text = data["violation"]["text"].as_str().expect("words");
+    let text = data["violation"]["text"].as_str().expect("a string");
     assert_eq!(text, format!("oracle at node 1: {evil}"));
     assert_eq!(data["violation"]["at"], 9_000_000);
     assert!(data["title"].as_str().is_some_and(|title| title.starts_with("</title>")));

@@ -1,11 +1,10 @@
-//! A counter that all clients increment by compare-and-swap. In the end, it must have counted every
-//! acknowledged increment once, and every increment with an unknown outcome at most once.
+//! The v2 counter workload: all clients increment one key by compare-and-swap. In the end, it must
+//! have counted every acknowledged increment once, and every unknown one at most once.
 
 use bytes::Bytes;
 use quorate_core::state::v2::store::{self, Command, StoreErrorCode, Verb};
 
-use super::{Outcome, V2Op, Workload, decode_value, encode_value, request, violation};
-use crate::machine::ReadResponse;
+use super::{Outcome, ReadFn, V2Op, Workload, decode_value, encode_value, request};
 use crate::options::Options;
 use crate::oracle::Violation;
 use crate::rng::SimRng;
@@ -14,7 +13,6 @@ use crate::stats::Stats;
 const NAME: &str = "counter";
 const PATH: &str = "/1/counter";
 
-/// The counter of a run.
 #[derive(Debug)]
 pub(super) struct Counter {
     clients: Vec<Client>,
@@ -42,16 +40,6 @@ impl Counter {
     }
 }
 
-/// The request that increments the known value, with a comparison of either the value or the index.
-fn increment((before, index): (u64, u64), by_index: bool, value_bytes: u64) -> Command {
-    let put = request(Verb::Put, PATH, &encode_value(before + 1, value_bytes));
-    match (before, by_index) {
-        (0, _) => Command { prev_exist: Some(false), ..put },
-        (_, true) => Command { prev_index: index, ..put },
-        (_, false) => Command { prev_value: Bytes::from(encode_value(before, value_bytes)), ..put },
-    }
-}
-
 fn value_and_index(result: &Result<store::StoreEvent, store::StoreError>) -> Option<(u64, u64)> {
     match result {
         Ok(event) => Some((decode_value(event.node.value.as_ref()), event.node.modified_index)),
@@ -63,11 +51,17 @@ fn value_and_index(result: &Result<store::StoreEvent, store::StoreError>) -> Opt
 impl Workload for Counter {
     fn next(&mut self, client: usize, rng: &mut SimRng) -> V2Op {
         let state = &mut self.clients[client];
-        let Some(read) = state.read.take() else {
+        let Some((value, index)) = state.read.take() else {
             return V2Op::Keys(request(Verb::Get, PATH, ""));
         };
-        state.target = Some(read.0 + 1);
-        V2Op::Keys(increment(read, rng.coin(), self.value_bytes))
+        state.target = Some(value + 1);
+        let put = request(Verb::Put, PATH, &encode_value(value + 1, self.value_bytes));
+        let by_index = rng.coin();
+        V2Op::Keys(match value {
+            0 => Command { prev_exist: Some(false), ..put },
+            _ if by_index => Command { prev_index: index, ..put },
+            _ => Command { prev_value: Bytes::from(encode_value(value, self.value_bytes)), ..put },
+        })
     }
 
     fn on_outcome(
@@ -89,8 +83,8 @@ impl Workload for Counter {
             (None, Outcome::Answered { result, .. }) => state.read = value_and_index(result),
             (Some(value), Outcome::Answered { result: Ok(event), .. }) => {
                 if decode_value(event.node.value.as_ref()) != value {
-                    let detail = format!("the increment to {value} got the answer {event:?}");
-                    return Err(violation(NAME, Some(event.index), detail));
+                    let detail = format!("the increment to {value} got the response {event:?}");
+                    return Err(Violation::global(NAME, detail).at(event.index));
                 }
                 self.acknowledged += 1;
                 state.read = value_and_index(&Ok(event.clone()));
@@ -101,27 +95,22 @@ impl Workload for Counter {
         Ok(())
     }
 
-    fn finish(
-        &mut self,
-        _stats: &mut Stats,
-        read: &dyn Fn(&Command) -> Option<ReadResponse>,
-    ) -> Result<(), Violation> {
-        let (acknowledged, unknown) = (self.acknowledged, self.unknown);
+    fn finish(&mut self, _stats: &mut Stats, read: ReadFn<'_>) -> Result<(), Violation> {
+        let Self { acknowledged, unknown, highest, .. } = *self;
         let last = read(&request(Verb::Get, PATH, "")).map(|response| response.result);
         let counted = match &last {
             Some(result) => value_and_index(result).map(|(value, _)| value),
             // Each acknowledged increment returned its own value.
-            None => Some(self.highest),
+            None => Some(highest),
         };
         if counted.is_some_and(|value| (acknowledged..=acknowledged + unknown).contains(&value)) {
             return Ok(());
         }
         let detail = format!(
             "{acknowledged} increments were acknowledged and {unknown} have an unknown outcome, \
-             but the last read got {last:?}; the highest value seen is {}",
-            self.highest
+             but the last read got {last:?}; the highest value seen is {highest}"
         );
-        Err(violation(NAME, None, detail))
+        Err(Violation::global(NAME, detail))
     }
 }
 
@@ -131,6 +120,7 @@ mod tests {
     use quorate_core::state::v2::store::{Command, Store, Verb};
 
     use super::*;
+    use crate::machine::ReadResponse;
 
     /// A store after so many increments.
     fn store(increments: u64) -> Store {

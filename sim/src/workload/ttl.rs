@@ -1,15 +1,13 @@
-//! Keys and directories with a time to live. Clients write, refresh, extend and remove them, and
-//! make them permanent, so that the leader expires keys in between everything else. The `ttl`
-//! oracle judges when they expire. This module checks that they do.
+//! The v2 TTL workload. Clients write, refresh, extend and remove keys and directories with a TTL,
+//! and make them permanent, so that expiries interleave with all other requests. The `ttl` oracle
+//! checks that they do not expire early. This module checks that they expire at all.
 
 use bytes::Bytes;
 use quorate_core::state::v2::store::{Command, Expiry, NodeView, Verb};
 
-use super::{Outcome, V2Op, Workload, request};
-use crate::machine::ReadResponse;
+use super::{Outcome, ReadFn, V2Op, Workload, request};
 use crate::oracle::Violation;
 use crate::rng::SimRng;
-use crate::stats::Stats;
 
 const DIR: &str = "/1/lease";
 
@@ -17,10 +15,9 @@ const DIR: &str = "/1/lease";
 /// sweeps, and the time to commit an entry.
 const EXPIRY_SLACK: i64 = 3_000_000_000;
 
-/// The longest time to live of a key, in seconds.
+/// The maximum TTL of a key, in seconds.
 const MAX_TTL_S: u64 = 10;
 
-/// The keys of a run that expire.
 #[derive(Debug, Default)]
 pub(super) struct TtlKeys {
     last_value: u64,
@@ -58,7 +55,7 @@ impl Workload for TtlKeys {
         Ok(())
     }
 
-    fn overdue(&self, now: i64, read: &dyn Fn(&Command) -> Option<ReadResponse>) -> Option<String> {
+    fn overdue(&self, now: i64, read: ReadFn<'_>) -> Option<String> {
         let list = Command { recursive: true, ..request(Verb::Get, DIR, "") };
         let root = read(&list)?.result.ok()?.node;
         let latest = now + EXPIRY_SLACK + MAX_TTL_S as i64 * 1_000_000_000;
@@ -67,17 +64,9 @@ impl Workload for TtlKeys {
         let why = if expiry < now { "should have expired" } else { "expires too late" };
         Some(format!("{} {why}: its expiry is {expiry}, and the time is {now}", wrong.path))
     }
-
-    fn finish(
-        &mut self,
-        _stats: &mut Stats,
-        _read: &dyn Fn(&Command) -> Option<ReadResponse>,
-    ) -> Result<(), Violation> {
-        Ok(())
-    }
 }
 
-/// Finds a node at or below this one with a wrong time of expiry.
+/// Finds a node at or below this one with a wrong expiry.
 fn find_wrong<'a>(node: &'a NodeView, is_wrong: &dyn Fn(i64) -> bool) -> Option<&'a NodeView> {
     if node.expiration.is_some_and(is_wrong) {
         return Some(node);

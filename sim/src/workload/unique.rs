@@ -1,11 +1,11 @@
-//! Inserts of unique values. In the end, every acknowledged value must exist exactly once, under
-//! the name in the answer. Any other value may exist once at most.
+//! The v2 insert workload: clients append unique values to a directory. In the end, every
+//! acknowledged value exists exactly once, under the key in its response; any other at most once.
 
-use quorate_core::state::v2::store::{Command, Verb};
 use std::collections::BTreeMap;
 
-use super::{Outcome, V2Op, Workload, decode_value, request, violation};
-use crate::machine::ReadResponse;
+use quorate_core::state::v2::store::{Command, Verb};
+
+use super::{Outcome, ReadFn, V2Op, Workload, decode_value, request};
 use crate::oracle::Violation;
 use crate::rng::SimRng;
 use crate::stats::Stats;
@@ -13,12 +13,11 @@ use crate::stats::Stats;
 const NAME: &str = "acknowledged_writes";
 const DIR: &str = "/1/queue";
 
-/// The inserts of a run.
 #[derive(Debug)]
 pub(super) struct Inserts {
     /// The value that each client is inserting.
     pending: Vec<u64>,
-    /// The acknowledged values, with the name and the index in the answer.
+    /// The acknowledged values, with the key and the index in the response.
     acknowledged: BTreeMap<u64, (String, u64)>,
     last_value: u64,
 }
@@ -27,20 +26,17 @@ impl Inserts {
     pub(super) fn new(clients: u64) -> Self {
         Self { pending: vec![0; clients as usize], acknowledged: BTreeMap::new(), last_value: 0 }
     }
-}
 
-impl Inserts {
     /// Checks that no two acknowledged inserts have the same name or index.
     fn check_distinct(&self) -> Result<(), Violation> {
         let mut names = BTreeMap::new();
         let mut indexes = BTreeMap::new();
         for (value, (name, index)) in &self.acknowledged {
-            let (named, indexed) = (names.insert(name, value), indexes.insert(index, value));
-            let other = named.or(indexed);
-            if let Some(other) = other {
+            if let Some(other) = names.insert(name, value).or_else(|| indexes.insert(index, value))
+            {
                 let detail =
                     format!("inserts {other} and {value} were both acknowledged as {name}");
-                return Err(violation(NAME, Some(*index), detail));
+                return Err(Violation::global(NAME, detail).at(*index));
             }
         }
         Ok(())
@@ -69,15 +65,11 @@ impl Workload for Inserts {
                 self.acknowledged.insert(value, key);
                 Ok(())
             }
-            other => Err(violation(NAME, None, format!("insert {value} got the answer {other:?}"))),
+            other => Err(Violation::global(NAME, format!("insert {value} got {other:?}"))),
         }
     }
 
-    fn finish(
-        &mut self,
-        _stats: &mut Stats,
-        read: &dyn Fn(&Command) -> Option<ReadResponse>,
-    ) -> Result<(), Violation> {
+    fn finish(&mut self, _stats: &mut Stats, read: ReadFn<'_>) -> Result<(), Violation> {
         let list = Command { recursive: true, sorted: true, ..request(Verb::Get, DIR, "") };
         let Some(response) = read(&list) else { return self.check_distinct() };
         let nodes = response.result.map(|event| event.node.nodes).unwrap_or_default();
@@ -87,7 +79,7 @@ impl Workload for Inserts {
             let index = node.modified_index;
             if let Some((other, _)) = found.insert(value, (node.path.clone(), index)) {
                 let detail = format!("insert {value} exists twice: {other} and {}", node.path);
-                return Err(violation(NAME, Some(index), detail));
+                return Err(Violation::global(NAME, detail).at(index));
             }
         }
         for (value, key) in &self.acknowledged {
@@ -96,7 +88,7 @@ impl Workload for Inserts {
                     "insert {value} was acknowledged as {key:?}, but the last read got {:?}",
                     found.get(value)
                 );
-                return Err(violation(NAME, Some(key.1), detail));
+                return Err(Violation::global(NAME, detail).at(key.1));
             }
         }
         Ok(())

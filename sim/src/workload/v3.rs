@@ -1,4 +1,4 @@
-//! Workloads of the v3 API: the requests of its clients, and the checks on their answers.
+//! The v3 workloads: each generates client requests and checks the responses.
 
 mod counter;
 mod history;
@@ -18,7 +18,7 @@ use quorate_core::proto::kv::{
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
-use super::{decode_value, encode_value, violation};
+use super::{decode_value, encode_value, with_clients};
 use crate::options::Options;
 use crate::oracle::Violation;
 use crate::rng::SimRng;
@@ -31,11 +31,11 @@ pub enum V3Op {
     Write(Proposal),
     /// A linearizable read.
     Read(RangeRequest),
-    /// A read that the member answers alone.
+    /// A read that the member serves locally.
     Serializable(RangeRequest),
     /// The renewal of a lease.
     KeepAlive(i64),
-    /// A question for the time that is left of a lease.
+    /// A query for the remaining TTL of a lease.
     TimeToLive(i64),
     /// A call that takes several steps.
     Call(RpcRequest),
@@ -44,16 +44,16 @@ pub enum V3Op {
 /// The outcome of a request.
 #[derive(Clone, Debug)]
 pub enum Outcome {
-    /// It was carried out.
+    /// The request was applied.
     Written {
-        /// The answer.
+        /// The response.
         outcome: v3::WriteOutcome,
         /// The revision of the keyspace after it.
         revision: i64,
     },
     /// Keys were read.
     Read {
-        /// The answer.
+        /// The response.
         response: RangeResponse,
         /// The revision of the keyspace from which they were read.
         revision: i64,
@@ -62,15 +62,15 @@ pub enum Outcome {
     Lease(Option<LeaseTtl>),
     /// The response to a call.
     Answered(Box<RpcResponse>),
-    /// The request has certainly changed nothing. The member may have said why.
+    /// The request certainly had no effect. The member may have given a reason.
     Refused(Option<NodeError>),
-    /// The client will never know.
+    /// The client never learned the outcome.
     Unknown,
 }
 
-/// The requests of one kind of clients.
+/// The requests and the checks of one kind of client.
 pub trait Workload: fmt::Debug + Send {
-    /// The client's next request.
+    /// Generates the client's next request.
     fn next(&mut self, client: usize, rng: &mut SimRng) -> V3Op;
 
     /// Whether the client sends its next request before all members have applied its last one.
@@ -78,10 +78,10 @@ pub trait Workload: fmt::Debug + Send {
         false
     }
 
-    /// Takes the outcome of the client's last request, made at `called` and ended at `now`.
+    /// Checks the outcome of the client's last request, sent at `called` and completed at `now`.
     ///
     /// # Errors
-    /// An answer that can never be right.
+    /// The response can never be correct.
     fn on_outcome(
         &mut self,
         client: usize,
@@ -90,11 +90,10 @@ pub trait Workload: fmt::Debug + Send {
         outcome: &Outcome,
     ) -> Result<(), Violation>;
 
-    /// Judges the whole run at its end. `keys` is the final keyspace, if a member is left that has
-    /// it.
+    /// Checks the whole run at its end. `keys` is the final keyspace, if a member is left.
     ///
     /// # Errors
-    /// A contradiction between the answers, or with the final state.
+    /// The responses contradict each other, or the final state.
     fn finish(
         &mut self,
         _stats: &mut Stats,
@@ -104,15 +103,19 @@ pub trait Workload: fmt::Debug + Send {
     }
 }
 
-/// The workloads of a run, each with the number of its clients.
-pub fn all(options: &Options) -> Vec<(Box<dyn Workload>, u64)> {
-    vec![
+/// Creates the v3 workloads of a run, and their clients, like [`super::all`].
+pub fn all<C>(
+    options: &Options,
+    new: impl Fn(usize, usize) -> C,
+) -> (Vec<Box<dyn Workload>>, Vec<C>) {
+    let workloads: [(Box<dyn Workload>, u64); _] = [
         (Box::new(registers::Registers::new(options)), options.v3_registers),
         (Box::new(counter::Counter::new(options)), options.v3_counters),
         (Box::new(leases::LeaseHolders::new(options.v3_leases)), options.v3_leases),
         (Box::new(history::HistoryReaders::new(options.v3_historians)), options.v3_historians),
         (Box::new(locks::Lockers::new(options.v3_lockers)), options.v3_lockers),
-    ]
+    ];
+    with_clients(workloads.into(), new)
 }
 
 /// The ranges that watchers choose from, as `key` and `range_end`.
@@ -132,12 +135,12 @@ fn range(key: &str) -> RangeRequest {
 
 /// Writes a number.
 fn put(key: &str, value: u64, value_bytes: u64) -> PutRequest {
-    let (key, value) =
-        (Bytes::copy_from_slice(key.as_bytes()), encode_value(value, value_bytes).into());
+    let key = Bytes::copy_from_slice(key.as_bytes());
+    let value = encode_value(value, value_bytes).into();
     PutRequest { key, value, prev_kv: true, ..PutRequest::default() }
 }
 
-/// Compares what the operand names, of one key.
+/// Compares a field of one key with the operand.
 fn equal(key: &str, operand: Operand) -> Compare {
     let target = match operand {
         Operand::Version(_) => 0,
@@ -155,8 +158,11 @@ fn txn(compare: Compare, success: Vec<Operation>, failure: Vec<Operation>) -> Tx
     let operations = |all: Vec<Operation>| {
         all.into_iter().map(|operation| RequestOp { request: Some(operation) }).collect()
     };
-    let (success, failure) = (operations(success), operations(failure));
-    TxnRequest { compare: vec![compare], success, failure }
+    TxnRequest {
+        compare: vec![compare],
+        success: operations(success),
+        failure: operations(failure),
+    }
 }
 
 /// The number in a key and its revision; zeros if it is absent.

@@ -1,13 +1,11 @@
-//! Watchers of keys and of directories. They wait for one event or for many, and start at the next
-//! event or at a past one. The `watch` oracle judges the events that they get.
+//! The v2 watch workload: clients watch keys and directories, for one event or as a stream, from
+//! the next event or a past one. The `watch` oracle checks the events.
 
-use quorate_core::state::v2::store::{Command, StoreEvent, Watch};
+use quorate_core::state::v2::store::{StoreEvent, Watch};
 
 use super::{Outcome, V2Op, Workload};
-use crate::machine::ReadResponse;
 use crate::oracle::Violation;
 use crate::rng::SimRng;
-use crate::stats::Stats;
 
 /// The watched paths, and whether each watch is recursive.
 const WATCH_PATHS: [(&str, bool); 7] = [
@@ -20,7 +18,6 @@ const WATCH_PATHS: [(&str, bool); 7] = [
     ("/1/counter", false),
 ];
 
-/// The watchers of a run.
 #[derive(Debug)]
 pub(super) struct Watchers {
     clients: Vec<Client>,
@@ -52,12 +49,8 @@ impl Workload for Watchers {
             _ => {}
         }
         let (path, recursive) = WATCH_PATHS[state.path_index];
-        V2Op::Watch(Watch {
-            path: path.to_owned(),
-            recursive,
-            stream: rng.coin(),
-            since: state.next,
-        })
+        let path = path.to_owned();
+        V2Op::Watch(Watch { path, recursive, stream: rng.coin(), since: state.next })
     }
 
     fn on_outcome(
@@ -76,14 +69,6 @@ impl Workload for Watchers {
 
     fn on_event(&mut self, client: usize, event: &StoreEvent) -> Result<(), Violation> {
         self.clients[client].next = event.node.modified_index + 1;
-        Ok(())
-    }
-
-    fn finish(
-        &mut self,
-        _stats: &mut Stats,
-        _read: &dyn Fn(&Command) -> Option<ReadResponse>,
-    ) -> Result<(), Violation> {
         Ok(())
     }
 }

@@ -1,5 +1,5 @@
-//! Clients: they send one request after the other, each to a member of their choice, and give up
-//! soon.
+//! The v2 clients of `world`. Each sends one HTTP request at a time, to a random member, with a
+//! short timeout.
 
 use std::sync::Arc;
 
@@ -12,13 +12,11 @@ use crate::oracle::Violation;
 use crate::record::{Actor, OpStatus, Traced, brief};
 use crate::workload::{Outcome, V2Op};
 
-/// One client.
 #[derive(Debug)]
 pub(super) struct Client {
-    /// The number of its workload, and its own number there.
+    /// The index of the client's workload, and the client's number within it.
     workload: usize,
     number: usize,
-    /// The request whose answer it is waiting for.
     pending: Option<InFlight>,
 }
 
@@ -27,11 +25,10 @@ struct InFlight {
     called: u64,
     host: usize,
     op: V2Op,
-    /// The last store index that the member had shown to any client before the request.
+    /// The last store index that the member had served to any client before the request.
     last_read: u64,
 }
 
-/// A client's next request.
 struct NextRequest {
     host: usize,
     op: V2Op,
@@ -45,7 +42,7 @@ impl Client {
         Self { workload, number, pending: None }
     }
 
-    /// Whether it is waiting for an answer other than a watch.
+    /// Whether the client has a pending request other than a watch.
     pub(super) fn is_waiting(&self) -> bool {
         self.pending.as_ref().is_some_and(|pending| !pending.is_watch())
     }
@@ -68,7 +65,7 @@ pub(super) async fn run_client(platform: SimPlatform, number: usize) {
         let Some(NextRequest { host, op, timeout }) = world.lock().next_request(number) else {
             return;
         };
-        let on_item = |on_item: WatchItem| world.lock().on_watch_item(number, on_item);
+        let on_item = |item: WatchItem| world.lock().on_watch_item(number, item);
         let outcome = tokio::select! {
             biased;
             () = liveness.notified() => Ok(Outcome::Unknown),
@@ -100,7 +97,7 @@ impl WorldState {
             self.oracles.on_watch(number, request);
         }
         if self.healthy.is_none() && rng.hit_ppm(options.client_loss_ppm) {
-            // The client hangs up before the answer can arrive, or just when it arrives.
+            // The client disconnects before the response can arrive, or just as it arrives.
             timeout = rng.exp_delay(3 * MS);
         }
         let last_read = self.oracles.last_read_index(host);
@@ -109,7 +106,7 @@ impl WorldState {
         Some(NextRequest { host, op, timeout })
     }
 
-    /// Takes a part of the answer to a client's watch.
+    /// Checks an item of a client's watch stream.
     fn on_watch_item(&mut self, number: usize, item: WatchItem) {
         self.sync_time();
         self.record(Actor::Client(number), || Traced::Output(brief(&item)));
@@ -121,28 +118,28 @@ impl WorldState {
         self.digest.add(event.index);
         let client = &self.clients[number];
         let workload = &mut self.workloads[client.workload];
-        let verdict = self
-            .oracles
-            .on_event(&event)
+        let verdict = (self.oracles.on_event(&event))
             .and_then(|()| self.oracles.on_watch_event(number, &event))
             .and_then(|()| workload.on_event(client.number, &event));
         self.check(verdict);
     }
 
-    /// Ends a client's request with an unknown outcome.
+    /// Completes a client's pending request with an unknown outcome.
     pub(super) fn abort_request(&mut self, number: usize) {
         if self.clients[number].pending.is_some() {
             self.finish_request(number, Ok(Outcome::Unknown));
         }
     }
 
-    /// Ends a client's request, with its answer or with an unknown outcome. Returns the pause
-    /// before the next one.
+    /// Completes a client's request, with its response or with an unknown outcome. Returns the
+    /// delay before the next request.
     fn finish_request(&mut self, number: usize, outcome: Result<Outcome, String>) -> u64 {
         let now = self.sync_time();
         self.record(Actor::Client(number), || match &outcome {
             Ok(outcome) => Traced::response(outcome),
-            Err(message) => Traced::Answer { status: OpStatus::Unknown, response: message.clone() },
+            Err(message) => {
+                Traced::Response { status: OpStatus::Unknown, response: message.clone() }
+            }
         });
         if let Some(pending) = self.clients[number].pending.take() {
             let verdict = match outcome {
@@ -178,7 +175,8 @@ impl WorldState {
         }
         let Outcome::Answered { result, stamp } = outcome else { return Ok(()) };
         self.digest.add(stamp.store_index);
-        let (host, oracles) = (pending.host, &mut self.oracles);
+        let host = pending.host;
+        let oracles = &mut self.oracles;
         match (&pending.op, result) {
             (V2Op::Watch(_), Err(error)) => oracles.on_watch_error(client, error)?,
             (V2Op::Watch(_), Ok(_)) => {}
@@ -198,16 +196,12 @@ impl WorldState {
         result.as_ref().map_or(Ok(()), |event| oracles.on_event(event))
     }
 
-    /// Describes a client whose watch lacks an event that its member has applied.
+    /// Describes a watch that has not received an event that its member has applied.
     pub(super) fn missing_event(&self) -> Option<String> {
         self.clients.iter().enumerate().find_map(|(number, client)| {
             let pending = client.pending.as_ref().filter(|pending| pending.is_watch())?;
-            let running = self.hosts[pending.host].running.as_ref()?;
-            let reached = running.node().history()?.last();
-            let index = self.oracles.missing_event(number, reached)?;
-            Some(format!(
-                "client {number} has not received the event at index {index}, which it watches"
-            ))
+            let node = self.hosts[pending.host].running.as_ref()?.node();
+            self.oracles.missing_event(number, node.history()?.last())
         })
     }
 }

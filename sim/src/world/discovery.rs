@@ -1,6 +1,5 @@
-//! The discovery service of this world, which members use in some runs. It is either a model that
-//! fails in all the ways in which such services can fail, or a cluster of Quorate that loses power
-//! now and then.
+//! The discovery service of `world`, which members use in some runs. It is either a model with all
+//! the failure modes of such services, or a Quorate cluster that occasionally loses power.
 
 mod cluster;
 mod model;
@@ -13,7 +12,7 @@ use super::state::{World, WorldState};
 use crate::external::discovery::{Discovery, DiscoveryFault};
 use crate::options::Options;
 
-/// Both kinds. A run uses one of them at most.
+/// Both kinds of service. A run uses at most one.
 #[derive(Debug)]
 pub(super) struct DiscoveryService {
     model: model::DiscoveryModel,
@@ -30,10 +29,8 @@ impl DiscoveryService {
 impl World {
     /// Starts the service. Returns whether the members have to wait for the token.
     pub(super) fn begin_discovery(&self) -> bool {
-        let (by_token, real) = {
-            let state = self.lock();
-            (state.options().discovery > 0, state.options().has_real_service())
-        };
+        let by_token = self.lock().options().discovery > 0;
+        let real = self.lock().options().has_real_service();
         let Some(platform) = self.client_platform().filter(|_| by_token) else { return false };
         let spawner = platform.spawner.clone();
         if real {
@@ -47,7 +44,7 @@ impl World {
 }
 
 impl WorldState {
-    /// Sets or ends a failure of the service.
+    /// Sets or clears the fault of the service.
     pub(super) fn disrupt_discovery(&mut self, fault: Option<DiscoveryFault>) {
         if !self.options().has_real_service() {
             self.discovery.model.discovery.set_fault(fault);
@@ -58,8 +55,7 @@ impl WorldState {
         }
     }
 
-    /// The members that registered first, as many as the cluster has places for; empty until all
-    /// have registered.
+    /// The first members to register, up to the cluster size; empty until all have registered.
     pub(super) fn first_registered(&self) -> BTreeSet<MemberId> {
         if self.options().has_real_service() {
             let size = usize::try_from(self.options().discovery_size()).unwrap_or(usize::MAX);

@@ -1,5 +1,5 @@
-//! The disk of a process: the shell's executor on the simulated file system. Operations are carried
-//! out one after the other, and each takes its time.
+//! The disk of a process in `world`: the driver's disk executor on the simulated file system.
+//! Operations execute one at a time, each with a random latency.
 
 use std::sync::Arc;
 
@@ -8,37 +8,31 @@ use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind, Op, OpResult}
 use quorate_shell::{Disk, DiskExecutor, DiskReporter, DiskStep, FileOps};
 use tokio::sync::{mpsc, oneshot};
 
-use super::process::Process;
+use super::Process;
 use super::sleep::Sleep;
 use super::state::World;
 use crate::disk::{FileSystem, Inode};
 
-/// The loop's end of the disk.
+/// The driver's handle to the disk.
 pub(super) struct DiskQueue {
     batches: mpsc::UnboundedSender<Vec<Op>>,
     closed: oneshot::Receiver<()>,
 }
 
-/// The end that carries out the operations.
-pub(super) struct DiskWorker {
-    directory: DataDir,
-    batches: mpsc::UnboundedReceiver<Vec<Op>>,
-    reports: DiskReporter,
-    /// Dropped when the work is done, which notifies the other end.
-    _closed: oneshot::Sender<()>,
-}
-
-/// Creates both ends of the disk of a process.
+/// Creates the disk of a process, and the task that executes its operations until it is closed.
 pub(super) fn queue(
     world: World,
     process: Process,
     reports: DiskReporter,
-) -> (DiskQueue, DiskWorker) {
-    let (sender, batches) = mpsc::unbounded_channel();
-    let (end, closed) = oneshot::channel();
-    let directory = DataDir { world, process };
-    let queue = DiskQueue { batches: sender, closed };
-    (queue, DiskWorker { directory, batches, reports, _closed: end })
+) -> (DiskQueue, impl Future<Output = ()> + Send) {
+    let (batches, receiver) = mpsc::unbounded_channel();
+    let (running, closed) = oneshot::channel();
+    let worker = async move {
+        // Dropped when the work is done, which notifies the handle.
+        let _running: oneshot::Sender<()> = running;
+        run_batches(DataDir { world, process }, receiver, |done| reports.done(done)).await;
+    };
+    (DiskQueue { batches, closed }, worker)
 }
 
 impl Disk for DiskQueue {
@@ -53,21 +47,14 @@ impl Disk for DiskQueue {
     }
 }
 
-impl DiskWorker {
-    /// Carries out all operations until the other end closes.
-    pub(super) async fn run(self) {
-        let Self { directory, batches, reports, _closed } = self;
-        run_batches(directory, batches, |done| reports.done(done)).await;
-    }
-}
-
-/// Carries out batches. Each operation takes effect at the end of its time.
+/// Executes batches. Each operation takes effect at the end of its latency.
 async fn run_batches(
     directory: DataDir,
     mut batches: mpsc::UnboundedReceiver<Vec<Op>>,
     mut report: impl FnMut(OpResult),
 ) {
-    let (world, process) = (directory.world.clone(), directory.process);
+    let world = directory.world.clone();
+    let process = directory.process;
     let mut executor = DiskExecutor::new(directory);
     loop {
         while let Ok(ops) = batches.try_recv() {
@@ -104,7 +91,7 @@ struct DataDir {
 }
 
 impl DataDir {
-    /// Works on the files of the host, if the process still runs there.
+    /// Runs `work` on the files of the host, if the process still runs there.
     fn with<T>(
         &self,
         work: impl FnOnce(&mut FileSystem) -> Result<T, DiskError>,

@@ -1,10 +1,10 @@
-//! The events that can be scheduled.
+//! The scheduled events of `world`.
 
 use std::task::Waker;
 
 use quorate_core::interface::MembersRequest;
 
-use super::process::Process;
+use super::Process;
 use super::tcp::TcpEvent;
 use crate::hosts::{FaultEvent, PendingCrash};
 
@@ -15,9 +15,9 @@ pub(super) enum Event {
     Wake(Waker),
     /// An event of a connection.
     Tcp(TcpEvent),
-    /// An event that the plan has caused.
+    /// A fault starts or ends.
     Fault(FaultEvent),
-    /// A member receives a request for a change of the membership.
+    /// An operator sends a membership change to a member.
     MemberChange { host: usize, number: usize, request: MembersRequest },
     /// A crash that was delayed until a sync or an election.
     Crash(Process, PendingCrash),
@@ -27,7 +27,7 @@ pub(super) enum Event {
     Start(Process),
     /// A process resumes after a pause.
     Resume(Process),
-    /// The end of the time for a graceful stop.
+    /// A graceful stop times out.
     StopDeadline(Process),
     /// The faults end.
     BeginLiveness,
@@ -36,7 +36,7 @@ pub(super) enum Event {
 }
 
 impl Event {
-    /// What distinguishes events of the same moment in the digest of a run.
+    /// Identifies the event in the digest of the run.
     pub(super) const fn digest_key(&self) -> u64 {
         match self {
             Self::Wake(_) => 1,

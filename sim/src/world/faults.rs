@@ -1,11 +1,10 @@
-//! The part of the faults that differs between the worlds. The kinds of faults, and the times at
-//! which they strike, are shared.
+//! The `world` side of fault injection. Both worlds share the rest, in `crate::hosts`.
 
 use quorate_core::base::disk::DiskError;
 use quorate_core::interface::MembersRequest;
 
+use super::Process;
 use super::event::Event;
-use super::process::Process;
 use super::state::{MS, WorldState};
 use crate::disk::{FileSystem, Inode};
 use crate::external::discovery::DiscoveryFault;
@@ -15,6 +14,9 @@ use crate::hosts::{
 use crate::oracle::Violation;
 use crate::plan::{Crash, Fault, Moment};
 use crate::record::{Actor, Traced};
+
+/// How long an operator waits for a graceful stop.
+const STOP_TIMEOUT: u64 = 20_000 * MS;
 
 impl Hosts for WorldState {
     fn parts(&mut self) -> WorldParts<'_> {
@@ -62,7 +64,14 @@ impl Hosts for WorldState {
     }
 
     fn schedule_start(&mut self, host: usize, down_us: u64) {
-        self.schedule_start(host, down_us);
+        if self.healthy.as_ref().is_some_and(|healthy| !healthy.contains(&host)) {
+            return;
+        }
+        let delay = if self.healthy.is_some() { 100 * MS } else { down_us * 1000 };
+        let process = Process { host, boot: self.hosts[host].boot };
+        // The machine is up some time before the process.
+        self.schedule(delay / 2, Event::PowerOn(host));
+        self.schedule(delay, Event::Start(process));
     }
 
     fn arm_crash(&mut self, host: usize, moment: Moment, crash: PendingCrash) -> bool {
@@ -72,11 +81,25 @@ impl Hosts for WorldState {
     }
 
     fn stop(&mut self, host: usize, down_us: u64) {
-        self.stop(host, down_us);
+        let Some(process) = self.process_on(host) else { return };
+        let Some(running) = self.running(process) else { return };
+        if running.stopping.is_none() {
+            running.stopping = Some(down_us);
+            running.stopper.stop();
+            self.stats.stops += 1;
+            self.schedule(STOP_TIMEOUT, Event::StopDeadline(process));
+        }
     }
 
     fn pause(&mut self, host: usize, length_us: u64) {
-        self.pause(host, length_us);
+        let Some(process) = self.process_on(host) else { return };
+        let Some(running) = self.running(process) else { return };
+        if !std::mem::replace(&mut running.paused, true) {
+            self.stats.pauses += 1;
+            self.runtime.pause(self.hosts[host].id);
+            self.record(Actor::Node(host), || Traced::Pause);
+            self.schedule(length_us * 1000, Event::Resume(process));
+        }
     }
 
     fn jump_clock(&mut self, host: usize, by_ms: i64) {
@@ -119,7 +142,7 @@ impl Hosts for WorldState {
 }
 
 impl WorldState {
-    /// Schedules a crash that was delayed until its member voted or was elected.
+    /// Schedules a crash that was armed for the member's next vote or election.
     pub(super) fn on_election(&mut self, process: Process) {
         let Some(running) = self.running(process) else { return };
         let armed_crash =
@@ -130,14 +153,14 @@ impl WorldState {
         }
     }
 
-    /// Carries out a crash that was delayed until a sync or an election.
+    /// Executes a crash that was armed for a sync or an election.
     pub(super) fn fire_crash(&mut self, process: Process, crash: PendingCrash) {
         if self.healthy.is_none() && self.process_on(process.host) == Some(process) {
             self.crash(process.host, crash);
         }
     }
 
-    /// How long the next step of a disk takes, in nanoseconds.
+    /// Draws the latency of the next disk step, in nanoseconds.
     pub(super) fn disk_latency(&mut self, process: Process, sync: bool) -> u64 {
         let options = &self.scenario.options;
         let mean = if sync { options.disk_sync_us } else { options.disk_op_us };

@@ -1,4 +1,4 @@
-//! Starts, pauses and ends the processes of hosts.
+//! The life cycle of processes in `world`: start, resume, exit and kill.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -7,21 +7,16 @@ use quorate_core::Node;
 use quorate_core::interface::Exit;
 use quorate_shell::{Driver, DriverOptions, QueueSizes};
 
-use super::event::Event;
+use super::Process;
 use super::host::LiveProcess;
 use super::machine::ObservedNode;
 use super::platform::SimPlatform;
-use super::process::Process;
-use super::state::{MS, World, WorldState};
-use crate::disk::CrashDamage;
-use crate::hosts::{ExitReasons, ProcessExit, RESTART_DELAY_US};
+use super::state::{World, WorldState};
+use crate::hosts::{ExitReasons, Hosts as _, ProcessExit, RESTART_DELAY_US};
 use crate::machine::Machine as _;
 use crate::members::config;
 use crate::plan::Crash;
 use crate::record::{Actor, Traced};
-
-/// How long an operator waits for a graceful stop.
-const STOP_TIMEOUT: u64 = 20_000 * MS;
 
 impl World {
     /// Starts a process on a host.
@@ -37,10 +32,11 @@ impl World {
         state.tcp.power_up(process.host);
         let rng = &mut state.rngs.hosts;
         host.clock.restart(time, rng.below(1 << 50));
-        let (entropy, seed) = (rng.seed(), rng.seed());
+        let entropy = rng.seed();
+        let seed = rng.seed();
         let configs = state.oracles.ledger().configurations();
         let (of, first) = state.host_states.on_start(process.host, configs, &mut state.stats);
-        let config = config(&state.scenario.options, (process.host, of), &first, entropy);
+        let config = config(&state.scenario.options, process.host, of, &first, entropy);
         let queues = match state.scenario.options.queue as usize {
             0 => QueueSizes::default(),
             queue => QueueSizes { inputs: queue, stream: queue, pipeline: queue },
@@ -66,60 +62,42 @@ impl World {
 }
 
 impl WorldState {
-    /// Schedules the next start of a host that is down.
-    pub(super) fn schedule_start(&mut self, host: usize, down_us: u64) {
-        if self.healthy.as_ref().is_some_and(|healthy| !healthy.contains(&host)) {
-            return;
-        }
-        let delay = if self.healthy.is_some() { 100 * MS } else { down_us * 1000 };
-        let process = Process { host, boot: self.hosts[host].boot };
-        // The machine is up some time before the process.
-        self.schedule(delay / 2, Event::PowerOn(host));
-        self.schedule(delay, Event::Start(process));
-    }
-
-    /// How long a host stays down after its process ended by itself, in microseconds.
-    fn restart_delay_us(&mut self) -> u64 {
-        let down_ms = self.options().down_ms;
-        RESTART_DELAY_US + self.rngs.hosts.exp_delay(down_ms * 1000)
-    }
-
-    /// Judges a process that has ended by itself, and schedules its next start.
+    /// Checks the exit of a process that has halted, and schedules its restart.
     fn on_exit(&mut self, process: Process, exit: &Exit) {
-        let Some(running) = self.running(process) else { return };
-        let (reasons, stopping) = (running.reasons, running.stopping);
+        let Some(&mut LiveProcess { reasons, stopping, .. }) = self.running(process) else {
+            return;
+        };
         let host = process.host;
         let verdict = self.oracles.on_halt(host, exit);
         self.check(verdict);
-        let loses_power = reasons.must_halt() && self.options().sync_error_kills == 0;
-        let by = if loses_power { Crash::Power } else { Crash::Kill };
-        self.kill_process(host, by);
-        let (stop_requested, files) = (stopping.is_some(), &self.hosts[host].files);
-        let exited = ProcessExit { host, exit, stop_requested, files };
+        self.kill_process(host, reasons.crash_kind(self.options()));
+        let files = &self.hosts[host].files;
+        let exited = ProcessExit { host, exit, stop_requested: stopping.is_some(), files };
         let configs = self.oracles.ledger().configurations();
-        match self.host_states.on_exit(&exited, &reasons, configs, &mut self.stats) {
-            Err(violation) => self.fail(violation),
-            Ok(action) => {
-                if let Some(healthy) = self.healthy.as_mut().filter(|_| action.removed) {
-                    healthy.retain(|other| *other != host);
-                }
-                let down_us = stopping.unwrap_or_else(|| self.restart_delay_us());
-                if action.restart {
-                    self.schedule_start(host, down_us);
-                }
-            }
+        let action = match self.host_states.on_exit(&exited, &reasons, configs, &mut self.stats) {
+            Ok(action) => action,
+            Err(violation) => return self.fail(violation),
+        };
+        if let Some(healthy) = self.healthy.as_mut().filter(|_| action.removed) {
+            healthy.retain(|other| *other != host);
+        }
+        let down_us = stopping.unwrap_or_else(|| {
+            RESTART_DELAY_US + self.rngs.hosts.exp_delay(self.scenario.options.down_ms * 1000)
+        });
+        if action.restart {
+            self.schedule_start(host, down_us);
         }
     }
 
-    /// Ends the process of a host. It loses its connections before its tasks end, so that nothing
-    /// that the tasks send while they are dropped arrives. The disk comes last.
+    /// Terminates the process of a host. Its connections close before its tasks are dropped, so
+    /// that nothing that they send meanwhile arrives. The disk comes last.
     pub(super) fn kill_process(&mut self, host: usize, by: Crash) {
         let boot = self.hosts[host].boot;
         let Some(running) = self.hosts[host].running.take() else { return };
         match by {
             Crash::Power => self.tcp.lose_power(host),
             Crash::Kill => {
-                self.with_tcp(|tcp, wire| tcp.close_process(wire, Process { host, boot }))
+                self.with_tcp(|tcp, wire| tcp.close_process(wire, Process { host, boot }));
             }
         }
         let here = &mut self.hosts[host];
@@ -135,28 +113,12 @@ impl WorldState {
         let verdict = self.oracles.on_exit(host, &*running.node());
         self.check(verdict);
         let cause = if by == Crash::Power { "power loss" } else { "killed" };
-        self.record(Actor::Node(host), || Traced::OpStatus(cause));
+        self.record(Actor::Node(host), || Traced::Terminated(cause));
     }
 
     /// Cuts the power of a disk.
     pub(super) fn crash_disk(&mut self, host: usize) {
-        let CrashDamage { writes_dropped, writes_torn, entries_dropped } =
-            self.hosts[host].files.lose_power(&mut self.rngs.disk);
-        self.stats.writes_dropped += writes_dropped;
-        self.stats.writes_torn += writes_torn;
-        self.stats.entries_dropped += entries_dropped;
-    }
-
-    pub(super) fn pause(&mut self, host: usize, length_us: u64) {
-        let Some(process) = self.process_on(host) else { return };
-        let id = self.hosts[host].id;
-        let Some(running) = self.running(process) else { return };
-        if !std::mem::replace(&mut running.paused, true) {
-            self.stats.pauses += 1;
-            self.runtime.pause(id);
-            self.record(Actor::Node(host), || Traced::Pause);
-            self.schedule(length_us * 1000, Event::Resume(process));
-        }
+        self.stats.count_damage(self.hosts[host].files.lose_power(&mut self.rngs.disk));
     }
 
     pub(super) fn resume(&mut self, process: Process) {
@@ -170,17 +132,6 @@ impl WorldState {
         }
     }
 
-    pub(super) fn stop(&mut self, host: usize, down_us: u64) {
-        let Some(process) = self.process_on(host) else { return };
-        let Some(running) = self.running(process) else { return };
-        if running.stopping.is_none() {
-            running.stopping = Some(down_us);
-            running.stopper.stop();
-            self.stats.stops += 1;
-            self.schedule(STOP_TIMEOUT, Event::StopDeadline(process));
-        }
-    }
-
     /// Kills a process that has taken too long for a graceful stop.
     pub(super) fn on_stop_timeout(&mut self, process: Process) {
         let Some(running) = self.running(process) else { return };
@@ -189,11 +140,11 @@ impl WorldState {
         self.schedule_start(process.host, down_us);
     }
 
-    /// How long a process really sleeps that sleeps for `duration` by its own clock, in
-    /// nanoseconds.
+    /// The true length, in nanoseconds, of a sleep of `duration` by the clock of a host.
     pub(super) fn sleep_nanos(&mut self, host: usize, duration: Duration) -> u64 {
         let late = self.rngs.hosts.below(self.options().timer_late_us * 1000 + 1);
-        let (now, clock) = (self.now(), self.hosts[host].clock);
+        let now = self.now();
+        let clock = self.hosts[host].clock;
         clock.time_of(clock.now(now).mono + duration).saturating_sub(now) + late
     }
 }

@@ -1,4 +1,4 @@
-//! HTTP clients: they send requests of the v2 API over simulated connections.
+//! The HTTP client of `world`: sends v2 requests over simulated connections.
 
 mod members;
 mod request;
@@ -21,10 +21,9 @@ use quorate_shell::{Endpoint, Platform as _};
 
 use super::platform::SimPlatform;
 use crate::hosts::ChangeResult;
-use crate::members::CLIENT_PORT;
+use crate::members::{CLIENT_PORT, host_name};
 use crate::workload::{Outcome, V2Op};
 
-/// The longest time to establish a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The connections of one client, one to each member.
@@ -33,7 +32,7 @@ pub(super) struct HttpClient {
     connections: BTreeMap<usize, Connection>,
 }
 
-/// What a client gets from its watch.
+/// An item of a watch stream.
 #[derive(Debug)]
 pub(super) enum WatchItem {
     /// The watch has begun, at a member with this store index.
@@ -49,11 +48,11 @@ impl HttpClient {
         Self { platform, connections: BTreeMap::new() }
     }
 
-    /// Sends a request to a member. `on_item` gets each part of the answer to a watch. A connection is
-    /// not used again after a failure, or while its answer is incomplete.
+    /// Sends a request to a member. `on_item` gets each item of a watch stream. A connection is not
+    /// reused after a failure, or while its response is incomplete.
     ///
     /// # Errors
-    /// An answer that no client of the v2 API understands.
+    /// A response that no v2 client can parse.
     pub(super) async fn send(
         &mut self,
         host: usize,
@@ -77,7 +76,7 @@ impl HttpClient {
         response::outcome(&Response::from_parts(head, body.to_bytes()))
     }
 
-    /// Requests a change of the membership from a member.
+    /// Sends a membership change to a member.
     pub(super) async fn change_members(
         &mut self,
         host: usize,
@@ -103,21 +102,23 @@ impl HttpClient {
         {
             return Some(idle);
         }
-        let name = format!("n{host}");
-        let (role, scheme) = (TlsRole::Client, Scheme::Http);
-        let to = Endpoint { role, scheme, host: name, port: CLIENT_PORT };
-        let connecting = self.platform.connect(&to, CONNECT_TIMEOUT);
-        let io = Io::new(connecting.await.ok()?);
-        let (sender, connection) = http1::handshake(io).await.ok()?;
-        self.platform.spawn(async move {
-            // The pending request reports any failure.
-            let _ = connection.await;
-        });
-        Some(sender)
+        connect(&self.platform, host_name(host)).await
     }
 }
 
-/// Reads events, one on each line, until the answer ends.
+/// Opens an HTTP/1 connection to the client port of a host.
+pub(super) async fn connect(platform: &SimPlatform, host: String) -> Option<Connection> {
+    let to = Endpoint { role: TlsRole::Client, scheme: Scheme::Http, host, port: CLIENT_PORT };
+    let stream = platform.connect(&to, CONNECT_TIMEOUT).await.ok()?;
+    let (sender, connection) = http1::handshake(Io::new(stream)).await.ok()?;
+    platform.spawn(async move {
+        // The pending request reports any failure.
+        let _ = connection.await;
+    });
+    Some(sender)
+}
+
+/// Reads one event per line, until the response ends.
 async fn read_watch(mut body: Incoming, on_item: impl Fn(WatchItem)) -> Result<Outcome, String> {
     let mut text = Vec::new();
     while let Some(Ok(frame)) = body.frame().await {
@@ -133,5 +134,5 @@ async fn read_watch(mut body: Incoming, on_item: impl Fn(WatchItem)) -> Result<O
 
 /// A request with this body, which may be empty.
 fn with_body(builder: hyper::http::request::Builder, body: String) -> Request<Full<Bytes>> {
-    builder.body(Full::new(Bytes::from(body))).expect("paths of workloads are plain")
+    builder.body(Full::new(Bytes::from(body))).expect("workload paths are valid URIs")
 }

@@ -1,4 +1,4 @@
-//! The liveness phase of this world.
+//! The liveness phase of `world`.
 
 use quorate_core::Node;
 use quorate_core::base::time::Now;
@@ -11,7 +11,7 @@ use crate::oracle::Violation;
 use crate::record::{Actor, Traced};
 use crate::workload::Workload;
 
-/// The time between two checks whether the quorum has converged.
+/// The interval between convergence checks.
 const POLL_INTERVAL: u64 = 50 * MS;
 
 impl Liveness for WorldState {
@@ -24,7 +24,9 @@ impl Liveness for WorldState {
     }
 
     fn abort_requests(&mut self) {
-        (0..self.clients.len()).for_each(|client| self.abort_request(client));
+        for client in 0..self.clients.len() {
+            self.abort_request(client);
+        }
     }
 
     fn inspect<T>(&self, host: usize, f: impl FnOnce(&Node, Option<&View>) -> T) -> Option<T> {
@@ -55,13 +57,13 @@ impl Liveness for WorldState {
 }
 
 impl WorldState {
-    /// Ends the faults.
+    /// Ends the faults, and starts the liveness phase.
     pub(super) fn begin_liveness(&mut self) {
         let Some(healthy) = liveness::begin(self) else {
             self.done = true;
             return;
         };
-        self.record(Actor::World, || Traced::Calm(healthy.clone()));
+        self.record(Actor::World, || Traced::LivenessBegin(healthy.clone()));
         self.liveness_since = self.now();
         self.healthy = Some(healthy.clone());
         liveness::heal(self, &healthy);

@@ -1,4 +1,4 @@
-//! The node as the shell drives it, watched by the oracles.
+//! Wraps the node that the driver runs in `world`, so that the oracles observe it.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -13,13 +13,13 @@ use quorate_core::peer::members::{MEMBER_HEADER, STATE_HEADER};
 use quorate_core::raft::Message;
 use quorate_core::state::cluster::json;
 
-use super::process::Process;
+use super::Process;
 use super::state::{World, WorldState};
 use crate::members::{host_number, initial_id};
 use crate::oracle::{Oracles, Violation};
 use crate::record::{Actor, Traced, brief};
 
-/// A node that shows its inputs and outputs to the oracles before they have an effect.
+/// A node that passes its inputs and outputs to the oracles before they take effect.
 pub(super) struct ObservedNode {
     pub(super) world: World,
     pub(super) process: Process,
@@ -28,7 +28,8 @@ pub(super) struct ObservedNode {
 
 impl quorate_shell::StateMachine for ObservedNode {
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
-        let (process, before) = (self.process, out.len());
+        let process = self.process;
+        let before = out.len();
         let woken = matches!(input, Input::Wake);
         if !woken {
             self.world.lock().on_input(process, &input);
@@ -44,7 +45,6 @@ impl quorate_shell::StateMachine for ObservedNode {
 }
 
 impl WorldState {
-    /// Shows the oracles an input of a node.
     fn on_input(&mut self, process: Process, input: &Input) {
         let now = self.sync_time();
         self.digest.add(now);
@@ -72,7 +72,7 @@ impl WorldState {
         }
     }
 
-    /// Records a member's call for the list of members, if the call is one.
+    /// Records a member's call, if it requests a member list.
     fn on_call(&mut self, process: Process, call: CallId, url: &str) {
         let hosts = self.members;
         let name = url.split(['/', ':']).find_map(|part| host_number(part, hosts));
@@ -85,10 +85,9 @@ impl WorldState {
         }
     }
 
-    /// Shows the oracles the result of a member's call. The answer itself names the member that
-    /// answered, says whether that member had formed a cluster, and lists the members. How far that
-    /// member had applied the log comes from its current view. If its process has restarted since,
-    /// that is unknown.
+    /// Passes the result of a member's call to the oracles. The response names the responding
+    /// member, says whether it had formed a cluster, and lists the members. Its applied index comes
+    /// from its current view, and is unknown if its process has restarted since.
     fn on_call_end(&mut self, process: Process, call: CallId, response: Option<&CallResponse>) {
         let member_call = self.running(process).and_then(|r| r.member_calls.remove(&call));
         if let (Some((host, before)), Some(response)) = (member_call, response) {
@@ -99,7 +98,8 @@ impl WorldState {
             let current = current.filter(|view| view.member == member);
             let applied = current.as_ref().map_or(u64::MAX, |view| view.applied);
             if let Some(view) = current.or(before) {
-                // The view may be newer than the answer, and lack members that the answer lists.
+                // The view may be newer than the response, and lack members that the response
+                // lists.
                 let cluster = json::decode_members(&response.body).map_or_else(
                     |_| Arc::clone(&view.cluster),
                     |members| Arc::new(members.into_iter().collect()),
@@ -112,7 +112,6 @@ impl WorldState {
         self.oracles.on_call_end(process.host, call, response.is_some());
     }
 
-    /// Shows the oracles what a node did.
     fn on_outputs(&mut self, process: Process, node: &Node, outputs: &[Output], woken: bool) {
         self.sync_time();
         let host = process.host;
@@ -142,15 +141,11 @@ impl WorldState {
             }
         }
         for output in outputs {
-            match output {
-                Output::Send(message) => {
-                    verdict = verdict.and_then(|()| self.oracles.on_send(host, node, message));
-                }
-                Output::Compute { task, .. } => {
-                    verdict = verdict.and_then(|()| self.oracles.on_compute(host, node, task));
-                }
-                _ => {}
-            }
+            verdict = verdict.and_then(|()| match output {
+                Output::Send(message) => self.oracles.on_send(host, node, message),
+                Output::Compute { task, .. } => self.oracles.on_compute(host, node, task),
+                _ => Ok(()),
+            });
         }
         verdict = verdict.and_then(|()| self.oracles.on_handled(host, node));
         self.check(verdict);
@@ -177,7 +172,7 @@ impl WorldState {
                 if let Some(running) = self.running(process) {
                     running.view = Some(Arc::clone(view));
                 }
-                // A view shows nothing that the notes do not say.
+                // A view adds nothing to the log events in the trace.
                 return;
             }
             _ => {}

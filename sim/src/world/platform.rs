@@ -1,4 +1,4 @@
-//! Implements the shell's [`Platform`] with simulated machines.
+//! Implements the driver's [`Platform`] with simulated machines.
 
 use std::future::Future;
 use std::io::{self, ErrorKind};
@@ -13,10 +13,10 @@ use quorate_core::base::url::{Scheme, Url};
 use quorate_core::interface::{ListenError, Task, TaskResult};
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform};
 
+use super::Process;
 use super::disk;
-use super::process::Process;
 use super::sleep::Sleep;
-use super::state::{MS, World, WorldState};
+use super::state::{World, WorldState};
 use super::tcp::{SimIncoming, SimListener, SimStream};
 use crate::members::{DISCOVERY_HOST, host_address, host_number};
 
@@ -26,12 +26,12 @@ pub(super) struct SimPlatform {
     pub(super) world: World,
     pub(super) process: Process,
     pub(super) spawner: NodeHandle,
-    pub(super) dialler: Dialer,
+    pub(super) dialer: Dialer,
 }
 
 impl SimPlatform {
     pub(super) fn new(world: World, process: Process, spawner: NodeHandle) -> Self {
-        Self { world, process, spawner, dialler: Dialer::default() }
+        Self { world, process, spawner, dialer: Dialer::default() }
     }
 
     /// The host of a name or an address. The model of the discovery service runs on the clients'
@@ -89,7 +89,8 @@ impl Platform for SimPlatform {
     }
 
     async fn connect(&self, to: &Endpoint, timeout: Duration) -> io::Result<SimStream> {
-        let not_found = || io::Error::new(ErrorKind::NotFound, no_such_host(&to.host));
+        let not_found =
+            || io::Error::new(ErrorKind::NotFound, format!("{}: no such host", to.host));
         let host = self.host_of(&to.host).ok_or_else(not_found)?;
         let tls = to.scheme == Scheme::Https;
         if self.world.lock().hosts[self.process.host].files.is_out_of_fds() {
@@ -98,13 +99,12 @@ impl Platform for SimPlatform {
         let attempt = |at: SocketAddr| {
             let to = (at.ip() != dead_address(host)).then_some(host);
             let world = self.world.clone();
-            let id = world
-                .lock()
-                .with_tcp(|tcp, wire| tcp.dial(wire, self.process, (to, at.port()), tls));
+            let id =
+                world.lock().with_tcp(|tcp, wire| tcp.dial(wire, self.process, to, at.port(), tls));
             SimStream::connect(world, id)
         };
         let addresses = self.addresses(&to.host, host, to.port);
-        let connecting = self.dialler.connect(self, (&to.host, addresses), timeout, attempt);
+        let connecting = self.dialer.connect(self, (&to.host, addresses), timeout, attempt);
         let stream = connecting.await?;
         if tls {
             let verified = self.world.lock().certificates.verify(host, &to.host);
@@ -114,10 +114,8 @@ impl Platform for SimPlatform {
     }
 
     async fn secure(&self, _: SimStream, to: &Endpoint, _: Duration) -> io::Result<SimStream> {
-        Err(io::Error::new(
-            ErrorKind::Unsupported,
-            format!("proxies are not simulated: {}", to.host),
-        ))
+        let message = format!("proxies are not simulated: {}", to.host);
+        Err(io::Error::new(ErrorKind::Unsupported, message))
     }
 
     async fn resolve(&self, query: DnsQuery) -> dns::DnsResult {
@@ -138,22 +136,15 @@ impl Platform for SimPlatform {
 
     fn disk(&self, reports: DiskReporter) -> disk::DiskQueue {
         let (queue, worker) = disk::queue(self.world.clone(), self.process, reports);
-        self.spawn(worker.run());
+        self.spawn(worker);
         queue
     }
 }
 
-/// An additional address of a host, which never answers.
+/// An additional address of a host, which never responds.
 fn dead_address(host: usize) -> IpAddr {
     IpAddr::from([10, 1, 0, u8::try_from(host).expect("few hosts")])
 }
-
-fn no_such_host(host: &str) -> String {
-    format!("{host}: no such host")
-}
-
-/// The timeout of a resolver, in nanoseconds.
-const RESOLVER_TIMEOUT: u64 = 5000 * MS;
 
 impl WorldState {
     /// How long the next computation outside the loop takes, in nanoseconds.
@@ -162,7 +153,7 @@ impl WorldState {
         self.rngs.hosts.below(max_delay)
     }
 
-    /// The resolver's answer to a process, and how long it takes, in nanoseconds.
+    /// Resolves a query of a process. Also returns the latency, in nanoseconds.
     fn resolve(&mut self, process: Process, query: &DnsQuery) -> (dns::DnsResult, u64) {
         let (answer, wrong) = self.dns.resolve(process.host, query);
         if let Some(running) = self.running(process) {
@@ -170,7 +161,6 @@ impl WorldState {
         }
         self.stats.names_wrong += u64::from(wrong);
         let (delay, _) = self.network.delay(&mut self.rngs.network);
-        let latency = if self.dns.is_silent(process.host) { RESOLVER_TIMEOUT } else { delay };
-        (answer, latency)
+        (answer, self.dns.latency(process.host, delay))
     }
 }

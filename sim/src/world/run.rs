@@ -1,4 +1,4 @@
-//! A run from beginning to end.
+//! The main loop of a run in `world`.
 
 use std::cell::OnceCell;
 use std::future::{Future as _, poll_fn};
@@ -12,24 +12,24 @@ use madsim::runtime::Runtime;
 use madsim::time::TimeHandle;
 use quorate_core::interface::MembersRequest;
 
+use super::Process;
 use super::clients::run_client;
 use super::event::Event;
 use super::http::HttpClient;
 use super::platform::SimPlatform;
-use super::process::Process;
 use super::sleep::Sleep;
 use super::state::{MS, World, WorldState};
 use crate::hosts::{ChangeResult, Injector};
 use crate::machine::Machine as _;
-use crate::oracle::{Kind, Violation};
+use crate::oracle::Violation;
 use crate::record::Recorder;
 use crate::report::{Report, panic_violation};
 use crate::scenario::Scenario;
 
-/// The timeout of a request for a change of the membership.
+/// The timeout of a membership change request.
 const CHANGE_TIMEOUT: u64 = 10_000 * MS;
 
-/// Far more events than any run needs. Beyond this, tasks wake each other without end.
+/// Far more events than any run needs. More indicate a livelock: tasks that keep waking each other.
 const MAX_EVENTS: u64 = 20_000_000;
 
 /// Runs a scenario, and records it if `record`. Each run has its own thread, because the order of
@@ -56,8 +56,7 @@ pub fn run(scenario: &Scenario, record: bool) -> Report {
 
 async fn simulate(scenario: Scenario, recorder: Recorder, slot: &OnceCell<World>) -> Report {
     let world = slot.get_or_init(|| World::new(scenario, recorder.clone()));
-    let wait = world.begin_discovery();
-    world.begin(wait);
+    world.begin();
     world.begin_clients();
     world.run_events().await;
     world.shut_down().await;
@@ -65,14 +64,15 @@ async fn simulate(scenario: Scenario, recorder: Recorder, slot: &OnceCell<World>
 }
 
 impl World {
-    /// Schedules the first events. If `wait`, the members start later, when the discovery token
-    /// exists.
-    fn begin(&self, wait: bool) {
+    /// Starts the discovery service, and schedules the first events. With a real service, the
+    /// members start later, when the token exists.
+    fn begin(&self) {
+        let waits_for_token = self.begin_discovery();
         let state = &mut *self.lock();
         state.oracles.set_options(&state.scenario.options);
         for host in 0..state.members {
             let at = state.rngs.hosts.below(1000 * MS);
-            if !wait {
+            if !waits_for_token {
                 state.scheduler.push(at, Event::Start(Process { host, boot: 0 }));
             }
         }
@@ -88,7 +88,7 @@ impl World {
         }
     }
 
-    /// Requests a change of the membership from a member, over a new connection.
+    /// Sends a membership change to a member, over a new connection.
     fn request_change(&self, host: usize, number: usize, request: MembersRequest) {
         let Some(platform) = self.client_platform() else { return };
         let world = self.clone();
@@ -105,7 +105,7 @@ impl World {
         }));
     }
 
-    /// The machine of all clients.
+    /// The platform of the host on which all clients run.
     pub(super) fn client_platform(&self) -> Option<SimPlatform> {
         let state = self.lock();
         let process = Process { host: state.members, boot: 0 };
@@ -113,13 +113,13 @@ impl World {
         Some(SimPlatform::new(self.clone(), process, spawner))
     }
 
-    /// Carries out the scheduled events until the run is over.
+    /// Executes the scheduled events until the run is over.
     pub(super) async fn run_events(&self) {
         let begin = TimeHandle::current().now_instant() - TimeHandle::current().elapsed();
         poll_fn(|cx| self.poll_events(cx, begin)).await;
     }
 
-    /// Carries out all events whose time has come, and sets the alarm for the next one.
+    /// Executes all due events, and sets a timer for the next one.
     fn poll_events(&self, cx: &mut Context<'_>, begin: std::time::Instant) -> Poll<()> {
         loop {
             let mut state = self.lock();
@@ -170,7 +170,7 @@ impl World {
         }
     }
 
-    /// Ends all tasks, so that none still refers to the world.
+    /// Kills all tasks, so that none still refers to the world.
     async fn shut_down(&self) {
         {
             let state = &mut *self.lock();
@@ -189,23 +189,18 @@ impl World {
 impl WorldState {
     fn is_done(&mut self) -> bool {
         if self.stats.events > MAX_EVENTS {
-            self.fail(Violation {
-                kind: Kind::Liveness,
-                oracle: "progress",
-                node: None,
-                index: None,
-                detail: "too many events: the run does not end".to_owned(),
-            });
+            let detail = "too many events: the run does not end".to_owned();
+            self.fail(Violation::liveness("progress", detail));
         }
         self.done || self.violation.is_some()
     }
 
     fn report(&mut self, recorder: &Recorder) -> Report {
         self.stats.simulated_ms = self.now() / MS;
-        let members = self.scenario.options.members;
-        let running = self.hosts.iter().filter_map(|host| host.running.as_ref());
-        running.for_each(|running| self.stats.count_limits(&running.node().limits_reached()));
-        self.stats.count_commits(self.oracles.ledger(), members);
+        for running in self.hosts.iter().filter_map(|host| host.running.as_ref()) {
+            self.stats.count_limits(&running.node().limits_reached());
+        }
+        self.stats.count_commits(self.oracles.ledger(), self.scenario.options.members);
         self.stats.misreads = self.hosts.iter().map(|host| host.files.misreads()).sum();
         self.stats.no_space = self.hosts.iter().map(|host| host.files.no_space_count()).sum();
         self.stats.unopened = self.hosts.iter().map(|host| host.files.failed_open_count()).sum();

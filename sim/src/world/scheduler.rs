@@ -1,6 +1,6 @@
-//! The scheduled events, ordered by time and then by creation.
+//! The event queue of `world`, ordered by time and then by creation.
 //!
-//! The runtime's own timers cannot be cancelled, and timers of the same moment fire in random
+//! madsim's timers do not suffice: they cannot be cancelled, and simultaneous ones fire in random
 //! order.
 
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ pub(super) struct EventKey {
 pub(super) struct Scheduler {
     events: BTreeMap<EventKey, Event>,
     last_seq: u64,
-    /// The alarm of the task that carries out events, and its waker.
+    /// When the task that executes events wakes next, and its waker.
     waiter: Option<(u64, Waker)>,
 }
 
@@ -47,15 +47,14 @@ impl Scheduler {
         (first.key().at <= now).then(|| first.remove())
     }
 
-    /// The time of the next event, if one is scheduled. An earlier event that comes later wakes
-    /// `waker`.
+    /// Returns the time of the next event, if any. Scheduling an earlier event then wakes `waker`.
     pub(super) fn register(&mut self, waker: &Waker) -> Option<u64> {
         let next = self.events.first_key_value().map(|(key, _)| key.at);
         self.waiter = Some((next.unwrap_or(u64::MAX), waker.clone()));
         next
     }
 
-    /// Wakes the task that carries out events.
+    /// Wakes the task that executes events.
     pub(super) fn wake(&mut self) {
         if let Some((_, waker)) = self.waiter.take() {
             waker.wake();

@@ -1,4 +1,4 @@
-//! Sleeps on the agenda of the world.
+//! A sleep future that is driven by the event queue of `world`.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -8,8 +8,8 @@ use super::event::Event;
 use super::scheduler::EventKey;
 use super::state::World;
 
-/// Ends at a point of true time. Its event is cancelled when it is dropped, so an unused timeout
-/// costs nothing.
+/// Completes at a point in true time. Dropping it cancels its event, so an unused timeout costs
+/// nothing.
 pub(super) struct Sleep {
     world: World,
     deadline: u64,

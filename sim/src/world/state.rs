@@ -1,4 +1,4 @@
-//! The whole state of a run, behind one lock.
+//! The whole state of a run in `world`, behind one lock.
 //!
 //! The members' tasks and the world take turns on one thread, so no task ever waits for the lock.
 
@@ -18,11 +18,12 @@ use crate::clock::Clock;
 use crate::external::certificates::Certificates;
 use crate::external::dns::Dns;
 use crate::hosts::HostStates;
+use crate::members::{DISCOVERY_HOST, host_name};
 use crate::network::Network;
 use crate::options::Options;
 use crate::oracle::{Oracles, Violation};
 use crate::record::{Actor, Recorder, Traced};
-use crate::rng::{RngStream, SimRng};
+use crate::rng::Rngs;
 use crate::scenario::Scenario;
 use crate::stats::Stats;
 use crate::workload::{self, Workload};
@@ -31,7 +32,7 @@ use quorate_core::base::digest::Digest;
 /// A millisecond in nanoseconds, the unit of simulated time.
 pub(super) const MS: u64 = 1_000_000;
 
-/// The state of a run, as tasks share it.
+/// The shared handle to the state of a run.
 #[derive(Clone)]
 pub(super) struct World(Arc<Mutex<WorldState>>);
 
@@ -48,7 +49,7 @@ pub(super) struct WorldState {
     pub(super) discovery: DiscoveryService,
     /// The hosts of the members, then the clients' host, then the host of the discovery service.
     pub(super) hosts: Vec<Host>,
-    /// What the simulator knows of the members' hosts from outside.
+    /// The simulator's records of the members' hosts.
     pub(super) host_states: HostStates,
     pub(super) members: usize,
     pub(super) clients: Vec<Client>,
@@ -69,35 +70,21 @@ pub(super) struct WorldState {
     pub(super) done: bool,
 }
 
-/// The random numbers of a run, one stream for each subsystem.
-#[derive(Debug)]
-pub(super) struct Rngs {
-    pub(super) network: SimRng,
-    pub(super) disk: SimRng,
-    pub(super) clients: SimRng,
-    pub(super) hosts: SimRng,
-}
-
 impl World {
-    /// The world of a scenario at time 0. Events are recorded in `recorder`. Must be called inside
-    /// a runtime.
+    /// Creates the world of a scenario at time 0. Events are recorded in `recorder`. Must be called
+    /// inside a runtime.
     pub(super) fn new(scenario: Scenario, recorder: Recorder) -> Self {
         let Scenario { seed, options, .. } = &scenario;
-        let (seed, members) = (*seed, options.hosts());
-        let stream_rng = |stream| SimRng::new(seed, stream);
-        let mut rngs = Rngs {
-            network: stream_rng(RngStream::Network),
-            disk: stream_rng(RngStream::Disk),
-            clients: stream_rng(RngStream::Clients),
-            hosts: stream_rng(RngStream::Hosts),
-        };
+        let members = options.hosts();
+        let mut rngs = Rngs::new(*seed);
         let runtime = Handle::current();
-        let mut hosts: Vec<Host> = (0..members)
-            .map(|host| Host::member(&runtime, host, Clock::random(options, &mut rngs.hosts)))
-            .collect();
-        hosts.push(Host::for_clients(&runtime));
+        let mut new_host =
+            |name: &str| Host::new(&runtime, name, Clock::random(options, &mut rngs.hosts));
+        let mut hosts: Vec<Host> = (0..members).map(|host| new_host(&host_name(host))).collect();
+        // Faults never affect the host of the clients.
+        hosts.push(Host::new(&runtime, "clients", Clock::new(0, 0)));
         if options.has_real_service() {
-            hosts.push(Host::for_discovery(&runtime, Clock::random(options, &mut rngs.hosts)));
+            hosts.push(new_host(DISCOVERY_HOST));
         }
         let (workloads, clients) = workload::all(options, Client::new);
         let state = WorldState {
@@ -130,8 +117,7 @@ impl World {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    /// Locks the state. A poisoned lock does no harm, because a panic ends the run and its state is
-    /// not judged.
+    /// Locks the state. Poisoning does no harm: a panic ends the run, and its state is not checked.
     pub(super) fn lock(&self) -> MutexGuard<'_, WorldState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -154,13 +140,13 @@ impl WorldState {
         &self.scenario.options
     }
 
-    /// Schedules an event in so many nanoseconds.
+    /// Schedules an event after a delay in nanoseconds.
     pub(super) fn schedule(&mut self, after: u64, event: Event) {
         let at = self.now().saturating_add(after);
         self.scheduler.push(at, event);
     }
 
-    /// Passes the connections to `work`, with everything that they run over.
+    /// Passes the TCP state and the network below it to `work`.
     pub(super) fn with_tcp<T>(&mut self, work: impl FnOnce(&mut Tcp, &mut Wire<'_>) -> T) -> T {
         let now = self.now();
         let in_liveness = self.healthy.is_some();
@@ -181,13 +167,13 @@ impl WorldState {
         self.recorder.record(self.now(), actor, event);
     }
 
-    /// Records a broken promise; the first one counts, and ends the run. The run ends without a
-    /// verdict if a member on an older copy of its data has broken a promise that it could not know
-    /// of.
+    /// Records a violation and ends the run; only the first one is reported. If a member runs on an
+    /// older copy of its data and could not have detected that, the run has no verdict instead.
     pub(super) fn fail(&mut self, violation: Violation) {
         let now = self.now();
         if self.oracles.has_undetected_loss() {
-            (self.stats.untold, self.done) = (1, true);
+            self.stats.untold = 1;
+            self.done = true;
         } else {
             self.violation.get_or_insert((now, violation));
         }

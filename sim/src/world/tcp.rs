@@ -9,11 +9,10 @@
 //! - If a process is killed, its machine closes its connections. If a machine loses power, it sends
 //!   nothing. Its peers notice only when they send something after the machine is back.
 //!
-//! TLS is data: a connection says whether it speaks TLS, and if the two sides differ, the handshake
-//! fails.
+//! TLS is only a flag of a connection. If the two sides differ, the handshake fails.
 //!
-//! Everything here is plain data on the clock of the [`Scheduler`]. `stream` and `listener` have the
-//! handles for programs.
+//! Everything here is plain data on the clock of the [`Scheduler`]. `stream` and `listener` have
+//! the handles for programs.
 
 mod close;
 mod connect;
@@ -29,8 +28,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::task::Waker;
 
+use super::Process;
 use super::event::Event;
-use super::process::Process;
 use super::scheduler::Scheduler;
 use crate::network::Network;
 use crate::rng::SimRng;
@@ -45,7 +44,7 @@ pub(super) use stream::SimStream;
 const SEGMENT_RTO: u64 = 200_000_000;
 /// The first retransmission timeout of a SYN.
 const SYN_RTO: u64 = 1_000_000_000;
-/// Chance in a million that a read or write takes only a part.
+/// The probability, in parts per million, of a short read or write.
 const PARTIAL_PPM: u64 = 60_000;
 
 /// One end of a connection.
@@ -77,7 +76,7 @@ struct Conn {
     ends: [SocketEnd; 2],
     /// `pipes[side]` carries what `ends[side]` writes.
     pipes: [Pipe; 2],
-    /// How many segments pass before something on the way resets the connection.
+    /// How many segments pass before a middlebox resets the connection.
     reset_after: Option<u64>,
 }
 
@@ -91,7 +90,7 @@ struct SocketEnd {
     writer: Option<Waker>,
 }
 
-/// What the machine knows of its end.
+/// The state of one end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EndState {
     /// A process holds it.
@@ -116,9 +115,9 @@ struct ListenState {
 pub(super) enum TcpEvent {
     /// A SYN arrives.
     Syn(DialId),
-    /// The answer to a SYN arrives.
+    /// The reply to a SYN arrives.
     SynAck(DialId),
-    /// The first segment that this end has sent, and that has not arrived yet, arrives.
+    /// The oldest in-flight segment that this end has sent arrives.
     Segment(Socket),
     /// A window update reaches this end: the other end has read.
     Window(Socket),
@@ -133,7 +132,7 @@ pub(super) struct Wire<'a> {
     pub(super) network: &'a Network,
     pub(super) rng: &'a mut SimRng,
     pub(super) stats: &'a mut Stats,
-    /// Chance in a million that something on the way resets a connection.
+    /// The probability, in parts per million, that a middlebox resets a connection.
     pub(super) reset_ppm: u64,
 }
 
@@ -162,7 +161,7 @@ impl Wire<'_> {
 }
 
 impl Tcp {
-    /// Starts without connections, with `hosts` machines that all have power.
+    /// Creates `hosts` powered machines without connections.
     pub(super) fn new(hosts: usize) -> Self {
         Self {
             conns: BTreeMap::new(),
@@ -173,7 +172,6 @@ impl Tcp {
         }
     }
 
-    /// Carries out an event.
     pub(super) fn handle(&mut self, wire: &mut Wire<'_>, event: TcpEvent) {
         match event {
             TcpEvent::Syn(dial) => self.on_syn(wire, dial),
@@ -204,13 +202,18 @@ impl Conn {
         Self { ends, pipes: Default::default(), reset_after: None }
     }
 
-    /// Whether no process can notice any more what happens to it.
+    /// Whether no process holds either end.
     fn is_closed(&self) -> bool {
         self.ends.iter().all(|end| end.state != EndState::Open)
     }
 }
 
 impl SocketEnd {
+    fn drop_wakers(&mut self) {
+        self.reader = None;
+        self.writer = None;
+    }
+
     fn wake(&mut self) {
         for waker in [self.reader.take(), self.writer.take()].into_iter().flatten() {
             waker.wake();

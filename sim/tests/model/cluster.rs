@@ -1,8 +1,8 @@
-//! The cluster: all members, and all messages that were ever sent.
+//! The model of a cluster for the model checker: all members, and all messages ever sent.
 //!
-//! A delivered message stays, and may be delivered again or never. So loss, repetition and every
-//! order need no steps of their own. A member that is down is one to which nothing happens, so a
-//! crash and the restart are one step.
+//! A delivered message stays, and may be delivered again or never. So loss, duplication and
+//! reordering need no steps of their own. A member that is down simply takes no steps, so a crash
+//! and the restart are one step.
 
 use std::collections::BTreeSet;
 
@@ -77,13 +77,13 @@ impl Cluster {
         state.nodes.iter().map(|node| self.table.member(node.member)).collect()
     }
 
-    /// An action in words.
+    /// Describes an action.
     pub(crate) fn describe(&self, action: Action) -> String {
         let Action { at, stimulus } = action;
         match stimulus {
             InputKey::Deliver(key) => {
                 let Message { from, term, body, .. } = self.table.message(key);
-                format!("{} takes from {} in term {term}: {body:?}", at + 1, from.0)
+                format!("{} receives from {} in term {term}: {body:?}", at + 1, from.0)
             }
             other => format!("{}: {other:?}", at + 1),
         }
@@ -155,7 +155,8 @@ fn on_leader(state: &mut State, at: usize, member: &Member, scope: &Scope) -> Re
 
 /// Compares a member's committed entries with the ledger, or adds them to it.
 fn check_commits(state: &mut State, member: &Member) -> Result<(), Violated> {
-    let (log, commit) = (member.raft.log(), member.raft.commit());
+    let log = member.raft.log();
+    let commit = member.raft.commit();
     let within = log.term_at(commit).unwrap_or(0);
     for index in 1..=commit {
         let Some(entry) = log.get(index) else {
@@ -222,7 +223,7 @@ impl Model for Cluster {
             return;
         }
         let scope = &self.scope;
-        // Until a member has moved, it makes no difference which one does.
+        // In a symmetric initial state, it makes no difference which member moves first.
         let untouched = scope.is_symmetric()
             && state.nodes.iter().all(|node| node.inbox.is_empty())
             && self
@@ -231,7 +232,9 @@ impl Model for Cluster {
                 .all(|member| member.raft.term() == scope.first_term() && !member.raft.campaigns());
         for (at, node) in state.nodes.iter().enumerate() {
             let mut enable = |stimulus| actions.push(Action { at, stimulus });
-            node.inbox.iter().for_each(|key| enable(InputKey::Deliver(*key)));
+            for key in &node.inbox {
+                enable(InputKey::Deliver(*key));
+            }
             let member = self.table.member(node.member);
             if member.disk.is_busy() {
                 enable(InputKey::Sync);

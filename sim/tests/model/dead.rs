@@ -1,7 +1,7 @@
-//! Messages that can no longer make a difference, however often they arrive.
+//! Prunes messages that can no longer have an effect, however often they arrive.
 //!
-//! States that differ only in such messages count as one and are explored once. What the receiver
-//! holds in memory may be lost, so most of this depends on durable data.
+//! States that differ only in such messages count as one and are explored once. The receiver's
+//! volatile state may be lost, so most rules depend on durable data.
 
 use quorate_core::raft::{Body, Message};
 
@@ -30,7 +30,7 @@ pub(crate) fn is_dead(
         Body::Vote { pre: false, .. } => {
             is_stale || receiver.disk.hard.vote.is_some() && cannot_count(sender, term)
         }
-        // The receiver answers with its term, which may be news to the sender.
+        // The receiver responds with its term, which may be new to the sender.
         Body::Append { .. } | Body::Heartbeat { .. } => {
             is_stale && in_last_term(receiver) && cannot_count(sender, last_term)
         }

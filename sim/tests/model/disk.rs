@@ -1,4 +1,4 @@
-//! The disk of one member: what is durable, and what is being written.
+//! The disk of a member in the model checker: its durable state and its pending writes.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -7,7 +7,7 @@ use quorate_core::base::disk::Ticket;
 use quorate_core::base::id::LogId;
 use quorate_core::raft::{Entry, HardState, WriteBatch};
 
-/// Batches become durable one after the other, each as a whole. A crash loses the others.
+/// Batches become durable in order, each atomically. A crash loses the pending ones.
 #[derive(Clone, Debug)]
 pub(crate) struct Disk {
     /// The durable hard state.
@@ -57,7 +57,7 @@ impl Disk {
         Some(ticket)
     }
 
-    /// Loses the power.
+    /// Simulates a power loss.
     pub(crate) fn crash(&mut self) {
         self.writes.clear();
     }

@@ -1,5 +1,5 @@
-//! Deliberate faults, which show that each invariant can fail. The core has none of them: only its
-//! surroundings lie.
+//! Deliberate faults, which show that each invariant can fail. They are in the model's
+//! environment; the core is unchanged.
 
 /// One fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +18,6 @@ pub(crate) enum Fault {
     CountsTwice,
     /// The removal of a member also removes another one, at the leader only.
     RemovesTwo,
-    /// A message is delivered to a member that it is not for.
+    /// A message is delivered with the wrong addressee.
     Misdelivers,
 }

@@ -1,5 +1,5 @@
-//! The invariants: those of the simulator's oracles that concern Raft, with the same names. The
-//! simulator sees one run and has to remember it. Here the whole state is visible.
+//! The invariants of the model checker: the Raft oracles of the simulator, under the same names.
+//! The simulator must remember the history of one run; here the whole state is visible.
 
 use std::collections::BTreeSet;
 
@@ -21,13 +21,12 @@ pub(crate) const LEADER_COMPLETENESS: &str = "leader_completeness";
 pub(crate) const STATE_MACHINE_SAFETY: &str = "state_machine_safety";
 /// A committed entry is durable at a majority of the voters that count.
 pub(crate) const QUORUM_DURABILITY: &str = "quorum_durability";
-/// A member's disk backs what it says: the term in which it speaks, its vote, the entries that it
-/// acknowledges.
+/// A member's messages are backed by its disk: their term, its vote, the acknowledged entries.
 pub(crate) const DURABILITY: &str = "durability";
 /// No assertion of the core fails.
 pub(crate) const NO_PANIC: &str = "no_panic";
 
-/// A broken invariant and what broke it.
+/// The name of a violated invariant, and a description.
 pub(crate) type Violated = (&'static str, String);
 
 /// Checks a message that leaves a member with this disk.
@@ -38,7 +37,7 @@ pub(crate) fn durability(disk: &Disk, message: &Message) -> Result<(), Violated>
         let detail = format!("{what}, but {:?} and {last:?} are durable: {message:?}", disk.hard);
         Err((DURABILITY, detail))
     };
-    // These promise nothing: proposals on behalf of clients, and pre-votes and their answers.
+    // These promise nothing: forwarded proposals, pre-votes and pre-vote responses.
     if matches!(
         body,
         Body::Propose { .. } | Body::Vote { pre: true, .. } | Body::VoteResponse { pre: true, .. }
@@ -46,7 +45,7 @@ pub(crate) fn durability(disk: &Disk, message: &Message) -> Result<(), Violated>
         return Ok(());
     }
     if disk.hard.term < *term {
-        return fail("speaks in a term");
+        return fail("sends in a term");
     }
     // An entry of a later term may have replaced what was promised. The promise was kept at the
     // time.
@@ -62,7 +61,7 @@ pub(crate) fn durability(disk: &Disk, message: &Message) -> Result<(), Violated>
 
 /// Compares two logs.
 pub(crate) fn log_matching(one: &Member, other: &Member) -> Result<(), Violated> {
-    let (one, other) = (one.raft.log(), other.raft.log());
+    let [one, other] = [one, other].map(|member| member.raft.log());
     let both = one.last().index.min(other.last().index);
     let agreed = (1..=both).rev().find(|index| one.term_at(*index) == other.term_at(*index));
     for index in 1..=agreed.unwrap_or(0) {

@@ -1,10 +1,11 @@
-//! One member: the core's Raft, the core's rules on what waits for the disk, and a disk. As in a
-//! running node, the rest of the work follows each input, in the same order.
+//! A member in the model checker: the core's Raft, the core's rules on which messages wait for the
+//! disk, and a disk. After each input, it does its remaining work in the same order as a real node.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{Hash, Hasher};
 
 use bytes::Bytes;
+use quorate_core::base::disk::Ticket;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::rng::{Rng, RngStream};
@@ -21,8 +22,8 @@ use crate::invariant::{self, Violated};
 use crate::scope::{Scope, member_id};
 use crate::table::digest;
 
-/// Time stands still, and all timeouts are zero. So everything that waits for time is due at every
-/// tick, no leader is protected because it was heard recently, and instants carry no information.
+/// Time stands still, and all timeouts are zero. So every timer is due at every tick, recent
+/// contact with a leader prevents no election, and instants carry no information.
 const NOW: Instant = Instant::from_nanos(0);
 
 /// An input of a member.
@@ -31,7 +32,7 @@ pub(crate) enum Input {
     /// A message arrives.
     Deliver(Message),
     /// Time passes. A follower or candidate campaigns; a leader sends heartbeats and checks whether
-    /// a quorum still answers.
+    /// a quorum still responds.
     Tick,
     /// The member is told to campaign at once.
     Campaign,
@@ -41,7 +42,7 @@ pub(crate) enum Input {
     Change(MemberChange),
     /// The oldest write becomes durable.
     Sync,
-    /// The member loses its power, and starts again.
+    /// The member loses power, and restarts.
     Crash,
 }
 
@@ -51,11 +52,11 @@ pub(crate) struct Member {
     pub(crate) raft: Raft,
     pub(crate) disk: Disk,
     durability: Durability,
-    /// Members whose removal it has applied. It ignores them.
+    /// The peers whose removal the member has applied, and which it ignores.
     removed: BTreeSet<MemberId>,
 }
 
-/// On this network, the order and the number of messages that leave make no difference.
+/// In this network, the order and the multiplicity of held messages make no difference.
 impl Hash for Member {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { raft, disk, durability, removed } = self;
@@ -69,9 +70,9 @@ impl Hash for Member {
 #[derive(Clone, Debug)]
 pub(crate) struct Outcome {
     pub(crate) member: Member,
-    /// The messages that left.
+    /// The messages that were sent.
     pub(crate) sent: Vec<Message>,
-    /// The commit indexes that it reached, each with the voters that counted then.
+    /// The commit indexes that the member reached, each with the voters that counted then.
     pub(crate) commits: Vec<(u64, BTreeSet<MemberId>)>,
     /// The invariant that this member alone broke.
     pub(crate) violation: Option<Violated>,
@@ -93,9 +94,21 @@ impl Member {
         Self { raft, disk, durability: Durability::default(), removed: BTreeSet::new() }
     }
 
-    /// Whether it neither leads nor campaigns.
+    /// Whether the member neither leads nor campaigns.
     pub(crate) fn is_follower(&self) -> bool {
         !self.raft.leads() && !self.raft.campaigns()
+    }
+
+    /// Tells Raft that the writes up to `ticket` are durable.
+    fn report_durable(&mut self, ticket: Ticket) {
+        for batch in self.durability.ended(ticket) {
+            if let Some(hard) = batch.hard {
+                self.raft.hard_durable(NOW, hard);
+            }
+            if let Some(written) = batch.written {
+                self.raft.written(written);
+            }
+        }
     }
 
     /// The member after an input.
@@ -140,7 +153,8 @@ impl Outcome {
             }
             Input::Tick => member.raft.tick(NOW),
             Input::Campaign => {
-                let (to, term) = (member.raft.id(), member.raft.term());
+                let to = member.raft.id();
+                let term = member.raft.term();
                 let from = scope.first_voters().find(|id| *id != to).unwrap_or(to);
                 member.raft.step(NOW, Message { from, to, term, body: Body::TimeoutNow });
             }
@@ -159,10 +173,7 @@ impl Outcome {
     fn sync(&mut self, scope: &Scope) {
         let member = &mut self.member;
         let Some(ticket) = member.disk.sync() else { return };
-        for batch in member.durability.ended(ticket) {
-            batch.hard.into_iter().for_each(|hard| member.raft.hard_durable(NOW, hard));
-            batch.written.into_iter().for_each(|written| member.raft.written(written));
-        }
+        member.report_durable(ticket);
         if scope.fault == Some(Fault::CountsTwice) {
             self.count_twice(scope);
         }
@@ -170,7 +181,9 @@ impl Outcome {
 
     fn count_twice(&mut self, scope: &Scope) {
         let raft = &mut self.member.raft;
-        let (to, term, index) = (raft.id(), raft.term(), raft.log().durable());
+        let to = raft.id();
+        let term = raft.term();
+        let index = raft.log().durable();
         let Some(from) = scope.first_voters().find(|id| *id != to) else { return };
         let vote = Body::VoteResponse { pre: false, granted: true };
         raft.step(NOW, Message { from, to, term, body: vote });
@@ -197,8 +210,7 @@ impl Outcome {
         member.removed.clear();
     }
 
-    /// The work of a node when it wakes: it applies, feeds followers, writes, and sends what may
-    /// leave.
+    /// Does the work of a node that wakes: applies, replicates, writes, and sends what may be sent.
     fn wake(&mut self, scope: &Scope) {
         self.apply(scope);
         self.member.raft.flush();
@@ -208,13 +220,7 @@ impl Outcome {
             let hard = batch.hard_changed.then_some(batch.hard);
             durability.began(ticket, hard, batch.written);
             if scope.fault == Some(Fault::LyingDisk) {
-                for batch in durability.ended(ticket) {
-                    batch
-                        .hard
-                        .into_iter()
-                        .for_each(|hard| self.member.raft.hard_durable(NOW, hard));
-                    batch.written.into_iter().for_each(|written| self.member.raft.written(written));
-                }
+                self.member.report_durable(ticket);
                 self.record_commits();
             }
         }
@@ -242,8 +248,9 @@ impl Outcome {
             removed.insert(id);
             if scope.fault == Some(Fault::RemovesTwo) && raft.leads() {
                 let own_id = raft.id();
-                let other = scope.first_voters().find(|other| ![id, own_id].contains(other));
-                other.into_iter().for_each(|other| raft.change_conf(MemberChange::Remove(other)));
+                if let Some(other) = scope.first_voters().find(|it| ![id, own_id].contains(it)) {
+                    raft.change_conf(MemberChange::Remove(other));
+                }
             }
         }
         raft.change_conf(change);

@@ -1,4 +1,4 @@
-//! Scopes: how much one exploration covers.
+//! Scopes: the bounds of one exploration by the model checker.
 
 use quorate_core::base::id::MemberId;
 use quorate_core::raft::MemberChange;
@@ -19,16 +19,16 @@ pub(crate) struct Scope {
     pub(crate) pre_vote: bool,
     /// How many entries may be proposed to leaders, besides the no-op with which each begins.
     pub(crate) proposals: u8,
-    /// How many members may campaign: the first ones. The others vote and follow.
+    /// How many members may campaign: the first ones. The rest vote and follow.
     pub(crate) candidates: usize,
     /// A membership change that may be proposed to a leader, once.
     pub(crate) change: Option<MemberChange>,
-    /// Whether members may lose their power, at any time and any number of times.
+    /// Whether members may lose power, at any time and any number of times.
     pub(crate) crashes: bool,
     /// Whether writes take time. Otherwise everything is durable at once.
     pub(crate) slow_disk: bool,
     /// Whether time passes for leaders. They then send heartbeats, and step down if no quorum
-    /// answers.
+    /// responds.
     pub(crate) heartbeats: bool,
     /// The deliberate fault, if any.
     pub(crate) fault: Option<Fault>,
@@ -77,13 +77,11 @@ impl Scope {
             && self.change.is_none()
             && self.logs.iter().all(|log| *log == self.logs[0])
     }
-}
 
-impl Scope {
     /// Applies settings from a text: `NAME=VALUE`, separated by spaces.
     ///
     /// # Errors
-    /// What is wrong with the text.
+    /// The text is malformed, or names an unknown setting.
     pub(crate) fn set(&mut self, text: &str) -> Result<(), String> {
         for setting in text.split_whitespace() {
             let (name, value) =
@@ -101,7 +99,7 @@ impl Scope {
                 "add" => self.change = Some(MemberChange::AddVoter(MemberId(value.into()))),
                 "learn" => self.change = Some(MemberChange::AddLearner(MemberId(value.into()))),
                 "remove" => self.change = Some(MemberChange::Remove(MemberId(value.into()))),
-                _ => return Err(format!("{name} is no part of a scope")),
+                _ => return Err(format!("{name} is not a setting of a scope")),
             }
         }
         Ok(())

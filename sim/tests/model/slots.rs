@@ -1,4 +1,4 @@
-//! A list that grows while others read it, without locks for the readers.
+//! An append-only list with lock-free reads, for the tables of the model checker.
 
 use std::sync::OnceLock;
 
@@ -25,13 +25,13 @@ impl<T> Slots<T> {
         assert!(at < CHUNK * CHUNKS, "the scope is too large for the table");
         let fresh = || (0..CHUNK).map(|_| OnceLock::new()).collect();
         let chunk = self.chunks[at / CHUNK].get_or_init(fresh);
-        assert!(chunk[at % CHUNK].set(item).is_ok(), "each place is taken once");
+        assert!(chunk[at % CHUNK].set(item).is_ok(), "each slot is set once");
     }
 
     /// The item with this number, which must have been stored.
     pub(crate) fn get(&self, at: u32) -> &T {
         let at = at as usize;
         let chunk = self.chunks[at / CHUNK].get();
-        chunk.and_then(|chunk| chunk[at % CHUNK].get()).expect("the number was given out")
+        chunk.and_then(|chunk| chunk[at % CHUNK].get()).expect("the slot is set")
     }
 }

@@ -1,4 +1,4 @@
-//! Members and messages by number.
+//! Interns the member states, messages and transitions of the model checker.
 //!
 //! Most states of a cluster combine the same few states of its members. Each member state is kept
 //! once, and the result of each input is computed once. So a state of the cluster is only a few
@@ -44,7 +44,7 @@ pub(crate) enum InputKey {
 pub(crate) struct Transition {
     /// The member afterwards.
     pub(crate) member: Key,
-    /// The messages that left.
+    /// The messages that were sent.
     pub(crate) sent: Vec<(MemberId, Key)>,
     /// See [`Outcome::commits`](crate::member::Outcome::commits).
     pub(crate) commits: Vec<(u64, BTreeSet<MemberId>)>,
@@ -65,10 +65,10 @@ impl<T: Hash> Interner<T> {
     }
 
     /// The number of an item. Items with the same digest count as equal. With 64 bits and a million
-    /// items, the chance of any collision is one in ten million.
+    /// items, the probability of any collision is one in ten million.
     fn intern(&self, item: T) -> Key {
         let mut keys = lock(&self.keys);
-        let next = Key::try_from(keys.len()).expect("the table is smaller");
+        let next = Key::try_from(keys.len()).expect("the table fits in a key");
         *keys.entry(digest(&item)).or_insert_with(|| {
             self.items.put(next, item);
             next
@@ -135,7 +135,7 @@ impl Table {
         let key = cached.unwrap_or_else(|| {
             let transition = self.compute(member, input, scope);
             let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
-            let next = Key::try_from(cache.len()).expect("the table is smaller");
+            let next = Key::try_from(cache.len()).expect("the table fits in a key");
             *cache.entry(at).or_insert_with(|| {
                 self.transitions.put(next, transition);
                 next

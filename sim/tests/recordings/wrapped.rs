@@ -1,4 +1,4 @@
-//! A member with something around it that looks at its inputs and outputs.
+//! A [`Machine`] that runs a node inside a wrapper, which observes its inputs and outputs.
 
 use std::collections::BTreeSet;
 
@@ -14,13 +14,13 @@ use quorate_core::state::v2::store::{Command, StoreImage};
 use quorate_core::state::v3::keyspace;
 use sim::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
 
-/// What is around the member.
+/// Intercepts the inputs of a node.
 pub(super) trait NodeWrapper: Default {
-    /// Has the member handle an input.
+    /// Passes an input to the node.
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>);
 }
 
-/// The member with its wrap.
+/// A node and its wrapper.
 pub(super) struct WrappedNode<W>(Node, W);
 
 impl<W: NodeWrapper> Machine for WrappedNode<W> {

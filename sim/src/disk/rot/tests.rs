@@ -16,11 +16,13 @@ fn disk_with_log(entries: u64) -> Disk {
     disk_with_snapshots(entries, &[])
 }
 
-/// The same, with snapshots at these entries.
+/// Like [`disk_with_log`], with snapshots at the given indexes.
 fn disk_with_snapshots(entries: u64, snapshots: &[u64]) -> Disk {
-    let (mut disk, mut script) = (Disk::default(), DiskOps::default());
+    let mut disk = Disk::default();
+    let mut script = DiskOps::default();
     let owner = LogOwner { member: MemberId(1), cluster: ClusterId(2) };
-    let (hard, base) = (HardState::default(), LogId::default());
+    let hard = HardState::default();
+    let base = LogId::default();
     let mut wal = Wal::create(owner, 7, MIN_SEGMENT_BYTES, hard, base, &mut script);
     run(&mut disk, &mut script, |done, script| drop(wal.handle(done, script)));
     for index in 1..=entries {
@@ -47,11 +49,13 @@ fn run(disk: &mut Disk, script: &mut DiskOps, mut handle: impl FnMut(&OpResult, 
         if ops.is_empty() {
             return;
         }
-        ops.into_iter().filter_map(|op| disk.perform(op)).for_each(|done| handle(&done, script));
+        for done in ops.into_iter().filter_map(|op| disk.perform(op)) {
+            handle(&done, script);
+        }
     }
 }
 
-/// How many entries a start finds, unless it refuses the log.
+/// Recovers the log and returns its number of entries, or the reason why it is refused.
 fn recover(disk: &mut Disk) -> Result<usize, String> {
     let listing = disk.files().list("quorate/wal");
     let mut replay = WalReader::new(&listing).map_err(|e| e.message)?;
@@ -76,7 +80,8 @@ fn durable_len_covers_all_but_the_newest_batch() {
 #[test]
 fn recovery_refuses_corruption_of_durable_log_bytes() {
     let mut rng = SimRng::new(1, RngStream::Disk);
-    let (mut refused, mut harmless) = (0, 0);
+    let mut refused = 0;
+    let mut harmless = 0;
     for round in 0..400 {
         let entries = rng.between(2, 60);
         let mut disk = disk_with_log(entries);
@@ -107,7 +112,9 @@ fn start_is_refused_only_if_both_newest_snapshots_are_corrupt() {
     let refused = |hits: &[Rot]| {
         // The marks are in different segments.
         let mut disk = disk_with_snapshots(60, &[3, 20, 40]);
-        hits.iter().for_each(|rot| assert!(disk.files().corrupt(rot)));
+        for rot in hits {
+            assert!(disk.files().corrupt(rot));
+        }
         disk.files().may_refuse_start()
     };
     assert!(!refused(&[]));

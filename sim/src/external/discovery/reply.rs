@@ -1,4 +1,4 @@
-//! The answers of the service, in the JSON of the v2 API.
+//! The responses of the simulated discovery service, in the JSON of the v2 API.
 
 use bytes::Bytes;
 use quorate_core::base::http::CallResponse;
@@ -41,7 +41,7 @@ fn leaf(path: &str, value: &str, created: u64) -> Value {
     json!({ "key": path, "value": value, "modifiedIndex": created, "createdIndex": created })
 }
 
-/// One key, made at the index `created`.
+/// A response with one key, created at the index `created`.
 pub(super) fn node(
     status: u16,
     action: &str,
@@ -53,7 +53,7 @@ pub(super) fn node(
     json_response(status, index, &json!({ "action": action, "node": leaf(path, value, created) }))
 }
 
-/// A directory with keys: path, value and the index at which each was made.
+/// A directory listing. Each node is a path, a value and a creation index.
 pub(super) fn directory(path: &str, nodes: &[(String, String, u64)], index: u64) -> CallResponse {
     let nodes: Vec<Value> = nodes.iter().map(|(key, v, at)| leaf(key, v, *at)).collect();
     let mut node = json!({ "key": path, "dir": true, "modifiedIndex": 1, "createdIndex": 1 });

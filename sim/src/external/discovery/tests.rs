@@ -29,7 +29,7 @@ fn put(member: &str) -> Call {
 fn ready(served: Handled) -> CallResponse {
     match served {
         Handled::Ready(response, 0) => response,
-        other => panic!("not simply answered: {other:?}"),
+        other => panic!("expected an immediate response: {other:?}"),
     }
 }
 

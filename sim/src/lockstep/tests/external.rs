@@ -1,4 +1,4 @@
-//! Servers outside the cluster, as a process of this world reaches them.
+//! Tests of calls from the `lockstep` world to servers outside the cluster.
 
 use quorate_core::base::http::{Call, CallResponse, Method};
 use quorate_core::base::id::CallId;
@@ -13,7 +13,7 @@ use crate::options::Options;
 use crate::record::Recorder;
 use crate::scenario::Scenario;
 
-/// Lets time pass until a node gets the result of a call.
+/// Advances time until a node gets the result of a call.
 fn next_http_result(world: &mut World<Toy>) -> (CallId, Result<CallResponse, String>) {
     while let Some((time, event)) = world.queue.pop() {
         world.time = time;
@@ -27,7 +27,7 @@ fn next_http_result(world: &mut World<Toy>) -> (CallId, Result<CallResponse, Str
             _ => {}
         }
     }
-    panic!("nobody answers");
+    panic!("the call never completes");
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn discovery_service_is_reachable_by_name() {
     ] {
         world.discovery.set_fault(Some(fault));
         world.send_call(process, CallId(4), call(Method::Put, "/a?prevExist=false"));
-        // The poll gets a timeout too, although it was answered.
+        // The long poll gets a timeout too, although it has completed.
         let mut results = std::iter::repeat_with(|| next_http_result(&mut world));
         let last = results.find(|(number, _)| *number == CallId(4)).map(|(_, result)| result);
         assert_eq!(last.map(|result| result.map(|answer| answer.status)), Some(expected));

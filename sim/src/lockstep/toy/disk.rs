@@ -1,4 +1,4 @@
-//! The toy's start, and its file.
+//! The toy's startup and its log file.
 
 use quorate_core::base::disk::{Op, OpOutput, OpResult, Ticket};
 use quorate_core::base::id::ClusterId;
@@ -6,9 +6,7 @@ use quorate_core::base::note::Note;
 use quorate_core::interface::Output;
 use quorate_core::raft::Message;
 
-use super::{
-    BootPhase, FORGETS_VOTE, Role, SENDS_BEFORE_SYNC, TRUSTS_UNSYNCED_FILE, Toy, log, log_path,
-};
+use super::{BootPhase, FORGETS_VOTE, Role, SENDS_BEFORE_SYNC, TRUSTS_UNSYNCED_FILE, Toy, log};
 
 impl Toy {
     pub(super) fn begin_boot(&mut self) {
@@ -20,31 +18,31 @@ impl Toy {
     pub(super) fn boot_step(&mut self, done: OpResult, out: &mut Vec<Output>) {
         match (&self.boot, done.result) {
             (BootPhase::Listing, Ok(OpOutput::Entries(entries))) => {
-                let (file, ticket) = (self.disk_ops.file(), self.disk_ops.ticket());
+                let file = self.disk_ops.file();
+                let ticket = self.disk_ops.ticket();
                 self.file = file;
-                let path = log_path();
                 if entries.is_empty() {
-                    self.disk_ops.push(Op::Create { file, path });
+                    self.disk_ops.push(Op::Create { file, path: "log".into() });
                     self.disk_ops.push(Op::SyncDir { path: "".into(), ticket });
                     self.boot = BootPhase::Syncing(false);
                 } else {
-                    self.disk_ops.push(Op::Open { file, path: path.clone() });
-                    self.disk_ops.push(Op::Read { path, ticket });
+                    self.disk_ops.push(Op::Open { file, path: "log".into() });
+                    self.disk_ops.push(Op::Read { path: "log".into(), ticket });
                     self.boot = BootPhase::Reading;
                 }
             }
             (BootPhase::Reading, Ok(OpOutput::Bytes(bytes))) => {
                 (self.term, self.vote, self.entries, self.end) = log::replay(&bytes);
                 self.hard_written = (self.term, self.vote);
-                (self.durable, self.written) = (Self::last(self), Self::last(self));
+                self.durable = Self::last(self);
+                self.written = self.durable;
                 self.restored = self.durable;
-                let (file, ticket) = (self.file, self.disk_ops.ticket());
+                let ticket = self.disk_ops.ticket();
                 if self.fault == TRUSTS_UNSYNCED_FILE {
-                    self.finish_boot(true, out);
-                    return;
+                    return self.finish_boot(true, out);
                 }
-                self.disk_ops.push(Op::Truncate { file, len: self.end });
-                self.disk_ops.push(Op::Sync { file, ticket });
+                self.disk_ops.push(Op::Truncate { file: self.file, len: self.end });
+                self.disk_ops.push(Op::Sync { file: self.file, ticket });
                 let ticket = self.disk_ops.ticket();
                 self.disk_ops.push(Op::SyncDir { path: "".into(), ticket });
                 self.boot = BootPhase::Syncing(true);
@@ -74,7 +72,7 @@ impl Toy {
         self.reset_election();
     }
 
-    /// Writes what is new. The messages since the last write wait until it is durable.
+    /// Writes the new state and entries. Pending messages wait until that write is durable.
     pub(super) fn flush(&mut self, out: &mut Vec<Output>) {
         let mut bytes = Vec::new();
         if self.hard_written != (self.term, self.vote) {
@@ -89,10 +87,11 @@ impl Toy {
         self.written = Self::last(self);
         let messages = std::mem::take(&mut self.messages);
         if !bytes.is_empty() {
-            let (at, file, ticket) = (self.end, self.file, self.disk_ops.ticket());
-            self.end += bytes.len() as u64;
-            self.disk_ops.push(Op::Write { file, at, bytes: bytes.into() });
-            self.disk_ops.push(Op::Sync { file, ticket });
+            let ticket = self.disk_ops.ticket();
+            let len = bytes.len() as u64;
+            self.disk_ops.push(Op::Write { file: self.file, at: self.end, bytes: bytes.into() });
+            self.disk_ops.push(Op::Sync { file: self.file, ticket });
+            self.end += len;
             self.syncs.push((ticket, self.written, Vec::new()));
         }
         match self.syncs.last_mut() {

@@ -1,23 +1,24 @@
-//! The toy's Raft.
+//! The toy's Raft: elections and log replication.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::note::Note;
+use quorate_core::base::time::Duration;
 use quorate_core::interface::Output;
 use quorate_core::raft::{Body, Entry, EntryKind, Message};
 
 use super::{
     COMMITS_ALONE, IGNORES_GAPS, LEADS_WITHOUT_MAJORITY, NEVER_CAMPAIGNS_AGAIN, Progress,
-    RENUMBERS_ENTRIES, Role, Toy, VOTES_FOR_SHORT_LOGS, VOTES_TWICE, after,
+    RENUMBERS_ENTRIES, Role, Toy, VOTES_FOR_SHORT_LOGS, VOTES_TWICE,
 };
 
 impl Toy {
     pub(super) fn reset_election(&mut self) {
         let timeout = self.config.election_timeout.as_nanos() as u64;
         let wait = timeout + self.random(timeout);
-        self.election_at = after(self.now, wait);
+        self.election_at = self.now + Duration::from_nanos(wait);
     }
 
     fn send(&mut self, to: MemberId, body: Body) {
@@ -29,8 +30,7 @@ impl Toy {
             let position = (Self::last(self), self.commit);
             let due = self.now >= self.heartbeat_at;
             if due {
-                let interval = self.config.heartbeat_interval.as_nanos() as u64;
-                self.heartbeat_at = after(self.now, interval);
+                self.heartbeat_at = self.now + self.config.heartbeat_interval;
             }
             if due || self.sent != position {
                 self.sent = position;
@@ -49,11 +49,12 @@ impl Toy {
             return;
         }
         self.term += 1;
-        (self.vote, self.leader) = (self.id, MemberId(0));
+        self.vote = self.id;
+        self.leader = MemberId(0);
         self.role = Role::Candidate(vec![self.id]);
-        let (last, pre, transfer) = (self.log_id(Self::last(self)), false, false);
+        let last = self.log_id(Self::last(self));
         for to in self.others.clone() {
-            self.send(to.id, Body::Vote { pre, last, transfer });
+            self.send(to.id, Body::Vote { pre: false, last, transfer: false });
         }
         if self.fault == LEADS_WITHOUT_MAJORITY {
             self.become_leader(out);
@@ -74,7 +75,8 @@ impl Toy {
 
     fn become_follower(&mut self, term: u64, leader: MemberId, out: &mut Vec<Output>) {
         if term > self.term {
-            (self.term, self.vote) = (term, MemberId(0));
+            self.term = term;
+            self.vote = MemberId(0);
         } else if leader == self.leader && matches!(self.role, Role::Follower) {
             return;
         }
@@ -89,18 +91,12 @@ impl Toy {
 
     pub(super) fn propose(&mut self, entries: Vec<Entry>) {
         if matches!(self.role, Role::Leader(_)) {
-            for mut entry in entries {
-                (entry.term, entry.index) = (self.term, Self::last(self) + 1);
-                self.entries.push(entry);
+            for entry in entries {
+                self.entries.push(Entry { term: self.term, index: Self::last(self) + 1, ..entry });
             }
         } else if self.leader.0 != 0 {
-            let message = Message {
-                from: self.id,
-                to: self.leader,
-                term: 0,
-                body: Body::Propose { entries },
-            };
-            self.messages.push(message);
+            let body = Body::Propose { entries };
+            self.messages.push(Message { from: self.id, to: self.leader, term: 0, body });
         }
     }
 
@@ -218,7 +214,7 @@ impl Toy {
         self.advance_commit(out);
     }
 
-    /// Commits what a majority holds, if its last entry has the current term.
+    /// Commits the entries that a majority holds, if the last of them has the current term.
     pub(super) fn advance_commit(&mut self, out: &mut Vec<Output>) {
         let Role::Leader(all) = &self.role else { return };
         let mut matched: Vec<u64> = all.values().map(|p| p.matched).collect();

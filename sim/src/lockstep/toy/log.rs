@@ -7,24 +7,13 @@ use quorate_core::state::v2::store::{Command, Expiry};
 
 use quorate_core::base::digest::Digest;
 
-fn put_bytes(data: &mut Vec<u8>, bytes: &[u8]) {
-    data.extend((bytes.len() as u64).to_le_bytes());
-    data.extend(bytes);
-}
-
-fn take<'a>(data: &mut &'a [u8], len: usize) -> Option<&'a [u8]> {
-    let (head, rest) = data.split_at_checked(len)?;
-    *data = rest;
-    Some(head)
-}
-
 fn read_u64(data: &mut &[u8]) -> Option<u64> {
-    take(data, 8).map(|b| u64::from_le_bytes(b.try_into().unwrap_or_default()))
+    data.split_off(..8)?.try_into().ok().map(u64::from_le_bytes)
 }
 
 fn read_bytes<'a>(data: &mut &'a [u8]) -> Option<&'a [u8]> {
     let len = read_u64(data)?;
-    take(data, usize::try_from(len).ok()?)
+    data.split_off(..usize::try_from(len).ok()?)
 }
 
 /// The entry of a request. It leaves out directories and expiry, which the toy does not have.
@@ -48,7 +37,8 @@ pub(super) fn write_record(file: &mut Vec<u8>, term: u64, index: u64, data: &[u8
     let start = file.len();
     file.extend(term.to_le_bytes());
     file.extend(index.to_le_bytes());
-    put_bytes(file, data);
+    file.extend((data.len() as u64).to_le_bytes());
+    file.extend(data);
     let mut digest = Digest::default();
     digest.add_bytes(&file[start..]);
     file.extend(digest.value().to_le_bytes());
@@ -56,11 +46,12 @@ pub(super) fn write_record(file: &mut Vec<u8>, term: u64, index: u64, data: &[u8
 
 /// The content of a file up to the first incomplete record: term, vote, entries and length.
 pub(super) fn replay(file: &[u8]) -> (u64, MemberId, Vec<Entry>, u64) {
-    let (mut term, mut vote, mut entries, mut end) = (0, MemberId(0), Vec::<Entry>::new(), 0);
+    let mut term = 0;
+    let mut vote = MemberId(0);
+    let mut entries = Vec::new();
     let mut rest = file;
     while let Some((at, index, data, len)) = read_record(rest) {
         rest = &rest[len..];
-        end += len as u64;
         if index == 0 {
             term = at;
             vote = MemberId(read_u64(&mut &*data).unwrap_or(0));
@@ -70,12 +61,13 @@ pub(super) fn replay(file: &[u8]) -> (u64, MemberId, Vec<Entry>, u64) {
             entries.push(Entry { term: at, index, kind: EntryKind::Normal, data });
         }
     }
-    (term, vote, entries, end)
+    (term, vote, entries, (file.len() - rest.len()) as u64)
 }
 
 fn read_record(file: &[u8]) -> Option<(u64, u64, &[u8], usize)> {
     let mut rest = file;
-    let (term, index) = (read_u64(&mut rest)?, read_u64(&mut rest)?);
+    let term = read_u64(&mut rest)?;
+    let index = read_u64(&mut rest)?;
     let data = read_bytes(&mut rest)?;
     let len = file.len() - rest.len();
     let mut digest = Digest::default();

@@ -1,7 +1,7 @@
-//! Calls that take several steps, as the driver carries them out.
+//! Multi-step v3 calls, such as locks, executed as the driver executes them.
 //!
-//! A call outlives its client's patience: the member notices only later that the client is gone. By
-//! then, the client may have repeated the call elsewhere.
+//! A call outlives its client's timeout: the member notices only later that the client is gone. By
+//! then, the client may have retried the call at another member.
 
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, begin};
 use quorate_core::api::v3::{self as api, Caller, V3Settings};
@@ -19,7 +19,7 @@ pub(in crate::lockstep) struct PendingCall {
     next: Continuation,
 }
 
-/// Where a call runs, and for which request of which client.
+/// The process that runs a call, and the client request that it serves.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CallOrigin {
     pub(super) process: Process,
@@ -73,7 +73,8 @@ impl<M: Machine> World<M> {
         else {
             return self.finish_later_v3(client, seq, Outcome::Refused(None));
         };
-        let (settings, caller) = (&V3Settings::default(), &Caller::default());
+        let settings = &V3Settings::default();
+        let caller = &Caller::default();
         match step(CallContext { view: &view, settings, needs_leader: false, chance: 0, caller }) {
             CallStep::Done(Ok(response)) => {
                 self.finish_later_v3(client, seq, Outcome::Answered(Box::new(response)));

@@ -1,7 +1,7 @@
-//! Watchers of the v3 API. Each follows the views of one member, as fast as it likes. When the process
-//! ends, or at will, it goes on at another member, from the revision after the last that it has.
+//! The v3 watchers of the `lockstep` world. Each follows the views of one member at a random pace.
+//! When that process exits, or at random, it resumes at another member from its next revision.
 //!
-//! Each stream has a second watch, of all keys, and is asked for its progress now and then.
+//! Each stream also has a watch on all keys, and sometimes requests a progress notification.
 
 use bytes::Bytes;
 use quorate_core::proto::ResponseHeader;
@@ -12,16 +12,15 @@ use super::{Event, MS, Machine, V3Event, World};
 use crate::lockstep::event::Process;
 use crate::workload::v3::WATCH_RANGES;
 
-/// One watcher.
 #[derive(Debug, Default)]
 pub(super) struct Watcher {
     request: WatchCreateRequest,
-    /// The process that it follows, and the state of its stream there.
+    /// The process that the watcher follows, and the state of its stream there.
     attached: Option<(Process, WatchStream)>,
 }
 
 impl<M: Machine> World<M> {
-    /// Gives a watcher some messages. If it follows no process, it chooses one.
+    /// Delivers some messages to a watcher, or attaches it to a process if it has none.
     pub(super) fn poll_watcher(&mut self, number: usize) {
         let delay = self.v3.rng.exp_delay(self.options.think_mean_ms * MS);
         self.queue.push(self.time + delay, Event::V3(V3Event::PollWatcher(number)));
@@ -56,7 +55,7 @@ impl<M: Machine> World<M> {
                 range_end: Bytes::from(range_end),
                 start_revision: (request.start_revision - rewind).max(0),
                 prev_kv: rng.coin(),
-                // Writes, or deletions.
+                // Filter out nothing, puts, or deletes.
                 filters: [vec![], vec![], vec![0], vec![1]][rng.index(4)].clone(),
                 ..WatchCreateRequest::default()
             };
@@ -64,15 +63,16 @@ impl<M: Machine> World<M> {
         self.oracles.v3().on_watch_begin(number, request, &view.keys);
         let mut stream = WatchStream::new();
         stream.create(&view.keys, request);
-        let (key, range_end) = (Bytes::from("\0"), Bytes::from("\0"));
-        stream.create(&view.keys, &WatchCreateRequest { key, range_end, ..Default::default() });
+        let all = Bytes::from("\0");
+        let all = WatchCreateRequest { key: all.clone(), range_end: all, ..Default::default() };
+        stream.create(&view.keys, &all);
         if request.start_revision == 0 {
             request.start_revision = view.keys.revision() + 1;
         }
         self.v3.watchers[number].attached = Some((process, stream));
     }
 
-    /// Gives a watcher at most so many messages. Returns whether the watch goes on.
+    /// Delivers at most `limit` messages to a watcher. Returns whether the watch continues.
     fn drain_watch(
         &mut self,
         number: usize,
@@ -113,7 +113,7 @@ impl<M: Machine> World<M> {
         true
     }
 
-    /// Gives all watchers everything that they lack.
+    /// Delivers all outstanding messages to all watchers.
     pub(super) fn drain_all_watches(&mut self) {
         for number in 0..self.v3.watchers.len() {
             if let Some((process, mut stream)) = self.v3.watchers[number].attached.take() {

@@ -18,7 +18,8 @@ const fn id(number: usize) -> MemberId {
 fn first_log() -> FakeNode {
     let mut member = FakeNode::default();
     for node in 0..3 {
-        let (kind, context) = (ConfChangeKind::AddNode, bytes::Bytes::new());
+        let kind = ConfChangeKind::AddNode;
+        let context = bytes::Bytes::new();
         let change = ConfChange { id: 0, kind, node: id(node), context };
         member.push(1, EntryKind::ConfChange, change.encode());
     }
@@ -30,17 +31,18 @@ fn booted() -> Bootstrap {
     let mut bootstrap = Bootstrap::new(3);
     for node in 0..3 {
         bootstrap.on_start(node);
-        assert_eq!(bootstrap.on_boot(node, (id(node), CLUSTER), false), Ok(()));
+        assert_eq!(bootstrap.on_boot(node, id(node), CLUSTER, false), Ok(()));
     }
     bootstrap
 }
 
-/// Another member tells node 0 whether it has formed, and whether it lists node 0 as started.
+/// A peer tells node 0 whether it has formed, and whether it lists node 0 as started.
 fn reply(bootstrap: &mut Bootstrap, by: usize, cluster: ClusterId, formed: bool, started: bool) {
     let members = (0..3).map(|node| {
         let here = if node == 0 && started { vec!["http://n0:2379".to_owned()] } else { vec![] };
-        let (id, name, peer_urls) = (id(node), String::new(), Vec::new());
-        (id, Member { id, name, peer_urls, client_urls: here, learner: false })
+        let id = id(node);
+        let peer_urls = Vec::new();
+        (id, Member { id, name: String::new(), peer_urls, client_urls: here, learner: false })
     });
     let members = members.collect();
     let view = View {
@@ -66,7 +68,7 @@ fn forming_without_all_replies_is_detected() {
     let mut bootstrap = booted();
     reply(&mut bootstrap, 1, CLUSTER, false, false);
     reply(&mut bootstrap, 2, ClusterId(8), false, false);
-    assert!(form(&mut bootstrap).is_err(), "one has another list");
+    assert!(form(&mut bootstrap).is_err(), "node 2 has another list");
     let mut bootstrap = booted();
     reply(&mut bootstrap, 1, CLUSTER, false, false);
     reply(&mut bootstrap, 2, CLUSTER, false, false);
@@ -79,7 +81,7 @@ fn second_cluster_is_detected_while_a_member_has_data() {
     reply(&mut bootstrap, 1, CLUSTER, false, false);
     reply(&mut bootstrap, 2, CLUSTER, false, false);
     assert_eq!(form(&mut bootstrap), Ok(()));
-    // Node 1 starts again while node 0 has data, and does not hear of that.
+    // Node 1 restarts while node 0 has data, and does not learn of that.
     bootstrap.on_start(1);
     assert!(bootstrap.on_formed(1, &first_log()).is_err());
 }
@@ -88,7 +90,7 @@ fn second_cluster_is_detected_while_a_member_has_data() {
 fn late_starter_needs_all_replies_and_no_earlier_refusal() {
     let mut bootstrap = booted();
     reply(&mut bootstrap, 1, CLUSTER, true, false);
-    assert!(form(&mut bootstrap).is_err(), "the other may know it");
+    assert!(form(&mut bootstrap).is_err(), "node 2 may know that node 0 has started");
     for formed in [false, true] {
         let mut bootstrap = booted();
         reply(&mut bootstrap, 1, CLUSTER, true, false);
@@ -118,11 +120,11 @@ fn fresh_start_on_existing_data_is_detected() {
     reply(&mut bootstrap, 2, CLUSTER, true, false);
     assert_eq!(form(&mut bootstrap), Ok(()));
     bootstrap.on_start(0);
-    assert_eq!(bootstrap.on_boot(0, (id(0), CLUSTER), true), Ok(()));
+    assert_eq!(bootstrap.on_boot(0, id(0), CLUSTER, true), Ok(()));
     bootstrap.on_start(0);
-    assert!(bootstrap.on_boot(0, (id(0), CLUSTER), false).is_err());
+    assert!(bootstrap.on_boot(0, id(0), CLUSTER, false).is_err());
     bootstrap.on_replace(0);
-    assert_eq!(bootstrap.on_boot(0, (id(0), CLUSTER), false), Ok(()));
+    assert_eq!(bootstrap.on_boot(0, id(0), CLUSTER, false), Ok(()));
 }
 
 #[test]
@@ -137,13 +139,13 @@ fn refusal_without_message_or_hint_is_detected() {
     assert_eq!(bootstrap.on_halt(0, &Exit::Stopped { lines: Vec::new() }), Ok(()));
 }
 
-/// Node 0 joins, as a learner or a voter. It asked when `committed` was the last committed index.
-/// Each pair in `by` is a member that answered, and the index up to which that one had applied.
+/// Node 0 joins, as a learner or a voter. `committed` was the commit index when it sent its
+/// requests. Each pair in `by` is a peer that responded, and that peer's applied index.
 fn join(learner: bool, committed: u64, by: &[(usize, u64)]) -> Result<(), Violation> {
     join_after(by.len(), learner, committed, by)
 }
 
-/// The same, but node 0 decided after the first `replies` answers.
+/// Like [`join`], but node 0 decided after the first `replies` responses.
 fn join_after(
     replies: usize,
     learner: bool,
@@ -166,9 +168,14 @@ fn join_after(
         }
         let call = CallId(*other as u64);
         bootstrap.on_members_call(0, call, committed);
-        let (member, cluster_id) = (Some(id(*other)), Some(CLUSTER));
-        let (formed, applied, cluster) = (true, *applied, Arc::clone(&cluster));
-        let view = View { member, cluster_id, formed, applied, cluster, ..View::new([]) };
+        let view = View {
+            member: Some(id(*other)),
+            cluster_id: Some(CLUSTER),
+            formed: true,
+            applied: *applied,
+            cluster: Arc::clone(&cluster),
+            ..View::new([])
+        };
         bootstrap.on_members_reply(0, call, &view);
         bootstrap.on_call_end(0, call, true);
     }

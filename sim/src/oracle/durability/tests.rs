@@ -8,7 +8,9 @@ const OWN_ID: MemberId = MemberId(1);
 /// A follower in term 2, with entries of these terms.
 fn member(terms: &[u64]) -> FakeNode {
     let mut member = FakeNode::default();
-    terms.iter().for_each(|term| member.push(*term, EntryKind::Normal, ""));
+    for term in terms {
+        member.push(*term, EntryKind::Normal, "");
+    }
     member.status.term = 2;
     member
 }
@@ -45,7 +47,7 @@ fn acknowledged_entry_may_be_dropped_only_in_a_later_term() {
         let handled = oracle.on_handled(0, &overwritten);
         assert_eq!(handled.is_ok(), is_valid, "{term}: {handled:?}");
     }
-    // Then a restart may show either.
+    // After that, a restart may find the old or the new entry.
     for found in [&[1, 2][..], &[1, 3], &[1]] {
         let mut oracle = after_ack(&[1, 2]);
         let mut overwritten = member(&[1, 3]);

@@ -1,5 +1,5 @@
-//! The same checks by stateright's tester. It cannot order operations by store index, so the
-//! indexes are part of the register's answers.
+//! A reference checker built on stateright's tester. It cannot order operations by store index, so
+//! the indexes are part of the register's results.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +11,8 @@ use super::{Operation, RegOp, RegRet};
 #[derive(Clone)]
 struct Reference {
     value: u64,
-    /// The indexes that the last change may have. None is above `MAX_INDEX`: no history here has that
-    /// many changes, or an answer with so high an index.
+    /// The indexes that the last change may have. None is above `MAX_INDEX`: no test history has
+    /// that many changes, or a result with so high an index.
     modified: BTreeSet<u64>,
     /// The lowest index that the store may have reached.
     index: u64,
@@ -25,20 +25,9 @@ impl Reference {
         Self { value: 0, modified: BTreeSet::from([0]), index: 0 }
     }
 
-    /// The value that the operation would write.
-    const fn new_value(ask: RegOp) -> u64 {
-        match ask {
-            RegOp::Set(value)
-            | RegOp::Create(value)
-            | RegOp::SwapValue(_, value)
-            | RegOp::SwapIndex(_, value) => value,
-            RegOp::Read | RegOp::Delete => 0,
-        }
-    }
-
     /// Whether the operation may change the value. Narrows the indexes of the last change to fit.
-    fn may_write(&mut self, ask: RegOp) -> bool {
-        match ask {
+    fn may_write(&mut self, op: RegOp) -> bool {
+        match op {
             RegOp::Read => false,
             RegOp::Set(_) => true,
             RegOp::Create(_) => self.value == 0,
@@ -49,10 +38,10 @@ impl Reference {
     }
 
     /// Whether the operation may leave the value. Narrows the indexes of the last change to fit.
-    fn may_fail(&mut self, ask: RegOp) -> bool {
-        match ask {
+    fn may_fail(&mut self, op: RegOp) -> bool {
+        match op {
             RegOp::SwapIndex(index, _) => self.value == 0 || self.retain_indexes(|i| i != index),
-            _ => !self.may_write(ask),
+            _ => !self.may_write(op),
         }
     }
 
@@ -68,11 +57,11 @@ impl SequentialSpec for Reference {
     type Op = RegOp;
     type Ret = RegRet;
 
-    /// An operation of unknown outcome takes effect if it can. Nobody sees its answer.
-    fn invoke(&mut self, ask: &RegOp) -> RegRet {
-        if self.clone().may_write(*ask) {
-            self.may_write(*ask);
-            self.value = Self::new_value(*ask);
+    /// An operation with an unknown outcome takes effect if it can. Its result is never checked.
+    fn invoke(&mut self, op: &RegOp) -> RegRet {
+        if self.clone().may_write(*op) {
+            self.may_write(*op);
+            self.value = op.value().unwrap_or(0);
             self.index += 1;
             let indexes = self.index..=MAX_INDEX;
             self.modified = if self.value == 0 { BTreeSet::from([0]) } else { indexes.collect() };
@@ -80,25 +69,25 @@ impl SequentialSpec for Reference {
         RegRet::Refused { at: self.index }
     }
 
-    fn is_valid_step(&mut self, ask: &RegOp, ret: &RegRet) -> bool {
+    fn is_valid_step(&mut self, op: &RegOp, ret: &RegRet) -> bool {
         match *ret {
             RegRet::Found { value, modified, at } => {
                 let fits = self.value == value && self.retain_indexes(|i| i == modified && i <= at);
-                let valid = *ask == RegOp::Read && fits && at >= self.index;
+                let valid = *op == RegOp::Read && fits && at >= self.index;
                 self.index = at;
                 valid
             }
             RegRet::Done { at, before } => {
                 let fits = before.is_none_or(|before| before == self.value);
-                let valid = self.may_write(*ask) && fits && at > self.index;
-                self.value = Self::new_value(*ask);
+                let valid = self.may_write(*op) && fits && at > self.index;
+                self.value = op.value().unwrap_or(0);
                 self.modified = BTreeSet::from([if self.value == 0 { 0 } else { at }]);
                 self.index = at;
                 valid
             }
             RegRet::Refused { at } => {
                 let valid =
-                    self.may_fail(*ask) && self.retain_indexes(|i| i <= at) && at >= self.index;
+                    self.may_fail(*op) && self.retain_indexes(|i| i <= at) && at >= self.index;
                 self.index = at;
                 valid
             }
@@ -119,9 +108,9 @@ pub(super) fn is_linearizable(history: &[Operation]) -> bool {
         // Each operation is a thread of its own, so one that never returns blocks no other.
         let result = match history[at].returned {
             Some((_, ret)) if returned => tester.on_return(at, ret),
-            _ => tester.on_invoke(at, history[at].ask),
+            _ => tester.on_invoke(at, history[at].op),
         };
-        assert!(result.is_ok(), "each operation is called once, and returns once behind that");
+        assert!(result.is_ok(), "each operation is called once, and then returns at most once");
     }
     tester.is_consistent()
 }

@@ -4,12 +4,12 @@ use super::{Operation, RegOp, RegRet, Register, Verdict, check, reference};
 
 const BUDGET: usize = 100_000;
 
-fn op(called: u64, returned: u64, ask: RegOp, result: RegRet) -> Operation {
-    Operation { called, returned: Some((returned, result)), ask }
+fn op(called: u64, returned: u64, op: RegOp, result: RegRet) -> Operation {
+    Operation { called, returned: Some((returned, result)), op }
 }
 
-fn unknown(called: u64, ask: RegOp) -> Operation {
-    Operation { called, returned: None, ask }
+fn unknown(called: u64, op: RegOp) -> Operation {
+    Operation { called, returned: None, op }
 }
 
 const fn found(value: u64, modified: u64, at: u64) -> RegRet {
@@ -89,7 +89,7 @@ fn long_history_with_unknown_writes_fits_the_budget() {
     assert_eq!(check(&history, BUDGET), Verdict::Linearizable);
 }
 
-/// Tries every order of every subset that holds all answered operations.
+/// Tries every order of every subset that contains all completed operations.
 fn brute_force(history: &[Operation], used: &mut Vec<bool>, register: &Register) -> bool {
     let open =
         |used: &[bool]| (0..history.len()).any(|i| !used[i] && history[i].returned.is_some());
@@ -120,7 +120,7 @@ fn steps(register: &Register, operation: &Operation) -> Vec<Register> {
     if operation.returned.is_some() {
         return register.step(operation).into_iter().collect();
     }
-    // No answer in a test has a higher index.
+    // No result in a test has a higher index.
     let indexes = register.min_index + 1..=register.min_index.max(6) + 1;
     let at = |at| Operation {
         returned: Some((u64::MAX, RegRet::Done { at, before: None })),
@@ -129,9 +129,10 @@ fn steps(register: &Register, operation: &Operation) -> Vec<Register> {
     indexes.filter_map(|index| register.step(&at(index))).collect()
 }
 
-/// An operation of a history of at most `MAX_OPS`. `with_unique_values` later gives each write its value.
+/// An operation of a history of at most `MAX_OPS`. `with_unique_values` later gives each write its
+/// value.
 fn operation() -> impl Strategy<Value = Operation> {
-    let ask = prop_oneof![
+    let op = prop_oneof![
         Just(RegOp::Read),
         Just(RegOp::Set(0)),
         Just(RegOp::Create(0)),
@@ -139,17 +140,17 @@ fn operation() -> impl Strategy<Value = Operation> {
         (1u64..6).prop_map(|index| RegOp::SwapIndex(index, 0)),
         Just(RegOp::Delete),
     ];
-    (ask, 0u64..12, 1u64..8, 0u8..6, 0..=MAX_OPS, 0u64..6, 0u64..6).prop_map(
-        |(ask, called, length, kind, value, index, at)| {
+    (op, 0u64..12, 1u64..8, 0u8..6, 0..=MAX_OPS, 0u64..6, 0u64..6).prop_map(
+        |(op, called, length, kind, value, index, at)| {
             let modified = if value == 0 { 0 } else { index };
-            let result = match (ask, kind) {
+            let result = match (op, kind) {
                 (_, 0) => None,
                 (RegOp::Read, _) => Some(found(value, modified, at)),
                 (_, 1) => Some(RegRet::Refused { at }),
                 (_, 2) => Some(RegRet::Done { at, before: Some(value) }),
                 _ => Some(done(at)),
             };
-            Operation { called, returned: result.map(|a| (called + length, a)), ask }
+            Operation { called, returned: result.map(|a| (called + length, a)), op }
         },
     )
 }
@@ -160,20 +161,20 @@ const MAX_OPS: u64 = 6;
 fn with_unique_values(history: Vec<Operation>) -> Vec<Operation> {
     let with = |(number, o): (usize, Operation)| {
         let value = number as u64 + 1;
-        let ask = match o.ask {
+        let op = match o.op {
             RegOp::Set(_) => RegOp::Set(value),
             RegOp::Create(_) => RegOp::Create(value),
             RegOp::SwapValue(old, _) => RegOp::SwapValue(old, value),
             RegOp::SwapIndex(index, _) => RegOp::SwapIndex(index, value),
             other => other,
         };
-        Operation { ask, ..o }
+        Operation { op, ..o }
     };
     history.into_iter().enumerate().map(with).collect()
 }
 
-/// The answers of a real register. The operations take effect one after the other, each at a random
-/// moment between its call and its answer.
+/// Runs the operations on a real register. They take effect one after the other, each at a random
+/// moment between its call and its return.
 fn execute(ops: Vec<(Operation, u64)>) -> Vec<Operation> {
     let mut order: Vec<(u64, Operation)> = ops
         .into_iter()
@@ -182,10 +183,12 @@ fn execute(ops: Vec<(Operation, u64)>) -> Vec<Operation> {
     order.sort_by_key(|o| o.0);
     let moments: Vec<u64> = order.iter().map(|o| o.0).collect();
     let operations = with_unique_values(order.into_iter().map(|o| o.1).collect());
-    let (mut value, mut modified, mut index) = (0u64, 0u64, 0u64);
+    let mut value = 0u64;
+    let mut modified = 0u64;
+    let mut index = 0u64;
     let mut history = Vec::new();
     for (when, o) in moments.into_iter().zip(operations) {
-        let new = match o.ask {
+        let new = match o.op {
             RegOp::Read => None,
             RegOp::Set(v) => Some(v),
             RegOp::Create(v) => (value == 0).then_some(v),
@@ -198,7 +201,7 @@ fn execute(ops: Vec<(Operation, u64)>) -> Vec<Operation> {
             let before = Some(std::mem::replace(&mut value, new));
             modified = index;
             RegRet::Done { at: index, before }
-        } else if o.ask == RegOp::Read {
+        } else if o.op == RegOp::Read {
             found(value, if value == 0 { 0 } else { modified }, index)
         } else {
             RegRet::Refused { at: index }
@@ -213,8 +216,8 @@ fn execute(ops: Vec<(Operation, u64)>) -> Vec<Operation> {
 fn assert_agreement(history: &[Operation]) -> Result<(), TestCaseError> {
     let found = check(history, BUDGET) == Verdict::Linearizable;
     let order = brute_force(history, &mut vec![false; history.len()], &Register::absent());
-    prop_assert_eq!(found, order, "trying every order says otherwise");
-    prop_assert_eq!(found, reference::is_linearizable(history), "stateright says otherwise");
+    prop_assert_eq!(found, order, "brute force disagrees");
+    prop_assert_eq!(found, reference::is_linearizable(history), "stateright disagrees");
     Ok(())
 }
 
@@ -256,7 +259,7 @@ proptest! {
         prop_assert!(reference::is_linearizable(&execute(ops)));
     }
 
-    /// Changes one answer of a real register. The checker must still agree with trying every order.
+    /// Changes one result of a real register. The checker must still agree with brute force.
     /// Most of these histories are subtle violations.
     #[test]
     fn checker_agrees_with_brute_force_when_one_result_is_wrong(

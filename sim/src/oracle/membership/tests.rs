@@ -19,13 +19,16 @@ fn change(kind: ConfChangeKind, node: u64) -> bytes::Bytes {
 
 /// Members 1 to 4 are in the configuration. Node 0 is member 1, and has applied that.
 fn cluster() -> (Membership, ConfigHistory, FakeNode) {
-    let (mut membership, mut configs, mut member) =
-        (Membership::new(1), ConfigHistory::default(), FakeNode::default());
+    let mut membership = Membership::new(1);
+    let mut configs = ConfigHistory::default();
+    let mut member = FakeNode::default();
     membership.on_boot(0, id(1));
     for node in 1..=4 {
         member.push(1, EntryKind::ConfChange, change(ConfChangeKind::AddNode, node));
     }
-    member.entries.iter().for_each(|entry| configs.on_commit(entry));
+    for entry in &member.entries {
+        configs.on_commit(entry);
+    }
     member.status =
         RaftStatus { term: 2, vote: None, is_leader: false, durable: 4, commit: 4, applied: 4 };
     assert_eq!(membership.on_handled(0, &member, &configs), Ok(()));
@@ -44,7 +47,7 @@ fn vote(membership: &mut Membership, from: u64, term: u64) {
     deliver(membership, from, term, Body::VoteResponse { pre: false, granted: true });
 }
 
-/// The same, but member 1 leads in term 2, with an entry of its own at index 5.
+/// Like [`cluster`], but member 1 leads in term 2, with an entry of its own at index 5.
 fn with_leader() -> (Membership, ConfigHistory, FakeNode) {
     let (mut membership, configs, mut member) = cluster();
     vote(&mut membership, 2, 2);
@@ -61,7 +64,9 @@ fn with_leader() -> (Membership, ConfigHistory, FakeNode) {
 fn election_without_majority_is_detected() {
     let lead = |votes: &[(u64, u64)]| {
         let (mut membership, configs, mut member) = cluster();
-        votes.iter().for_each(|(from, term)| vote(&mut membership, *from, *term));
+        for (from, term) in votes {
+            vote(&mut membership, *from, *term);
+        }
         member.status.is_leader = true;
         membership.on_handled(0, &member, &configs)
     };
@@ -94,7 +99,8 @@ fn leader_counts_itself_only_for_durable_entries() {
     for from in [2, 3] {
         deliver(&mut membership, from, 2, Body::Appended { index: 5 });
     }
-    (member.status.commit, member.status.durable) = (5, 4);
+    member.status.commit = 5;
+    member.status.durable = 4;
     assert!(membership.on_handled(0, &member, &configs).is_err(), "two of four");
 }
 
@@ -105,7 +111,9 @@ fn removal_changes_the_quorum_only_once_applied() {
     deliver(&mut membership, 2, 2, Body::Appended { index: 6 });
     member.status.commit = 6;
     assert!(membership.on_handled(0, &member, &configs).is_err(), "two of four");
-    member.entries[4..].iter().for_each(|entry| configs.on_commit(entry));
+    for entry in &member.entries[4..] {
+        configs.on_commit(entry);
+    }
     member.status.applied = 6;
     member.push(2, EntryKind::Normal, &b"x"[..]);
     deliver(&mut membership, 2, 2, Body::Appended { index: 7 });
@@ -119,7 +127,9 @@ fn configuration_differing_from_the_log_is_detected() {
     member.voters = Some((1..=4).map(id).collect());
     assert_eq!(Membership::on_apply(0, &member, &configs), Ok(()));
     member.push(2, EntryKind::ConfChange, change(ConfChangeKind::RemoveNode, 4));
-    member.entries[4..].iter().for_each(|entry| configs.on_commit(entry));
+    for entry in &member.entries[4..] {
+        configs.on_commit(entry);
+    }
     member.status.applied = 6;
     assert!(Membership::on_apply(0, &member, &configs).is_err(), "the removed one is still there");
     // It stays removed, whatever follows.
@@ -160,7 +170,9 @@ fn false_removal_exit_is_detected() {
     assert_eq!(membership.on_halt(0, &Exit::Stopped { lines: Vec::new() }, &configs), Ok(()));
     assert_eq!(membership.on_halt(0, &Exit::Fault(Refusal::new("x")), &configs), Ok(()));
     member.push(2, EntryKind::ConfChange, change(ConfChangeKind::RemoveNode, 1));
-    member.entries[4..].iter().for_each(|entry| configs.on_commit(entry));
+    for entry in &member.entries[4..] {
+        configs.on_commit(entry);
+    }
     assert_eq!(membership.on_halt(0, &removed, &configs), Ok(()));
 }
 
@@ -186,7 +198,7 @@ fn data_loss_report_from_an_earlier_boot_is_ignored() {
         membership.on_handled(0, &leader, &configs)
     };
     assert_eq!(commit(first), Ok(()));
-    assert!(commit(second).is_err(), "it does not count any more");
+    assert!(commit(second).is_err(), "a member that lost data does not count");
 }
 
 #[test]
@@ -196,11 +208,17 @@ fn promotion_of_unready_learner_is_detected() {
         leader.push(2, EntryKind::ConfChange, change(ConfChangeKind::AddLearner, 9));
         let publication = Command::new(Verb::Put, attributes_path(id(publishes)));
         leader.push(2, EntryKind::Normal, publication.encode());
-        leader.entries[4..].iter().for_each(|entry| configs.on_commit(entry));
+        for entry in &leader.entries[4..] {
+            configs.on_commit(entry);
+        }
         leader.status.applied = 7;
-        let peer_urls = Vec::new();
-        let (name, client_urls) = (String::new(), Vec::new());
-        let member = Member { id: id(9), name, peer_urls, client_urls, learner: false };
+        let member = Member {
+            id: id(9),
+            name: String::new(),
+            peer_urls: Vec::new(),
+            client_urls: Vec::new(),
+            learner: false,
+        };
         let context = ConfChangeContext { member, promote: true }.encode().into();
         let change =
             ConfChange { id: 1, kind: ConfChangeKind::AddNode, node: id(9), context }.encode();
@@ -218,10 +236,10 @@ fn promotion_of_unready_learner_is_detected() {
     };
     assert_eq!(promote(Some((2, 7)), 0, 9), Ok(()));
     assert_eq!(promote(Some((2, 7)), MAX_LEARNER_LAG, 9), Ok(()));
-    assert!(promote(Some((2, 7)), MAX_LEARNER_LAG + 1, 9).is_err(), "it is far behind");
-    assert!(promote(Some((1, 7)), 0, 9).is_err(), "that was another leader");
-    assert_eq!(promote(Some((3, 0)), 0, 9), Ok(()), "it was made in time, and leaves late");
-    assert!(promote(None, 0, 9).is_err(), "it was never heard of");
+    assert!(promote(Some((2, 7)), MAX_LEARNER_LAG + 1, 9).is_err(), "the learner lags");
+    assert!(promote(Some((1, 7)), 0, 9).is_err(), "acknowledged to an earlier leader");
+    assert_eq!(promote(Some((3, 0)), 0, 9), Ok(()), "the entry is sent after its term");
+    assert!(promote(None, 0, 9).is_err(), "the learner never acknowledged");
     assert!(promote(Some((2, 7)), 0, 2).is_err(), "only another member has published itself");
 }
 

@@ -46,7 +46,7 @@ fn send(oracle: &mut OldCopies, node: &FakeNode, body: Body) -> Result<(), Viola
 }
 
 fn data_lost() -> Note {
-    Note::Behind { cause: "it was told".into() }
+    Note::Behind { cause: "a peer has evidence".into() }
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn member_with_lost_data_counts_only_after_recovery() {
     let (node, _) = member();
     let mut oracle = restored(&node);
     let vote = || Body::VoteResponse { pre: false, granted: true };
-    assert_eq!(send(&mut oracle, &node, vote()), Ok(()), "nobody has told it");
+    assert_eq!(send(&mut oracle, &node, vote()), Ok(()), "the member has no evidence yet");
     assert!(oracle.is_unaware(0));
     assert_eq!(oracle.on_note(0, &node, &data_lost()), Ok(()));
     assert!(!oracle.is_unaware(0));
@@ -66,7 +66,7 @@ fn member_with_lost_data_counts_only_after_recovery() {
         assert_eq!(send(&mut oracle, &node, body), Ok(()), "that does not count");
     }
     oracle.on_start(0);
-    assert!(send(&mut oracle, &node, vote()).is_err(), "it has had the time to write that down");
+    assert!(send(&mut oracle, &node, vote()).is_err(), "the data loss was persisted");
     assert_eq!(oracle.on_note(0, &node, &Note::BroughtBack), Ok(()));
     assert_eq!(send(&mut oracle, &node, vote()), Ok(()));
 }
@@ -75,7 +75,8 @@ fn member_with_lost_data_counts_only_after_recovery() {
 fn member_informed_of_data_loss_must_not_acknowledge() {
     let (node, own_intro) = member();
     let boots = own_intro.boots.expect("it was started");
-    let (known, unknown) = (boots.last(), boots.next(&[3; 32]).last());
+    let known = boots.last();
+    let unknown = boots.next(&[3; 32]).last();
     let table = [
         (known, AckPosition { term: 3, index: 0 }, false),
         (known, AckPosition { term: 3, index: 1 }, true),
@@ -100,7 +101,7 @@ fn acknowledgement_since_restart_is_not_data_loss() {
     oracle.on_intro(0, own_intro, PEER, intro);
     assert_eq!(send(&mut oracle, &node, Body::Appended { index: 6 }), Ok(()));
     oracle.on_intro(0, own_intro, MemberId(3), intro);
-    assert!(send(&mut oracle, &node, Body::Appended { index: 7 }).is_err(), "not to that one");
+    assert!(send(&mut oracle, &node, Body::Appended { index: 7 }).is_err(), "a different peer");
 }
 
 #[test]
@@ -145,7 +146,7 @@ fn boot_id_from_before_recovery_is_not_data_loss() {
     oracle.on_start(0);
     oracle.on_handled(0, &node);
     oracle.on_intro(0, own_intro, PEER, earlier);
-    assert!(send(&mut oracle, &node, Body::Appended { index: 1 }).is_err(), "of a copy again");
+    assert!(send(&mut oracle, &node, Body::Appended { index: 1 }).is_err(), "restored once more");
 }
 
 #[test]
@@ -156,7 +157,9 @@ fn entries_received_again_are_not_data_loss() {
     for (terms, is_lost) in [([3, 3], false), ([2, 2], true), ([3, 4], true)] {
         node.entries.clear();
         let mut oracle = restored(&node);
-        terms.iter().for_each(|term| node.push(*term, EntryKind::Normal, bytes::Bytes::new()));
+        for term in &terms {
+            node.push(*term, EntryKind::Normal, bytes::Bytes::new());
+        }
         oracle.on_handled(0, &node);
         oracle.on_intro(0, own_intro, PEER, intro);
         let verdict = send(&mut oracle, &node, Body::Appended { index: 2 });
@@ -182,7 +185,7 @@ fn evidence_from_a_mismatched_incarnation_is_ignored() {
         oracles.on_intro(0, Some(&view), PEER, intro);
         send(&mut oracles.copies, &node, Body::Appended { index: 1 })
     };
-    assert!(verdict(None).is_err(), "it is met for the first time");
+    assert!(verdict(None).is_err(), "the peer is new, so its evidence counts");
     assert!(verdict(Some(2)).is_err());
-    assert_eq!(verdict(Some(7)), Ok(()), "that was another directory");
+    assert_eq!(verdict(Some(7)), Ok(()), "the peer is known by another incarnation");
 }

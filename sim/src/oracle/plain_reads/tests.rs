@@ -7,7 +7,8 @@ use super::*;
 /// A key is written at index 1, another at 2, the first again at 3 and deleted at 4. Returns the
 /// history, and the store after each step.
 fn history() -> (EventHistory, Vec<Store>) {
-    let (mut store, mut history) = (Store::new(), EventHistory::new(1));
+    let mut store = Store::new();
+    let mut history = EventHistory::new(1);
     let mut stores = vec![store.clone()];
     let writes = [
         (Verb::Put, "/1/a", "x"),
@@ -25,7 +26,7 @@ fn history() -> (EventHistory, Vec<Store>) {
     (history, stores)
 }
 
-/// What a member with this store shows of the key, under the given index.
+/// The response of a member with this store, relabelled with the given index.
 fn response(store: &Store, store_index: u64) -> ReadResponse {
     let mut result = store.as_image().read("/1/a", false);
     match &mut result {

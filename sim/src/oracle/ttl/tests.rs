@@ -33,7 +33,7 @@ fn sync(time: i64) -> Command {
 }
 
 fn check_expiry(ttl: &mut TtlOracle, member: &FakeNode, now: u64) -> Result<(), Violation> {
-    ttl.on_expire(1, now, (1, 2), (2, 2), member)
+    ttl.on_expire(1, now, 2..=2, 2..=2, member)
 }
 
 #[test]
@@ -50,8 +50,8 @@ fn expiry_later_than_sync_time_is_detected() {
     assert!(check_expiry(&mut oracle(), &swept(at, at, &sync(at - 1)), 5 * SECOND).is_err());
 }
 
-/// Whether the oracle accepts that a key with 5 s to live, requested at 1 s, expired at `now`. It
-/// must not matter whether the write is answered before or after the expiry.
+/// Whether the oracle accepts that a key with a TTL of 5 s, requested at 1 s, expired at `now`. It
+/// must not matter whether the write is acknowledged before or after the expiry.
 fn is_ok(ttl: &TtlOracle, now: u64) -> bool {
     let at = WALL + 3600 * SECONDS;
     let member = swept(at, at, &sync(at));
@@ -87,12 +87,12 @@ fn key_expiring_before_its_ttl_is_detected() {
 fn restarted_leader_is_not_checked_for_older_keys() {
     let mut ttl = oracle();
     ttl.on_start(1);
-    assert!(!is_ok(&ttl, 3 * SECOND), "it does not lead");
+    assert!(!is_ok(&ttl, 3 * SECOND), "the restarted member is not the leader");
     ttl.on_start(0);
     assert!(is_ok(&ttl, 3 * SECOND));
     let leaders_time = swept(WALL, WALL, &sync(WALL));
     ttl.on_apply(0, SECOND / 2, 2, &leaders_time);
-    assert!(is_ok(&ttl, 3 * SECOND), "it was in the log at the start");
+    assert!(is_ok(&ttl, 3 * SECOND), "the SYNC entry was in the log at startup");
     ttl.on_start(0);
     ttl.on_apply(0, 0, 0, &FakeNode::default());
     ttl.on_apply(0, SECOND / 2, 2, &leaders_time);

@@ -1,8 +1,8 @@
-//! Revisions of the v3 API. Each request that changes keys takes the next one, and no other request
-//! takes any. All members make the same changes at each revision, and show what these changes make.
+//! The `revisions` oracle: each request that changes keys takes the next revision, and no other
+//! request takes one. All members make the same changes at each revision, and reads reflect them.
 //!
-//! The first member to reach a revision defines its true changes. Reads and watches are compared
-//! with them.
+//! The first member to reach a revision defines its reference changes, with which reads and watches
+//! are compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,25 +17,25 @@ const NAME: &str = "revisions";
 /// The revision of a new keyspace.
 const FIRST_REVISION: i64 = 1;
 
-/// The true changes of a run.
+/// The reference changes of a run.
 #[derive(Debug)]
 pub(super) struct Revisions {
-    /// The changes of each revision after [`FIRST_REVISION`]. `None` where no member showed them in time,
-    /// because a compaction came at once.
+    /// The changes of each revision after [`FIRST_REVISION`]. `None` where they were compacted
+    /// before the oracle saw them.
     events: Vec<Option<Vec<Event>>>,
-    /// All records of each key, by revision. That of a deletion has the version 0.
+    /// All records of each key, by revision. A deletion has the version 0.
     records: BTreeMap<Bytes, Vec<KeyValue>>,
-    /// The first revision from which on `records` has everything.
+    /// The first revision from which `records` is complete.
     complete_from: i64,
     /// The revision up to which the changes of each member were compared.
     compared: Vec<i64>,
-    /// The highest revision that each member has shown.
+    /// The highest revision that each member has served.
     published: Vec<i64>,
     /// The revisions of acknowledged requests that have changed keys.
     written: BTreeSet<i64>,
 }
 
-/// Whether a range has a key. The names of the fields are those of the API.
+/// Whether the range from `from` to `range_end`, as the API defines it, contains `key`.
 pub(super) fn covers(from: &[u8], range_end: &[u8], key: &[u8]) -> bool {
     match range_end {
         [] => key == from,
@@ -62,7 +62,8 @@ impl Revisions {
     }
 
     pub(super) fn on_vacate(&mut self, node: usize) {
-        (self.compared[node], self.published[node]) = (FIRST_REVISION, 0);
+        self.compared[node] = FIRST_REVISION;
+        self.published[node] = 0;
     }
 
     /// The highest revision that any member has reached.
@@ -76,7 +77,7 @@ impl Revisions {
         self.events.get(at)?.as_deref()
     }
 
-    /// A member has applied entries, and now has this keyspace.
+    /// Checks the keyspace of a member that has applied entries.
     ///
     /// # Errors
     /// If it made other changes than another member, or if a revision has none.
@@ -114,27 +115,24 @@ impl Revisions {
                 self.records.entry(kv.key.clone()).or_default().push(kv);
             }
         }
-        match &self.events[at] {
-            Some(first) if *first != events => {
-                let detail = format!("the changes are {events:?} here, and {first:?} elsewhere");
-                return Err(violation(node, revision, detail));
-            }
-            Some(_) => {}
-            None => self.events[at] = Some(events),
+        let Some(first) = &self.events[at] else {
+            self.events[at] = Some(events);
+            return Ok(());
+        };
+        if *first == events {
+            return Ok(());
         }
-        Ok(())
+        let detail = format!("the changes are {events:?} here, and {first:?} elsewhere");
+        Err(violation(node, revision, detail))
     }
 
-    /// Some changes are not known. So the keys are taken from a member.
+    /// Takes the keys from a member's keyspace, after a gap in the known changes.
     fn resync(&mut self, image: &KeyspaceImage) {
-        let all = Bytes::from_static(b"\0");
-        let all = RangeRequest { key: all.clone(), range_end: all, ..RangeRequest::default() };
-        let kvs = image.range(&all).map(|response| response.kvs).unwrap_or_default();
-        self.records = kvs.into_iter().map(|kv| (kv.key.clone(), vec![kv])).collect();
+        self.records = all_keys(image).into_iter().map(|kv| (kv.key.clone(), vec![kv])).collect();
         self.complete_from = image.revision();
     }
 
-    /// A member answers a request that went through the log.
+    /// Checks the response to a request that went through the log.
     ///
     /// # Errors
     /// If it has changed keys at the revision of another request.
@@ -152,10 +150,10 @@ impl Revisions {
         Ok(())
     }
 
-    /// A member shows keys from a view at `revision`.
+    /// Checks the keys that a member serves from a view at `revision`.
     ///
     /// # Errors
-    /// If they are not those of this revision, or if the member has shown a later one before.
+    /// If they are not those of this revision, or if the member has served a later one before.
     pub(super) fn on_read(
         &mut self,
         node: usize,
@@ -188,6 +186,13 @@ impl Revisions {
     }
 }
 
+/// All keys of a keyspace at its current revision.
+pub(super) fn all_keys(image: &KeyspaceImage) -> Vec<KeyValue> {
+    let all = Bytes::from_static(b"\0");
+    let all = RangeRequest { key: all.clone(), range_end: all, ..RangeRequest::default() };
+    image.range(&all).map(|response| response.kvs).unwrap_or_default()
+}
+
 fn violation(node: usize, revision: i64, detail: String) -> Violation {
     Violation::safety(NAME, node, detail).at(revision.unsigned_abs())
 }
@@ -206,7 +211,9 @@ mod tests {
 
     fn keys(values: &[&'static str]) -> Keyspace {
         let mut keys = Keyspace::new();
-        values.iter().for_each(|value| put(&mut keys, value));
+        for value in values {
+            put(&mut keys, value);
+        }
         keys
     }
 

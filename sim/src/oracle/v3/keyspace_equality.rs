@@ -1,26 +1,26 @@
-//! Members that have applied the same entries have the same keyspace, whatever compactions, snapshots
-//! and restarts came in between: the same revision, checksum (`hash_kv`) and leases. Each key with a
-//! lease belongs to one that exists.
+//! The `keyspace_equality` oracle: members that have applied the same entries have the same
+//! revision, hash (`hash_kv`) and leases, regardless of compactions, snapshots and restarts. The
+//! lease of every key exists.
 //!
-//! The revision is compared after each application. The rest costs more, and is compared at some
-//! indexes only. Checksums are compared by revision too, as etcd's members do.
+//! The revision is compared after each batch. The rest costs more, and is compared only at some
+//! indexes. Hashes are also compared by revision, as etcd's members do.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use quorate_core::proto::kv::RangeRequest;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
+use super::changes::all_keys;
 
 const NAME: &str = "keyspace_equality";
 
-/// One index, and one revision, in so many is compared in full.
+/// One index, and one revision, in this many is compared in full.
 const SAMPLE_INTERVAL: u64 = 64;
 
-/// A lease as the log makes it: its ID, its two times to live, its keys.
+/// The replicated state of a lease: its ID, granted TTL, remaining TTL and keys.
 type LeaseRecord = (i64, i64, i64, Vec<Bytes>);
 
 /// The keyspaces at each index or revision, as the first member to get there had them.
@@ -35,14 +35,14 @@ pub(super) struct KeyspaceEquality {
     compared: Vec<bool>,
 }
 
-/// What a member had.
+/// A value, and the first member that had it.
 #[derive(Debug)]
 struct FirstSeen<T> {
     node: usize,
     value: T,
 }
 
-/// Compares with what another member had here.
+/// Compares a value with the first one recorded for this entry, or records it.
 fn check_equal<T: PartialEq + Debug>(
     entry: Entry<'_, impl Ord, FirstSeen<T>>,
     node: usize,
@@ -75,7 +75,7 @@ impl KeyspaceEquality {
         self.compared[node] = false;
     }
 
-    /// A member has applied everything up to `index`.
+    /// Checks a member that has applied everything up to `index`.
     ///
     /// # Errors
     /// If its keyspace is not that of another member at this index.
@@ -96,7 +96,7 @@ impl KeyspaceEquality {
         if due { self.compare(node, index, image) } else { Ok(()) }
     }
 
-    /// Compares everything.
+    /// Compares the leases and hashes.
     ///
     /// # Errors
     /// If the keyspace is not that of another member at this index, or contradicts itself.
@@ -131,14 +131,11 @@ impl KeyspaceEquality {
     }
 }
 
-/// Describes a key whose lease does not have it.
+/// Describes a key that is not attached to the lease that it names.
 fn orphan_key(image: &KeyspaceImage, leases: &[LeaseRecord]) -> Option<String> {
-    let all = Bytes::from_static(b"\0");
-    let all = RangeRequest { key: all.clone(), range_end: all, ..RangeRequest::default() };
-    let kvs = image.range(&all).map(|response| response.kvs).unwrap_or_default();
     let has =
         |id: i64, key: &Bytes| leases.iter().any(|lease| lease.0 == id && lease.3.contains(key));
-    let orphan = kvs.iter().find(|kv| kv.lease != 0 && !has(kv.lease, &kv.key))?;
+    let orphan = all_keys(image).into_iter().find(|kv| kv.lease != 0 && !has(kv.lease, &kv.key))?;
     Some(format!("{:?} names lease {}, which does not have it", orphan.key, orphan.lease))
 }
 

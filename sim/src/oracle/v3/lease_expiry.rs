@@ -1,8 +1,8 @@
-//! A lease that is not renewed expires at most a few seconds late for each election.
+//! The `lease_expiry` oracle: an unrenewed lease expires at most a few seconds late per election.
 //!
-//! Only time with a working leader counts. A leader works between the moments at which it has applied
-//! its whole log, unless they are far apart, as with a full disk. At those moments, the oracle checks the
-//! TTL that the next leader would find. So a run need not last until a long lease expires.
+//! Only time with a working leader counts: the time between moments at which the leader has applied
+//! its whole log, unless they are far apart, as with a full disk. At those moments, the oracle
+//! checks the TTL that the next leader would find. So a run need not outlast a long lease.
 
 use std::collections::BTreeMap;
 
@@ -14,24 +14,23 @@ use crate::workload::v3::{Outcome, V3Op};
 const NAME: &str = "lease_expiry";
 const SECOND: u64 = 1_000_000_000;
 
-/// The lateness that any lease may have: until its first checkpoint, and by rounding.
+/// The delay that any expiry may have: until the lease's first checkpoint, and from rounding.
 const BASE_SLACK: u64 = 9 * SECOND;
-/// The lateness for each period of work, besides two election timeouts.
+/// The extra delay allowed for each period with a working leader, besides two election timeouts.
 const SLACK_PER_PERIOD: u64 = 2 * SECOND;
-/// How long after its response a renewal may count again. It may have been forwarded twice.
+/// How long after its response a renewal may take effect again: it may have been forwarded twice.
 const RENEWAL_WINDOW: u64 = 14 * SECOND;
-/// A leader whose log is stuck for longer does not work.
+/// A leader whose log is stuck for longer than this does not count as working.
 const MAX_GAP: u64 = 2 * SECOND;
-/// The pause between two checks.
 const CHECK_INTERVAL: u64 = SECOND / 4;
 
 /// The leaders and the renewals of a run.
 #[derive(Debug, Default)]
 pub(super) struct LeaseExpiry {
     election_timeout: u64,
-    /// The term of the last leader that has worked.
+    /// The term of the last working leader.
     term: u64,
-    /// From when until when leaders have worked.
+    /// The start and end of each period with a working leader.
     periods: Vec<(u64, u64)>,
     leases: BTreeMap<i64, LeaseTimes>,
     next_check: u64,
@@ -39,11 +38,11 @@ pub(super) struct LeaseExpiry {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct LeaseTimes {
-    /// When a leader was first seen to have it.
+    /// When a leader was first seen to have the lease.
     granted: Option<u64>,
-    /// The last moment at which a renewal with a response may have counted.
+    /// The last moment at which an acknowledged renewal may have taken effect.
     renewed: u64,
-    /// Renewals without a response. They may count at any time.
+    /// Renewals without a response. They may take effect at any time.
     open_renewals: u64,
 }
 
@@ -61,11 +60,12 @@ impl LeaseExpiry {
     pub(super) fn on_response(&mut self, op: &V3Op, now: u64, outcome: &Outcome) {
         if let (V3Op::KeepAlive(id), Outcome::Lease(_)) = (op, outcome) {
             let lease = self.leases.entry(*id).or_default();
-            (lease.renewed, lease.open_renewals) = (now + RENEWAL_WINDOW, lease.open_renewals - 1);
+            lease.renewed = now + RENEWAL_WINDOW;
+            lease.open_renewals -= 1;
         }
     }
 
-    /// The leader of `term` has applied its whole log, and has these keys.
+    /// Checks the keyspace of the leader of `term`, which has applied its whole log.
     ///
     /// # Errors
     /// If the next leader would give a lease too much time.
@@ -100,7 +100,8 @@ impl LeaseExpiry {
             let counted = worked / 100 * 97;
             let used = (ttl - left.min(ttl)).unsigned_abs() * SECOND;
             if lease.open_renewals == 0 && counted > used + slack {
-                let (id, worked) = (stored.id(), worked / SECOND);
+                let id = stored.id();
+                let worked = worked / SECOND;
                 let detail = format!("lease {id} has {left} s of {ttl} s left after {worked} s");
                 return Err(Violation::global(NAME, detail));
             }

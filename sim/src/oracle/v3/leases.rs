@@ -1,8 +1,8 @@
-//! A lease lives at least for its time to live after each answered renewal, in true time, unless a
-//! client revokes it. It ends at last if nobody renews it.
+//! The `leases` oracle: unless it is revoked, a lease lives for at least its TTL in true time after
+//! each acknowledged renewal. Without renewals, it eventually expires.
 //!
-//! The client's time begins when it asks. Monotonic clocks drift, so a part of the time may be
-//! missing. Wall clocks do not matter.
+//! The TTL counts from the client's request. Monotonic clocks drift, so a lease may expire slightly
+//! early. Wall clocks do not matter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::workload::v3::{Outcome, V3Op};
 const NAME: &str = "leases";
 const SECOND: u64 = 1_000_000_000;
 
-/// A cluster at rest has no lease with at most this time to live, in seconds.
+/// An idle cluster has no lease with this TTL or less, in seconds.
 const SHORT_TTL: i64 = 10;
 
 /// The leases of a run.
@@ -32,14 +32,14 @@ pub(super) struct LeaseOracle {
     expired: u64,
 }
 
-/// What clients were told of a lease.
+/// What clients were told about a lease.
 #[derive(Clone, Copy, Debug, Default)]
 struct Lease {
-    /// The lease must live until then: a true time.
+    /// The true time until which the lease must live.
     until: u64,
-    /// Whether a client has asked to revoke it.
+    /// Whether a client has requested its revocation.
     revoked: bool,
-    /// When it ended.
+    /// When the lease expired or was revoked.
     ended: Option<u64>,
 }
 
@@ -52,17 +52,16 @@ impl LeaseOracle {
         self.expired
     }
 
-    /// A client sends a request.
     pub(super) fn on_request(&mut self, op: &V3Op) {
         if let V3Op::Write(Proposal::LeaseRevoke(request)) = op {
             self.leases.entry(request.id).or_default().revoked = true;
         }
     }
 
-    /// A client got an answer.
+    /// Checks the outcome of a client's request.
     ///
     /// # Errors
-    /// If a lease has ended too early, or is said to have done so.
+    /// If a lease has expired too early, or is reported to have.
     pub(super) fn on_response(
         &mut self,
         op: &V3Op,
@@ -70,14 +69,12 @@ impl LeaseOracle {
         now: u64,
         outcome: &Outcome,
     ) -> Result<(), Violation> {
-        let granted = match (op, outcome) {
+        let (id, ttl) = match (op, outcome) {
             (
                 V3Op::Write(Proposal::LeaseGrant(_)),
                 Outcome::Written { outcome: v3::WriteOutcome::LeaseGrant(granted), .. },
-            ) => Some((granted.id, granted.ttl)),
-            (V3Op::KeepAlive(id), Outcome::Lease(Some(remaining))) => {
-                Some((*id, remaining.granted))
-            }
+            ) => (granted.id, granted.ttl),
+            (V3Op::KeepAlive(id), Outcome::Lease(Some(remaining))) => (*id, remaining.granted),
             (V3Op::TimeToLive(id), Outcome::Lease(Some(remaining))) => {
                 return self.check_remaining(*id, now, *remaining);
             }
@@ -89,9 +86,8 @@ impl LeaseOracle {
             {
                 return self.check_not_found(put.lease, now);
             }
-            _ => None,
+            _ => return Ok(()),
         };
-        let Some((id, ttl)) = granted else { return Ok(()) };
         let ttl = ttl.unsigned_abs() * SECOND;
         // One more for rounding.
         let drift = ttl / 1_000_000 * (self.drift_ppm + 1);
@@ -100,10 +96,10 @@ impl LeaseOracle {
         lease.check(id)
     }
 
-    /// A client was told how long a lease still lives.
+    /// Checks the remaining TTL that a client was told.
     fn check_remaining(&self, id: i64, now: u64, remaining: LeaseTtl) -> Result<(), Violation> {
         let lease = self.leases.get(&id).copied().unwrap_or_default();
-        // The time is cut to whole seconds.
+        // The TTL is truncated to whole seconds.
         let left = (remaining.left.unsigned_abs() + 1) * SECOND;
         let tolerance = left / 1_000_000 * (self.drift_ppm + 1);
         if remaining.left > remaining.granted
@@ -119,17 +115,17 @@ impl LeaseOracle {
     fn check_not_found(&self, id: i64, now: u64) -> Result<(), Violation> {
         match self.leases.get(&id) {
             Some(lease) if now < lease.until && !lease.revoked => {
-                let detail = format!("lease {id} is said to have ended at {now}; it is {lease:?}");
+                let detail = format!("lease {id} is reported as expired at {now}; it is {lease:?}");
                 Err(Violation::global(NAME, detail))
             }
             _ => Ok(()),
         }
     }
 
-    /// A member has applied everything up to `index`, at the true time `now`.
+    /// Checks a member that has applied everything up to `index`, at the true time `now`.
     ///
     /// # Errors
-    /// If a lease has ended too early.
+    /// If a lease has expired too early.
     pub(super) fn on_apply(
         &mut self,
         index: u64,
@@ -140,9 +136,6 @@ impl LeaseOracle {
             return Ok(());
         }
         self.index = index;
-        if image.leases().next().is_none() && self.alive.is_empty() {
-            return Ok(());
-        }
         let alive = image.leases().map(quorate_core::state::v3::keyspace::Lease::id).collect();
         let before = std::mem::replace(&mut self.alive, alive);
         for id in before.difference(&self.alive) {
@@ -160,15 +153,14 @@ impl Lease {
         if self.revoked || self.ended.is_none_or(|ended| ended >= self.until) {
             return Ok(());
         }
-        Err(Violation::global(NAME, format!("lease {id} has ended too early: {self:?}")))
+        Err(Violation::global(NAME, format!("lease {id} has expired too early: {self:?}")))
     }
 }
 
-/// Describes a lease that should have ended long ago, in a cluster at rest.
+/// Describes a lease that should have expired long ago, in an idle cluster.
 pub(super) fn overdue(keys: &KeyspaceImage) -> Option<String> {
     let lease = keys.leases().find(|lease| lease.granted_ttl() <= SHORT_TTL)?;
-    let (id, ttl) = (lease.id(), lease.granted_ttl());
-    Some(format!("lease {id} of {ttl} s has not ended, although nobody renews it"))
+    Some(format!("lease {} of {} s has not expired", lease.id(), lease.granted_ttl()))
 }
 
 #[cfg(test)]
@@ -178,9 +170,10 @@ mod tests {
 
     use super::*;
 
-    /// A lease of 5 s that was renewed at 3 s and ended at `ended`.
+    /// Checks a lease with a TTL of 5 s that was renewed at 3 s and removed at `ended`.
     fn check_expiry(ended: u64, revoked: bool) -> Result<(), Violation> {
-        let (mut leases, mut keys) = (LeaseOracle::default(), Keyspace::new());
+        let mut leases = LeaseOracle::default();
+        let mut keys = Keyspace::new();
         keys.grant(&LeaseGrantRequest { id: 7, ttl: 5 }).expect("it is granted");
         leases.on_apply(1, SECOND, keys.as_image())?;
         assert!(overdue(keys.as_image()).is_some());

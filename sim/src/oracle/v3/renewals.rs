@@ -1,5 +1,5 @@
-//! A renewal follows the leadership. It is refused only by a member that has had no leader
-//! for longer than an election takes. It goes to a new leader as soon as its member knows of one.
+//! The `renewals` oracle: a lease renewal survives a leader change. A member refuses it only after
+//! being leaderless for longer than an election takes, and forwards it to a new leader at once.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use super::Violation;
 
 const NAME: &str = "renewals";
 
-/// No request times out sooner, in nanoseconds. The response to one that does follows the view.
+/// The shortest request timeout, in nanoseconds. The response to a timeout comes after the view.
 const MIN_REQUEST_TIMEOUT: u64 = 5_000_000_000;
 
-/// What each member knows of the leader, and has sent to it.
+/// The leader state and the pending renewals of each member.
 #[derive(Debug)]
-pub(super) struct Renewals {
+pub(crate) struct Renewals {
     members: Vec<RenewalState>,
     /// The longest time without a leader that counts as an election, in nanoseconds.
     election: u64,
@@ -24,9 +24,9 @@ pub(super) struct Renewals {
 
 #[derive(Clone, Debug, Default)]
 struct RenewalState {
-    /// Since when its views show no leader; `None` while they show one.
+    /// Since when the member's views show no leader; `None` while they show one.
     leaderless_since: Option<u64>,
-    /// The renewals that it has taken from clients and not responded to.
+    /// The renewals that the member has received and not responded to.
     pending: BTreeMap<ClientId, Renewal>,
 }
 
@@ -34,7 +34,7 @@ struct RenewalState {
 struct Renewal {
     lease: i64,
     arrived: u64,
-    /// The last call for its lease, unless that has ended, and the member's term at that time.
+    /// The pending forwarded call for the lease, and the member's term when it was made.
     forwarded: Option<(CallId, u64)>,
 }
 
@@ -51,29 +51,29 @@ impl Renewals {
         self.members[node] = RenewalState { leaderless_since: Some(0), ..RenewalState::default() };
     }
 
-    /// A client's renewal reaches a member.
-    pub(super) fn on_renewal(&mut self, node: usize, id: ClientId, lease: i64, now: u64) {
+    /// Records that a client's renewal reaches a member.
+    pub(crate) fn on_renewal(&mut self, node: usize, id: ClientId, lease: i64, now: u64) {
         self.members[node].pending.insert(id, Renewal { lease, arrived: now, forwarded: None });
     }
 
-    /// A member forwards a renewal in `term`.
-    pub(super) fn on_forward(&mut self, node: usize, lease: i64, call: CallId, term: u64) {
+    /// Records that a member forwards a renewal in `term`.
+    pub(crate) fn on_forward(&mut self, node: usize, lease: i64, call: CallId, term: u64) {
         for renewal in self.members[node].pending.values_mut().filter(|it| it.lease == lease) {
             renewal.forwarded = Some((call, term));
         }
     }
 
-    pub(super) fn on_call_end(&mut self, node: usize, call: CallId) {
+    pub(crate) fn on_call_end(&mut self, node: usize, call: CallId) {
         for renewal in self.members[node].pending.values_mut() {
             renewal.forwarded.take_if(|(open, _)| *open == call);
         }
     }
 
-    /// A member responds to a client.
+    /// Checks a member's response to a client, which may be gone.
     ///
     /// # Errors
-    /// If it refuses a renewal because of a mere change of the leader.
-    pub(super) fn on_reply(
+    /// If it refuses a renewal merely because of a leader change.
+    pub(crate) fn on_reply(
         &mut self,
         node: usize,
         id: ClientId,
@@ -95,11 +95,11 @@ impl Renewals {
         }
     }
 
-    /// A member publishes a view.
+    /// Checks a view that a member publishes.
     ///
     /// # Errors
-    /// If it shows a new leader, to which a waiting renewal was not sent.
-    pub(super) fn on_publish(
+    /// If the view has a new leader, to which a pending renewal was not forwarded.
+    pub(crate) fn on_publish(
         &mut self,
         node: usize,
         view: &View,
@@ -113,15 +113,16 @@ impl Renewals {
         member.leaderless_since = None;
         // A leader serves its own clients, and one without a known URL cannot be called.
         if view.member == Some(leader) || !view.cluster.members.contains_key(&leader) {
-            member.pending.values_mut().for_each(|renewal| renewal.forwarded = None);
+            for renewal in member.pending.values_mut() {
+                renewal.forwarded = None;
+            }
         }
         let is_stale = |renewal: &&Renewal| {
             now < renewal.arrived + MIN_REQUEST_TIMEOUT
                 && renewal.forwarded.is_some_and(|(_, term)| term < view.term)
         };
-        member.pending.values().find(is_stale).map_or(Ok(()), |renewal| {
-            let detail = format!("knows the leader of term {}, but {renewal:?} waits", view.term);
-            Err(Violation::safety(NAME, node, detail))
-        })
+        let Some(renewal) = member.pending.values().find(is_stale) else { return Ok(()) };
+        let detail = format!("knows the leader of term {}, but {renewal:?} waits", view.term);
+        Err(Violation::safety(NAME, node, detail))
     }
 }

@@ -1,7 +1,7 @@
-//! A watch of the v3 API delivers each change of its range exactly once and in order, from the
-//! revision that was asked for. Changes of one revision come together. A watch ends only if its next
-//! changes are compacted. No event has a `prev_kv` that was compacted before its watch began. Progress
-//! is never below a revision that the stream has sent.
+//! The `v3_watch` oracle: a watch delivers each change in its range exactly once and in order, from
+//! the requested revision. The changes of one revision arrive together. A watch is canceled only if
+//! its next changes are compacted. No event has a `prev_kv` that was compacted before the watch
+//! began. A progress notification is never below a revision that the stream has sent.
 
 use quorate_core::proto::kv::{Event, EventType};
 use quorate_core::proto::watch::{WatchCreateRequest, WatchResponse};
@@ -21,33 +21,34 @@ struct Watch {
     request: WatchCreateRequest,
     /// The watcher has all changes before this revision.
     next: i64,
-    /// The revision of the last compaction before it began.
+    /// The revision of the last compaction before the watch began.
     compacted: i64,
-    /// The highest revision in any message of its stream.
+    /// The highest revision in any message of the stream.
     highest: i64,
 }
 
 impl V3WatchOracle {
-    /// A watcher begins a watch at a member that shows `image`. Its earlier watch is over. The watch
-    /// has the ID 0. Of other watches in its stream, only the revisions count.
+    /// Replaces a watcher's watch by a new one, at a member with the keyspace `image`. The watch
+    /// has the ID 0. For other watches in its stream, only the revisions are checked.
     pub(super) fn on_begin(
         &mut self,
         watcher: usize,
         request: &WatchCreateRequest,
         image: &KeyspaceImage,
     ) {
-        let (revision, compacted) = (image.revision(), image.compacted());
+        let WatchCreateRequest { start_revision, .. } = *request;
         if self.0.len() <= watcher {
             self.0.resize(watcher + 1, None);
         }
-        let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
+        let next = if start_revision == 0 { image.revision() + 1 } else { start_revision };
+        let compacted = image.compacted();
         self.0[watcher] = Some(Watch { request: request.clone(), next, compacted, highest: 0 });
     }
 
-    /// A watcher gets a message of a member that shows `image`.
+    /// Checks a message from a member with the keyspace `image`.
     ///
     /// # Errors
-    /// If it does not have the next changes, or ends the watch without a reason.
+    /// If the message lacks the next changes, or cancels the watch without a reason.
     pub(super) fn on_event(
         &mut self,
         watcher: usize,
@@ -78,7 +79,7 @@ impl V3WatchOracle {
         Ok(())
     }
 
-    /// There is nothing more to tell a watcher at a member that shows `revision`.
+    /// Checks a watcher that has caught up with a member at `revision`.
     ///
     /// # Errors
     /// If the watcher lacks a change up to this revision.
@@ -105,7 +106,7 @@ impl Watch {
     ) -> Result<(), Violation> {
         let mut expected = Vec::new();
         for at in self.next..=revision {
-            // Nobody knows the changes that were compacted at once.
+            // The oracle never saw changes that were compacted at once.
             let Some(events) = changes.at(at) else { return Ok(()) };
             expected.extend(events.iter().filter(|event| self.matches(event)));
         }
@@ -145,9 +146,10 @@ mod tests {
 
     use super::*;
 
-    /// What the oracle says if a watch from revision 2 on gets the changes of `told`, of three.
+    /// The verdict if a watch from revision 2 gets the changes at `received`, out of three.
     fn check_watch(received: &[i64]) -> Result<(), Violation> {
-        let (mut keys, mut changes) = (Keyspace::new(), Revisions::new(1));
+        let mut keys = Keyspace::new();
+        let mut changes = Revisions::new(1);
         for key in ["a", "b", "a"] {
             keys.put(&PutRequest { key: key.into(), ..PutRequest::default() }).expect("written");
         }

@@ -1,5 +1,5 @@
-//! A counter of the v3 API. Clients increment it by a transaction that compares the revision of the
-//! last change. In the end, it must have counted every acknowledged increment once, and every
+//! The v3 counter workload: clients increment one key by a transaction that compares its
+//! `mod_revision`. In the end, it must have counted every acknowledged increment once, and every
 //! increment with an unknown outcome at most once.
 
 use quorate_core::interface::v3;
@@ -7,7 +7,7 @@ use quorate_core::proto::kv::{self, Operand, Operation};
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
-use super::{Outcome, V3Op, Workload, equal, put, range, txn, value_rev, violation};
+use super::{Outcome, V3Op, Workload, equal, put, range, txn, value_rev};
 use crate::options::Options;
 use crate::oracle::Violation;
 use crate::rng::SimRng;
@@ -16,7 +16,6 @@ use crate::stats::Stats;
 const NAME: &str = "counter";
 const KEY: &str = "counter";
 
-/// The counter of a run.
 #[derive(Debug)]
 pub(super) struct Counter {
     clients: Vec<Client>,
@@ -64,7 +63,7 @@ impl Workload for Counter {
             Outcome::Read { response, .. } => state.read = Some(value_rev(response.kvs.first())),
             Outcome::Written { outcome: v3::WriteOutcome::Txn(response), .. } => {
                 self.acknowledged += u64::from(response.succeeded);
-                // The answer shows the counter if another client was faster.
+                // The response has the current value if another client was faster.
                 let part = response.responses.first().and_then(|part| part.response.as_ref());
                 if let Some(kv::OpResponse::Range(read)) = part {
                     state.read = Some(value_rev(read.kvs.first()));
@@ -83,7 +82,7 @@ impl Workload for Counter {
     ) -> Result<(), Violation> {
         let Some(Ok(read)) = keys.map(|keys| keys.range(&range(KEY))) else { return Ok(()) };
         let (value, _) = value_rev(read.kvs.first());
-        let (acknowledged, unknown) = (self.acknowledged, self.unknown);
+        let Self { acknowledged, unknown, .. } = *self;
         if (acknowledged..=acknowledged + unknown).contains(&value) {
             return Ok(());
         }
@@ -91,6 +90,6 @@ impl Workload for Counter {
             "{acknowledged} increments were acknowledged and {unknown} have an unknown outcome, \
              but the counter of the v3 API is at {value}"
         );
-        Err(violation(NAME, None, detail))
+        Err(Violation::global(NAME, detail))
     }
 }

@@ -1,5 +1,5 @@
-//! Clients that read keys as they were at earlier revisions, and compact the past from time to time.
-//! The oracle of revisions judges what they are shown.
+//! The v3 history workload: clients read keys at earlier revisions, and occasionally compact. The
+//! `revisions` oracle checks the results.
 
 use bytes::Bytes;
 use quorate_core::proto::kv::{CompactionRequest, RangeRequest};
@@ -9,10 +9,9 @@ use super::{Outcome, V3Op, WATCH_RANGES, Workload};
 use crate::oracle::Violation;
 use crate::rng::SimRng;
 
-/// The clients of a run.
 #[derive(Debug)]
 pub(super) struct HistoryReaders {
-    /// The last revision that each has seen.
+    /// The last revision that each client has seen.
     seen: Vec<i64>,
 }
 
@@ -29,14 +28,12 @@ impl Workload for HistoryReaders {
         let max_age = [1, 10, 100, 1000][rng.index(4)];
         let revision = (seen - rng.below(max_age).cast_signed()).max(0);
         if seen > 0 && rng.below(16) == 0 {
-            return V3Op::Write(Proposal::Compaction(CompactionRequest {
-                revision,
-                physical: false,
-            }));
+            let request = CompactionRequest { revision, physical: false };
+            return V3Op::Write(Proposal::Compaction(request));
         }
         let (key, range_end) = WATCH_RANGES[rng.index(WATCH_RANGES.len())];
         let revision = if rng.coin() { revision } else { 0 };
-        let (key, range_end) = (Bytes::from(key), Bytes::from(range_end));
+        let [key, range_end] = [key, range_end].map(Bytes::from);
         let request = RangeRequest { key, range_end, revision, ..RangeRequest::default() };
         if rng.coin() { V3Op::Read(request) } else { V3Op::Serializable(request) }
     }

@@ -1,8 +1,8 @@
-//! Clients with leases. Each attaches keys to its lease and keeps it alive for a while. Then it leaves
-//! the lease alone, or revokes it, and takes another one. The oracle of leases judges when they end.
+//! The v3 lease workload: each client attaches keys to a lease and renews it for a while. Then it
+//! abandons or revokes the lease, and takes another one. The `leases` oracle checks the expiries.
 //!
-//! Clients come back now and then to a lease that they have left alone. By then, the leader may have
-//! written what is left of it.
+//! Clients occasionally renew a lease that they have abandoned. By then, the leader may have
+//! checkpointed its remaining TTL.
 
 use bytes::Bytes;
 use quorate_core::interface::v3;
@@ -14,27 +14,25 @@ use super::{Outcome, V3Op, Workload};
 use crate::oracle::Violation;
 use crate::rng::SimRng;
 
-/// The keys of each client.
 const KEYS_PER_CLIENT: u64 = 4;
 
-/// How many leases a client remembers that it has left alone.
+/// How many abandoned leases a client remembers.
 const MAX_ABANDONED: usize = 3;
 
-/// The clients of a run.
 #[derive(Debug)]
 pub(super) struct LeaseHolders {
     clients: Vec<LeaseHolder>,
-    /// How many leases were asked for. The IDs are these numbers.
+    /// The last lease ID that was requested. IDs are consecutive.
     last_id: i64,
 }
 
 #[derive(Clone, Debug, Default)]
 struct LeaseHolder {
-    /// The lease that it keeps alive, once it knows that it has one.
+    /// The lease that the client keeps alive, once it is granted.
     lease: Option<i64>,
-    /// The last leases that it has left alone.
+    /// The last leases that the client has abandoned.
     abandoned: Vec<i64>,
-    /// The lease that its current request is about.
+    /// The lease of the current request.
     target: i64,
 }
 
@@ -94,7 +92,7 @@ impl Workload for LeaseHolders {
             Outcome::Written { outcome: v3::WriteOutcome::LeaseGrant(granted), .. } => {
                 holder.lease = Some(granted.id);
             }
-            // It was revoked, or has ended.
+            // The lease was revoked, or has expired.
             Outcome::Written { outcome: v3::WriteOutcome::Done, .. }
             | Outcome::Lease(None)
             | Outcome::Refused(Some(v3::NodeError::Keys(_))) => {

@@ -1,10 +1,10 @@
-//! Clients that contend for one lock, by `Lock` or `Campaign`. Each takes a lease, repeats its call
-//! until it holds the lock, checks what it was told, and revokes the lease.
+//! The v3 lock workload: clients contend for one lock, by `Lock` or `Campaign`. Each takes a lease,
+//! retries its call until it holds the lock, checks the response, and revokes the lease.
 //!
-//! - At the revision of the response, the holder's key is the oldest. So the revisions of successive
-//!   holders ascend.
+//! - At the revision of the response, the holder's key is the oldest. So the revisions of
+//!   successive holders ascend.
 //! - The key stays until the holder revokes its lease, whatever its abandoned calls do.
-//! - Before, it attaches another key to the lease. `TimeToLive` lists that at once, at any member.
+//! - A key that the client attaches to its lease is listed by `TimeToLive` at once, at any member.
 
 use bytes::Bytes;
 use quorate_core::api::v3::{RpcRequest, RpcResponse};
@@ -15,7 +15,7 @@ use quorate_core::proto::lease::{LeaseGrantRequest, LeaseRevokeRequest, LeaseTim
 use quorate_core::proto::lock::{CampaignRequest, LockRequest};
 use quorate_core::proto::log::Proposal;
 
-use super::{Outcome, V3Op, Workload, violation};
+use super::{Outcome, V3Op, Workload};
 use crate::oracle::Violation;
 use crate::rng::SimRng;
 
@@ -27,7 +27,6 @@ const TTL: i64 = 3600;
 /// The IDs of these leases follow this one. Those of other workloads are below.
 const FIRST_LEASE: i64 = 1 << 32;
 
-/// The clients of a run.
 #[derive(Debug)]
 pub(super) struct Lockers {
     clients: Vec<Locker>,
@@ -38,15 +37,15 @@ pub(super) struct Lockers {
 struct Locker {
     stage: Stage,
     lease: i64,
-    /// Its key, and the revision of the response, once it holds the lock.
+    /// The lock key, and the revision of the response, once the client holds the lock.
     key: Bytes,
     revision: i64,
 }
 
-/// The request that a client repeats until it gets a response.
+/// The request that a client retries until it gets a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Stage {
-    /// Takes a lease and leaves it alone, so that the oracle of leases has one that ages.
+    /// Takes a lease and abandons it, so that the lease oracles see one that ages.
     #[default]
     GrantIdle,
     Grant,
@@ -67,9 +66,10 @@ impl Lockers {
 impl Workload for Lockers {
     fn next(&mut self, client: usize, _rng: &mut SimRng) -> V3Op {
         let locker = &mut self.clients[client];
-        let (name, lease) = (Bytes::from("lock"), locker.lease);
+        let name = Bytes::from("lock");
+        let lease = locker.lease;
         let contenders = |revision| {
-            let (key, range_end) = ("lock/".into(), "lock0".into());
+            let [key, range_end] = ["lock/", "lock0"].map(Bytes::from);
             V3Op::Read(RangeRequest { key, range_end, revision, ..RangeRequest::default() })
         };
         match locker.stage {
@@ -156,6 +156,6 @@ impl Locker {
     }
 
     fn violation(&self, detail: &str) -> Violation {
-        violation(NAME, None, format!("{detail}; the client is {self:?}"))
+        Violation::global(NAME, format!("{detail}; the client is {self:?}"))
     }
 }

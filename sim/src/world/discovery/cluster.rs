@@ -1,5 +1,5 @@
-//! A cluster of Quorate as the discovery service: one member on its own host, with its own disk. No
-//! oracle watches it directly. The oracles judge what the members make of its answers.
+//! A Quorate cluster as the discovery service: one member on its own host, with its own disk. No
+//! oracle observes it directly. The oracles check how the members act on its responses.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,31 +7,28 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::client::conn::http1;
 use hyper::header::{CONTENT_TYPE, HOST};
 use hyper::{Request, StatusCode};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
-use quorate_core::base::tls::TlsRole;
-use quorate_core::base::url::{Scheme, Url};
+use quorate_core::base::url::Url;
 use quorate_core::config::{Security, Settings};
 use quorate_core::interface::{Input, Output, View};
 use quorate_core::{Config, Node};
-use quorate_shell::http::Io;
-use quorate_shell::{Driver, DriverOptions, Endpoint, Platform as _, StateMachine};
+use quorate_shell::{Driver, DriverOptions, Platform as _, StateMachine};
 
+use super::super::Process;
 use super::super::event::Event;
+use super::super::http::connect;
 use super::super::platform::SimPlatform;
-use super::super::process::Process;
 use super::super::state::{MS, World, WorldState};
-use crate::disk::CrashDamage;
 use crate::members::{self, CLIENT_PORT, DISCOVERY_HOST, FirstStart, PEER_PORT};
-use crate::options;
+use crate::options::Options;
 
-/// The pause between two attempts to create the token.
+/// The delay between two attempts to create the token.
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
-/// How long the process of the service takes to start, and the longest time from the token to the
+/// How long the service takes to start, and the maximum delay from the token's creation to the
 /// start of a member.
 const START_DELAY: u64 = 1000 * MS;
 
@@ -39,7 +36,7 @@ const START_DELAY: u64 = 1000 * MS;
 #[derive(Debug, Default)]
 pub(super) struct DiscoveryCluster {
     is_running: bool,
-    /// Whether the token exists. Faults strike the service only after that, because operators
+    /// Whether the token exists. Faults affect the service only after that, because operators
     /// create the token before they start members.
     has_token: bool,
     /// The last published view.
@@ -87,7 +84,8 @@ impl World {
     /// Starts the process of the service.
     pub(in super::super) fn start_discovery(&self) {
         let state = &mut *self.lock();
-        let (host, time) = (state.discovery_host(), state.now());
+        let host = state.discovery_host();
+        let time = state.now();
         if std::mem::replace(&mut state.discovery.cluster.is_running, true) {
             return;
         }
@@ -134,19 +132,19 @@ impl WorldState {
         self.tcp.lose_power(host);
         self.hosts[host].boot += 1;
         self.runtime.kill(self.hosts[host].id);
-        let CrashDamage { writes_dropped, .. } =
-            self.hosts[host].files.lose_power(&mut self.rngs.disk);
-        self.stats.writes_dropped += writes_dropped;
+        let damage = self.hosts[host].files.lose_power(&mut self.rngs.disk);
+        self.stats.writes_dropped += damage.writes_dropped;
     }
 }
 
 /// The settings of the service's only member.
-fn config(options: &options::Options, entropy: [u8; 32]) -> Config {
+fn config(options: &Options, entropy: [u8; 32]) -> Config {
     let at = |port| {
         let text = format!("http://{DISCOVERY_HOST}:{port}");
         Url::parse(&text).expect("the simulator's URLs are valid")
     };
-    let (peers, clients) = (at(PEER_PORT), at(CLIENT_PORT));
+    let peers = at(PEER_PORT);
+    let clients = at(CLIENT_PORT);
     Config {
         name: DISCOVERY_HOST.to_owned(),
         data_dir: format!("{DISCOVERY_HOST}.quorate"),
@@ -157,7 +155,7 @@ fn config(options: &options::Options, entropy: [u8; 32]) -> Config {
         listen_client_urls: vec![clients.clone()],
         advertise_client_urls: vec![clients],
         security: Security::default(),
-        ..members::config(options, (0, 0), &FirstStart::Bootstrap, entropy)
+        ..members::config(options, 0, 0, &FirstStart::Bootstrap, entropy)
     }
 }
 
@@ -177,19 +175,12 @@ pub(super) async fn create_token(platform: SimPlatform) {
 
 async fn try_create_token(platform: &SimPlatform, size: u64) -> bool {
     let status = put(platform, "/v2/keys/token/_config/size", &format!("value={size}")).await;
-    // `OK` means that an earlier attempt created the token, although its answer was lost.
+    // `OK` means that an earlier attempt created the token, although its response was lost.
     matches!(status, Some(StatusCode::CREATED | StatusCode::OK))
 }
 
 async fn put(platform: &SimPlatform, path: &str, form: &str) -> Option<StatusCode> {
-    let (role, scheme) = (TlsRole::Client, Scheme::Http);
-    let to = Endpoint { role, scheme, host: DISCOVERY_HOST.to_owned(), port: CLIENT_PORT };
-    let stream = platform.connect(&to, Duration::from_secs(5)).await.ok()?;
-    let (mut sender, connection) = http1::handshake(Io::new(stream)).await.ok()?;
-    platform.spawn(async move {
-        // The request reports any failure.
-        let _ = connection.await;
-    });
+    let mut sender = connect(platform, DISCOVERY_HOST.to_owned()).await?;
     let request = Request::put(path)
         .header(HOST, format!("{DISCOVERY_HOST}:{CLIENT_PORT}"))
         .header(CONTENT_TYPE, "application/x-www-form-urlencoded")

@@ -1,5 +1,5 @@
-//! Serves the model of a discovery service over HTTP, on the clients' host, which faults never
-//! strike. Failures happen in the model, or to single calls.
+//! Serves the model of a discovery service over HTTP, on the clients' host, which has no faults.
+//! Failures are injected in the model, or into single calls.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,9 +29,9 @@ use crate::members::CLIENT_PORT;
 #[derive(Debug)]
 pub(super) struct DiscoveryModel {
     pub(super) discovery: Discovery,
-    /// Answers to calls that waited, by the model's numbers for those calls.
+    /// The responses to completed long polls, by the numbers that the model assigned.
     completed: BTreeMap<u64, CallResponse>,
-    /// Notified when there are new answers.
+    /// Notified when there are new responses.
     notify: Arc<Notify>,
 }
 
@@ -41,12 +41,12 @@ impl DiscoveryModel {
     }
 }
 
-/// An error that makes the caller wait in vain for an answer.
+/// An error that drops the connection without a response.
 #[derive(Debug, thiserror::Error)]
 #[error("the call is lost")]
 struct Dropped;
 
-/// Serves all callers.
+/// Accepts and serves connections.
 pub(super) async fn serve(platform: SimPlatform) {
     let bound = SimListener::new(&platform.world, platform.process, CLIENT_PORT, false);
     let Some(mut port) = bound else { return };
@@ -82,15 +82,15 @@ async fn handle(
         via: None,
     };
     let served = world.lock().serve_discovery(&call)?;
-    let answer = match served {
-        Handled::Ready(answer, late_ms) => {
+    let reply = match served {
+        Handled::Ready(reply, late_ms) => {
             Sleep::new(world.clone(), late_ms * MS).await;
-            answer
+            reply
         }
         Handled::Lost => std::future::pending().await,
         Handled::Pending(number) => long_poll(&world, number).await,
     };
-    let response = to_response(answer);
+    let response = to_response(reply);
     if world.lock().is_call_lost() { Err(Dropped) } else { Ok(response) }
 }
 
@@ -99,17 +99,17 @@ async fn long_poll(world: &World, number: u64) -> CallResponse {
     loop {
         let mut notified = std::pin::pin!(notify.notified());
         notified.as_mut().enable();
-        if let Some(answer) = world.lock().discovery.model.completed.remove(&number) {
-            return answer;
+        if let Some(reply) = world.lock().discovery.model.completed.remove(&number) {
+            return reply;
         }
         notified.await;
     }
 }
 
-fn to_response(answer: CallResponse) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::new(answer.body));
-    *response.status_mut() = StatusCode::from_u16(answer.status).expect("a status of the model");
-    for (name, value) in answer.headers {
+fn to_response(reply: CallResponse) -> Response<Full<Bytes>> {
+    let mut response = Response::new(Full::new(reply.body));
+    *response.status_mut() = StatusCode::from_u16(reply.status).expect("a status of the model");
+    for (name, value) in reply.headers {
         let name = HeaderName::try_from(name).expect("a name of the model");
         let value = HeaderValue::try_from(value).expect("a value of the model");
         response.headers_mut().append(name, value);

@@ -1,4 +1,4 @@
-//! The shell's executor on the simulated files of a host.
+//! Tests of the driver's disk executor on the simulated files of a host.
 
 use std::sync::{Arc, Mutex};
 
@@ -61,7 +61,7 @@ fn options() -> Options {
     Options { members: 1, disk_op_us: 20, disk_sync_us: 1000, ..Options::default() }
 }
 
-/// Carries out operations at once, and returns the results of those with a ticket.
+/// Executes operations at once, and returns the results of those with a ticket.
 fn run_now(world: &World, process: Process, ops: Vec<Op>) -> Vec<OpResult> {
     let mut all = Vec::new();
     let directory = DataDir { world: world.clone(), process };
@@ -78,7 +78,8 @@ fn queued_syncs_are_merged_and_take_time() {
     simulate(options(), async |world| {
         let (batches, receiver) = mpsc::unbounded_channel();
         let ended = Arc::new(Mutex::new(Vec::new()));
-        let (clock, ends) = (world.clone(), Arc::clone(&ended));
+        let clock = world.clone();
+        let ends = Arc::clone(&ended);
         let directory = DataDir { world: world.clone(), process: PROCESS };
         for ops in [vec![create(), write(0, b"a"), sync(1)], vec![write(1, b"b"), sync(2)]] {
             batches.send(ops).unwrap();
@@ -163,6 +164,6 @@ fn sync_error_is_sticky() {
         let kinds: Vec<_> = done.iter().map(kind).collect();
         let failed = Some(DiskErrorKind::Other);
         assert_eq!(kinds, [failed, None, failed]);
-        assert_eq!(world.lock().stats.sync_errors, 1, "it is not tried again");
+        assert_eq!(world.lock().stats.sync_errors, 1, "a failed sync is not retried");
     });
 }

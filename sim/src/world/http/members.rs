@@ -1,4 +1,4 @@
-//! HTTP requests and answers for changes of the membership.
+//! The HTTP requests and responses for membership changes.
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -38,7 +38,7 @@ fn body(urls: &[Url]) -> String {
     format!("{{\"peerURLs\":[{}]}}", urls.join(","))
 }
 
-/// The outcome that an answer reports.
+/// The outcome that a response reports.
 pub(super) fn result(response: &Response<Bytes>) -> ChangeResult {
     #[derive(serde::Deserialize)]
     struct AddedMember {

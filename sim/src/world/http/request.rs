@@ -13,13 +13,18 @@ use crate::workload::{V2Op, method};
 
 const FORM: &str = "application/x-www-form-urlencoded";
 
-/// The HTTP request for what a client asks.
+/// Builds the HTTP request for an operation.
 pub(super) fn build(host: usize, op: &V2Op) -> Request<Full<Bytes>> {
-    let (verb, path, form) = match op {
-        V2Op::Keys(request) => (request.verb, &request.path, keys_form(request, true)),
-        V2Op::Read(request) => (Verb::Get, &request.path, keys_form(request, false)),
+    let (verb, path, mut form) = match op {
+        V2Op::Keys(request) => {
+            let mut form = keys_form(request);
+            form.flag("quorum", request.verb == Verb::Get);
+            (request.verb, &request.path, form)
+        }
+        V2Op::Read(request) => (Verb::Get, &request.path, keys_form(request)),
         V2Op::Watch(request) => (Verb::Get, &request.path, watch_form(request)),
     };
+    let form = form.0.finish();
     let key = path.strip_prefix("/1").unwrap_or(path);
     let request =
         Request::builder().method(method(verb)).header(HOST, format!("n{host}:{CLIENT_PORT}"));
@@ -30,7 +35,7 @@ pub(super) fn build(host: usize, op: &V2Op) -> Request<Full<Bytes>> {
     }
 }
 
-fn keys_form(request: &Command, quorum: bool) -> String {
+fn keys_form(request: &Command) -> Form {
     let mut form = Form::new();
     let written = matches!(request.verb, Verb::Put | Verb::Post);
     if written && !request.dir && request.refresh != Some(true) {
@@ -39,24 +44,23 @@ fn keys_form(request: &Command, quorum: bool) -> String {
     if !request.prev_value.is_empty() {
         form.bytes("prevValue", &request.prev_value);
     }
-    form.number("prevIndex", Some(request.prev_index).filter(|index| *index > 0));
-    form.optional_flag("prevExist", request.prev_exist);
-    form.number("ttl", request.expiry.seconds());
-    form.optional_flag("refresh", request.refresh);
+    form.optional("prevIndex", Some(request.prev_index).filter(|index| *index > 0));
+    form.optional("prevExist", request.prev_exist);
+    form.optional("ttl", request.expiry.seconds());
+    form.optional("refresh", request.refresh);
     form.flag("dir", request.dir);
     form.flag("recursive", request.recursive);
     form.flag("sorted", request.sorted);
-    form.flag("quorum", quorum && request.verb == Verb::Get);
-    form.0.finish()
+    form
 }
 
-fn watch_form(request: &Watch) -> String {
+fn watch_form(request: &Watch) -> Form {
     let mut form = Form::new();
     form.flag("wait", true);
     form.flag("recursive", request.recursive);
     form.flag("stream", request.stream);
-    form.number("waitIndex", Some(request.since).filter(|index| *index > 0));
-    form.0.finish()
+    form.optional("waitIndex", Some(request.since).filter(|index| *index > 0));
+    form
 }
 
 struct Form(Serializer<'static, String>);
@@ -70,20 +74,14 @@ impl Form {
         self.0.append_pair(name, &String::from_utf8_lossy(value));
     }
 
-    fn number(&mut self, name: &str, value: Option<u64>) {
+    fn optional(&mut self, name: &str, value: Option<impl ToString>) {
         if let Some(value) = value {
             self.0.append_pair(name, &value.to_string());
         }
     }
 
-    fn optional_flag(&mut self, name: &str, value: Option<bool>) {
-        if let Some(value) = value {
-            self.0.append_pair(name, if value { "true" } else { "false" });
-        }
-    }
-
     fn flag(&mut self, name: &str, value: bool) {
-        self.optional_flag(name, value.then_some(true));
+        self.optional(name, value.then_some(true));
     }
 }
 
@@ -98,7 +96,7 @@ mod tests {
     use super::*;
     use crate::workload::request;
 
-    /// What the server parses from it.
+    /// Builds the request for `op`, and parses it as the server does.
     fn parsed(op: &V2Op) -> KeyAction {
         let (parts, mut body) = build(0, op).into_parts();
         let headers = parts.headers.iter();

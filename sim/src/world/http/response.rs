@@ -1,4 +1,4 @@
-//! Parses the answers of the v2 API.
+//! Parses the responses of the v2 API.
 
 use bytes::Bytes;
 use hyper::header::CONTENT_TYPE;
@@ -10,18 +10,18 @@ use serde_json::Value;
 
 use crate::workload::Outcome;
 
-/// Causes that prove that the server has not carried out the request.
+/// Causes that prove that the request had no effect.
 const REFUSAL_CAUSES: [&str; 4] =
     ["too many requests", "no space", "cannot open more files", "unknown method"];
 
-/// The outcome that an answer reports.
+/// The outcome that a response reports.
 ///
 /// # Errors
-/// What cannot be understood.
+/// The response is malformed.
 pub(super) fn outcome(response: &Response<Bytes>) -> Result<Outcome, String> {
     let json = response.headers().get(CONTENT_TYPE).is_some_and(|v| v == "application/json");
     if !json {
-        // A server that is too busy, or about to end, answers in plain text.
+        // A server that is overloaded or shutting down responds in plain text.
         return Ok(Outcome::Unknown);
     }
     let body = parse(response.body())?;
@@ -30,15 +30,13 @@ pub(super) fn outcome(response: &Response<Bytes>) -> Result<Outcome, String> {
         let event = read_event(&body, stamp.store_index)?;
         return Ok(Outcome::Answered { result: Ok(event), stamp });
     }
-    let number = body["errorCode"]
-        .as_u64()
-        .ok_or_else(|| format!("the answer has no error code: {body}"))?;
+    let number = body["errorCode"].as_u64().ok_or_else(|| format!("no error code in {body}"))?;
     let cause = body["cause"].as_str().unwrap_or_default();
     if number == 300 {
         let refused = REFUSAL_CAUSES.iter().any(|text| cause.contains(text));
         return Ok(if refused { Outcome::Refused } else { Outcome::Unknown });
     }
-    let code = code(number).ok_or_else(|| format!("the answer has an unexpected error: {body}"))?;
+    let code = code(number).ok_or_else(|| format!("an unexpected error in {body}"))?;
     let index = body["index"].as_u64().unwrap_or_default();
     let result = Err(StoreError { code, cause: cause.to_owned(), index });
     Ok(Outcome::Answered { result, stamp })
@@ -47,7 +45,7 @@ pub(super) fn outcome(response: &Response<Bytes>) -> Result<Outcome, String> {
 /// Parses an event of a watch.
 ///
 /// # Errors
-/// What cannot be understood.
+/// The event is malformed.
 pub(super) fn event(line: &[u8]) -> Result<StoreEvent, String> {
     let body = parse(line)?;
     let index = body["node"]["modifiedIndex"].as_u64().unwrap_or_default();
@@ -59,7 +57,7 @@ fn parse(text: &[u8]) -> Result<Value, String> {
     serde_json::from_slice(text).map_err(describe)
 }
 
-/// The indexes in the headers of an answer; 0 for each that is missing.
+/// The indexes in the headers of a response; 0 for each that is missing.
 pub(super) fn stamp(headers: &HeaderMap) -> IndexStamp {
     let number = |name| {
         let value = headers.get(name).and_then(|value| value.to_str().ok());
@@ -97,7 +95,7 @@ fn read_event(body: &Value, index: u64) -> Result<StoreEvent, String> {
         "delete" => Action::Delete,
         "compareAndDelete" => Action::CompareAndDelete,
         "expire" => Action::Expire,
-        _ => return Err(format!("the answer has an unknown action: {body}")),
+        _ => return Err(format!("an unknown action in {body}")),
     };
     let node = read_node(&body["node"]);
     let prev = body.get("prevNode").map(read_node);
@@ -151,7 +149,8 @@ mod tests {
     }
 
     fn cas_event() -> StoreEvent {
-        let (node, prev) = (node("new \"&\"", 9), Some(node("old", 8)));
+        let prev = Some(node("old", 8));
+        let node = node("new \"&\"", 9);
         StoreEvent { action: Action::CompareAndSwap, node, prev, index: 9, refresh: false }
     }
 

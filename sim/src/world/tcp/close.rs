@@ -1,8 +1,8 @@
-//! How connections end: closed, reset, or lost with the power.
+//! How simulated TCP connections end: by a close, a reset, or a power loss.
 
 use std::io::ErrorKind;
 
-use super::super::process::Process;
+use super::super::Process;
 use super::{EndState, Socket, Tcp, TcpEvent, Wire};
 
 impl Tcp {
@@ -15,7 +15,7 @@ impl Tcp {
             return;
         }
         end.state = EndState::Closed;
-        (end.reader, end.writer) = (None, None);
+        end.drop_wakers();
         if end.error.is_none() {
             if conn.pipes[1 - socket.side].readable() > 0 {
                 conn.pipes[socket.side].drop_in_flight();
@@ -41,7 +41,7 @@ impl Tcp {
         }
     }
 
-    /// Lets all further reads and writes of an end fail, after the data that has arrived.
+    /// Makes all further reads and writes of an end fail, after the data that has arrived.
     pub(super) fn fail(&mut self, socket: Socket, kind: ErrorKind) {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return };
         let end = &mut conn.ends[socket.side];
@@ -56,7 +56,7 @@ impl Tcp {
         }
     }
 
-    /// Closes everything that an ended process held, as its machine does.
+    /// Closes everything that a terminated process held, as its operating system does.
     pub(in super::super) fn close_process(&mut self, wire: &mut Wire<'_>, process: Process) {
         self.listeners.retain(|_, listener| listener.owner != process);
         self.dials.retain(|_, dial| dial.from != process);
@@ -74,7 +74,7 @@ impl Tcp {
             if let Some(conn) = self.conns.get_mut(&socket.conn) {
                 let end = &mut conn.ends[socket.side];
                 end.state = EndState::Gone;
-                (end.reader, end.writer) = (None, None);
+                end.drop_wakers();
             }
             self.remove_if_closed(socket);
         }

@@ -1,15 +1,15 @@
-//! Connecting and listening.
+//! Connection establishment in simulated TCP: dialing, listening and accepting.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::task::{Poll, Waker};
 
-use super::super::process::Process;
+use super::super::Process;
 use super::{Conn, ListenState, SYN_RTO, Socket, Tcp, TcpEvent, Wire};
 
 /// How many connections may wait to be accepted.
 const BACKLOG: usize = 128;
-/// How many segments pass at most before a connection breaks that is meant to.
+/// The maximum number of segments that pass before an injected reset.
 const MAX_RESET_SEGMENTS: u64 = 40;
 
 /// An attempt to connect.
@@ -36,13 +36,15 @@ impl Tcp {
         &mut self,
         wire: &mut Wire<'_>,
         from: Process,
-        (to, port): (Option<usize>, u16),
+        to: Option<usize>,
+        port: u16,
         tls: bool,
     ) -> DialId {
         self.last_id += 1;
         let id = DialId(self.last_id);
-        let (outcome, complete, waker) = (None, false, None);
-        self.dials.insert(id, Dial { from, to, port, tls, rto: SYN_RTO, outcome, complete, waker });
+        let rto = SYN_RTO;
+        let dial = Dial { from, to, port, tls, rto, outcome: None, complete: false, waker: None };
+        self.dials.insert(id, dial);
         let at = wire.now + wire.delay();
         wire.schedule(at, TcpEvent::Syn(id));
         id
@@ -80,7 +82,7 @@ impl Tcp {
     /// Delivers a SYN, or schedules its retransmission if it is lost.
     pub(super) fn on_syn(&mut self, wire: &mut Wire<'_>, id: DialId) {
         let Some(dial) = self.dials.get_mut(&id) else { return };
-        let (from, to) = (dial.from.host, dial.to);
+        let Dial { from: Process { host: from, .. }, to, .. } = *dial;
         let network = wire.network;
         let is_reachable =
             |to| !network.is_cut(from, to) && !network.is_cut(to, from) && self.powered[to];
@@ -139,13 +141,11 @@ impl Tcp {
     pub(super) fn poll_accept(&mut self, owner: Process, port: u16, waker: &Waker) -> Poll<Socket> {
         let listener = self.listeners.get_mut(&(owner.host, port));
         let Some(listener) = listener.filter(|l| l.owner == owner) else { return Poll::Pending };
-        match listener.queue.pop_front() {
-            Some(socket) => Poll::Ready(socket),
-            None => {
-                listener.waker = Some(waker.clone());
-                Poll::Pending
-            }
+        if let Some(socket) = listener.queue.pop_front() {
+            return Poll::Ready(socket);
         }
+        listener.waker = Some(waker.clone());
+        Poll::Pending
     }
 
     /// Stops listening, and closes the connections that were not accepted.

@@ -1,11 +1,11 @@
-//! The handle of a listening port.
+//! The listener of simulated TCP, as the driver uses it.
 
 use std::io;
 
 use quorate_core::base::tls::HandshakeError;
 use quorate_shell::ConnectInfo;
 
-use super::super::process::Process;
+use super::super::Process;
 use super::super::state::World;
 use super::SimStream;
 
@@ -42,15 +42,12 @@ impl quorate_shell::Listener for SimListener {
             world.lock().tcp.poll_accept(*owner, *port, cx.waker())
         };
         let socket = std::future::poll_fn(accepted).await;
-        Ok(SimIncoming {
-            stream: SimStream::new(world.clone(), socket),
-            host: owner.host,
-            tls: *tls,
-        })
+        let stream = SimStream::new(world.clone(), socket);
+        Ok(SimIncoming { stream, host: owner.host, tls: *tls })
     }
 }
 
-/// An incoming connection. If only one side speaks TLS, the connection has failed earlier.
+/// An incoming connection. If only one side uses TLS, the connection has failed earlier.
 pub(in super::super) struct SimIncoming {
     stream: SimStream,
     host: usize,
@@ -64,7 +61,7 @@ impl quorate_shell::PendingConnection for SimIncoming {
         "a simulated host"
     }
 
-    /// With TLS, both sides show their certificates.
+    /// With TLS, both sides present their certificates.
     async fn establish(self) -> Result<(SimStream, ConnectInfo), HandshakeError> {
         let Self { stream, host, tls } = self;
         let caller = if tls { stream.handshake(host)? } else { ConnectInfo::default() };

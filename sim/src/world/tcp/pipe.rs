@@ -1,4 +1,4 @@
-//! One direction of a connection.
+//! One direction of a simulated TCP connection.
 
 use std::collections::VecDeque;
 
@@ -29,7 +29,7 @@ struct Segment {
     payload: Payload,
 }
 
-/// One direction of a connection: the bytes on their way, and those that have arrived.
+/// One direction of a connection: the bytes in flight, and those that have arrived.
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
     in_flight: VecDeque<Segment>,
@@ -40,7 +40,7 @@ pub(super) struct Pipe {
     received: VecDeque<Bytes>,
     /// Whether the writer has closed this direction.
     pub(super) fin_sent: bool,
-    /// Whether the reader knows that.
+    /// Whether the FIN has reached the reader.
     pub(super) fin_received: bool,
     /// Whether a window update is on its way to the writer.
     pub(super) window_sent: bool,
@@ -118,7 +118,7 @@ impl Pipe {
         }
     }
 
-    /// Drops everything that is on its way, for good.
+    /// Discards all segments in flight.
     pub(super) fn drop_in_flight(&mut self) {
         for segment in self.in_flight.drain(..) {
             if let Payload::Data(bytes) = segment.payload {

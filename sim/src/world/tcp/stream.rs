@@ -1,4 +1,4 @@
-//! The handle of a connection.
+//! The stream of simulated TCP, as the driver uses it.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -30,11 +30,8 @@ impl SimStream {
         let socket = std::future::poll_fn(|cx| world.lock().tcp.poll_dial(id, cx.waker())).await?;
         Ok(Self::new(world.clone(), socket))
     }
-}
 
-impl SimStream {
-    /// The TLS handshake, as the host sees it that accepts the connection. The other end checks its
-    /// side separately.
+    /// Performs the TLS handshake for the accepting host. The other end checks its side separately.
     ///
     /// # Errors
     /// The failed check of either side.

@@ -1,4 +1,4 @@
-//! Tests of TCP alone, with a clock set by hand and two machines.
+//! Tests of simulated TCP alone, with a manual clock and two machines.
 
 use std::io::{ErrorKind, IoSlice};
 use std::sync::Arc;
@@ -55,11 +55,10 @@ impl Harness {
 
     fn with_tcp<T>(&mut self, work: impl FnOnce(&mut Tcp, &mut Wire<'_>) -> T) -> T {
         let Self { now, tcp, scheduler, network, rng, stats, reset_ppm } = self;
-        let (now, reset_ppm) = (*now, *reset_ppm);
-        work(tcp, &mut Wire { now, scheduler, network, rng, stats, reset_ppm })
+        work(tcp, &mut Wire { now: *now, scheduler, network, rng, stats, reset_ppm: *reset_ppm })
     }
 
-    /// Lets time pass.
+    /// Advances the clock, and handles all events until then.
     fn run_until(&mut self, until: u64) {
         while let Some(at) = self.scheduler.register(Waker::noop()).filter(|at| *at <= until) {
             self.now = at;
@@ -75,7 +74,7 @@ impl Harness {
     }
 
     fn dial(&mut self) -> DialId {
-        self.with_tcp(|tcp, wire| tcp.dial(wire, CLIENT, (Some(SERVER.host), PORT), false))
+        self.with_tcp(|tcp, wire| tcp.dial(wire, CLIENT, Some(SERVER.host), PORT, false))
     }
 
     fn poll_dial(&mut self, id: DialId) -> Poll<io::Result<Socket>> {
@@ -176,7 +175,7 @@ fn connect_is_refused_without_listener_and_hangs_on_a_cut_link() {
 fn connect_to_unassigned_address_hangs() {
     let mut net = Harness::reliable();
     net.tcp.listen(SERVER, PORT, false);
-    let pending = net.with_tcp(|tcp, wire| tcp.dial(wire, CLIENT, (None, PORT), false));
+    let pending = net.with_tcp(|tcp, wire| tcp.dial(wire, CLIENT, None, PORT, false));
     net.advance(600_000 * MS);
     assert!(net.poll_dial(pending).is_pending());
 }
@@ -238,7 +237,8 @@ fn bytes_stay_in_order_despite_loss_and_delay() {
     let Poll::Ready(server) = net.tcp.poll_accept(SERVER, PORT, Waker::noop()) else {
         panic!("nothing to accept");
     };
-    let (mut sent, mut received) = (Vec::new(), Vec::new());
+    let mut sent = Vec::new();
+    let mut received = Vec::new();
     for round in 0..500u32 {
         let bytes = round.to_le_bytes().repeat(5);
         net.write_all(client, &bytes);
@@ -264,7 +264,7 @@ fn cut_stalls_connection_until_retransmission_after_heal() {
     assert!(net.read(server).is_pending());
     net.network.heal(number);
     net.advance(10 * MS);
-    assert!(net.read(server).is_pending(), "healed is not reachable");
+    assert!(net.read(server).is_pending(), "the retransmission is not due yet");
     net.advance(10_000 * MS);
     assert_eq!(net.read_all(server), b"late");
 }
@@ -303,7 +303,7 @@ fn writer_blocks_while_the_window_is_full() {
     net.advance(1000 * MS);
     assert!(!flag.0.load(Ordering::SeqCst));
     let read = net.read_all(server).len();
-    assert!(read == WINDOW && !flag.0.load(Ordering::SeqCst), "the news has to get there");
+    assert!(read == WINDOW && !flag.0.load(Ordering::SeqCst), "the window update is in flight");
     net.advance(10 * MS);
     assert!(flag.0.load(Ordering::SeqCst));
     assert!(net.write(client, &[7; 5000]).is_ready());
@@ -313,7 +313,8 @@ fn writer_blocks_while_the_window_is_full() {
 fn reads_and_writes_are_sometimes_partial() {
     let mut net = Harness::reliable();
     let (client, server) = net.connect();
-    let (mut parts_written, mut parts_read) = (0, 0);
+    let mut parts_written = 0;
+    let mut parts_read = 0;
     for _ in 0..200 {
         let Poll::Ready(Ok(count)) = net.write(client, &[1; 100]) else { panic!("no room") };
         parts_written += u32::from(count < 100);
@@ -363,10 +364,10 @@ fn power_loss_is_noticed_only_by_a_write_after_reboot() {
     net.tcp.lose_power(SERVER.host);
     net.with_tcp(|tcp, wire| tcp.close(wire, server));
     net.advance(60_000 * MS);
-    assert!(net.read(client).is_pending(), "nobody says anything");
+    assert!(net.read(client).is_pending(), "a machine without power sends nothing");
     net.tcp.power_up(SERVER.host);
     net.advance(60_000 * MS);
-    assert!(net.read(client).is_pending(), "not even now");
+    assert!(net.read(client).is_pending(), "a rebooted machine sends nothing either");
     net.write_all(client, b"hello?");
     net.advance(10 * MS);
     assert_eq!(kind(&net.read(client)), Some(ErrorKind::ConnectionReset));
@@ -417,7 +418,7 @@ fn port_stays_bound_until_its_process_exits() {
     assert!(!net.tcp.listen(SERVER, PORT, false));
     let next = Process { boot: 1, ..SERVER };
     net.with_tcp(|tcp, wire| tcp.unlisten(wire, next, PORT));
-    assert!(!net.tcp.listen(next, PORT, false), "only its own process gives it back");
+    assert!(!net.tcp.listen(next, PORT, false), "only the owner can release the port");
     net.with_tcp(|tcp, wire| tcp.close_process(wire, SERVER));
     assert!(net.tcp.listen(next, PORT, false));
 }

@@ -1,4 +1,4 @@
-//! Writes, sends and reads bytes.
+//! Data transfer in simulated TCP: writes, segment delivery and reads.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::task::{Poll, Waker};
@@ -10,7 +10,7 @@ use super::pipe::{Payload, WINDOW};
 use super::{EndState, SEGMENT_RTO, Socket, Tcp, TcpEvent, Wire};
 
 impl Tcp {
-    /// Writes as much of `slices` as there is room for, or less.
+    /// Writes as much of `slices` as the window allows, or less.
     pub(super) fn poll_write(
         &mut self,
         wire: &mut Wire<'_>,
@@ -19,7 +19,8 @@ impl Tcp {
         waker: &Waker,
     ) -> Poll<io::Result<usize>> {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return not_open() };
-        let (end, pipe) = (&mut conn.ends[socket.side], &conn.pipes[socket.side]);
+        let end = &mut conn.ends[socket.side];
+        let pipe = &conn.pipes[socket.side];
         if let Some(kind) = end.error {
             return Poll::Ready(Err(kind.into()));
         }
@@ -75,10 +76,10 @@ impl Tcp {
                 wire.schedule(due, TcpEvent::Segment(socket));
                 return;
             }
-            let (from, to) = (conn.ends[side].owner.host, conn.ends[1 - side].owner.host);
+            let [from, to] = [side, 1 - side].map(|side| conn.ends[side].owner.host);
             if wire.network.is_cut(from, to) || !self.powered[to] {
                 if conn.ends[side].state == EndState::Gone {
-                    // The machine that would send it again has lost power.
+                    // The machine that would retransmit the segment has lost power.
                     conn.pipes[side].drop_in_flight();
                     return;
                 }
