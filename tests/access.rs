@@ -1,4 +1,4 @@
-//! What clients without the right login can see and cause.
+//! Tests what clients without valid credentials can see and cause.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -34,7 +34,7 @@ fn keys_cannot_forge_or_flood_log_lines() {
 fn restarted_member_responds_only_after_loading_users_and_members() {
     let mut cluster = Cluster::started(3);
     enable_auth(&cluster);
-    // The next entry brings the commit index to the disk.
+    // The next entry persists the commit index.
     log_in(&cluster, 1, "root");
     log_in(&cluster, 1, "root");
     cluster.kill_all();

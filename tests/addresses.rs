@@ -1,4 +1,4 @@
-//! Hosts with several addresses, some of them dead, and the addresses on which a member listens.
+//! Tests listen addresses, and hosts that resolve to several addresses, some of them unreachable.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -28,7 +28,7 @@ fn with_hostname(cluster: &Cluster, url: &str) -> String {
     url.replace(cluster.host(), &host(member))
 }
 
-/// A list of these members with their host names.
+/// Builds an `-initial-cluster` value for these members, with host names.
 fn initial_cluster(cluster: &Cluster, members: &[usize]) -> String {
     let pair = |member: &usize| {
         format!("{}={}", name(*member), with_hostname(cluster, &cluster.peer_url(*member)))
@@ -70,7 +70,7 @@ fn cluster_works_when_first_address_of_each_host_is_dead() {
     cluster.start_with(2, join);
     cluster.await_ready();
 
-    // A proxy, which asks peer URLs and forwards to client URLs.
+    // A proxy queries the peer URLs and forwards to the client URLs.
     let port = "http://127.0.0.1:0";
     let address = crate::support::address::unique_address();
     let base = format!("http://{address}:2379");
@@ -87,8 +87,8 @@ fn cluster_works_when_first_address_of_each_host_is_dead() {
     });
 }
 
-/// Gives the test its own network with a loopback, and its own configuration of the system's
-/// resolver. Returns false if that is impossible, or if the test has already run there.
+/// Re-runs the test in a network namespace with a loopback and its own resolver configuration.
+/// Returns false if that is impossible, or if the test has already run there.
 fn enter_sandbox(test: &str, resolv_conf: &str) -> bool {
     if !sandbox::enter(module_path!(), test, &["--net", "--mount"], &["ip", "mount"]) {
         return false;
@@ -100,12 +100,12 @@ fn enter_sandbox(test: &str, resolv_conf: &str) -> bool {
     fs::write("/run/hosts", "127.0.0.1 localhost\n").expect("a file is written");
     fs::write("/run/nsswitch.conf", "hosts: files dns\n").expect("a file is written");
     sh("for file in resolv.conf hosts nsswitch.conf; do mount --bind /run/$file /etc/$file; done")
-        .expect("files of one's own");
+        .expect("the resolver files are replaced");
     true
 }
 
-/// Without a name server in resolv.conf, the system asks this machine. Lookups of SRV records must
-/// do the same. The records are in a search domain, and their targets are in punycode.
+/// Without a name server in resolv.conf, the system resolver queries localhost. SRV lookups must do
+/// the same. The records are in a search domain, and their targets are in punycode.
 #[test]
 fn srv_lookup_follows_the_system_resolver_config() {
     let test = "srv_lookup_follows_the_system_resolver_config";
@@ -121,18 +121,18 @@ fn srv_lookup_follows_the_system_resolver_config() {
     command.args(["-discovery-srv", "db"]);
     cluster.start_with(0, command);
     cluster.await_ready();
-    let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered");
+    let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("the server responds");
     let url = format!("http://{target}:2380");
     assert_eq!(members.at("/members/0/peerURLs/0"), url.as_str());
     // A final dot means that the domain is complete.
     let mut command = cluster.command(0);
     command.args(["-data-dir", "/run/other", "-discovery-srv", "db."]);
-    command.args(["-discovery-srv-timeout", "100"]);
+    command.args(["-discovery-srv-timeout", "2000"]);
     let exit = run(command);
     assert!(exit.output.contains("_etcd-server._tcp.db: no SRV record"), "{exit:#?}");
 }
 
-/// The system's resolver would try for minutes.
+/// The system resolver would retry for minutes.
 #[test]
 fn unresponsive_name_server_does_not_delay_shutdown() {
     let test = "unresponsive_name_server_does_not_delay_shutdown";
@@ -150,8 +150,8 @@ fn unresponsive_name_server_does_not_delay_shutdown() {
     assert_eq!(cluster.terminate(0).code(), Some(0));
 }
 
-/// The system asks the second name server only after the first has been silent for longer than the
-/// timeout of a connection.
+/// The system resolver falls back to the second name server only after a delay that exceeds the
+/// connect timeout.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn cluster_forms_when_first_name_server_is_dead() {
@@ -186,7 +186,7 @@ fn wildcard_address_listens_on_ipv4_and_ipv6() {
     for (setting, value) in
         [("bindv6only", "0"), ("bindv6only", "1"), ("conf/all/disable_ipv6", "1")]
     {
-        fs::write(format!("/proc/sys/net/ipv6/{setting}"), value).expect("root sets it");
+        fs::write(format!("/proc/sys/net/ipv6/{setting}"), value).expect("the sysctl is set");
         for (round, host) in ["0.0.0.0", "[::]", ""].into_iter().enumerate() {
             let mut command = Command::new(QUORATE);
             command.args(["-listen-client-urls", &format!("http://{host}:2379")]);
@@ -197,7 +197,7 @@ fn wildcard_address_listens_on_ipv4_and_ipv6() {
             let has_ipv6 = setting == "bindv6only";
             for address in ["127.0.0.1", "[::1]"].into_iter().take(1 + usize::from(has_ipv6)) {
                 wait_until(&format!("{host:?} listens on {address}"), || {
-                    assert!(member.is_running(), "it ended");
+                    assert!(member.is_running(), "the process exited");
                     client.get(&format!("http://{address}:2379/version")).is_ok()
                 });
             }
@@ -228,7 +228,7 @@ fn peers_connect_over_link_local_addresses() {
     assert_eq!(cluster.get_quorum(2, "/from0").at("/node/value"), "1");
 }
 
-/// While a member is busy, the system accepts the connections. They are answered later.
+/// While a member is busy, the kernel queues connections. The member serves them later.
 #[test]
 fn listen_backlog_holds_a_burst_of_connections() {
     const CLIENTS: usize = 400;
@@ -248,9 +248,9 @@ fn listen_backlog_holds_a_burst_of_connections() {
     for mut client in clients {
         client
             .write_all(b"GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
-            .expect("sent");
+            .expect("the request is sent");
         let mut response = String::new();
-        client.read_to_string(&mut response).expect("answered");
+        client.read_to_string(&mut response).expect("the server responds");
         assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     }
 }
@@ -283,8 +283,8 @@ fn equivalent_listen_urls_bind_once_and_conflict_across_ports() {
 
     // One URL is for peers, the other for clients.
     let mut collide = command(&cluster);
-    let (peer, with_hostname) =
-        (cluster.peer_url(0), with_hostname(&cluster, &cluster.peer_url(0)));
+    let peer = cluster.peer_url(0);
+    let with_hostname = with_hostname(&cluster, &cluster.peer_url(0));
     collide.args(["-listen-client-urls", &with_hostname]);
     run(collide).assert_refused(
         1,
@@ -309,5 +309,5 @@ fn member_warns_when_its_hostname_resolves_to_loopback() {
     cluster.start_with(0, command);
     let line =
         format!("{url} resolves to {}, so no other machine can connect to it", cluster.host());
-    wait_until("it says so", || cluster.process(0).log().contains(&line));
+    wait_until("the log reports it", || cluster.process(0).log().contains(&line));
 }

@@ -1,4 +1,4 @@
-//! Users, roles and permissions, at every member of a cluster.
+//! Tests that every member enforces the users, roles and permissions of the v2 API.
 
 use std::collections::BTreeMap;
 use std::process::{Command, Output};
@@ -27,15 +27,20 @@ pub(crate) fn v2_request(
     let headers: BTreeMap<_, _> = auth.into_iter().chain([form]).collect();
     let body = (method == "PUT").then_some(body);
     let response = cluster.client.request(method, &cluster.url(member, path), &headers, body);
-    response.expect("answered")
+    response.expect("the server responds")
 }
 
-/// Three members, with `root` and the user `bob`, who may read and write below `/bob`. Other
-/// clients may do nothing.
+/// Starts three members with `root` and the user `bob`, who may read and write under `/bob`. Guests
+/// have no permissions.
 fn auth_cluster() -> Cluster {
     let cluster = Cluster::started(3);
     wait_until("the version of the cluster is decided", || {
-        !cluster.client.get(&cluster.url(0, "/version")).expect("answered").body.contains("not_")
+        !cluster
+            .client
+            .get(&cluster.url(0, "/version"))
+            .expect("the server responds")
+            .body
+            .contains("not_")
     });
     let role = r#"{"role":"bob","permissions":{"kv":{"read":["/bob*"],"write":["/bob*"]}}}"#;
     for (member, path, body) in [
@@ -82,7 +87,7 @@ fn every_member_enforces_auth() {
     }
 }
 
-/// Verified passwords are remembered, but never longer than they are valid.
+/// The cache of verified passwords must not outlive a password change.
 #[test]
 fn old_password_is_refused_by_every_member_after_a_change() {
     let cluster = auth_cluster();
@@ -95,10 +100,10 @@ fn old_password_is_refused_by_every_member_after_a_change() {
     assert_eq!(
         v2_request(&cluster, 0, Some(ROOT), users).status,
         401,
-        "at once where it was changed"
+        "the member that changed it refuses it immediately"
     );
     for member in 0..3 {
-        wait_until("the new password counts at every member", || {
+        wait_until("every member accepts the new password", || {
             v2_request(&cluster, member, Some(ROOT_NEW), users).status == 200
         });
         assert_eq!(v2_request(&cluster, member, Some(ROOT), users).status, 401);
@@ -110,7 +115,7 @@ fn old_password_is_refused_by_every_member_after_a_change() {
     assert_eq!(v2_request(&cluster, 2, Some(BOB), read).status, 401);
 }
 
-/// A restarted member asks for passwords too, from its first answer on.
+/// No request may slip through while a restarted member loads its users.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn restarted_member_requires_auth_from_its_first_response() {
@@ -118,7 +123,7 @@ fn restarted_member_requires_auth_from_its_first_response() {
     cluster.kill_all();
     cluster.start_all();
     for member in 0..3 {
-        wait_until("it answers", || {
+        wait_until("the member responds", || {
             let response = cluster.client.get(&cluster.url(member, "/v2/keys/"));
             let Ok(response) = response else { return false };
             assert!(response.status >= 401, "{response:?}");
@@ -133,28 +138,29 @@ fn wrong_credentials(number: u8) -> String {
     format!("Basic Ym9iOmd1{}AA{}", letter(number / 26), letter(number))
 }
 
-/// Each wrong password costs a hash. Only a few requests of one user may wait. So the right
-/// password gets its turn soon, and that of another user at once.
+/// Each wrong password costs a bcrypt hash, and only a few hashes per user may queue. So the
+/// correct password is checked soon, and another user's password immediately.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn password_guessing_does_not_lock_out_valid_users() {
     let mut cluster = auth_cluster();
-    // After a restart the member remembers no passwords.
+    // A restart clears the cache of verified passwords.
     cluster.kill(0);
     cluster.start(0);
-    wait_until("it asks who it is", || {
+    wait_until("the member requires credentials", || {
         let response = cluster.client.get(&cluster.url(0, "/v2/keys/"));
         response.is_ok_and(|response| response.status == 401)
     });
-    let (cluster, read) = (&cluster, ("GET", "/v2/keys/bob", ""));
+    let cluster = &cluster;
+    let read = ("GET", "/v2/keys/bob", "");
     let guesses: Vec<u16> = thread::scope(|scope| {
         let wrong = |number| v2_request(cluster, 0, Some(&wrong_credentials(number)), read).status;
         let guesses: Vec<_> = (0..150).map(|number| scope.spawn(move || wrong(number))).collect();
         assert_eq!(v2_request(cluster, 0, Some(ROOT), read).status, 404);
-        wait_until("the right one gets in", || {
+        wait_until("the correct password is accepted", || {
             v2_request(cluster, 0, Some(BOB), read).status == 404
         });
-        guesses.into_iter().map(|guess| guess.join().expect("answered")).collect()
+        guesses.into_iter().map(|guess| guess.join().expect("the server responds")).collect()
     });
     assert!(guesses.iter().all(|status| matches!(status, 401 | 503)), "{guesses:?}");
     assert!(guesses.contains(&401), "{guesses:?}");
@@ -166,16 +172,17 @@ fn concurrent_valid_logins_succeed_after_a_restart() {
     let mut cluster = auth_cluster();
     cluster.kill_all();
     cluster.start_all();
-    wait_until("it asks who it is", || {
+    wait_until("the member requires credentials", || {
         let response = cluster.client.get(&cluster.url(0, "/v2/keys/"));
         response.is_ok_and(|response| response.status == 401)
     });
-    let (cluster, read) = (&cluster, ("GET", "/v2/keys/bob", ""));
+    let cluster = &cluster;
+    let read = ("GET", "/v2/keys/bob", "");
     let statuses: Vec<u16> = thread::scope(|scope| {
         let clients =
             (0..200).map(|_| scope.spawn(|| v2_request(cluster, 0, Some(BOB), read).status));
         let clients: Vec<_> = clients.collect();
-        clients.into_iter().map(|client| client.join().expect("answered")).collect()
+        clients.into_iter().map(|client| client.join().expect("the server responds")).collect()
     });
     assert!(statuses.iter().all(|status| *status == 404), "{statuses:?}");
 }
@@ -190,10 +197,10 @@ pub(crate) fn reset_root(cluster: &Cluster, member: usize) -> Output {
     let mut command = Command::new(QUORATE);
     command.args(["reset-root", "-data-dir"]).arg(cluster.data_dir(member));
     isolate(&mut command);
-    command.output().expect("it runs")
+    command.output().expect("the command runs")
 }
 
-/// This takes the data directory of one member, and nothing else.
+/// The reset needs only access to the data directory of one member.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn reset_root_replaces_the_root_password_at_the_next_start() {
@@ -208,13 +215,15 @@ fn reset_root_replaces_the_root_password_at_the_next_start() {
     assert!(!can_back_up(&cluster, 1, password));
     cluster.kill(1);
     cluster.start(1);
-    wait_until("it says so", || cluster.process(1).log().contains("root now has the password"));
+    wait_until("the log reports it", || {
+        cluster.process(1).log().contains("root now has the password")
+    });
     for member in 0..3 {
-        wait_until("the new password counts at every member", || {
+        wait_until("every member accepts the new password", || {
             can_back_up(&cluster, member, password)
         });
         assert_eq!(v2_request(&cluster, member, Some(ROOT), users).status, 401);
-        assert_eq!(v2_request(&cluster, member, None, users).status, 401, "the door stays closed");
+        assert_eq!(v2_request(&cluster, member, None, users).status, 401, "auth stays enabled");
         assert_eq!(
             v2_request(&cluster, member, Some(BOB), ("GET", "/v2/keys/bob", "")).status,
             404
@@ -235,7 +244,7 @@ fn reset_root_replaces_the_root_password_at_the_next_start() {
     assert!(!absent.exists());
 }
 
-/// A backup contains the hashes of the passwords, and the setting that they are required.
+/// A backup contains the password hashes, and whether auth is enabled.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn backup_requires_root_and_restore_keeps_users() {
@@ -257,7 +266,9 @@ fn backup_requires_root_and_restore_keeps_users() {
     let mut new = Cluster::new(1);
     restore_ok(&new, 0, &file);
     new.start_all();
-    wait_until("it is ready", || new.process(0).log().contains("ready to serve client requests"));
+    wait_until("the member is ready", || {
+        new.process(0).log().contains("ready to serve client requests")
+    });
     assert_eq!(v2_request(&new, 0, Some(ROOT), ("GET", "/v2/keys/", "")).status, 200);
     assert_eq!(v2_request(&new, 0, None, ("GET", "/v2/keys/", "")).status, 401);
     assert_eq!(v2_request(&new, 0, Some(BOB), ("PUT", "/v2/keys/bob/x", "value=1")).status, 201);

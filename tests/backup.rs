@@ -1,4 +1,4 @@
-//! Backups of running clusters, and new clusters from these backups.
+//! Tests `quorate backup` on running clusters, and `quorate restore` into new ones.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -19,22 +19,19 @@ use crate::support::{QUORATE, binary};
 
 /// Runs `quorate backup` with these members as endpoints.
 pub(crate) fn backup(endpoints: &str, to: &Path, flags: &[&str]) -> Output {
-    backup_command(&binary(), endpoints, to)
-        .args(flags)
-        .output()
-        .expect("the program can be started")
+    backup_command(&binary(), endpoints, to).args(flags).output().expect("the command runs")
 }
 
 fn backup_ok(cluster: &Cluster, member: usize, to: &Path) -> String {
     let output = backup(&cluster.url(member, ""), to, &[]);
     assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).expect("words")
+    String::from_utf8(output.stdout).expect("text")
 }
 
 pub(crate) fn restore_ok(cluster: &Cluster, member: usize, from: &Path) -> String {
-    let output = restore_command(cluster, member, from).output().expect("it can be started");
+    let output = restore_command(cluster, member, from).output().expect("the command runs");
     assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).expect("words")
+    String::from_utf8(output.stdout).expect("text")
 }
 
 /// A cluster of one member with some keys, and a backup of it.
@@ -57,18 +54,22 @@ fn tree(cluster: &Cluster, member: usize) -> Value {
     nodes
 }
 
-/// Writes numbers one after the other, to one member after the other, while `during` runs. Returns
-/// the index of each acknowledged write.
+/// Writes consecutive numbers to the members in turn while `during` runs. Returns the index of each
+/// acknowledged write.
 fn while_writing(cluster: &Cluster, during: impl FnOnce(&AtomicUsize)) -> Vec<u64> {
-    let (stop, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
-    let (client, stopped, counter) = (cluster.client.clone(), stop.clone(), written.clone());
+    let stop = Arc::new(AtomicBool::new(false));
+    let written = Arc::new(AtomicUsize::new(0));
+    let client = cluster.client.clone();
+    let stopped = stop.clone();
+    let counter = written.clone();
     let urls: Vec<String> = cluster.client_urls();
     let writer = thread::spawn(move || {
         let mut indexes = Vec::new();
         while !stopped.load(Ordering::Relaxed) {
             let number = indexes.len();
             let url = format!("{}/v2/keys/written/{number:06}", urls[number % urls.len()]);
-            let response = client.put(&url, &format!("value={number}")).expect("answered");
+            let response =
+                client.put(&url, &format!("value={number}")).expect("the server responds");
             indexes.push(response.ok().at("/node/modifiedIndex").as_u64().expect("an index"));
             counter.store(indexes.len(), Ordering::Relaxed);
         }
@@ -83,16 +84,16 @@ fn while_writing(cluster: &Cluster, during: impl FnOnce(&AtomicUsize)) -> Vec<u6
 fn backup_under_writes_restores_the_same_keys_and_indexes() {
     let old = Cluster::started(3);
     let expires = old.client.put(&old.url(0, "/v2/keys/expires"), "value=late&ttl=80000");
-    let expires = expires.expect("answered").ok().at("/node/expiration");
+    let expires = expires.expect("the server responds").ok().at("/node/expiration");
     let file = old.dir().join("backup");
     let mut before = 0;
     let mut stdout = String::new();
     let indexes = while_writing(&old, |written| {
-        wait_until("some is written", || written.load(Ordering::Relaxed) >= 100);
+        wait_until("100 writes are acknowledged", || written.load(Ordering::Relaxed) >= 100);
         before = written.load(Ordering::Relaxed);
         stdout = backup_ok(&old, 1, &file);
         let start = written.load(Ordering::Relaxed);
-        wait_until("more is written", || written.load(Ordering::Relaxed) > start + 50);
+        wait_until("more writes are acknowledged", || written.load(Ordering::Relaxed) > start + 50);
     });
     let backup_index: u64 = stdout
         .split("X-Etcd-Index ")
@@ -100,7 +101,7 @@ fn backup_under_writes_restores_the_same_keys_and_indexes() {
         .and_then(|rest| rest.split_whitespace().next()?.parse().ok())
         .unwrap_or_else(|| panic!("no index in {stdout}"));
     let mode = fs::metadata(&file).expect("a file").permissions().mode();
-    assert_eq!(mode & 0o777, 0o600, "nobody else may read it");
+    assert_eq!(mode & 0o777, 0o600, "only the owner may read the backup");
 
     let mut new = Cluster::new(3);
     for member in 0..3 {
@@ -111,7 +112,7 @@ fn backup_under_writes_restores_the_same_keys_and_indexes() {
     new.await_converged("/");
     let trees: Vec<Value> = (0..3).map(|member| tree(&new, member)).collect();
     assert!(trees.iter().all(|other| *other == trees[0]));
-    // The backup has everything that was written up to one moment, without a gap.
+    // The backup has every write up to one index, without a gap.
     let listing = new.get_local(2, "/written?sorted=true").at("/node/nodes");
     let listing = listing.as_array().expect("a directory");
     for (number, node) in listing.iter().enumerate() {
@@ -120,15 +121,15 @@ fn backup_under_writes_restores_the_same_keys_and_indexes() {
     }
     let retained = indexes.iter().filter(|index| **index <= backup_index).count();
     assert_eq!(listing.len(), retained, "all up to the index of the backup, and nothing else");
-    assert!(retained >= before, "all that was acknowledged when it was begun");
+    assert!(retained >= before, "the backup has all earlier writes");
     assert_eq!(new.get_quorum(0, "/expires").at("/node/expiration"), expires);
-    // Indexes go on, and watchers find what happened before.
+    // Indexes continue, and watches find events from before the backup.
     let next = new.put(1, "/next", "1").at("/node/createdIndex").as_u64();
-    assert!(next > Some(backup_index), "{next:?} behind {backup_index}");
+    assert!(next > Some(backup_index), "{next:?} is not after {backup_index}");
     let event =
         new.get_local(0, &format!("/written?wait=true&recursive=true&waitIndex={}", indexes[9]));
     assert_eq!(event.at("/node/modifiedIndex"), indexes[9]);
-    // It is a normal cluster: it can lose a member, which then comes back.
+    // The restored cluster tolerates the loss of a member, which then rejoins.
     new.kill(0);
     new.put(1, "/without", "1");
     new.start(0);
@@ -150,10 +151,10 @@ fn backup_works_over_tls() {
     let output = backup(&cluster.url(0, ""), &file, &flags);
     assert!(output.status.success(), "{output:?}");
     let output = backup(&cluster.url(0, ""), &cluster.dir().join("without"), &[]);
-    assert!(!output.status.success(), "it has no authority to believe");
+    assert!(!output.status.success(), "the server's CA is not trusted");
 }
 
-/// List, token and addresses are those of the old cluster. Only the restore makes a difference.
+/// The restored cluster has the member list, token and addresses of the old one, but a new ID.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn old_and_restored_members_do_not_mix() {
@@ -171,10 +172,11 @@ fn old_and_restored_members_do_not_mix() {
         fs::rename(from, cluster.data_dir(member)).expect("a directory is put back");
     };
     let assert_isolated = |cluster: &mut Cluster, member: usize| {
-        wait_until("it is told that the clusters differ", || {
+        wait_until("the member logs a cluster ID mismatch", || {
             cluster.process(member).log().contains("cluster ID")
         });
-        let read = cluster.client.get(&cluster.url(member, "/v2/keys/kept")).expect("answered");
+        let read =
+            cluster.client.get(&cluster.url(member, "/v2/keys/kept")).expect("the server responds");
         assert_eq!(read.status, 500, "{read:?}");
     };
 
@@ -186,10 +188,11 @@ fn old_and_restored_members_do_not_mix() {
     assert_isolated(&mut cluster, 2);
     // Both sides log both cluster IDs and the likely cause, once each.
     let id = |log: &str| -> String {
-        let rest = log.split(" in cluster ").nth(1).expect("it says its cluster");
+        let rest = log.split(" in cluster ").nth(1).expect("the log names the cluster");
         rest.split_whitespace().next().expect("an ID").to_owned()
     };
-    let (own, other) = (id(&cluster.process(2).log()), id(&cluster.process(0).log()));
+    let own = id(&cluster.process(2).log());
+    let other = id(&cluster.process(0).log());
     assert_ne!(own, other);
     for (member, line) in [
         (0, format!("it belongs to cluster {own} at {}", cluster.peer_url(2))),
@@ -197,7 +200,7 @@ fn old_and_restored_members_do_not_mix() {
         (0, format!("it belongs to cluster {own} with the members ")),
         (2, format!("it belongs to cluster {other} with the members ")),
     ] {
-        wait_until("it is told who that is", || {
+        wait_until("the log names the other cluster", || {
             cluster.process(member).log().lines().any(|entry| {
                 entry.contains(&line) && entry.contains("one of them was restored from a backup")
             })
@@ -210,14 +213,14 @@ fn old_and_restored_members_do_not_mix() {
     let before = logged_refusals(&mut cluster);
     let url = cluster.url(0, "/metrics");
     let refusals = |cluster: &Cluster| {
-        let text = cluster.client.get(&url).expect("answered").body;
+        let text = cluster.client.get(&url).expect("the server responds").body;
         let name = "quorate_peer_requests_refused_total ";
         let value = text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or("0");
         value.parse::<f64>().expect("a number")
     };
     let start = refusals(&cluster);
-    wait_until("it tries again and again", || refusals(&cluster) > start + 5.0);
-    assert_eq!(logged_refusals(&mut cluster), before, "nothing is said twice");
+    wait_until("the peer keeps retrying", || refusals(&cluster) > start + 5.0);
+    assert_eq!(logged_refusals(&mut cluster), before, "each refusal is logged once");
     cluster.put(0, "/kept", "by the old ones");
     assert_eq!(cluster.get_quorum(1, "/kept").at("/node/value"), "by the old ones");
 
@@ -256,7 +259,7 @@ fn backup_never_overwrites_or_leaves_partial_files() {
     assert_eq!(fs::read(&file).expect("a file can be read"), before);
     let gone = cluster.dir().join("nowhere/backup");
     assert_refused(&backup(&url, &gone, &[]), "cannot write");
-    // First no member answers at the endpoint, then another endpoint has one.
+    // The only endpoint is dead. Then a second, live endpoint is added.
     let dead_url = format!("http://{}:1", cluster.host());
     let other = cluster.dir().join("other");
     assert_refused(&backup(&dead_url, &other, &[]), "no member gave a backup");
@@ -268,8 +271,8 @@ fn backup_never_overwrites_or_leaves_partial_files() {
         let name = entry.as_ref().expect("an entry").file_name();
         name.to_string_lossy().starts_with(".quorate-backup")
     });
-    assert_eq!(leftovers.count(), 0, "nothing is left of those that failed");
-    let syntax = Command::new(QUORATE).arg("backup").output().expect("the program can be started");
+    assert_eq!(leftovers.count(), 0, "failed backups leave no files");
+    let syntax = Command::new(QUORATE).arg("backup").output().expect("the command runs");
     assert_eq!(syntax.status.code(), Some(2));
 }
 
@@ -300,7 +303,7 @@ fn refused_restore_leaves_no_files() {
     let intact = fs::read(&file).expect("a file can be read");
     let restore = |file: &Path, flags: &[&str]| {
         let mut command = restore_command(&new, 0, file);
-        command.args(flags).output().expect("the program can be started")
+        command.args(flags).output().expect("the command runs")
     };
     let check = |file: &Path| restore(file, &["-check"]);
     let checked = check(&file);
@@ -332,25 +335,26 @@ fn refused_restore_leaves_no_files() {
 
     // A restore does not touch existing files either.
     let dir = new.data_dir(0);
-    fs::create_dir(&dir).expect("a directory can be made");
+    fs::create_dir(&dir).expect("a directory is created");
     fs::write(dir.join("notes"), "mine").expect("a file can be written");
     assert_refused(&restore(&file, &[]), "is not empty");
-    assert_eq!(fs::read(dir.join("notes")).expect("it is there"), b"mine");
+    assert_eq!(fs::read(dir.join("notes")).expect("it exists"), b"mine");
     let running = old.data_dir(0);
     let running = running.to_str().expect("a path in UTF-8");
     assert_refused(&restore(&file, &["-data-dir", running]), "is not empty");
     fs::remove_dir_all(&dir).expect("a directory can be removed");
-    fs::create_dir(&dir).expect("a directory can be made");
+    fs::create_dir(&dir).expect("a directory is created");
     restore_ok(&new, 0, &file);
 }
 
-/// An interrupted restore leaves nothing that could be started.
+/// An interrupted restore leaves no data directory from which a member could start.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn killed_restore_can_be_retried() {
     let (_old, file) = cluster_with_backup();
     let mut new = Cluster::new(1);
-    let (to, staging) = (new.data_dir(0), new.dir().join("infra0.restoring"));
+    let to = new.data_dir(0);
+    let staging = new.dir().join("infra0.restoring");
     let command = || restore_command(&new, 0, &file);
     kill_while_staging(command, (&staging, &to), |retry| {
         assert_refused(retry, "infra0.restoring already");
@@ -372,7 +376,7 @@ fn restore_with_a_bump_cancels_watches_of_earlier_revisions() {
     let file = old.dir().join("backup");
     backup_ok(&old, 0, &file);
     let restore = |cluster: &Cluster, member: usize, flags: &[&str]| {
-        restore_command(cluster, member, &file).args(flags).output().expect("it can be started")
+        restore_command(cluster, member, &file).args(flags).output().expect("the command runs")
     };
 
     let mut new = Cluster::new(3);
@@ -400,7 +404,8 @@ fn restore_with_a_bump_cancels_watches_of_earlier_revisions() {
     assert_eq!(call(&new, "range").at("/kvs/0/mod_revision"), "2");
     assert_eq!(call(&new, "put").at("/header/revision"), "103");
     let create = r#"{"create_request":{"key":"aw==","start_revision":50}}"#;
-    let mut watch = new.client.post_watch(&new.url(0, "/v3/watch"), create).expect("it begins");
+    let mut watch =
+        new.client.post_watch(&new.url(0, "/v3/watch"), create).expect("the watch starts");
     let mut responses = std::iter::from_fn(|| watch.next_event());
     let canceled = responses.find(|response| response["result"]["created"] != true);
     assert_eq!(canceled.expect("a response")["result"]["compact_revision"], "102");

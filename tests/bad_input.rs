@@ -1,4 +1,4 @@
-//! Bad flags, files and directories: a refused start must leave everything as it was.
+//! Tests starts with bad flags, files and directories. A refused start must change nothing.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -29,7 +29,7 @@ fn run_refused(args: &[&str]) -> ProcessExit {
     exit
 }
 
-/// Runs the guide's `run_infra0` with some flags changed: the guide's error cases, and similar ones.
+/// Runs the guide's command for `infra0` with some flags changed, and expects a refusal.
 fn run_infra0(changed: &[(&str, &str)]) -> ProcessExit {
     let mut flags = vec![
         ("-name", "infra0"),
@@ -56,7 +56,7 @@ fn unlisted_member_is_refused() {
     assert!(exit.hints()[0].contains("infra1") && exit.hints()[0].contains("infra0"));
 }
 
-/// The guide's own command. Its peer URL to listen on has https, but there is no certificate.
+/// The guide's command has an https peer listen URL, but no certificate.
 #[test]
 fn unlisted_member_is_refused_with_the_guide_command() {
     let exit = run_refused(&[
@@ -193,15 +193,15 @@ fn data_dir_below_a_file_is_refused() {
     let exit = run(command);
     let start = format!("cannot use the data directory {}: ", below.display());
     assert!(message(&exit).starts_with(&start), "{exit:?}");
-    assert_eq!(fs::read(cluster.dir().join("file")).expect("it is there"), b"kept");
+    assert_eq!(fs::read(cluster.dir().join("file")).expect("it exists"), b"kept");
 }
 
 #[test]
 fn unwritable_data_dir_is_refused() {
     let cluster = Cluster::new(1);
     let dir = cluster.data_dir(0);
-    fs::create_dir(&dir).expect("a directory is made");
-    fs::set_permissions(&dir, Permissions::from_mode(0o555)).expect("it is one's own");
+    fs::create_dir(&dir).expect("a directory is created");
+    fs::set_permissions(&dir, Permissions::from_mode(0o555)).expect("the permissions are set");
     let mut command = first_start(&cluster);
     if rustix::process::geteuid().is_root() {
         // Permissions do not apply to root, so the member runs as another user.
@@ -216,14 +216,15 @@ fn unwritable_data_dir_is_refused() {
     assert_eq!(dir_contents(&dir), []);
 }
 
-/// The first start, as a user without rights.
+/// Builds the command for a first start as an unprivileged user.
 fn unprivileged_start(cluster: &Cluster) -> Option<Command> {
     let name = "unwritable_data_dir_is_refused";
     if Command::new("setpriv").arg("--version").output().is_err() {
         report_skipped(name, SkipReason::Program("setpriv".to_owned()));
         return None;
     }
-    fs::set_permissions(cluster.dir(), Permissions::from_mode(0o755)).expect("it is one's own");
+    fs::set_permissions(cluster.dir(), Permissions::from_mode(0o755))
+        .expect("the permissions are set");
     // This user may have no access to the directories above the binary.
     let binary = cluster.dir().join("quorate");
     fs::copy(QUORATE, &binary).expect("the binary is copied");
@@ -233,7 +234,7 @@ fn unprivileged_start(cluster: &Cluster) -> Option<Command> {
         command
     };
     if !nobody().arg("-version").output().is_ok_and(|output| output.status.success()) {
-        report_skipped(name, "runs as root, and nobody else may start the binary");
+        report_skipped(name, "only root may run the binary");
         return None;
     }
     let mut command = nobody();
@@ -254,7 +255,8 @@ fn foreign_data_dir_is_refused_and_left_unchanged() {
         let cluster = Cluster::new(1);
         let dir = cluster.data_dir(0);
         let path = dir.join(file);
-        fs::create_dir_all(path.parent().expect("it is in a directory")).expect("is made");
+        fs::create_dir_all(path.parent().expect("it is in a directory"))
+            .expect("a directory is created");
         fs::write(&path, "precious").expect("a file is written");
         let before = dir_contents(&dir);
         let exit = run(first_start(&cluster));
@@ -276,14 +278,14 @@ fn data_dir_locked_by_another_process_is_refused() {
     let start = format!("cannot use the data directory {}: lock ", first.data_dir(0).display());
     assert!(message(&exit).starts_with(&start), "{exit:?}");
     assert!(exit.hints()[0].contains("another process"), "{exit:?}");
-    assert_eq!(first.put(0, "/a", "2").at("/prevNode/value"), "1", "the first goes on");
-    // The lock ends with its process, even after SIGKILL.
+    assert_eq!(first.put(0, "/a", "2").at("/prevNode/value"), "1", "the first keeps serving");
+    // The lock is released when its process exits, even after SIGKILL.
     first.kill(0);
     first.start(0);
     first.await_ready();
 }
 
-/// A cluster of one member that was killed after some writes, and its log file.
+/// Returns a single-member cluster that was killed after some writes, and its last WAL segment.
 fn killed_member() -> (Cluster, PathBuf) {
     let mut cluster = Cluster::started(1);
     for number in 0..20 {
@@ -294,7 +296,7 @@ fn killed_member() -> (Cluster, PathBuf) {
     (cluster, log)
 }
 
-/// The message about a cut of the log, if the start has made one.
+/// Returns the warning about a WAL truncation, if the start logged one.
 fn truncation_warning(cluster: &mut Cluster, log: &Path) -> Option<String> {
     let text = cluster.process(0).log();
     let line = text.lines().find(|line| line.contains("never acknowledged"))?;
@@ -315,24 +317,24 @@ fn torn_wal_tail_is_truncated_and_reported() {
     overwrite(&log, offset, b"half a batch, torn off by a crash");
     cluster.start(0);
     cluster.await_ready();
-    truncation_warning(&mut cluster, &log).expect("the cut is reported");
+    truncation_warning(&mut cluster, &log).expect("the truncation is logged");
     assert_eq!(cluster.get_quorum(0, "/key").ok().at("/node/value"), "19", "nothing is lost");
     cluster.put(0, "/key", "20");
     cluster.kill(0);
     cluster.start(0);
     cluster.await_ready();
-    assert_eq!(truncation_warning(&mut cluster, &log), None, "it was cut for good");
+    assert_eq!(truncation_warning(&mut cluster, &log), None, "the truncation is durable");
     assert_eq!(cluster.get_quorum(0, "/key").ok().at("/node/value"), "20");
 }
 
-/// Without its end, nothing proves that the last batch was ever complete.
+/// With its tail missing, nothing proves that the last batch was ever complete.
 #[test]
 fn incomplete_last_wal_batch_is_truncated_and_reported() {
     let (mut cluster, log) = killed_member();
     truncate(&log, written_len(&log) - 3);
     cluster.start(0);
     cluster.await_ready();
-    truncation_warning(&mut cluster, &log).expect("the cut is reported");
+    truncation_warning(&mut cluster, &log).expect("the truncation is logged");
     let value = cluster.get_quorum(0, "/key").ok().at("/node/value");
     assert!(value == "18" || value == "19", "all before it is there: {value}");
     cluster.put(0, "/key", "20");
@@ -351,7 +353,11 @@ fn assert_start_refused(cluster: &Cluster, start: &str) -> ProcessExit {
 #[test]
 fn wal_corruption_before_the_tail_is_refused() {
     let (cluster, log) = killed_member();
-    let name = log.strip_prefix(cluster.data_dir(0)).expect("it is in there").display().to_string();
+    let name = log
+        .strip_prefix(cluster.data_dir(0))
+        .expect("the WAL is in the data directory")
+        .display()
+        .to_string();
     let intact = fs::read(&log).expect("the log is read");
     // Damages the first batch and one in the middle, then the header and the magic number.
     for at in [256 + 40, (256 + written_len(&log)) / 2] {
@@ -373,7 +379,11 @@ fn wal_corruption_before_the_tail_is_refused() {
 #[test]
 fn wal_segment_of_a_later_release_is_refused() {
     let (cluster, log) = killed_member();
-    let name = log.strip_prefix(cluster.data_dir(0)).expect("it is in there").display().to_string();
+    let name = log
+        .strip_prefix(cluster.data_dir(0))
+        .expect("the WAL is in the data directory")
+        .display()
+        .to_string();
     // The format version follows the magic number.
     overwrite(&log, 8, &2_u32.to_le_bytes());
     let exit = assert_start_refused(
@@ -385,7 +395,7 @@ fn wal_segment_of_a_later_release_is_refused() {
     assert_restarts(cluster);
 }
 
-/// With the original bytes, the member starts and has everything.
+/// Checks that the member starts with all its data once the original bytes are back.
 fn assert_restarts(mut cluster: Cluster) {
     cluster.start(0);
     cluster.await_ready();

@@ -1,4 +1,4 @@
-//! Members with an empty directory that meet a running cluster.
+//! Tests members that start with an empty data directory next to a running cluster.
 
 use std::process::Command;
 
@@ -20,7 +20,7 @@ fn three_of_four() -> Cluster {
     cluster
 }
 
-/// The first start of the fourth member, with its own list.
+/// Builds the command for the first start of the fourth member, with `list` as its initial cluster.
 fn unlisted_command(cluster: &Cluster, list: &str) -> Command {
     let mut command = cluster.command(3);
     command.args(["-initial-cluster", list, "-initial-cluster-state=new"]);
@@ -56,22 +56,24 @@ fn member_with_a_different_initial_cluster_is_refused() {
     }
 }
 
-/// A refused start leaves nothing that would block the next one: once the member is added, it
-/// starts on the same directory. Before that, the cluster does not notice it.
+/// A refused start neither affects the cluster nor blocks the next start: once the member is added,
+/// it starts on the same directory.
 #[test]
 fn refused_member_joins_with_the_same_data_dir_once_added() {
     // With a long election timeout, a slow machine does not cause a change of the leader.
     let slow = ["-heartbeat-interval", "100", "-election-timeout", "5000"];
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]).with_flags(&slow);
-    (0..3).for_each(|member| cluster.start(member));
+    for member in 0..3 {
+        cluster.start(member);
+    }
     cluster.await_ready();
     cluster.put(0, "/kept", "yes");
     let state = |cluster: &Cluster| {
         let term = cluster.get_quorum(0, "/kept").header("X-Raft-Term").map(str::to_owned);
         let lists: Vec<_> = (0..3).map(|member| list_members(cluster, member)).collect();
-        (lists, cluster.leader(), term.expect("an answer has a term"))
+        (lists, cluster.leader(), term.expect("the response has a term"))
     };
-    wait_until("all have published themselves", || {
+    wait_until("all members have published their names", || {
         let (lists, ..) = state(&cluster);
         lists.iter().flatten().all(|member| member["name"] != "")
     });
@@ -91,14 +93,14 @@ fn refused_member_joins_with_the_same_data_dir_once_added() {
     join(&mut cluster, 3, &[0, 1, 2, 3]);
     cluster.await_member(3);
     assert_eq!(id_of(&cluster, 3, 3), id);
-    wait_until("it votes", || learner_count(&cluster, 3) == 0);
+    wait_until("the learner is promoted", || learner_count(&cluster, 3) == 0);
     cluster.put(3, "/after3", "1");
     assert_eq!(cluster.await_converged("/").at("/node/nodes").as_array().map(Vec::len), Some(5));
     assert_eq!(cluster.get_local(3, "/kept").at("/node/value"), "yes");
 }
 
-/// The guide's IDs belong to members at the ports 7001 to 7003 of one machine, and to a fourth that
-/// lists itself too. The token is the default of that time.
+/// The guide's IDs belong to members on ports 7001 to 7003 of one machine, and to a fourth that
+/// also lists itself. The token was etcd's default when the guide was written.
 #[test]
 fn cluster_id_mismatch_reports_the_ids_of_the_guide() {
     let addresses = [7001, 7002, 7003, 7004].map(|port| format!("127.0.0.1:{port}"));
@@ -126,7 +128,9 @@ fn cluster_id_mismatch_reports_the_ids_of_the_guide() {
     };
     let members: Vec<Process> = (0..3).map(|member| start(member, 3)).collect();
     for member in &members {
-        wait_until("it is ready", || member.log().contains("ready to serve client requests"));
+        wait_until("the member is ready", || {
+            member.log().contains("ready to serve client requests")
+        });
     }
     let mut unlisted = start(3, 4);
     let exit = ProcessExit { status: unlisted.wait().code(), output: unlisted.log() };
@@ -168,7 +172,7 @@ fn cluster_formed_with_an_absent_member_enables_v3_immediately() {
     });
     cluster.start(2);
     cluster.await_ready();
-    assert_eq!(call(&cluster, 2, "range").expect("it responds").ok().at("/count"), "1");
+    assert_eq!(call(&cluster, 2, "range").expect("the member responds").ok().at("/count"), "1");
 }
 
 /// Until the cluster has formed, a wrong list can be corrected.
@@ -183,7 +187,7 @@ fn bootstrap_waits_until_a_differing_list_is_fixed() {
     cluster.start_with(2, wrong);
     for member in 0..3 {
         wait_until("the wait is explained", || {
-            assert!(cluster.process(member).is_running(), "member {member} gave up");
+            assert!(cluster.process(member).is_running(), "member {member} exited");
             cluster.process(member).log().contains("waiting to form the cluster: ")
         });
     }

@@ -1,4 +1,4 @@
-//! The users of the v2 API protect the v3 API until that has users of its own.
+//! Tests that v2 auth also protects the v3 API until v3 auth is enabled.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,19 +15,23 @@ use crate::support::wait::{WAIT_TIMEOUT, wait_until};
 
 const WRONG_PASSWORD: &str = "Basic cm9vdDpiYWQ="; // root:bad
 
-/// Sends a request of the v3 API with this header `Authorization`, if it is not empty.
+/// Sends a v3 request, with `auth` as its `Authorization` header unless that is empty.
 fn post(cluster: &Cluster, member: usize, auth: &str, path: &str, body: &Value) -> TestResponse {
     let headers = (!auth.is_empty()).then(|| ("Authorization".to_owned(), auth.to_owned()));
     let headers: BTreeMap<_, _> = headers.into_iter().collect();
     let url = cluster.url(member, &format!("/v3/{path}"));
-    cluster.client.request("POST", &url, &headers, Some(&body.to_string())).expect("answered")
+    cluster
+        .client
+        .request("POST", &url, &headers, Some(&body.to_string()))
+        .expect("the server responds")
 }
 
-/// A cluster whose v2 API has authentication on, with the user `root` and the default role `guest`.
+/// Starts a cluster with v2 auth enabled, the user `root` and the default role `guest`.
 fn v2_auth_cluster(size: usize) -> Cluster {
     let cluster = Cluster::started(size);
     wait_until("the cluster serves both APIs", || {
-        let version = cluster.client.get(&cluster.url(0, "/version")).expect("answered").body;
+        let version =
+            cluster.client.get(&cluster.url(0, "/version")).expect("the server responds").body;
         post(&cluster, 0, "", "kv/put", &json!({"key": "aw=="})).status == 200
             && !version.contains("not_")
     });
@@ -39,7 +43,7 @@ fn v2_auth_cluster(size: usize) -> Cluster {
     cluster
 }
 
-/// Has the v2 root turn on authentication of the v3 API. Its user `root` gets the password `new`.
+/// Enables v3 auth as the v2 root. The v3 user `root` gets the password `new`.
 fn enable_v3_auth(cluster: &Cluster) {
     for (path, body) in [
         ("auth/user/add", json!({"name": "root", "password": "new"})),
@@ -58,8 +62,10 @@ fn log_in(cluster: &Cluster, password: &str) -> TestResponse {
 #[test]
 fn v2_auth_protects_the_v3_api_until_v3_auth_is_enabled() {
     let cluster = v2_auth_cluster(3);
-    let (read, put) = (json!({"key": "aw=="}), json!({"key": "aw==", "value": "YQ=="}));
-    let (none, remove) = (json!({}), json!({"ID": "1"}));
+    let read = json!({"key": "aw=="});
+    let put = json!({"key": "aw==", "value": "YQ=="});
+    let none = json!({});
+    let remove = json!({"ID": "1"});
     let status = |member, auth, path, body| post(&cluster, member, auth, path, body).status;
     for member in 0..3 {
         wait_until("the member knows the users", || {
@@ -72,9 +78,13 @@ fn v2_auth_protects_the_v3_api_until_v3_auth_is_enabled() {
         assert_eq!(status(member, ROOT, "auth/user/list", &none), 200);
     }
     let watch = json!({"create_request": read}).to_string();
-    let watch = cluster.client.post_watch(&cluster.url(1, "/v3/watch"), &watch).expect("answered");
+    let watch = cluster
+        .client
+        .post_watch(&cluster.url(1, "/v3/watch"), &watch)
+        .expect("the server responds");
     let (_, messages) = spawn_reader(watch);
-    let next = || messages.recv_timeout(WAIT_TIMEOUT).expect("a message").expect("no end");
+    let next =
+        || messages.recv_timeout(WAIT_TIMEOUT).expect("a message").expect("the stream is open");
     assert!(next().contains("created"));
 
     v2_request(&cluster, 2, Some(ROOT), ("DELETE", "/v2/auth/roles/guest", "")).ok();
@@ -112,7 +122,7 @@ fn backup_requires_root_of_both_apis_and_contains_no_token() {
     let status = |auth, path| {
         let headers = BTreeMap::from([("Authorization".to_owned(), String::from(auth))]);
         let response = cluster.client.request("GET", &cluster.url(0, path), &headers, None);
-        response.expect("answered").status
+        response.expect("the server responds").status
     };
     for auth in [ROOT, V3_ROOT] {
         assert_eq!(status(auth, "/quorate/status"), 200);
@@ -121,14 +131,16 @@ fn backup_requires_root_of_both_apis_and_contains_no_token() {
     assert_eq!(status(WRONG_PASSWORD, "/quorate/status"), 401);
 
     let token = |password| log_in(&cluster, password).ok().at("/token");
-    let (old, change) = (token("new"), json!({"name": "root", "password": "pw"}));
+    let old = token("new");
+    let change = json!({"name": "root", "password": "pw"});
     post(&cluster, 0, old.as_str().expect("a token"), "auth/user/changepw", &change).ok();
-    let (live, file) = (token("pw"), cluster.dir().join("backup"));
+    let live = token("pw");
+    let file = cluster.dir().join("backup");
     let mut backup = Command::new(QUORATE);
     isolate(&mut backup);
     let endpoint = cluster.url(0, "").replace("://", "://root:pw@");
     let output = backup.args(["backup", "-endpoints", &endpoint, "-to"]).arg(&file).output();
-    assert!(output.as_ref().expect("it runs").status.success(), "{output:?}");
+    assert!(output.as_ref().expect("the command runs").status.success(), "{output:?}");
     let file = fs::read(file).expect("it was written");
     assert!(!String::from_utf8_lossy(&file).contains(live.as_str().expect("a token")));
 }
@@ -143,7 +155,9 @@ fn reset_root_replaces_the_password_in_both_apis() {
     let password = password.expect("a password");
     cluster.kill(0);
     cluster.start(0);
-    wait_until("it says so", || cluster.process(0).log().contains("root now has the password"));
+    wait_until("the log reports it", || {
+        cluster.process(0).log().contains("root now has the password")
+    });
     log_in(&cluster, password).ok();
     assert_eq!(log_in(&cluster, "new").status, 400);
     assert_eq!(v2_request(&cluster, 0, Some(ROOT), ("GET", "/v2/auth/users", "")).status, 401);

@@ -1,5 +1,5 @@
-//! Certificates made with the commands of common guides on the web. Each works among members and
-//! for clients, or is refused with the openssl option that fixes it.
+//! Tests certificates made with the commands of popular tutorials. Each works for peers and
+//! clients, or is refused with the openssl option that fixes it.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -19,14 +19,13 @@ const CONCURRENCY: usize = 4;
 /// Whether a certificate works for a purpose. If not, the text that the refusal must contain.
 type Expected = Result<(), &'static str>;
 
-/// Commands that create `own.pem` with the key `own.key`, and the authority `ca.pem` that has
-/// signed it.
+/// Commands that create the certificate `own.pem`, its key `own.key`, and its CA `ca.pem`.
 struct Recipe {
-    /// Its name in the generated table.
+    /// The recipe's name in the generated table.
     name: &'static str,
     /// A script for the shell. `$HOST` is the address of the members.
     script: &'static str,
-    /// Whether a member starts with it.
+    /// Whether a member starts with the certificate.
     startup: Expected,
     members: Expected,
     clients: Expected,
@@ -45,8 +44,8 @@ const fn clients_only(name: &'static str, script: &'static str, option: &'static
     Recipe { members: Err(option), ..works(name, script) }
 }
 
-/// Functions for the scripts: `authority` creates an authority, `request` the request `own.csr`,
-/// and `sign` signs that with `ca.pem`.
+/// Shell functions for the scripts: `authority` creates a CA, `request` creates the signing request
+/// `own.csr`, and `sign` signs it with `ca.pem`.
 const SCRIPT_PRELUDE: &str = r#"
     authority() { openssl req -x509 -newkey rsa:2048 -nodes -days 365 -subj "/CN=$1 authority" \
         -keyout "$1.key" -out "$1.pem"; }
@@ -295,7 +294,7 @@ fn flags(dir: &Path, side: &str) -> [String; 4] {
     ]
 }
 
-/// The answer to a client that shows the certificate. openssl sends any certificate.
+/// Requests `/version` with the client certificate. Uses openssl, which sends even invalid ones.
 fn get_version(dir: &Path, addr: &str) -> String {
     let mut client = Command::new("openssl");
     client.args(["s_client", "-quiet", "-connect", addr, "-CAfile", "ca.pem"]);
@@ -307,7 +306,7 @@ fn get_version(dir: &Path, addr: &str) -> String {
     let request = b"GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     // After a refusal, openssl may have exited already.
     let _ = client.stdin.take().expect("it reads").write_all(request);
-    let output = client.wait_with_output().expect("openssl ends");
+    let output = client.wait_with_output().expect("openssl exits");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 

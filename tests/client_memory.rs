@@ -1,4 +1,4 @@
-//! No client can take a member down, and large but honest clients are served.
+//! Tests that no client can exhaust a member's memory, and that large legitimate loads are served.
 
 use std::io::Write as _;
 use std::sync::Arc;
@@ -56,7 +56,8 @@ fn put(key: impl Into<Bytes>, len: usize) -> PutRequest {
 
 /// All keys that begin with this letter.
 fn prefix(letter: u8) -> RangeRequest {
-    let (key, range_end) = (vec![letter].into(), vec![letter + 1].into());
+    let key = vec![letter].into();
+    let range_end = vec![letter + 1].into();
     RangeRequest { key, range_end, ..RangeRequest::default() }
 }
 
@@ -77,7 +78,8 @@ fn grant(id: i64, ttl: i64) -> RpcRequest {
 
 /// Makes all calls, 256 at a time. Returns the errors.
 async fn call_all(client: &GrpcClient, requests: impl Iterator<Item = RpcRequest>) -> Vec<String> {
-    let (mut calls, mut errors) = (JoinSet::new(), Vec::new());
+    let mut calls = JoinSet::new();
+    let mut errors = Vec::new();
     for request in requests {
         let client = client.clone();
         calls.spawn(async move { client.call(&request).await.err() });
@@ -100,7 +102,7 @@ async fn fill(client: &GrpcClient) {
 async fn overwrite_large_values(client: &GrpcClient) -> i64 {
     let mut revision = 0;
     for key in 0..40 {
-        // The careless clients may have left no room for a large request.
+        // The misbehaving clients may have left no memory for a large request.
         if let Ok(RpcResponse::Put(put)) =
             client.call(&RpcRequest::Put(put(format!("b/{key}"), MB))).await
         {
@@ -110,7 +112,7 @@ async fn overwrite_large_values(client: &GrpcClient) -> i64 {
     revision
 }
 
-/// One kind of careless client. It returns the calls that it leaves open.
+/// Runs one kind of misbehaving client. Returns the calls that it leaves open.
 async fn misbehave(kind: usize, client: GrpcClient) -> Result<Vec<GrpcCall>, String> {
     let mut open = Vec::new();
     let read = |letter| Operation::Range(prefix(letter));
@@ -148,7 +150,7 @@ async fn misbehave(kind: usize, client: GrpcClient) -> Result<Vec<GrpcCall>, Str
             for _ in 0..5 {
                 let mut call = client.open(RpcMethod::Txn).await?;
                 call.send_bytes(empty.clone(), true);
-                call.next().await.expect_err("it has too many operations");
+                call.next().await.expect_err("the transaction has too many operations");
             }
         }
         // Streams.
@@ -162,7 +164,9 @@ async fn misbehave(kind: usize, client: GrpcClient) -> Result<Vec<GrpcCall>, Str
             let mut long = client.open(RpcMethod::Watch).await?;
             let create = WatchCreateRequest { key: vec![b'k'; MB].into(), ..Default::default() };
             let create = frame(&watch(create).encode());
-            (0..200).for_each(|_| long.send_bytes(create.clone(), false));
+            for _ in 0..200 {
+                long.send_bytes(create.clone(), false);
+            }
             open.push(long);
             let RangeRequest { key, range_end, .. } = prefix(b'b');
             let events =
@@ -174,7 +178,8 @@ async fn misbehave(kind: usize, client: GrpcClient) -> Result<Vec<GrpcCall>, Str
         5 => drop(call_all(&client, (0..20).map(|_| RpcRequest::HashKv(Default::default()))).await),
         6 => drop(call_all(&client, (0..5000).map(|_| grant(0, 9_000_000_000))).await),
         _ => {
-            let (name, password) = ("u1".into(), "u1".into());
+            let name = "u1".into();
+            let password = "u1".into();
             let login = RpcRequest::Authenticate(AuthenticateRequest { name, password });
             call_all(&client, std::iter::repeat_n(login, 2000)).await;
         }
@@ -182,7 +187,7 @@ async fn misbehave(kind: usize, client: GrpcClient) -> Result<Vec<GrpcCall>, Str
     Ok(open)
 }
 
-/// Writes and reads until `done`. Returns how often.
+/// Writes and reads until `done` is set. Returns the number of rounds.
 async fn run_healthy_client(client: GrpcClient, done: Arc<AtomicBool>) -> usize {
     let mut rounds = 0;
     while !done.load(Ordering::Relaxed) {
@@ -201,12 +206,13 @@ async fn run_healthy_client(client: GrpcClient, done: Arc<AtomicBool>) -> usize 
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn member_with_1_gib_serves_a_healthy_client_among_misbehaving_ones() {
-    // The client shares its processors with the member, and must not run into a timeout.
+    // The client shares its CPUs with the member, and must not time out.
     let mut cluster = small_member(&["-bcrypt-cost", "4", "-election-timeout", "20000"]);
     let url = cluster.url(0, "");
     block_on(async { fill(&GrpcClient::connect(&url, "").await.unwrap()).await });
     enable_auth(&cluster);
-    let (root, user) = (log_in(&cluster, 0, "root"), log_in(&cluster, 0, "u0"));
+    let root = log_in(&cluster, 0, "root");
+    let user = log_in(&cluster, 0, "u0");
 
     let stalled_json: Vec<_> = (0..10)
         .map(|_| {
@@ -217,7 +223,8 @@ fn member_with_1_gib_serves_a_healthy_client_among_misbehaving_ones() {
             connection
         })
         .collect();
-    let (done, healthy_url) = (Arc::new(AtomicBool::new(false)), url.clone());
+    let done = Arc::new(AtomicBool::new(false));
+    let healthy_url = url.clone();
     let is_done = Arc::clone(&done);
     let healthy = std::thread::spawn(move || {
         block_on(async {
@@ -230,7 +237,8 @@ fn member_with_1_gib_serves_a_healthy_client_among_misbehaving_ones() {
         for (kind, token) in
             (0..8).flat_map(|kind| [&root, &root, &root, ""].map(|token| (kind, token)))
         {
-            let (url, token) = (url.clone(), token.to_owned());
+            let url = url.clone();
+            let token = token.to_owned();
             misbehaving.spawn(async move {
                 misbehave(kind, GrpcClient::connect(&url, &token).await?).await
             });
@@ -288,9 +296,9 @@ fn member_with_1_gib_holds_200_000_watches_and_renews_100_000_leases() {
 
         // Go's client sends all renewals that are due at once.
         let mut renewals = client.open(RpcMethod::LeaseKeepAlive).await.unwrap();
-        (1..=100_000).for_each(|id| {
-            renewals.send(&RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id }))
-        });
+        for id in 1..=100_000 {
+            renewals.send(&RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id }));
+        }
         for id in 1..=100_000 {
             let RpcResponse::LeaseKeepAlive(renewed) = renewals.next().await.unwrap() else {
                 panic!()
@@ -442,7 +450,7 @@ fn log_with_a_huge_transaction_is_replayed_in_little_memory() {
             .start(&txn(reads.into_iter().chain([Operation::Put(put("x", 1))])))
             .await
             .unwrap();
-        // On a busy machine, the request times out, and is applied all the same.
+        // On a busy machine, the request times out but is still applied.
         drop(huge.head().await);
     });
     cluster.kill(0);

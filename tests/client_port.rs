@@ -1,10 +1,10 @@
-//! The client port: which clients it accepts, and its limits.
+//! Tests which requests the client port accepts, and its size, connection and time limits.
 
 use std::collections::BTreeMap;
 
 use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
-use crate::support::raw::{connect, send as ask_raw};
+use crate::support::raw::{self, connect};
 use crate::support::wait::wait_until;
 
 const ORIGIN: &str = "http://page.test";
@@ -17,7 +17,7 @@ fn header_map(headers: &[(&str, &str)]) -> BTreeMap<String, String> {
 fn send(cluster: &Cluster, method: &str, headers: &[(&str, &str)]) -> TestResponse {
     let url = cluster.url(0, "/v2/keys/door");
     let body = (method == "PUT").then_some("value=x");
-    cluster.client.request(method, &url, &header_map(headers), body).expect("answered")
+    cluster.client.request(method, &url, &header_map(headers), body).expect("the server responds")
 }
 
 fn started(flags: &[&str]) -> Cluster {
@@ -27,7 +27,7 @@ fn started(flags: &[&str]) -> Cluster {
     cluster
 }
 
-/// Without `-cors` no foreign web page can write, whatever the network trusts.
+/// Without `-cors`, no cross-origin page can write, even from a trusted network.
 #[test]
 fn cross_origin_requests_cannot_write_or_read_by_default() {
     let cluster = started(&[]);
@@ -41,7 +41,7 @@ fn cross_origin_requests_cannot_write_or_read_by_default() {
     assert_eq!((read.status, read.header(ALLOW_ORIGIN)), (404, None), "nothing was written");
     let preflight = send(&cluster, "OPTIONS", &[("Origin", ORIGIN)]);
     assert_eq!((preflight.status, preflight.header(ALLOW_ORIGIN)), (200, None));
-    // Its own pages can write, and so can clients that are no browsers.
+    // Same-origin pages can write, and so can clients that are not browsers.
     let same_origin = cluster.url(0, "");
     assert_eq!(send(&cluster, "PUT", &[("Origin", &same_origin)]).status, 201);
     assert_eq!(send(&cluster, "PUT", &[]).status, 200);
@@ -58,19 +58,19 @@ fn cors_flag_allows_the_listed_origins() {
     assert_eq!(send(&cluster, "GET", &[]).header(ALLOW_ORIGIN), None);
 }
 
-/// A page may let its own host name resolve to this server. The browser then sends that name.
+/// In DNS rebinding, a page's host name resolves to this server, and the browser sends that name.
 #[test]
 fn host_whitelist_refuses_other_host_names() {
     let mut cluster = Cluster::new(1).with_flags(&["-host-whitelist", "localhost,127.0.0.1"]);
     cluster.start_all();
-    wait_until("the member answers somebody", || {
+    wait_until("the member accepts a listed host name", || {
         let url = cluster.url(0, "/v2/keys/?quorum=true");
         let headers = header_map(&[("Host", "localhost")]);
         let response = cluster.client.request("GET", &url, &headers, None);
         response.is_ok_and(|response| response.status == 200)
     });
     let refused = cluster.client.get(&cluster.url(0, "/v2/keys/"));
-    let refused = refused.expect("answered");
+    let refused = refused.expect("the server responds");
     assert_eq!(refused.status, 421, "{refused:?}");
     assert!(refused.body.contains("-host-whitelist"), "{refused:?}");
     for host in ["localhost", "localhost:2379", "127.0.0.1:1"] {
@@ -80,14 +80,14 @@ fn host_whitelist_refuses_other_host_names() {
 }
 
 fn send_raw(cluster: &Cluster, request: &str) -> String {
-    ask_raw(&cluster.url(0, ""), request.as_bytes())
+    raw::send(&cluster.url(0, ""), request.as_bytes())
 }
 
 #[test]
 fn oversized_url_body_and_headers_are_refused_with_a_message() {
     let cluster =
         started(&["-max-url-bytes", "200", "-max-header-bytes", "8192", "-max-body-bytes", "1000"]);
-    let get = |path: &str| cluster.client.get(&cluster.url(0, path)).expect("answered");
+    let get = |path: &str| cluster.client.get(&cluster.url(0, path)).expect("the server responds");
     let name = "x".repeat(180);
     assert_eq!(get(&format!("/v2/keys/{name}")).status, 404);
     let long = get(&format!("/v2/keys/{name}?recursive=true"));
@@ -97,7 +97,7 @@ fn oversized_url_body_and_headers_are_refused_with_a_message() {
     let value = "x".repeat(900);
     let put = |value: &str| {
         let url = cluster.url(0, "/v2/keys/long");
-        cluster.client.put(&url, &format!("value={value}")).expect("answered")
+        cluster.client.put(&url, &format!("value={value}")).expect("the server responds")
     };
     assert_eq!(put(&value).status, 201);
     let long = put(&format!("{value}{value}"));
@@ -113,26 +113,25 @@ fn oversized_url_body_and_headers_are_refused_with_a_message() {
 fn connections_and_watches_are_limited() {
     let cluster = started(&["-max-client-connections", "3", "-max-watchers", "1"]);
     let url = cluster.url(0, "/v2/keys/none?wait=true");
-    let watch = cluster.client.watch(&url).expect("the headers come at once");
-    let second = cluster.client.get(&url).expect("answered");
+    let watch = cluster.client.watch(&url).expect("the headers arrive immediately");
+    let second = cluster.client.get(&url).expect("the server responds");
     assert_eq!((second.status, second.at("/errorCode").as_u64()), (500, Some(300)));
     let cause = second.at("/cause").to_string();
     assert!(cause.contains("too many requests") && cause.contains("-max-watchers"), "{cause}");
-    // The watch has one connection. New ones are also refused while earlier ones are still closing,
-    // so more are made until there is no room.
+    // The watch holds one connection. Connections that are still closing count too, so keep
+    // connecting until the limit is reached.
     let mut held = Vec::new();
-    wait_until("there is no room left", || {
+    wait_until("the connection limit is reached", || {
         held.push(connect(&cluster.url(0, "")));
         send_raw(&cluster, "GET /version HTTP/1.0\r\n\r\n").starts_with("HTTP/1.1 503 ")
     });
     drop((watch, held));
-    wait_until("there is room again", || {
+    wait_until("requests are accepted again", || {
         cluster.client.get(&cluster.url(0, "/version")).is_ok_and(|response| response.status == 200)
     });
 }
 
-/// A client that sends a request byte by byte, or nothing at all, cannot hold a connection for
-/// ever.
+/// A client that sends a request byte by byte, or nothing at all, cannot hold a connection forever.
 #[test]
 fn slow_and_idle_clients_time_out() {
     let cluster =
@@ -144,14 +143,14 @@ fn slow_and_idle_clients_time_out() {
     let late = send_raw(&cluster, &format!("PUT /v2/keys/a HTTP/1.1\r\nHost: x\r\n{form}"));
     assert!(late.starts_with("HTTP/1.1 408 "), "{late}");
     assert!(late.contains("-body-timeout"), "{late}");
-    assert_eq!(send_raw(&cluster, ""), "", "an idle connection is closed without a word");
+    assert_eq!(send_raw(&cluster, ""), "", "an idle connection is closed silently");
     // The same limits apply to a second request on a connection.
     let version = "GET /version HTTP/1.1\r\nHost: x\r\n\r\n";
     let late = send_raw(&cluster, &format!("{version}GET /"));
     assert!(late.starts_with("HTTP/1.1 200 "), "{late}");
-    // A watch is not slow: it waits for something to happen.
+    // A watch is exempt from the idle timeout.
     let watch = cluster.client.watch(&cluster.url(0, "/v2/keys/later?wait=true"));
-    let mut watch = watch.expect("the headers come at once");
+    let mut watch = watch.expect("the headers arrive immediately");
     std::thread::sleep(std::time::Duration::from_secs(1));
     cluster.put(0, "/later", "1");
     assert!(watch.next_event().is_some());
@@ -173,7 +172,7 @@ fn print_config_redacts_passwords_in_every_flag() {
                 command.args(["-discovery", &cluster.url(0, "/token")]);
             }
             command.arg(format!("-{}={name}{value}{}", flag.name, cluster.peer_address(0)));
-            let output = command.output().expect("it runs");
+            let output = command.output().expect("the command runs");
             let text = [output.stdout, output.stderr].concat();
             let text = String::from_utf8_lossy(&text);
             assert!(text.contains("***@") && !text.contains("hunter2"), "{command:?}: {text}");
@@ -206,13 +205,17 @@ fn log_contains_no_passwords() {
     command.args(["-initial-cluster", &format!("infra0={peer}"), "-debug"]);
     cluster.start_with(0, command);
     cluster.await_ready();
-    let member = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered");
+    let member = cluster.client.get(&cluster.url(0, "/v2/members")).expect("the server responds");
     assert_eq!(member.at("/members/0/peerURLs/0"), peer, "as in etcd");
     assert_eq!(member.at("/members/0/clientURLs/0"), client);
     let put = |path: &str, body: &str, credentials: &str| {
         let headers = header_map(&[("Authorization", &format!("Basic {credentials}"))]);
         let url = cluster.url(0, path);
-        cluster.client.request("PUT", &url, &headers, Some(body)).expect("answered").status
+        cluster
+            .client
+            .request("PUT", &url, &headers, Some(body))
+            .expect("the server responds")
+            .status
     };
     assert_eq!(put("/config/local/log", r#"{"Level":"TRACE"}"#, ""), 204);
     let user = format!(r#"{{"user":"root","password":"{PASSWORD}"}}"#);

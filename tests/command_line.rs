@@ -1,5 +1,5 @@
-//! The command line: refused flags leave no trace, and a member with data ignores the flags of its
-//! first start.
+//! Tests the command line: refused flags leave no files, and a member with data ignores the
+//! bootstrap flags.
 
 use std::fs;
 use std::net::TcpListener;
@@ -11,8 +11,7 @@ use crate::support::cluster::{Cluster, dir_contents, isolate};
 use crate::support::refusal::{ProcessExit, run};
 use tempfile::TempDir;
 
-/// The command in its own working directory, where a member without `-data-dir` would keep its
-/// data.
+/// Builds the command in a fresh working directory, which is where the default `-data-dir` points.
 fn quorate(args: &[&str], environment: &[(&str, &str)]) -> (Command, TempDir) {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let mut command = Command::new(QUORATE);
@@ -152,7 +151,7 @@ fn invalid_environment_variables_are_refused() {
     assert!(exit.hints()[0].contains("ETCD_INITIAL_CLUSTER is infra0="), "{exit:?}");
 }
 
-/// Commands without a log print their notices, even if they are refused.
+/// Subcommands have no log, so they print their warnings, even if they are then refused.
 #[test]
 fn subcommands_warn_about_unknown_environment_variables() {
     for command in ["backup", "restore", "reset-root"] {
@@ -174,7 +173,7 @@ fn informational_commands_create_no_files() {
         (&["--print-config=json", "-name", "infra0"], "\"origin\": \"flag\""),
     ] {
         let (mut command, dir) = quorate(args, &[]);
-        let output = command.output().expect("it runs");
+        let output = command.output().expect("the command runs");
         assert!(output.status.success(), "{args:?}: {output:?}");
         assert!(String::from_utf8_lossy(&output.stdout).contains(expected), "{args:?}");
         assert!(output.stderr.is_empty(), "{args:?}: {output:?}");
@@ -218,14 +217,14 @@ fn refused_flags_do_not_touch_data() {
     assert_eq!(cluster.get_quorum(0, "/kept").ok().at("/node/value"), "yes");
 }
 
-/// All flags of the first start, malformed, wrong or with dead addresses. Each gets one line in the
-/// log, and no other server is asked.
+/// Sets every bootstrap flag to a malformed, wrong or unreachable value. Each is logged once, and
+/// no other server is contacted.
 #[test]
 fn member_with_data_ignores_bootstrap_flags() {
     let mut cluster = Cluster::started(1);
     cluster.put(0, "/kept", "yes");
     let service = TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    service.set_nonblocking(true).expect("a socket of one's own");
+    service.set_nonblocking(true).expect("the socket becomes non-blocking");
     let url = format!("http://{}/token", service.local_addr().expect("it is bound"));
     let malformed: Vec<(&str, &str)> = [
         "initial-advertise-peer-urls",
@@ -282,7 +281,11 @@ fn member_with_data_ignores_bootstrap_flags() {
 fn member_can_be_renamed_at_restart() {
     let mut cluster = Cluster::started(1);
     let member = |cluster: &Cluster| {
-        cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered").at("/members/0")
+        cluster
+            .client
+            .get(&cluster.url(0, "/v2/members"))
+            .expect("the server responds")
+            .at("/members/0")
     };
     let before = member(&cluster);
     assert_eq!(before["name"], "infra0");
@@ -331,16 +334,18 @@ fn environment_variables_apply_unless_a_flag_overrides_them() {
     cluster.await_ready();
 }
 
-/// The four flags of the guide's table that still have a meaning.
+/// Covers the four etcd 0.4 flags in the guide's table that still have an effect.
 #[test]
 fn etcd_0_4_flags_create_the_same_member() {
     let cluster = Cluster::new(1);
     let first_member = |cluster: &Cluster| {
-        let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered").ok();
+        let members =
+            cluster.client.get(&cluster.url(0, "/v2/members")).expect("the server responds").ok();
         members.at("/members/0")
     };
     let address = |url: String| url.trim_start_matches("http://").to_owned();
-    let (peer, client) = (address(cluster.peer_url(0)), address(cluster.url(0, "")));
+    let peer = address(cluster.peer_url(0));
+    let client = address(cluster.url(0, ""));
     let mut old = Command::new(QUORATE);
     isolate(&mut old);
     old.args(["-name", "infra0", "-data-dir"]).arg(cluster.data_dir(0));
@@ -362,19 +367,20 @@ fn etcd_0_4_flags_create_the_same_member() {
     assert_eq!(first_member(&cluster), member);
 }
 
-/// No member may start empty by mistake if etcd has left data under the same name.
+/// A member must not start empty by mistake if etcd has left data under the same name.
 #[test]
 fn default_data_dir_is_refused_next_to_etcd_data() {
     let cluster = Cluster::new(1);
     let cwd = cluster.dir().join("here");
     let etcd_wal = cwd.join("infra0.etcd/member/wal/0.wal");
-    fs::create_dir_all(etcd_wal.parent().expect("a directory")).expect("is made");
+    fs::create_dir_all(etcd_wal.parent().expect("a directory")).expect("a directory is created");
     fs::write(&etcd_wal, "precious").expect("a file is written");
     let before = dir_contents(&cwd);
     let start = |data_dir: Option<&Path>| {
         let mut command = Command::new(QUORATE);
         isolate(&mut command);
-        let (peer, client) = (cluster.peer_url(0), cluster.url(0, ""));
+        let peer = cluster.peer_url(0);
+        let client = cluster.url(0, "");
         command.args(["-name", "infra0", "-listen-peer-urls", &peer]);
         command.args(["-initial-advertise-peer-urls", &peer]);
         command.args(["-listen-client-urls", &client, "-advertise-client-urls", &client]);
@@ -394,7 +400,7 @@ fn default_data_dir_is_refused_next_to_etcd_data() {
     assert!(exit.hints()[0].contains("-data-dir infra0.quorate"), "{exit:?}");
     assert!(dir_contents(&cwd) == before, "a refused start left something");
     let _chosen = start(Some(Path::new("infra0.quorate")));
-    crate::support::wait::wait_until("it answers", || {
+    crate::support::wait::wait_until("the member responds", || {
         cluster
             .client
             .get(&cluster.url(0, "/v2/keys/"))

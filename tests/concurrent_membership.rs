@@ -1,4 +1,4 @@
-//! Membership changes that several clients request at the same moment, from different members.
+//! Tests membership changes that several clients request concurrently through different members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
@@ -9,20 +9,21 @@ use crate::support::membership::{id_of, list_members};
 use crate::support::wait::wait_until;
 use serde_json::Value;
 
-/// Colliding changes wait for each other, and each gets an answer.
+/// Concurrent changes are serialized, and each gets a response.
 #[test]
 fn concurrent_member_updates_are_all_applied() {
     let cluster = Cluster::started(3);
     let ids: Vec<String> = (0..3).map(|member| id_of(&cluster, 0, member)).collect();
     thread::scope(|scope| {
         for round in 0..9_usize {
-            let (cluster, id) = (&cluster, &ids[round % 3]);
+            let cluster = &cluster;
+            let id = &ids[round % 3];
             scope.spawn(move || {
                 let initial = cluster.peer_url(round % 3);
                 let body =
                     format!("{{\"peerURLs\":[\"{initial}\",\"http://127.0.0.1:{}\"]}}", 10 + round);
                 let url = cluster.url(round / 3, &format!("/v2/members/{id}"));
-                let response = cluster.client.put_json(&url, &body).expect("answered");
+                let response = cluster.client.put_json(&url, &body).expect("the server responds");
                 assert_eq!(response.status, 204, "{response:?}");
             });
         }
@@ -38,16 +39,17 @@ enum MemberChange {
     Remove(String),
 }
 
-/// Sends all requests at once to these members. Each must be answered, and a refusal must give the
-/// reason.
+/// Sends all changes concurrently to these members. Each must get a response, and a failure must
+/// name its cause.
 fn send_concurrently(
     cluster: &Cluster,
     members: &[usize],
     changes: &[MemberChange],
 ) -> Vec<TestResponse> {
     thread::scope(|scope| {
-        let send = |(send, member): (&MemberChange, &usize)| {
-            let (url, change) = (cluster.url(*member, "/v2/members"), send.clone());
+        let send = |(change, member): (&MemberChange, &usize)| {
+            let url = cluster.url(*member, "/v2/members");
+            let change = change.clone();
             scope.spawn(move || {
                 let (response, expected) = match &change {
                     MemberChange::Add(peer) => {
@@ -67,15 +69,15 @@ fn send_concurrently(
             })
         };
         let threads: Vec<_> = changes.iter().zip(members.iter().cycle()).map(send).collect();
-        threads.into_iter().map(|thread| thread.join().expect("it is answered")).collect()
+        threads.into_iter().map(|thread| thread.join().expect("the server responds")).collect()
     })
 }
 
-/// The members, according to the answers alone.
+/// The membership that the responses imply.
 struct ExpectedMembers {
-    /// The URL of each, by its ID.
+    /// The peer URL of each member, by ID.
     present: BTreeMap<String, String>,
-    /// URLs for which no answer says whether a member has them.
+    /// URLs whose change had an unknown outcome.
     unknown: BTreeSet<String>,
 }
 
@@ -89,7 +91,7 @@ impl ExpectedMembers {
                 MemberChange::Remove(_) => (count(204), count(410)),
             };
             assert!(applied <= 1, "it was done twice: {change:?}");
-            assert!(too_late == 0 || applied + count(500) > 0, "nobody has done it: {change:?}");
+            assert!(too_late == 0 || applied + count(500) > 0, "no request applied it: {change:?}");
             match change {
                 MemberChange::Add(url) => match same().find(|(_, response)| response.status == 201)
                 {
@@ -107,10 +109,10 @@ impl ExpectedMembers {
         }
     }
 
-    /// Waits until a member lists exactly these.
+    /// Waits until the member `via` lists exactly the expected members.
     fn await_listed(&self, cluster: &Cluster, via: usize) {
         let text = |value: &Value| value.as_str().expect("a text").to_owned();
-        wait_until("the list is what was answered", || {
+        wait_until("the member list matches the responses", || {
             let listed = list_members(cluster, via);
             let pairs =
                 listed.iter().map(|member| (text(&member["id"]), text(&member["peerURLs"][0])));
@@ -137,7 +139,7 @@ fn next_changes(
     changes
 }
 
-/// In the end they even collide with the removal of the leader.
+/// In the last round, the changes also race with the removal of the leader.
 #[test]
 fn concurrent_additions_and_removals_are_not_lost() {
     const ALL: [usize; 3] = [0, 1, 2];
@@ -148,7 +150,9 @@ fn concurrent_additions_and_removals_are_not_lost() {
     for round in 1..4 {
         let changes = next_changes(&members, &initial, round);
         members.record(&changes, &send_concurrently(&cluster, &ALL, &changes));
-        ALL.iter().for_each(|via| members.await_listed(&cluster, *via));
+        for via in ALL {
+            members.await_listed(&cluster, via);
+        }
     }
     let leader = cluster.leader();
     let others: Vec<usize> = ALL.into_iter().filter(|member| *member != leader).collect();

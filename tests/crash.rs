@@ -1,4 +1,4 @@
-//! Killed members lose nothing, and catch up.
+//! Tests that killed members lose no acknowledged write, and catch up after a restart.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -56,11 +56,11 @@ fn acknowledged_writes_survive_killing_the_whole_cluster() {
         assert_eq!(cluster.await_converged("/round").at("/node/value"), round.to_string());
         let cleared =
             cluster.client.delete(&cluster.url(0, &format!("/v2/keys{ACKED_DIR}?recursive=true")));
-        cleared.expect("answered").ok();
+        cleared.expect("the server responds").ok();
     }
 }
 
-/// A first start can be killed at any point: the same command then starts again.
+/// The same command must work again after the kill.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn bootstrap_recovers_from_a_kill_at_any_point() {
@@ -85,7 +85,7 @@ fn single_member_keeps_keys_and_indexes_across_restarts() {
     let before = cluster.get_local(0, "/?recursive=true&sorted=true").ok();
     for graceful in [false, true] {
         if graceful {
-            assert_eq!(cluster.terminate(0).code(), Some(0), "asked to stop is no failure");
+            assert_eq!(cluster.terminate(0).code(), Some(0), "SIGTERM is a clean exit");
         } else {
             cluster.kill(0);
         }
@@ -143,7 +143,7 @@ fn restart_ignores_the_initial_cluster_flags() {
     assert!(id(0).is_some() && id(0) == id(1) && id(1) == id(2));
 }
 
-/// The leader keeps some thousand entries for slow followers. A member that lacks more gets a
+/// The leader retains a few thousand entries for slow followers. A member that lags further gets a
 /// snapshot.
 #[test]
 #[ignore = "slow: runs in the gate"]
@@ -153,7 +153,7 @@ fn member_behind_the_compaction_point_gets_a_snapshot() {
     cluster.await_ready();
     cluster.put(0, "/before", "it went");
     cluster.kill(2);
-    // It may have been the leader.
+    // The killed member may have been the leader.
     cluster.await_ready();
     // Many entries over few keys.
     fill_log(&cluster, [0, 1], |client, url, number, round| {
@@ -170,7 +170,7 @@ fn member_behind_the_compaction_point_gets_a_snapshot() {
     for (key, value) in [("/before", "it went"), ("/while", "it was away")] {
         assert_eq!(cluster.get_quorum(2, key).ok().at("/node/value"), value);
     }
-    // Its own log goes on from there, and is enough to start again.
+    // The follower's log continues after the snapshot, and suffices for a restart.
     cluster.put(2, "/after", "it came");
     cluster.kill(2);
     cluster.start(2);
@@ -189,11 +189,12 @@ fn member_restarts_from_a_snapshot_written_in_chunks() {
         cluster.put(0, &format!("/d{}/{key}", key % 7), &key.to_string().repeat(10_000));
     }
     wait_until("a snapshot is saved", || cluster.process(0).log().contains("saved a snapshot"));
-    let metrics = cluster.client.get(&cluster.url(0, "/metrics")).expect("answered").body;
+    let metrics =
+        cluster.client.get(&cluster.url(0, "/metrics")).expect("the server responds").body;
     let count = |line: &str| {
         line.strip_prefix("etcd_snap_fsync_duration_seconds_count ")?.parse::<u32>().ok()
     };
-    assert!(metrics.lines().find_map(count) > Some(4), "each piece is synced: {metrics}");
+    assert!(metrics.lines().find_map(count) > Some(4), "each chunk is synced: {metrics}");
     let before = cluster.await_converged("/");
     cluster.kill(0);
     cluster.start(0);

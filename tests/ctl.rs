@@ -1,4 +1,4 @@
-//! `quorate ctl` says what `etcdctl` says with the v2 API, and exits with the same status.
+//! Tests that `quorate ctl` has the same output and exit status as `etcdctl` with the v2 API.
 //!
 //! `docs/client.md` names the differences that [`CtlOutcome::without_differences`] leaves out.
 
@@ -17,7 +17,7 @@ use crate::support::process::Process;
 use crate::support::wait::wait_until;
 use crate::support::{QUORATE, sandbox};
 
-/// Commands, in this order. `~` stands for a blank within a word, and `<` begins the input.
+/// The commands, in order. `~` stands for a space within an argument, and stdin follows `<`.
 const SESSION: &str = include_str!("data/etcdctl-v2.txt");
 
 /// What a command has printed, and its exit status.
@@ -30,7 +30,7 @@ struct CtlOutcome {
 }
 
 impl CtlOutcome {
-    /// Runs one line of a session with a program that talks to `cluster`.
+    /// Runs one line of a session with a client that talks to `cluster`.
     fn run(mut command: Command, cluster: &Cluster, line: &str) -> Self {
         let members = cluster.client.get(&cluster.url(0, "/v2/members"));
         let id = members.map(|members| members.at("/members/0/id")).unwrap_or_default();
@@ -44,7 +44,8 @@ impl CtlOutcome {
         let file = cluster.dir().join("input");
         fs::write(&file, input.replace('~', " ")).expect("a file is written");
         let input = File::open(&file).expect("a file is read");
-        let output = command.args(args).stdin(Stdio::from(input)).output().expect("it runs");
+        let output =
+            command.args(args).stdin(Stdio::from(input)).output().expect("the command runs");
         let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| {
             let text = String::from_utf8_lossy(&bytes).into_owned();
             names.iter().fold(text, |text, (name, value)| text.replace(value, name))
@@ -52,7 +53,7 @@ impl CtlOutcome {
         Self { line: line.to_owned(), status: output.status.code(), stdout, stderr }
     }
 
-    /// Leaves out what `docs/client.md` says about the differences.
+    /// Removes the differences that `docs/client.md` documents.
     fn without_differences(mut self) -> Self {
         let rename = |text: &str| text.replace("etcdctl", "quorate ctl");
         if self.stdout.contains("GLOBAL OPTIONS:") {
@@ -70,7 +71,7 @@ impl CtlOutcome {
     }
 }
 
-/// The text without the moments at which keys expire.
+/// Removes the expiration times of keys from `text`.
 fn mask_expirations(text: &str) -> String {
     let mut parts = text.split("\"expiration\":\"");
     let first = parts.next().unwrap_or_default().to_owned();
@@ -94,7 +95,7 @@ fn ctl(cluster: &Cluster) -> Command {
 fn for_cluster(mut command: Command, cluster: &Cluster) -> Command {
     isolate(&mut command);
     command.env("ETCDCTL_ENDPOINTS", cluster.client_urls().join(","));
-    // A machine with much to do may need longer than the client waits by default.
+    // A busy machine may exceed the default timeouts.
     command.args(["--timeout", "20s", "--total-timeout", "25s"]);
     command
 }
@@ -118,7 +119,8 @@ fn ctl_ok(cluster: &Cluster, line: &str) -> String {
 #[test]
 fn ctl_output_matches_etcdctl() {
     let Some(program) = etcd::client_or_skip("quorate ctl beside etcdctl") else { return };
-    let (theirs, ours) = (ready_cluster(1), ready_cluster(1));
+    let theirs = ready_cluster(1);
+    let ours = ready_cluster(1);
     let mut differences = Vec::new();
     for line in SESSION.lines().filter(|line| !line.is_empty()) {
         let expected =
@@ -144,7 +146,7 @@ fn ctl_errors_match_etcdctl_without_a_server() {
         "user list",
     ] {
         let run = |mut command: Command| {
-            let output = command.args(line.split(' ')).output().expect("it runs");
+            let output = command.args(line.split(' ')).output().expect("the command runs");
             let [stdout, stderr] = [output.stdout, output.stderr]
                 .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
             (output.status.code(), stdout, stderr)
@@ -192,12 +194,13 @@ fn ctl_key_commands_work_on_the_v3_api() {
         assert_eq!(outcome.status, Some(4), "{outcome:?}");
         assert!(outcome.stderr.starts_with(expected), "{outcome:?}");
     }
-    assert_eq!(ctl_ok(&cluster, "ls"), "", "the keys of the v2 API are apart");
+    assert_eq!(ctl_ok(&cluster, "ls"), "", "the v2 keys are separate");
 }
 
 #[test]
 fn export_and_import_copy_a_subtree_across_clusters_and_apis() {
-    let (one, other) = (ready_cluster(1), ready_cluster(1));
+    let one = ready_cluster(1);
+    let other = ready_cluster(1);
     for number in 0..50 {
         one.put(0, &format!("/app/{}/{number}", number % 3), &format!("value {number}\n\u{1}"));
     }
@@ -245,7 +248,7 @@ fn status_reports_problems_even_without_a_quorum() {
             serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stdout}{stderr}"));
         (status, report)
     };
-    wait_until("the cluster is well", || status(&cluster).0 == Some(0));
+    wait_until("the cluster is healthy", || status(&cluster).0 == Some(0));
     let (_, report) = status(&cluster);
     let leader = report["leader"].as_str().expect("an ID");
     let members = report["members"].as_array().expect("a list");
@@ -286,7 +289,9 @@ fn ctl_uses_tls_and_reports_certificate_expiry() {
     cluster.start_all();
     cluster.await_ready();
     let file = |name: &str| cluster.dir().join(name).display().to_string();
-    let (certificate, key, ca_file) = (file("member.pem"), file("member.key"), file("ca.pem"));
+    let certificate = file("member.pem");
+    let key = file("member.key");
+    let ca_file = file("ca.pem");
     let flags = format!("--cert-file {certificate} --key-file {key} --ca-file {ca_file}");
     assert_eq!(ctl_ok(&cluster, &format!("{flags} set /a 1")), "1\n");
     let report = ctl_ok(&cluster, &format!("{flags} status --json"));
@@ -305,7 +310,7 @@ fn shells_complete_keys_and_members() {
     let cluster = ready_cluster(1);
     cluster.put(0, "/app/color", "blue");
     cluster.put(0, "/apple", "red");
-    let id = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered");
+    let id = cluster.client.get(&cluster.url(0, "/v2/members")).expect("the server responds");
     let id = id.at("/members/0/id").as_str().expect("an ID").to_owned();
     for (line, expected) in [
         ("quorate ctl exe", "exec-watch\n"),
@@ -316,7 +321,7 @@ fn shells_complete_keys_and_members() {
         ("quorate ctl member remove ", &format!("{id}\n")),
     ] {
         let mut command = ctl(&cluster);
-        let output = command.args(["complete", "--", line]).output().expect("it runs");
+        let output = command.args(["complete", "--", line]).output().expect("the command runs");
         assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{line}");
     }
     let script = "PATH=$DIR:$PATH; eval \"$(quorate completions bash)\"
@@ -330,7 +335,7 @@ fn shells_complete_keys_and_members() {
     assert_eq!(String::from_utf8_lossy(&output.stdout), "/app/color\n", "{output:?}");
 }
 
-/// As with `etcdctl`, the certificates are for the domain then.
+/// As with `etcdctl`, the server certificates must then be valid for the SRV domain.
 #[test]
 fn ctl_discovers_endpoints_from_srv_records() {
     let test = "ctl_discovers_endpoints_from_srv_records";
@@ -339,7 +344,7 @@ fn ctl_discovers_endpoints_from_srv_records() {
     }
     let script = "ip link set lo up; mount -t tmpfs none /mnt
         echo nameserver 127.0.0.1 >/mnt/resolv.conf; mount --bind /mnt/resolv.conf /etc/resolv.conf";
-    sandbox::run(Command::new("sh").args(["-ec", script])).expect("a machine of its own");
+    sandbox::run(Command::new("sh").args(["-ec", script])).expect("the sandbox is set up");
     let server = MockDnsServer::start_at("127.0.0.1:53");
     let cluster = Cluster::new(1);
     server.set_host("infra0.example.com", &[cluster.host()]);
@@ -347,7 +352,9 @@ fn ctl_discovers_endpoints_from_srv_records() {
     ca.write(&cluster.dir().join("ca.pem"));
     ca.issue(&["example.com", cluster.host()]).write(cluster.dir(), "member");
     let file = |name: &str| cluster.dir().join(name).display().to_string();
-    let (certificate, key, ca_file) = (file("member.pem"), file("member.key"), file("ca.pem"));
+    let certificate = file("member.pem");
+    let key = file("member.key");
+    let ca_file = file("ca.pem");
     let flags = ["", "peer-"].map(|side| {
         [
             format!("-{side}cert-file={certificate}"),
@@ -372,7 +379,7 @@ fn ctl_discovers_endpoints_from_srv_records() {
             }
             command.env("ETCDCTL_API", "2").args(["--ca-file", &ca_file]);
             let output = command.args(["--discovery-srv", "example.com", "get", "/a"]).output();
-            let output = output.expect("it runs");
+            let output = output.expect("the command runs");
             let stdout = String::from_utf8_lossy(&output.stdout);
             let stderr = String::from_utf8_lossy(&output.stderr);
             assert_eq!(stdout, if found { "found\n" } else { "" }, "{program:?}: {stderr}");

@@ -1,7 +1,7 @@
-//! The daemon as its users see it, with one module for each part of its promises.
+//! End-to-end tests of the `quorate` binary, with one module per topic.
 //!
-//! All modules are one program, which is linked once. Tests that take minutes or hours are separate
-//! programs.
+//! All modules form one test binary, so that it is linked once. Tests that take minutes or hours
+//! are separate binaries.
 
 mod access;
 mod addresses;

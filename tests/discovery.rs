@@ -1,5 +1,4 @@
-//! Members that find each other through a discovery service, with the commands of the guide moved
-//! to loopback.
+//! Tests bootstrap through a discovery service, with the guide's commands on loopback addresses.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
@@ -15,7 +14,7 @@ use crate::support::wait::wait_until;
 /// Waits until a member has logged `message`.
 fn await_log(cluster: &mut Cluster, member: usize, message: &str) {
     wait_until(&format!("{member} says {message}"), || {
-        assert!(cluster.process(member).is_running(), "member {member} ended");
+        assert!(cluster.process(member).is_running(), "member {member} exited");
         cluster.process(member).log().contains(message)
     });
 }
@@ -35,7 +34,8 @@ fn join_all(cluster: &mut Cluster, url: &str) {
 }
 
 fn member_names(cluster: &Cluster, member: usize) -> Vec<String> {
-    let response = cluster.client.get(&cluster.url(member, "/v2/members")).expect("an answer").ok();
+    let response =
+        cluster.client.get(&cluster.url(member, "/v2/members")).expect("the server responds").ok();
     let members = response.at("/members");
     let mut names: Vec<_> = members
         .as_array()
@@ -160,7 +160,7 @@ fn token_without_a_valid_size_is_refused() {
     exit.assert_refused(1, &line(&never));
     assert!(exit.hints()[0].contains("does not know this token"), "{exit:?}");
     let nosize = service.url(0, "/v2/keys/discovery/nosize");
-    service.client.put(&nosize, "dir=true").expect("an answer").ok();
+    service.client.put(&nosize, "dir=true").expect("the server responds").ok();
     let exit = run_refused(&cluster, 0, &nosize);
     exit.assert_refused(1, &line(&nosize));
     assert!(exit.hints()[1].contains("/_config/size -d value=3"), "{exit:?}");
@@ -180,10 +180,10 @@ fn conflicting_or_invalid_registrations_are_refused() {
         service
             .client
             .put(&format!("{url}/{key}"), &format!("value={value}"))
-            .expect("an answer")
+            .expect("the server responds")
             .ok();
     };
-    // The same name with another URL, the same URL under another key, and nonsense.
+    // The same name with another URL, the same URL under another key, and a malformed value.
     let url = create_token(&service, "dupname", "3");
     register(&url, "1234", "infra0=http://other:2380");
     let exit = run_refused(&cluster, 0, &url);
@@ -293,15 +293,15 @@ fn discovery_works_through_an_http_proxy() {
     exit.assert_refused(1, "invalid proxy address \":%zz\": URL has no host: http://:%zz");
 }
 
-/// An HTTP proxy for one request, which it returns.
+/// Acts as an HTTP proxy for one request. Returns that request.
 fn forward_request(mut client: std::net::TcpStream, target: &str) -> String {
     let mut request = vec![0; 8192];
-    let len = client.read(&mut request).expect("the exchange goes on");
-    let request = String::from_utf8(request[..len].to_vec()).expect("the exchange goes on");
-    let address = target.strip_prefix("http://").expect("the exchange goes on");
-    let mut server = std::net::TcpStream::connect(address).expect("the exchange goes on");
-    server.write_all(request.replacen(target, "", 1).as_bytes()).expect("the exchange goes on");
-    std::io::copy(&mut server, &mut client).expect("the exchange goes on");
+    let len = client.read(&mut request).expect("the request is forwarded");
+    let request = String::from_utf8(request[..len].to_vec()).expect("the request is forwarded");
+    let address = target.strip_prefix("http://").expect("the request is forwarded");
+    let mut server = std::net::TcpStream::connect(address).expect("the request is forwarded");
+    server.write_all(request.replacen(target, "", 1).as_bytes()).expect("the request is forwarded");
+    std::io::copy(&mut server, &mut client).expect("the request is forwarded");
     request
 }
 

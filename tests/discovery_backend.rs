@@ -1,4 +1,4 @@
-//! `quorate discovery -endpoints`: a service that keeps its tokens in a cluster of Quorate or etcd.
+//! Tests `quorate discovery -endpoints`, which stores its tokens in a Quorate or etcd cluster.
 
 use std::process::Command;
 use std::thread;
@@ -33,29 +33,30 @@ fn discovery_backend_tolerates_the_loss_of_one_member() {
     let url = service.new_token("?size=2");
     let member = format!("{url}/1?prevExist=false");
     let poll = {
-        let (client, url) = (service.client.clone(), url.clone());
+        let client = service.client.clone();
+        let url = url.clone();
         thread::spawn(move || client.get(&format!("{url}?wait=true&recursive=true")))
     };
     let metrics = || service.get("/metrics").body;
-    wait_until("the poll is there", || metrics().contains("quorate_discovery_polls 1\n"));
+    wait_until("the long poll is registered", || metrics().contains("quorate_discovery_polls 1\n"));
     store.kill(0);
     let put = |url: &str| {
-        service.client.put(url, "value=a%3Dhttp%3A%2F%2Fa%3A1").expect("an answer").status
+        service.client.put(url, "value=a%3Dhttp%3A%2F%2Fa%3A1").expect("the server responds").status
     };
     wait_until("it is registered", || matches!(put(&member), 201 | 412));
-    let event = poll.join().expect("the poll").expect("an answer").ok();
+    let event = poll.join().expect("the poll").expect("the server responds").ok();
     assert_eq!(event.at("/node/value"), "a=http://a:1");
     assert_eq!(put(&member), 412, "once");
     for (path, status) in [("/1", 405), ("/_config/size?prevExist=false", 405)] {
         assert_eq!(put(&format!("{url}{path}")), status, "{path}");
     }
     form_cluster(&service);
-    // The service keeps nothing itself.
+    // The service itself is stateless.
     service.kill();
     service.start();
     assert_eq!(registrations_at(&service.client, &url), ["a=http://a:1"]);
     store.kill(1);
-    let no_quorum = service.client.get(&url).expect("an answer");
+    let no_quorum = service.client.get(&url).expect("the server responds");
     assert!(matches!(no_quorum.status, 500 | 503), "{no_quorum:?}");
     assert_eq!(service.get("/health").status, 503);
 }
@@ -75,13 +76,18 @@ fn discovery_service_stores_tokens_in_etcd() {
 fn discovery_service_authenticates_to_its_backend() {
     let store = Cluster::started(1);
     let user = store.url(0, "/v2/auth/users/root");
-    store.client.put_json(&user, r#"{"user":"root","password":"p@ss"}"#).expect("an answer").ok();
-    let enabled = store.client.put(&store.url(0, "/v2/auth/enable"), "").expect("an answer");
+    store
+        .client
+        .put_json(&user, r#"{"user":"root","password":"p@ss"}"#)
+        .expect("the server responds")
+        .ok();
+    let enabled =
+        store.client.put(&store.url(0, "/v2/auth/enable"), "").expect("the server responds");
     assert_eq!(enabled.status, 200);
     let guest = store.url(0, "/v2/auth/roles/guest");
     let all = r#"{"role":"guest","revoke":{"kv":{"read":["/*"],"write":["/*"]}}}"#;
     let root = [("Authorization".to_owned(), "Basic cm9vdDpwQHNz".to_owned())].into();
-    store.client.request("PUT", &guest, &root, Some(all)).expect("an answer").ok();
+    store.client.request("PUT", &guest, &root, Some(all)).expect("the server responds").ok();
 
     let endpoint = store.url(0, "");
     let host = endpoint.trim_start_matches("http://");
@@ -101,12 +107,15 @@ fn token_expiry_in_the_backend_fails_long_polls() {
     let store = Cluster::started(1);
     let service = DiscoveryProcess::with_backend(&store.url(0, ""), &["-token-ttl", "3"]);
     let url = service.new_token("?size=2");
-    let poll = service.client.get(&format!("{url}?wait=true&recursive=true")).expect("an end");
+    let poll = service
+        .client
+        .get(&format!("{url}?wait=true&recursive=true"))
+        .expect("the long poll returns");
     assert_eq!((poll.status, poll.at("/errorCode")), (400, 401.into()));
-    let gone = service.client.get(&url).expect("an answer");
+    let gone = service.client.get(&url).expect("the server responds");
     assert_eq!((gone.status, gone.at("/errorCode")), (404, 100.into()));
     let token = url.rsplit('/').next().expect("a token");
-    wait_until("it is swept away", || {
+    wait_until("the expired token is deleted", || {
         let key_url = store.url(0, &format!("/v2/keys/_etcd/registry/{token}"));
         store.client.get(&key_url).is_ok_and(|response| response.status == 404)
     });
@@ -119,7 +128,9 @@ fn discovery_service_reaches_its_backend_over_https() {
     let mut store = Cluster::new(1).with_https(Client::with_tls(&authority, None));
     authority.issue(&[store.host()]).write(store.dir(), "own");
     let file = |name: &str| store.dir().join(name).to_str().expect("a path in UTF-8").to_owned();
-    let (cert, key, ca) = (file("own.pem"), file("own.key"), file("ca.pem"));
+    let cert = file("own.pem");
+    let key = file("own.key");
+    let ca = file("ca.pem");
     authority.write(ca.as_ref());
     let mut command = store.command(0);
     command.args([
@@ -136,7 +147,7 @@ fn discovery_service_reaches_its_backend_over_https() {
     form_cluster(&DiscoveryProcess::with_backend(&store.url(0, ""), &["-endpoints-ca-file", &ca]));
     let without_ca = DiscoveryProcess::unhealthy(&store.url(0, ""));
     assert_eq!(without_ca.get("/health").status, 503);
-    let message = wait_for("it says why", || {
+    let message = wait_for("the log gives the cause", || {
         let log = without_ca.log();
         log.contains("authority").then_some(log)
     });

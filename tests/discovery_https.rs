@@ -1,4 +1,4 @@
-//! Discovery through https: trusted authorities, and the way through an HTTP proxy.
+//! Tests discovery over https: trusted CAs, and tunnelling through an HTTP proxy.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,7 +10,7 @@ use crate::support::token::{discovery_command, registrations_at};
 use crate::support::tunnel::ConnectProxy;
 use crate::support::wait::wait_until;
 
-/// A service with https, and the file with the authority that has signed its certificate.
+/// Starts an https discovery service. Also returns the file with its CA certificate.
 fn service() -> (DiscoveryProcess, PathBuf) {
     let ca = TestCa::new("discovery");
     let service = DiscoveryProcess::started_tls(&ca, &[]);
@@ -28,7 +28,7 @@ fn with_ca_file(cluster: &Cluster, member: usize, url: &str, file: &Path) -> Com
 /// Waits until the only member has logged `message`.
 fn await_log(cluster: &mut Cluster, message: &str) {
     wait_until(&format!("it says {message}"), || {
-        assert!(cluster.process(0).is_running(), "it ended");
+        assert!(cluster.process(0).is_running(), "the process exited");
         cluster.process(0).log().contains(message)
     });
 }
@@ -43,7 +43,7 @@ fn cluster_forms_through_https_discovery() {
         let command = with_ca_file(&cluster, member, &url, &file);
         cluster.start_with(member, command);
     }
-    // The file may also replace the authorities of the system.
+    // `SSL_CERT_FILE` replaces the system's CAs, and works too.
     let mut command = discovery_command(&cluster, 2, &url);
     command.env("SSL_CERT_FILE", &file);
     cluster.start_with(2, command);
@@ -51,7 +51,7 @@ fn cluster_forms_through_https_discovery() {
     assert_eq!(registrations_at(&service.client, &url).len(), 3);
 
     // With data, the file is ignored, even if it is gone.
-    std::fs::remove_file(&file).expect("it is there");
+    std::fs::remove_file(&file).expect("it exists");
     cluster.kill(0);
     let command = with_ca_file(&cluster, 0, &url, &file);
     cluster.start_with(0, command);
@@ -78,7 +78,7 @@ fn member_does_not_register_with_an_untrusted_service() {
     let command = with_ca_file(&cluster, 0, &url, &late);
     cluster.start_with(0, command);
     await_log(&mut cluster, &format!("cannot read {}", late.display()));
-    std::fs::copy(&file, &late).expect("it is there");
+    std::fs::copy(&file, &late).expect("it exists");
     cluster.await_ready();
 }
 

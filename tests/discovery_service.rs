@@ -1,4 +1,4 @@
-//! `quorate discovery`, the public discovery service.
+//! Tests `quorate discovery`, the public discovery service.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -21,9 +21,9 @@ fn raw_status(service: &DiscoveryProcess, request: &str) -> u16 {
     let address = service.base.trim_start_matches("http://");
     let mut stream = TcpStream::connect(address).expect("the service listens");
     let request = format!("{request}\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).expect("it is sent");
+    stream.write_all(request.as_bytes()).expect("the data is sent");
     let mut response = String::new();
-    stream.read_to_string(&mut response).expect("it is answered");
+    stream.read_to_string(&mut response).expect("the server responds");
     response.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status")
 }
 
@@ -34,9 +34,13 @@ fn cluster_forms_with_a_url_from_the_new_endpoint() {
     let (base, token) = url.rsplit_once('/').expect("a URL");
     assert_eq!((base, token.len()), (service.base.as_str(), 40));
     assert_ne!(service.new_token("?size=3"), url);
-    assert_eq!(service.client.get(&service.new_token("")).expect("an answer").status, 200);
+    assert_eq!(
+        service.client.get(&service.new_token("")).expect("the server responds").status,
+        200
+    );
     let default = service.new_token("");
-    let size = service.client.get(&format!("{default}/_config/size")).expect("an answer").ok();
+    let size =
+        service.client.get(&format!("{default}/_config/size")).expect("the server responds").ok();
     assert_eq!(size.at("/node/value"), "3", "the default of the guide");
     for bad in ["0", "-1", "abc", ""] {
         assert_eq!(service.get(&format!("/new?size={bad}")).status, 400, "{bad}");
@@ -89,7 +93,7 @@ fn requests_outside_the_discovery_protocol_are_refused() {
     let path = url.strip_prefix(&service.base).expect("a path");
     let good = "value=a%3Dhttp%3A%2F%2Fa%3A1";
     let put = |rest: &str, form: &str| {
-        service.client.put(&format!("{url}{rest}"), form).expect("an answer").status
+        service.client.put(&format!("{url}{rest}"), form).expect("the server responds").status
     };
     assert_eq!(put("/1?prevExist=false", good), 201);
     assert_eq!(put("/1?prevExist=false", good), 412, "once");
@@ -110,10 +114,10 @@ fn requests_outside_the_discovery_protocol_are_refused() {
     let longer = format!("value={}", "b".repeat(100_000));
     assert_eq!(put("/2?prevExist=false", &longer), 413);
     for rest in ["", "/1", "?recursive=true", "/_config/size", "?dir=true&recursive=true"] {
-        let deleted = service.client.delete(&format!("{url}{rest}")).expect("an answer");
+        let deleted = service.client.delete(&format!("{url}{rest}")).expect("the server responds");
         assert_eq!(deleted.status, 405, "{rest}");
     }
-    assert_eq!(service.client.post(&url, good).expect("an answer").status, 405);
+    assert_eq!(service.client.post(&url, good).expect("the server responds").status, 405);
     for (request, status) in [
         (format!("GET {path}/../new HTTP/1.1"), 404),
         (format!("GET {path}/%2e%2e/new HTTP/1.1"), 404),
@@ -136,13 +140,13 @@ fn token_page_counts_missing_members_and_escapes_html() {
     let path = url.strip_prefix("https://disc.example").expect("the URL is the public one");
     let member = service.url(&format!("{path}/1?prevExist=false"));
     let form = "value=%3Cscript%3Ealert(1)%3C%2Fscript%3E%3Dhttp%3A%2F%2Fa%3A1";
-    assert_eq!(service.client.put(&member, form).expect("an answer").status, 201);
+    assert_eq!(service.client.put(&member, form).expect("the server responds").status, 201);
     let address = service.base.trim_start_matches("http://");
     let mut stream = TcpStream::connect(address).expect("the service listens");
     let request = format!(
         "GET {path} HTTP/1.1\r\nHost: evil\r\nAccept: text/html\r\nConnection: close\r\n\r\n"
     );
-    stream.write_all(request.as_bytes()).expect("it is sent");
+    stream.write_all(request.as_bytes()).expect("the data is sent");
     let mut page = String::new();
     stream.read_to_string(&mut page).expect("a page");
     assert!(
@@ -169,8 +173,8 @@ fn tokens_and_long_polls_are_limited_per_address() {
             let mut stream = TcpStream::connect(&address).expect("the service listens");
             let request =
                 format!("GET {path}?wait=true&recursive=true HTTP/1.1\r\nHost: a\r\n\r\n");
-            stream.write_all(request.as_bytes()).expect("it is sent");
-            stream.set_nonblocking(true).expect("it does not wait");
+            stream.write_all(request.as_bytes()).expect("the data is sent");
+            stream.set_nonblocking(true).expect("the socket becomes non-blocking");
             stream
         })
         .collect();
@@ -185,13 +189,15 @@ fn tokens_and_long_polls_are_limited_per_address() {
         refused == 20
     });
     assert_eq!(polls.len(), 200);
-    let read = service.client.get(&url).expect("an answer");
-    assert_eq!(read.status, 200, "what does not wait is served");
-    let refused = service.client.get(&format!("{url}?wait=true")).expect("an answer");
+    let read = service.client.get(&url).expect("the server responds");
+    assert_eq!(read.status, 200, "plain reads are served");
+    let refused = service.client.get(&format!("{url}?wait=true")).expect("the server responds");
     assert_eq!(refused.status, 429);
     drop(polls);
     let short_timeout = Client::with_timeout(Duration::from_secs(1));
-    wait_until("there is room again", || short_timeout.get(&format!("{url}?wait=true")).is_err());
+    wait_until("requests are accepted again", || {
+        short_timeout.get(&format!("{url}?wait=true")).is_err()
+    });
 }
 
 #[test]
@@ -203,7 +209,7 @@ fn token_expiry_fails_long_polls_without_an_event() {
         let url = url.clone();
         thread::spawn(move || {
             let client = Client::new();
-            client.get(&format!("{url}?wait=true&recursive=true")).expect("an end")
+            client.get(&format!("{url}?wait=true&recursive=true")).expect("the long poll returns")
         })
     };
     let expired = poll.join().expect("the poll");
@@ -213,6 +219,7 @@ fn token_expiry_fails_long_polls_without_an_event() {
     });
     assert_eq!(gone.at("/errorCode"), 100);
     let member = format!("{url}/1?prevExist=false");
-    let put = service.client.put(&member, "value=a%3Dhttp%3A%2F%2Fa%3A1").expect("an answer");
-    assert_eq!(put.status, 404, "nobody registers with what is gone");
+    let put =
+        service.client.put(&member, "value=a%3Dhttp%3A%2F%2Fa%3A1").expect("the server responds");
+    assert_eq!(put.status, 404, "an expired token accepts no registration");
 }

@@ -1,7 +1,7 @@
-//! Members that are killed while they join through a token.
+//! Soak test that kills members while they bootstrap through a discovery token.
 //!
 //! `QUORATE_SOAK_JOINS` sets how often three members join, each killed at random moments.
-//! `QUORATE_SOAK_SEED` repeats the choices of a run.
+//! `QUORATE_SOAK_SEED` reproduces a run.
 
 mod support;
 
@@ -16,7 +16,7 @@ use support::token::{create_token, discovery_command, registrations, start_servi
 
 const DEFAULT_JOINS: u64 = 5;
 
-/// The choices of this run.
+/// Seeds the generator for this run, and prints the seed.
 fn seeded_rng() -> SplitMix64 {
     let seed = env_number("QUORATE_SOAK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     println!("QUORATE_SOAK_SEED={seed}");

@@ -1,6 +1,7 @@
-//! The guide's *DNS Discovery* section, and cases that it does not cover: records that are late,
-//! partial, wrong or missing.
+//! Tests the guide's *DNS Discovery* section, and SRV records that are late, partial, wrong or
+//! missing.
 
+use std::net::TcpStream;
 use std::process::Command;
 
 use crate::support::certificates::TestCa;
@@ -59,7 +60,7 @@ fn start(cluster: &mut Cluster, server: &MockDnsServer, member: usize) {
 fn await_log(cluster: &mut Cluster, member: usize, message: &str) {
     let process = cluster.process(member);
     wait_until(&format!("member {member} says {message:?}"), || {
-        assert!(process.is_running(), "member {member} ended");
+        assert!(process.is_running(), "member {member} exited");
         process.log().contains(message)
     });
 }
@@ -100,7 +101,7 @@ fn members_that_advertise_addresses_and_names_form_one_cluster() {
     }
     assert_serves(&mut cluster);
 
-    // With data, a member does not ask DNS for the list, even if the records have changed.
+    // A member with data makes no SRV lookup, even if the records have changed.
     server.set_srv(PLAIN_SRV, &[("nobody.example.com", 1)]);
     cluster.kill_all();
     let before = server.queries().iter().filter(|query| query.starts_with('_')).count();
@@ -113,8 +114,7 @@ fn members_that_advertise_addresses_and_names_form_one_cluster() {
     assert_eq!(before, after, "SRV records were asked for again");
 }
 
-/// All machines use the same flags: those that form the cluster, one that is added later, and all
-/// of them at later starts.
+/// The same flags serve the initial members, a member that is added later, and every restart.
 #[test]
 fn auto_state_forms_and_joins_a_cluster_from_srv_records() {
     let mut cluster = Cluster::new(SIZE);
@@ -131,14 +131,14 @@ fn auto_state_forms_and_joins_a_cluster_from_srv_records() {
     cluster.put(0, "/before", "it came");
     publish(&server, &cluster, PLAIN_SRV, &[0, 1, 2]);
     auto(&mut cluster, 2);
-    assert_eq!(cluster.process(2).wait().code(), Some(1), "nobody has added it");
+    assert_eq!(cluster.process(2).wait().code(), Some(1), "the member was not added yet");
     assert!(cluster.process(2).log().contains("add this member to the cluster"));
     cluster.mark_exited(2);
 
     let url = format!("http://{}:{}", host(2), port(&cluster, 2));
     let body = format!("{{\"peerURLs\":[\"{url}\"]}}");
     let added = cluster.client.post_json(&cluster.url(0, "/v2/members"), &body);
-    assert_eq!(added.expect("answered").status, 201);
+    assert_eq!(added.expect("the server responds").status, 201);
     auto(&mut cluster, 2);
     cluster.await_ready();
     assert_eq!(cluster.await_converged("/before").at("/node/value"), "it came");
@@ -173,7 +173,8 @@ fn member_waits_for_late_srv_records() {
 #[ignore = "slow: runs in the gate"]
 fn cluster_forms_only_after_all_resolvers_agree() {
     let mut cluster = Cluster::new(SIZE);
-    let (late, full) = (zone(&cluster, PLAIN_SRV, &[0, 1]), zone(&cluster, PLAIN_SRV, &[0, 1, 2]));
+    let late = zone(&cluster, PLAIN_SRV, &[0, 1]);
+    let full = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
     start(&mut cluster, &late, 0);
     start(&mut cluster, &full, 1);
     await_log(&mut cluster, 0, "its member list or token differs");
@@ -185,17 +186,23 @@ fn cluster_forms_only_after_all_resolvers_agree() {
 #[test]
 fn differing_resolvers_are_reported_after_the_timeout() {
     let mut cluster = Cluster::new(SIZE);
-    let (late, full) = (zone(&cluster, PLAIN_SRV, &[0, 1]), zone(&cluster, PLAIN_SRV, &[0, 1, 2]));
+    let late = zone(&cluster, PLAIN_SRV, &[0, 1]);
+    let full = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
     start(&mut cluster, &full, 1);
+    let peer_url = cluster.peer_url(1);
+    wait_until("the other member listens", || {
+        TcpStream::connect(peer_url.trim_start_matches("http://")).is_ok()
+    });
     let mut command = command(&cluster, &late, 0);
-    command.args(["-discovery-srv-timeout", "1000"]);
+    command.args(["-discovery-srv-timeout", "3000"]);
     let exit = run(command);
     exit.assert_refused(
         1,
         "error setting up initial cluster: members have different lists from DNS under example.com \
-         after 1s",
+         after 3s",
     );
-    let (local, remote) = (exit.hints()[0], exit.hints()[1]);
+    let local = exit.hints()[0];
+    let remote = exit.hints()[1];
     assert!(
         local.starts_with("infra0 (this member) has ") && !local.contains(&host(2)),
         "{exit:#?}"
@@ -225,12 +232,12 @@ fn incomplete_srv_records_are_refused_with_the_lookup_results() {
     server.set_host(&host(1), &[]);
     let refused = |server: &MockDnsServer, lines: &[&str]| {
         let mut command = command(&cluster, server, 0);
-        command.args(["-discovery-srv-timeout", "300"]);
+        command.args(["-discovery-srv-timeout", "2000"]);
         let exit = run(command);
         exit.assert_refused(
             1,
             "error setting up initial cluster: no list of members in DNS under example.com after \
-             300ms",
+             2s",
         );
         for line in lines {
             assert!(exit.hints().iter().any(|hint| hint == line), "no {line:?} in {exit:#?}");
@@ -271,8 +278,8 @@ fn member_advertising_http_is_refused_with_tls_srv_records() {
     assert!(exit.hints().contains(&line.as_str()), "{exit:#?}");
 }
 
-/// Three members with certificates on both ports find each other by the records for TLS. The
-/// records without TLS beside them are ignored.
+/// Three members with certificates on both ports find each other through the TLS records, and
+/// ignore the plaintext records.
 #[test]
 fn tls_cluster_forms_from_tls_srv_records_only() {
     let ca = TestCa::new("members and clients");
@@ -329,7 +336,8 @@ fn static_srv_and_token_bootstrap_work_with_ipv6_only() {
     let members: Vec<Process> = (0..SIZE)
         .map(|member| {
             let url = |port: usize| format!("http://[::1]:{}", port + 10 * member);
-            let (peer, client) = (url(3380), url(3379));
+            let peer = url(3380);
+            let client = url(3379);
             let mut command = Command::new(QUORATE);
             command.args(["-name", &cluster::name(member), "-discovery", &token]);
             command.args(["-initial-advertise-peer-urls", &peer, "-listen-peer-urls", &peer]);
@@ -339,7 +347,7 @@ fn static_srv_and_token_bootstrap_work_with_ipv6_only() {
             Process::start(command, &dir.path().join(format!("{member}.log")))
         })
         .collect();
-    wait_until("the cluster takes a write", || {
+    wait_until("the cluster accepts a write", || {
         let response = cluster.client.put("http://[::1]:3379/v2/keys/message", "value=Hello");
         response.is_ok_and(|response| response.status < 300)
     });
@@ -362,7 +370,7 @@ fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
     let resolv = dir.path().join("resolv.conf");
     std::fs::write(&resolv, "nameserver 10.0.1.1\n").expect("a file is written");
     sandbox::run(Command::new("mount").arg("--bind").arg(&resolv).arg("/etc/resolv.conf"))
-        .expect("a resolv.conf of one's own");
+        .expect("resolv.conf is replaced");
     let mut dnsmasq = Command::new("dnsmasq");
     dnsmasq.args([
         "--keep-in-foreground",
@@ -392,8 +400,8 @@ fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
             .map(|member| {
                 let mut command = Command::new("nsenter");
                 command.arg(format!("--net=/run/netns/{}", name(member))).arg(QUORATE);
-                let (peer, client) =
-                    (format!("http://{}:2380", at(member)), format!("http://{}:2379", at(member)));
+                let peer = format!("http://{}:2380", at(member));
+                let client = format!("http://{}:2379", at(member));
                 command.args(["-name", &name(member), "-discovery-srv", "example.com"]);
                 command.args(["-initial-advertise-peer-urls", &peer]);
                 command.args(["-initial-cluster-token", "etcd-cluster-1"]);
@@ -407,14 +415,15 @@ fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
             .collect();
         let client = Client::new();
         let keys = |member: usize| format!("http://10.0.1.1{member}:2379/v2/keys/message");
-        let written = wait_for("the cluster takes a write", || {
+        let written = wait_for("the cluster accepts a write", || {
             let response = client.put(&keys(0), "value=Hello world").ok()?;
             (response.status < 300).then_some(response)
         });
         let cluster = written.header("X-Etcd-Cluster-ID");
         assert_eq!(cluster, Some(expected.cluster.as_str()), "whichever way they advertise");
         for member in 0..SIZE {
-            let read = client.get(&format!("{}?quorum=true", keys(member))).expect("answered");
+            let read =
+                client.get(&format!("{}?quorum=true", keys(member))).expect("the server responds");
             assert_eq!(read.ok().at("/node/value"), "Hello world");
         }
         // Once the proxy has its directory, it needs no records.

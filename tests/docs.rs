@@ -1,12 +1,12 @@
-//! The documentation: its links have targets, and its commands work as printed.
+//! Tests that the links in the documentation resolve, and that its commands work as printed.
 //!
-//! Each page is followed in its own network, which has the addresses of all machines. Comments that
-//! readers do not see help with that:
+//! Each page runs in its own network namespace, which has the addresses of all machines. HTML
+//! comments in the page control the run:
 //!
-//! - `<!-- run: COMMAND -->` prepares what the next block needs, or checks what the last one did
+//! - `<!-- run: COMMAND -->` sets up the next block, or checks the result of the last one
 //! - `<!-- same on: infra1 infra2 -->` repeats the last block on other machines
 //! - `<!-- stop -->` stops all servers
-//! - `<!-- not run: REASON -->` excuses the block below it
+//! - `<!-- not run: REASON -->` skips the block below it
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -28,7 +28,7 @@ const PRINT_FLAGS: &[&str] = &["-help", "-print-config"];
 /// Seconds after which any other command is stopped, and the test fails with its name.
 const TIMEOUT_SECS: &str = "60";
 
-/// Lets curl retry: a member that has just started does not answer yet.
+/// Makes curl retry, because a member that has just started does not respond yet.
 const CURLRC: &str =
     "silent\nshow-error\nfail-with-body\nretry=30\nretry-delay=1\nretry-connrefused\n";
 
@@ -121,7 +121,7 @@ fn steps(page: &str) -> Vec<PageStep> {
     steps
 }
 
-/// A command begins with `$ `, and goes on while its lines end in a backslash.
+/// Parses a block. A command begins with `$ `, and continues while its lines end in a backslash.
 fn commands(block: &str) -> Vec<Example> {
     let mut commands: Vec<Example> = Vec::new();
     for line in block.replace("\\\n", "").lines() {
@@ -212,7 +212,7 @@ impl PageRunner {
             "no end after {TIMEOUT_SECS} s: {text}\n{stderr}"
         );
         assert!(output.status.success(), "{text}\n{printed}{stderr}");
-        // Before this, curl prints the refusals that it has retried.
+        // The leading `…` skips the errors that curl printed before a retry succeeded.
         let output = format!("…{}", example.output.trim());
         assert!(
             matches_output(&output, printed.trim()),

@@ -1,5 +1,5 @@
-//! The service that ran discovery.etcd.io, as packaged by Debian. Quorate is its store, and members
-//! of Quorate find each other through it.
+//! Tests Debian's package of the discovery.etcd.io service, with Quorate as both its store and its
+//! client.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -13,7 +13,7 @@ use crate::support::token::{discovery_command, registrations_at};
 use crate::support::wait::wait_until;
 use crate::support::{SkipReason, report_skipped};
 
-/// The program of the package etcd-discovery. It needs the package's configuration too.
+/// Finds the binary of the etcd-discovery package, if its configuration is installed too.
 fn program() -> Option<PathBuf> {
     let path = PathBuf::from("discovery.etcd.io");
     let mut help = Command::new(&path);
@@ -38,13 +38,13 @@ fn debian_discovery_service_works_with_quorate_as_its_store() {
     let mut service = Process::start(command, &store.dir().join("service.log"));
     let client = Client::new();
     let get = |path: &str| client.get(&format!("{base}{path}"));
-    // For this, the service creates a token and deletes it again.
-    wait_until("the service is well", || {
-        assert!(service.is_running(), "it ended");
+    // The health check creates a token and deletes it again.
+    wait_until("the service is healthy", || {
+        assert!(service.is_running(), "the process exited");
         get("/health")
             .is_ok_and(|response| (response.status, response.body.as_str()) == (200, "OK"))
     });
-    let url = get("/new?size=3").expect("an answer").ok().body;
+    let url = get("/new?size=3").expect("the server responds").ok().body;
     assert!(url.starts_with(&format!("{base}/")), "{url}");
     let mut cluster = Cluster::new(4);
     for member in 0..3 {
@@ -64,7 +64,7 @@ fn debian_discovery_service_works_with_quorate_as_its_store() {
     let mut fourth = discovery_command(&cluster, 3, &url);
     fourth.args(["-discovery-fallback", "exit"]);
     run(fourth).assert_refused(1, "discovery: cluster is full");
-    // The service answers 404 for an unknown token.
+    // The service returns 404 for an unknown token.
     let exit = run(discovery_command(&cluster, 3, &format!("{base}/{}", "0".repeat(32))));
     let message = "the cluster doesn't have a size configuration value in";
     assert!(exit.status == Some(1) && exit.output.contains(message), "{exit:?}");

@@ -1,6 +1,6 @@
-//! Moving over from etcd with existing unit files, settings and command lines.
+//! Tests Quorate as a drop-in replacement for etcd, with existing unit files, settings and flags.
 //!
-//! Only the path of the program changes.
+//! Only the path of the binary changes.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -60,7 +60,7 @@ fn generated_flag_table_is_up_to_date() {
     assert_generated("generated/flags.md", "flags", text.trim_start());
 }
 
-/// A default; a dash where there is no such flag.
+/// Formats a default for the table. A dash means that the flag does not exist.
 fn default_cell(default: Option<&str>) -> String {
     match default {
         None => "–".to_owned(),
@@ -83,9 +83,9 @@ fn describe(flag: &Flag) -> String {
     }
 }
 
-/// Continues the test with its own network and its own data directory of etcd. Returns Debian's
-/// unit, and a path of Quorate that the unit's user can run. Without Debian's package the test is
-/// left out.
+/// Re-runs the test in a sandbox with its own network and etcd data directory. Returns Debian's
+/// unit, and a path to Quorate that the unit's user can run. Skips the test without Debian's
+/// package.
 fn debian_sandbox(test: &str) -> Option<(SystemdUnit, PathBuf)> {
     if !Path::new(UNIT).exists() {
         report_skipped(test, SkipReason::Program("Debian's package etcd-server".to_owned()));
@@ -122,7 +122,7 @@ fn await_value(client: &Client, value: &str) {
 }
 
 fn write(client: &Client, value: &str) {
-    wait_until("the member takes a write", || {
+    wait_until("the member accepts a write", || {
         client.put(KEY_URL, &format!("value={value}")).is_ok_and(|response| response.status < 300)
     });
 }
@@ -130,7 +130,8 @@ fn write(client: &Client, value: &str) {
 #[test]
 fn debian_etcd_unit_starts_a_member() {
     let Some((unit, program)) = debian_sandbox("debian_etcd_unit_starts_a_member") else { return };
-    let (dir, client) = (tempfile::tempdir().expect("a directory for logs"), Client::new());
+    let dir = tempfile::tempdir().expect("a directory for logs");
+    let client = Client::new();
     for start in 0..2 {
         let log = dir.path().join(format!("{start}.log"));
         let mut member = Process::start(unit.command(&program), &log);
@@ -147,14 +148,15 @@ fn debian_etcd_unit_starts_a_member() {
     assert!(Path::new(STATE_DIR).join("default/quorate").is_dir());
 }
 
-/// The same unit on etcd's data. The start is refused, and the hint solves that without a change of
-/// the unit.
+/// On etcd's data the start is refused, and the hinted command fixes that without changing the
+/// unit.
 #[test]
 fn debian_etcd_unit_starts_on_etcd_data_after_the_hinted_import() {
     let test = "debian_etcd_unit_starts_on_etcd_data_after_the_hinted_import";
     let Some(server) = etcd::server_or_skip(test) else { return };
     let Some((mut unit, program)) = debian_sandbox(test) else { return };
-    let (dir, client) = (tempfile::tempdir().expect("a directory for logs"), Client::new());
+    let dir = tempfile::tempdir().expect("a directory for logs");
+    let client = Client::new();
     let settings = unit.environment.len();
     unit.environment.push(("ETCD_ENABLE_V2".to_owned(), "true".to_owned()));
     let server = fs::canonicalize(Path::new("/usr/bin").join(server)).expect("etcd has a path");
@@ -217,7 +219,7 @@ fn etcd_3_4_command_line_starts_a_member() {
         command.arg("--data-dir").arg(dir.path().join("data")).args(&flags);
         let member = Process::start(command, &dir.path().join("log"));
         // etcd's default turns the v2 keys off.
-        wait_until("the member takes a write", || {
+        wait_until("the member accepts a write", || {
             let put = client.post_json("http://127.0.0.1:2379/v3/kv/put", r#"{"key":"aw=="}"#);
             put.is_ok_and(|response| response.status == 200)
         });
@@ -227,7 +229,7 @@ fn etcd_3_4_command_line_starts_a_member() {
         if flags.iter().any(|flag| flag.starts_with("--listen-metrics-urls=h")) {
             let status = |path: &str| {
                 let url = format!("http://127.0.0.1:2381{path}");
-                client.get(&url).expect("it is listened on").status
+                client.get(&url).expect("the metrics port is open").status
             };
             assert_eq!(["/health", "/metrics", "/v2/keys/"].map(status), [200, 200, 404]);
         }

@@ -1,4 +1,4 @@
-//! A member among members of real etcd, 3.4 and 2.3, which vote, lead and follow by their own code.
+//! Tests a Quorate member in a mixed cluster with real etcd 3.4 and 2.3 members.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::support::wait::{wait_for, wait_until};
 /// The member that runs Quorate. The others run etcd.
 const QUORATE_MEMBER: usize = 2;
 
-/// A cluster of two members of etcd and one of Quorate, with a leader.
+/// Starts two etcd members and one Quorate member, and waits for a leader.
 fn mixed_cluster(etcd: &Path, flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::new(3).with_flags(flags).with_etcd(etcd, &[0, 1]);
     cluster.start_all();
@@ -21,7 +21,7 @@ fn mixed_cluster(etcd: &Path, flags: &[&str]) -> Cluster {
     cluster
 }
 
-/// Kills leaders until the member of Quorate leads.
+/// Kills leaders until the Quorate member is elected.
 fn elect_quorate(cluster: &mut Cluster) {
     elect(cluster, QUORATE_MEMBER);
 }
@@ -34,7 +34,7 @@ fn elect(cluster: &mut Cluster, target: usize) {
         }
         assert!(round < 30, "it never leads");
         cluster.kill(leader);
-        wait_until("another one leads", || {
+        wait_until("another member leads", || {
             cluster.running().iter().all(|member| {
                 let response = cluster.get_quorum(*member, "/");
                 response.status == 200
@@ -47,9 +47,11 @@ fn elect(cluster: &mut Cluster, target: usize) {
 
 fn assert_follows_and_leads(etcd: &Path, version: &str) {
     let mut cluster = mixed_cluster(etcd, &[]);
-    (0..3).for_each(|member| drop(cluster.put(member, &format!("/from{member}"), "a")));
+    for member in 0..3 {
+        cluster.put(member, &format!("/from{member}"), "a");
+    }
     cluster.await_converged("/");
-    wait_until("it says what the others say", || {
+    wait_until("the member reports the same cluster version as etcd", || {
         let versions = [0, QUORATE_MEMBER].map(|member| {
             let response = cluster.client.get(&format!("{}/version", cluster.peer_url(member)));
             response.map(|response| response.at("/etcdcluster")).unwrap_or_default()
@@ -58,17 +60,21 @@ fn assert_follows_and_leads(etcd: &Path, version: &str) {
     });
 
     elect_quorate(&mut cluster);
-    (0..3).for_each(|member| drop(cluster.put(member, &format!("/under{member}"), "b")));
+    for member in 0..3 {
+        cluster.put(member, &format!("/under{member}"), "b");
+    }
     cluster.await_converged("/");
 
     for leader in [0, 1] {
         elect(&mut cluster, leader);
         let key = format!("/under-etcd{leader}");
-        (0..3).for_each(|member| drop(cluster.put(member, &key, "b")));
+        for member in 0..3 {
+            cluster.put(member, &key, "b");
+        }
         cluster.await_converged("/");
     }
 
-    // It comes back, and catches up.
+    // The Quorate member restarts and catches up.
     cluster.kill(QUORATE_MEMBER);
     cluster.put(0, "/without", "c");
     cluster.start(QUORATE_MEMBER);
@@ -100,7 +106,8 @@ fn write_past_retention(cluster: &Cluster, via: usize) {
     let url = cluster.url(via, "/v2/keys");
     thread::scope(|scope| {
         for writer in 0..8 {
-            let (url, client) = (&url, Client::pooled());
+            let url = &url;
+            let client = Client::pooled();
             scope.spawn(move || {
                 for n in 0..LAG_ENTRIES / 8 {
                     let url = format!("{url}/writer{writer}/key{}", n % 40);
@@ -119,7 +126,7 @@ fn assert_snapshot_logged(cluster: &Cluster, member: usize, message: &str) {
     let lines: Vec<&str> = log.lines().filter(|line| line.contains("snap")).collect();
     assert!(
         lines.iter().any(|line| line.contains(message)),
-        "it was fed by the log alone: {lines:#?}"
+        "the member caught up without a snapshot: {lines:#?}"
     );
 }
 
@@ -141,14 +148,14 @@ fn assert_sends_snapshot(etcd: &Path) {
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn lagging_etcd_3_4_member_gets_a_snapshot_and_restarts() {
-    let Some(etcd) = etcd::server_or_skip("feeding a member of etcd a snapshot") else { return };
+    let Some(etcd) = etcd::server_or_skip("sending a snapshot to etcd") else { return };
     assert_sends_snapshot(&etcd);
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn lagging_etcd_2_3_member_gets_a_snapshot_and_restarts() {
-    let Some(etcd) = etcd::server_2_3_or_skip("feeding a member of etcd a snapshot") else {
+    let Some(etcd) = etcd::server_2_3_or_skip("sending a snapshot to etcd") else {
         return;
     };
     assert_sends_snapshot(&etcd);
@@ -157,7 +164,7 @@ fn lagging_etcd_2_3_member_gets_a_snapshot_and_restarts() {
 fn assert_installs_snapshot(etcd: &Path) {
     let mut cluster = mixed_cluster(etcd, &["-snapshot-count", "100"]);
     cluster.kill(QUORATE_MEMBER);
-    // It may have been the leader.
+    // The killed member may have been the leader.
     cluster.await_ready();
     write_past_retention(&cluster, 0);
     for _ in 0..2 {
@@ -173,14 +180,14 @@ fn assert_installs_snapshot(etcd: &Path) {
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn lagging_member_installs_a_snapshot_from_etcd_3_4() {
-    let Some(etcd) = etcd::server_or_skip("being fed a snapshot of etcd") else { return };
+    let Some(etcd) = etcd::server_or_skip("installing a snapshot from etcd") else { return };
     assert_installs_snapshot(&etcd);
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn lagging_member_installs_a_snapshot_from_etcd_2_3() {
-    let Some(etcd) = etcd::server_2_3_or_skip("being fed a snapshot of etcd") else { return };
+    let Some(etcd) = etcd::server_2_3_or_skip("installing a snapshot from etcd") else { return };
     assert_installs_snapshot(&etcd);
 }
 
@@ -195,8 +202,8 @@ fn run_v3(etcdctl: &Path, cluster: &Cluster, member: usize, args: &[&str]) -> (b
     (output.status.success(), String::from_utf8_lossy(&text).into_owned())
 }
 
-/// A member of etcd asks its leader before it answers a read of the v3 API, and before it reports
-/// itself as healthy.
+/// An etcd member sends a ReadIndex request to the leader before it serves a v3 read, and before it
+/// reports itself as healthy.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn leader_serves_read_index_requests_from_etcd() {
@@ -211,14 +218,15 @@ fn leader_serves_read_index_requests_from_etcd() {
         assert!(ok && text.is_empty(), "{text}");
         let (ok, text) = run_v3(&etcdctl, &cluster, member, &["endpoint", "health"]);
         assert!(ok, "{text}");
-        let health = cluster.client.get(&cluster.url(member, "/health")).expect("an answer");
+        let health =
+            cluster.client.get(&cluster.url(member, "/health")).expect("the server responds");
         assert_eq!((health.status, health.body.contains("true")), (200, true), "{health:?}");
     }
     assert_eq!(cluster.leader(), QUORATE_MEMBER);
     cluster.await_converged("/");
 }
 
-/// Starts the members of Quorate, 1 and 2, by etcd's rule for forming a cluster.
+/// Starts the Quorate members, 1 and 2, with etcd's rule that a majority forms the cluster.
 fn start_with_majority(cluster: &mut Cluster) {
     for member in [1, 2] {
         let mut command = cluster.command(member);
@@ -242,7 +250,7 @@ fn cluster_formed_by_majority_stays_mixed_if_etcd_runs() {
     elect(&mut cluster, QUORATE_MEMBER);
     let put =
         cluster.client.post_json(&cluster.url(QUORATE_MEMBER, "/v3/kv/put"), r#"{"key":"aw=="}"#);
-    assert_eq!(put.expect("it responds").at("/message"), "etcdserver: not capable");
+    assert_eq!(put.expect("the member responds").at("/message"), "etcdserver: not capable");
     cluster.put(0, "/a", "1");
     cluster.await_converged("/");
 }
@@ -276,7 +284,9 @@ fn member_tracks_learners_added_and_promoted_by_etcd() {
     let new = 3;
     let mut cluster =
         Cluster::new(4).with_initial(&[0, 1, QUORATE_MEMBER]).with_etcd(&etcd, &[0, 1, new]);
-    [0, 1, QUORATE_MEMBER].into_iter().for_each(|member| cluster.start(member));
+    for member in [0, 1, QUORATE_MEMBER] {
+        cluster.start(member);
+    }
     cluster.await_ready();
     // Members of etcd forward a promotion to the leader through an API that only etcd has.
     elect(&mut cluster, 0);
@@ -373,12 +383,12 @@ fn member_exits_with_a_hint_on_a_v3_write_in_a_mixed_cluster() {
         ] {
             assert!(log.contains(message), "{message}: {log}");
         }
-        // Every start says the same: the entry is in its log.
+        // Every restart fails the same way, because the entry is in the member's log.
         cluster.mark_exited(QUORATE_MEMBER);
         cluster.start(QUORATE_MEMBER);
     }
     cluster.kill(QUORATE_MEMBER);
-    // The others go on, and have what was written before.
+    // The etcd members keep serving, and have the earlier write.
     cluster.put(0, "/after", "1");
     assert_eq!(cluster.get_quorum(1, "/before").at("/node/value"), "1");
 }

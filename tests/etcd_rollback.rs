@@ -1,5 +1,5 @@
-//! Entries that only Quorate writes into the log do no harm to etcd, whether it replays them from a
-//! log or gets them from a leader.
+//! Tests that etcd ignores the log entries that only Quorate writes, whether it replays them from
+//! its WAL or receives them from a peer.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,7 +21,7 @@ fn started(etcd: &Path) -> Cluster {
     cluster
 }
 
-/// Makes the member write a request with Quorate's own method into its log.
+/// Proposes a request with the method `QUORATE` to the etcd member, and waits until it is logged.
 fn propose_unknown_method(cluster: &Cluster, version: [&str; 2]) {
     let members = cluster.client.get(&format!("{}/members", cluster.peer_url(0))).expect("members");
     let id = members.at("/0/id").as_u64().expect("an ID");
@@ -38,7 +38,7 @@ fn propose_unknown_method(cluster: &Cluster, version: [&str; 2]) {
         headers.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     let before = raft_index(cluster);
     let url = format!("{}/raft", cluster.peer_url(0));
-    let response = Client::new().post_bytes(&url, &headers, &message).expect("an answer");
+    let response = Client::new().post_bytes(&url, &headers, &message).expect("the server responds");
     assert_eq!(response.status, 204, "{response:?}");
     // 2.3 also writes entries by itself, so the exact index is unknown. It must have grown.
     wait_until("it is in the log", || raft_index(cluster) > before);

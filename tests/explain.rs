@@ -1,4 +1,4 @@
-//! `quorate explain` says what the start then does, and leaves no trace.
+//! Tests that `quorate explain` predicts what a start does, and changes no files.
 
 use std::fs;
 use std::path::Path;
@@ -14,11 +14,11 @@ use crate::support::refusal::{explained_refusal, refusal_lines, run_explain};
 use crate::support::rng::SplitMix64;
 use crate::support::wait::{wait_for, wait_until};
 
-/// What can be in the data directory.
+/// The kinds of content that the data directory can have.
 const DIRECTORIES: [&str; 7] =
     ["nothing", "a member", "a proxy", "etcd's data", "another program's", "a file", "an identity"];
 
-/// Flags that change the course of a start. `HOST_ESCAPES` is the address of the test.
+/// Flags that change the outcome of a start. `HOST` stands for the address of the test.
 const FLAGS: [&[&str]; 17] = [
     &[],
     &["-initial-cluster", "other=http://HOST:2380"],
@@ -39,14 +39,15 @@ const FLAGS: [&[&str]; 17] = [
     &["-snapshot-count", "many"],
 ];
 
-/// A start with some of the flags, and something in its data directory.
+/// A combination of flags and data directory content.
 struct StartCase {
     directory: &'static str,
     flags: Vec<String>,
 }
 
 impl StartCase {
-    /// All directories with all flags, and then two kinds of flags at a time.
+    /// Pairs every directory with every set of flags, then adds random cases with two sets of
+    /// flags.
     fn all() -> Vec<Self> {
         let mut rng = SplitMix64(2026);
         let single = DIRECTORIES.iter().flat_map(|directory| {
@@ -92,7 +93,7 @@ impl StartCase {
         command.args(self.flags.iter().map(|flag| flag.replace("HOST", &host)));
 
         let before = dir_contents(dir.path());
-        let report = run_explain(&command).expect("it is well-formed");
+        let report = run_explain(&command).expect("explain prints a report");
         assert_eq!(dir_contents(dir.path()), before, "{label} left a trace");
 
         let mut start = Process::start(command, &dir.path().join("log"));
@@ -120,7 +121,8 @@ impl StartCase {
     fn prepare_data_dir(&self, data: &Path, member: &Path) {
         let file = |name: &str| {
             let path = data.join(name);
-            fs::create_dir_all(path.parent().expect("a directory")).expect("it is made");
+            fs::create_dir_all(path.parent().expect("a directory"))
+                .expect("a directory is created");
             fs::write(path, "precious").expect("a file is written");
         };
         match self.directory {
@@ -129,15 +131,17 @@ impl StartCase {
             "etcd's data" => file("member/snap/db"),
             "another program's" => file("PG_VERSION"),
             "a file" => fs::write(data, "precious").expect("a file is written"),
-            "an identity" => fs::create_dir_all(data.join("quorate")).expect("it is made"),
+            "an identity" => {
+                fs::create_dir_all(data.join("quorate")).expect("a directory is created")
+            }
             _ => {}
         }
     }
 }
 
 fn copy_dir(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a directory is made");
-    for entry in fs::read_dir(from).expect("it is there") {
+    fs::create_dir_all(to).expect("a directory is created");
+    for entry in fs::read_dir(from).expect("it exists") {
         let path = entry.expect("an entry").path();
         let target = to.join(path.file_name().expect("a name"));
         if path.is_dir() {
@@ -170,9 +174,14 @@ fn explain_describes_the_peers() {
     let mut cluster = Cluster::new(3).with_tls();
     cluster.start(0);
     cluster.start(1);
+    for member in [0, 1] {
+        wait_until("the member waits for its peers", || {
+            cluster.process(member).log().contains("waiting to form the cluster: ")
+        });
+    }
     let mut command = cluster.command(2);
     command.args(["-initial-cluster", &cluster.initial_cluster()]);
-    let report = run_explain(&command).expect("it is well-formed");
+    let report = run_explain(&command).expect("explain prints a report");
     let peers = report["peers"].as_array().expect("a list");
     assert_eq!(peers.len(), 2);
     for peer in peers {
@@ -195,21 +204,23 @@ fn explain_describes_the_peers() {
 #[test]
 fn explain_reports_that_the_member_was_removed() {
     let mut cluster = Cluster::started(3);
-    wait_until("all have a vote", || list_members(&cluster, 0).len() == 3);
+    wait_until("all members are listed", || list_members(&cluster, 0).len() == 3);
     let mut command = cluster.command(2);
     command.args(["-initial-cluster", &cluster.initial_cluster()]);
     let hints = |command: &Command| {
-        let report = run_explain(command).expect("it is well-formed");
+        let report = run_explain(command).expect("explain prints a report");
         assert_eq!(report["decision"], "restart", "{report:#}");
         report["hints"].to_string()
     };
     cluster.terminate(2);
     assert!(!hints(&command).contains("removed"));
-    let report = run_explain(&command).expect("it is well-formed");
+    let report = run_explain(&command).expect("explain prints a report");
     assert_eq!(report["peers"].as_array().map(Vec::len), Some(2), "{report:#}");
     let id = id_of(&cluster, 0, 2);
     remove(&cluster, 0, &id);
-    wait_until("both know it", || (0..2).all(|member| list_members(&cluster, member).len() == 2));
+    wait_until("both members apply the removal", || {
+        (0..2).all(|member| list_members(&cluster, member).len() == 2)
+    });
     let hints = hints(&command);
     assert!(hints.contains("the cluster has removed this member"), "{hints}");
 }

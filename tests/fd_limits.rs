@@ -1,4 +1,4 @@
-//! A low limit of open files: clients cannot take those that the log and the peers need.
+//! Tests that clients cannot use up the file descriptors that the WAL and the peers need.
 
 use std::io::{ErrorKind, Read as _};
 use std::net::TcpStream;
@@ -14,7 +14,7 @@ use crate::support::wait::{wait_for, wait_until};
 /// Snapshots need files too, and silent clients must stay connected.
 const FLAGS: &[&str] = &["-snapshot-count", "50", "-header-timeout", "600000"];
 
-/// The same command in a process that is started with these limits of open files.
+/// Wraps `command` so that it runs with these limits on open files.
 fn with_fd_limit(command: &Command, soft: u64, hard: u64) -> Command {
     with_ulimits(command, &[format!("-S -n {soft}"), format!("-H -n {hard}")])
 }
@@ -48,26 +48,26 @@ fn idle_clients(cluster: &Cluster, member: usize, clients: usize) -> Vec<TcpStre
     let url = cluster.url(member, "");
     let address = url.trim_start_matches("http://");
     let connect = |_| {
-        let stream = TcpStream::connect(address).expect("it listens");
+        let stream = TcpStream::connect(address).expect("the member listens");
         stream.set_nonblocking(true).expect("a socket can be polled");
         stream
     };
     (0..clients).map(connect).collect()
 }
 
-/// The answer to a client that was turned away; `None` as long as it is not.
+/// Reads the response to a rejected client. Returns `None` if it has not been rejected.
 fn read_rejection(stream: &mut TcpStream) -> Option<String> {
     let mut response = [0; 1024];
     match stream.read(&mut response) {
         Ok(length) => Some(String::from_utf8_lossy(&response[..length]).into_owned()),
         Err(error) if error.kind() == ErrorKind::WouldBlock => None,
-        Err(error) => panic!("turned away without a word: {error}"),
+        Err(error) => panic!("rejected without a response: {error}"),
     }
 }
 
 fn put(client: &Client, cluster: &Cluster, number: usize) -> TestResponse {
     let url = cluster.url(0, "/v2/keys/k");
-    client.put(&url, &format!("value={number}")).expect("every write is answered")
+    client.put(&url, &format!("value={number}")).expect("every write gets a response")
 }
 
 #[test]
@@ -79,14 +79,14 @@ fn member_serves_writes_with_ten_thousand_idle_clients() {
         return report_skipped(name, "this process may not open so many files");
     }
     let mut cluster = started(1, 1024, 4096);
-    assert!(cluster.process(0).log().contains("up to 3424 simultaneous"), "the log says how many");
+    assert!(cluster.process(0).log().contains("up to 3424 simultaneous"), "the limit is logged");
     let client = Client::pooled();
     put(&client, &cluster, 0);
 
     let mut idle = idle_clients(&cluster, 0, CLIENTS);
     let mut rejected = 0;
     let excess = CLIENTS + 1 - 3424;
-    wait_until("the excess is told why", || {
+    wait_until("excess clients get a 503 with the cause", || {
         idle.retain_mut(|stream| {
             let response = read_rejection(stream);
             if let Some(response) = &response {
@@ -108,7 +108,7 @@ fn member_serves_writes_with_ten_thousand_idle_clients() {
     assert!(log.lines().count() < 200, "the log is not flooded:\n{log}");
 
     drop(idle);
-    wait_until("others are let in again", || {
+    wait_until("new clients are accepted again", || {
         cluster
             .client
             .get(&cluster.url(0, "/v2/keys/k"))
@@ -130,7 +130,7 @@ fn peers_connect_when_clients_exhaust_the_connection_limit() {
     cluster.await_ready();
 }
 
-/// A lower limit for a running process leaves it no descriptor for anything new.
+/// Lowering the limit of the running process leaves it no free descriptor.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn member_refuses_writes_while_out_of_file_descriptors() {
@@ -148,17 +148,17 @@ fn member_refuses_writes_while_out_of_file_descriptors() {
     let url = cluster.url(0, "/v2/keys/big");
     let refused = wait_for("a write is refused", || {
         let response =
-            client.put(&url, &format!("value={value}")).expect("every write is answered");
+            client.put(&url, &format!("value={value}")).expect("every write gets a response");
         (!matches!(response.status, 200 | 201)).then_some(response)
     });
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("cannot open more files"), "{refused:?}");
-    assert_eq!(client.get(&cluster.url(0, "/v2/keys/k")).expect("reads go on").status, 200);
+    assert_eq!(client.get(&cluster.url(0, "/v2/keys/k")).expect("reads continue").status, 200);
     assert!(cluster.process(0).is_running());
-    assert!(cluster.process(0).log().contains("LimitNOFILE="), "the log says what helps");
+    assert!(cluster.process(0).log().contains("LimitNOFILE="), "the log names the remedy");
 
     limit(1024);
-    wait_until("writes are taken again", || {
+    wait_until("writes are accepted again", || {
         client.put(&url, &format!("value={value}")).is_ok_and(|response| response.status < 300)
     });
     cluster.kill(0);

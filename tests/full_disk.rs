@@ -1,4 +1,4 @@
-//! A full disk, and a failing one: nothing that was acknowledged is lost.
+//! Tests that a full or failing disk loses no acknowledged write.
 //!
 //! The disks are small file systems that the tests mount in their own mount namespaces.
 
@@ -19,14 +19,15 @@ fn sh(script: &str) -> Result<(), String> {
     sandbox::run(Command::new("sh").args(["-e", "-c", script]))
 }
 
-/// Writes big values one after the other until one is refused. Returns that answer, and the number
-/// of the last accepted value.
+/// Writes large values until one is refused. Returns that response, and the number of the last
+/// accepted value.
 fn write_until_refused(cluster: &Cluster) -> (TestResponse, usize) {
     let url = cluster.url(0, "/v2/keys/big");
     let mut last = 0;
     let refused = wait_for("a write is refused", || {
         let number = last + 1;
-        let response = cluster.client.put(&url, &form(number)).expect("every write is answered");
+        let response =
+            cluster.client.put(&url, &form(number)).expect("every write gets a response");
         if matches!(response.status, 200 | 201) {
             last = number;
             None
@@ -41,7 +42,7 @@ fn form(number: usize) -> String {
     format!("value={number:08}{}", "x".repeat(VALUE_SIZE))
 }
 
-/// The number in the big value.
+/// Parses the sequence number at the start of a large value.
 fn value_number(read: &TestResponse) -> usize {
     let value = read.at("/node/value");
     let value = value.as_str().unwrap_or_else(|| panic!("{}", read.status));
@@ -56,18 +57,18 @@ fn full_disk_refuses_writes_until_it_has_space() {
     }
     let mut cluster = Cluster::new(1);
     let disk = cluster.data_dir(0);
-    fs::create_dir(&disk).expect("a directory is made");
+    fs::create_dir(&disk).expect("a directory is created");
     // Room for one segment of the log and not for a second one.
     sh(&format!("mount -t tmpfs -o size=80m,mode=700 none {}", disk.display())).expect("mounted");
     cluster.start(0);
     cluster.await_ready();
 
     let (refused, last) = write_until_refused(&cluster);
-    assert!(last > 0, "nothing was taken: {refused:?}");
+    assert!(last > 0, "no write was accepted: {refused:?}");
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("no space"), "{refused:?}");
-    assert!(cluster.process(0).log().contains("the disk is full"), "the log says so");
-    assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last, "reads go on");
+    assert!(cluster.process(0).log().contains("the disk is full"), "the log reports it");
+    assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last, "reads continue");
 
     // A member can start even on a full disk: there is room for what a start has to write.
     cluster.kill(0);
@@ -81,11 +82,11 @@ fn full_disk_refuses_writes_until_it_has_space() {
     fs::remove_file(&filler).expect("it is removed");
 
     sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
-    wait_until("writes are taken again", || {
+    wait_until("writes are accepted again", || {
         let url = cluster.url(0, "/v2/keys/after");
         cluster.client.put(&url, "value=1").is_ok_and(|response| response.status == 201)
     });
-    wait_until("the log says so", || cluster.process(0).log().contains("has space again"));
+    wait_until("the log reports it", || cluster.process(0).log().contains("has space again"));
     assert_eq!(value_number(&cluster.get_quorum(0, "/big").ok()), last);
 
     cluster.kill(0);
@@ -95,7 +96,7 @@ fn full_disk_refuses_writes_until_it_has_space() {
     assert_eq!(cluster.get_quorum(0, "/after").ok().at("/node/value"), "1");
 }
 
-/// ext3 cannot reserve space, and btrfs writes to other places than those that it has reserved.
+/// ext3 cannot preallocate, and btrfs does not write into the space that it has preallocated.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn full_ext3_disk_refuses_writes_until_it_has_space() {
@@ -112,11 +113,11 @@ fn check_full_filesystem(name: &str, mkfs: &str) {
     if !sandbox::enter(module_path!(), name, &["--mount"], &["mount", mkfs]) {
         return;
     }
-    // Requests may take 15 seconds then. btrfs needs seconds to find out that it is full.
+    // This raises the request timeout to 15 seconds. btrfs takes seconds to detect that it is full.
     let long_timeouts = ["-heartbeat-interval=500", "-election-timeout=5000"];
     let mut cluster = Cluster::new(1).with_flags(&long_timeouts);
     let disk = cluster.data_dir(0);
-    fs::create_dir(&disk).expect("a directory is made");
+    fs::create_dir(&disk).expect("a directory is created");
     let mounted = sh(&format!(
         "truncate -s 500M {1}/image
          {mkfs} -q {1}/image
@@ -145,7 +146,7 @@ fn check_full_filesystem(name: &str, mkfs: &str) {
     let (refused, last) = write_until_refused(&cluster);
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("no space"), "{refused:?}");
-    assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last, "reads go on");
+    assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last, "reads continue");
     cluster.kill(0);
     let rest = disk.join("rest");
     fill_disk(&rest);
@@ -156,7 +157,7 @@ fn check_full_filesystem(name: &str, mkfs: &str) {
 
     fs::remove_file(&rest).expect("there is more space");
     fs::remove_file(&filler).expect("there is more space");
-    wait_until("writes are taken again", || {
+    wait_until("writes are accepted again", || {
         let url = cluster.url(0, "/v2/keys/after");
         cluster.client.put(&url, "value=1").is_ok_and(|response| response.status == 201)
     });
@@ -184,23 +185,23 @@ fn leader_with_a_full_disk_transfers_leadership() {
         fs::remove_dir_all(cluster.data_dir(member)).expect("the data is removed");
     }
     let disk = cluster.data_dir(full);
-    fs::create_dir(&disk).expect("a directory is made");
+    fs::create_dir(&disk).expect("a directory is created");
     sh(&format!("mount -t tmpfs -o size=80m,mode=700 none {}", disk.display())).expect("mounted");
     cluster.start_all();
     cluster.await_ready();
 
     let other = (full + 1) % 3;
     for number in 1..=90 {
-        wait_until("a write is taken", || {
+        wait_until("a write is accepted", || {
             let url = cluster.url(other, "/v2/keys/big");
             let response =
-                cluster.client.put(&url, &form(number)).expect("every write is answered");
+                cluster.client.put(&url, &form(number)).expect("every write gets a response");
             matches!(response.status, 200 | 201)
         });
     }
     assert_ne!(cluster.leader(), full, "it has no room for entries");
     assert_eq!(value_number(&cluster.get_quorum(other, "/big").ok()), 90);
-    assert!(value_number(&cluster.get_local(full, "/big").ok()) < 90, "its reads go on");
+    assert!(value_number(&cluster.get_local(full, "/big").ok()) < 90, "its reads continue");
 
     sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
     assert_eq!(value_number(&cluster.await_converged("/big")), 90, "it catches up");
@@ -214,16 +215,22 @@ fn follower_with_a_full_disk_refuses_writes_and_linearizable_reads() {
     }
     let full = 2;
     let mut cluster = Cluster::new(3).with_initial(&[0, 1]);
-    [0, 1].into_iter().for_each(|member| cluster.start(member));
+    for member in [0, 1] {
+        cluster.start(member);
+    }
     cluster.await_ready();
     let disk = cluster.data_dir(full);
-    fs::create_dir(&disk).expect("a directory is made");
+    fs::create_dir(&disk).expect("a directory is created");
     sh(&format!("mount -t tmpfs -o size=80m,mode=700 none {}", disk.display())).expect("mounted");
     membership::add(&cluster, 0, full);
     membership::join(&mut cluster, full, &[0, 1, full]);
-    wait_until("it has a vote", || membership::learner_count(&cluster, 0) == 0);
+    wait_until("the learner is promoted", || membership::learner_count(&cluster, 0) == 0);
     for number in 1..=70 {
-        cluster.client.put(&cluster.url(0, "/v2/keys/big"), &form(number)).expect("answered").ok();
+        cluster
+            .client
+            .put(&cluster.url(0, "/v2/keys/big"), &form(number))
+            .expect("the server responds")
+            .ok();
     }
 
     // Its log still has room for small entries, but not for the next one of the leader.
@@ -258,7 +265,7 @@ fn first_start_is_refused_until_the_disk_has_space() {
     }
     let mut cluster = Cluster::new(1);
     let disk = cluster.data_dir(0);
-    fs::create_dir(&disk).expect("a directory is made");
+    fs::create_dir(&disk).expect("a directory is created");
     sh(&format!("mount -t tmpfs -o size=1m,mode=700 none {}", disk.display())).expect("mounted");
     cluster.start(0);
     assert_eq!(cluster.process(0).wait().code(), Some(1));
@@ -288,9 +295,10 @@ fn member_exits_when_fsync_fails() {
         return;
     }
     let mut cluster = Cluster::new(1);
-    let (backing, disk) = (cluster.dir().join("below"), cluster.data_dir(0));
+    let backing = cluster.dir().join("below");
+    let disk = cluster.data_dir(0);
     for dir in [&backing, &disk] {
-        fs::create_dir(dir).expect("a directory is made");
+        fs::create_dir(dir).expect("a directory is created");
     }
     let mounted = sh(&format!(
         "mount -t tmpfs -o size=40m none {0}
@@ -316,7 +324,7 @@ fn member_exits_when_fsync_fails() {
     assert!(log.contains("  hint: "), "{log}");
     cluster.mark_exited(0);
 
-    // The image has lost what could not be written, and so has the member. All else is there.
+    // The image has lost the failed writes. Every acknowledged write must remain.
     sh(&format!(
         "umount {1}
          rm {0}/filler
@@ -325,7 +333,7 @@ fn member_exits_when_fsync_fails() {
         backing.display(),
         disk.display()
     ))
-    .expect("the disk is sound again");
+    .expect("the disk is repaired");
     cluster.start(0);
     cluster.await_ready();
     assert_eq!(cluster.get_quorum(0, "/kept").ok().at("/node/value"), "yes");
@@ -342,8 +350,8 @@ fn fill_disk(path: &Path) {
     while file.write_all(&block).is_ok() {}
 }
 
-/// Writes big values one after the other until the member no longer answers. Returns the number of
-/// the last accepted value.
+/// Writes large values until the member stops responding. Returns the number of the last accepted
+/// value.
 fn write_until_exit(cluster: &Cluster) -> usize {
     let url = cluster.url(0, "/v2/keys/big");
     let mut last = 0;

@@ -1,4 +1,4 @@
-//! The Clustering Guide, sentence by sentence: each is covered by a test, or waits for a feature.
+//! Checks that each sentence of etcd's Clustering Guide is covered by a test or awaits a feature.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -18,9 +18,9 @@ fn every_guide_sentence_has_a_test_or_an_open_feature() {
     let coverage = parse_coverage(COVERAGE);
     for (number, item) in items.iter().enumerate() {
         let known = coverage.get(number).map(|(known, _)| *known);
-        assert_eq!(known, Some(item.as_str()), "nothing says what holds this item of the guide");
+        assert_eq!(known, Some(item.as_str()), "this guide item has no coverage entry");
     }
-    assert_eq!(coverage.len(), items.len(), "more is held than the guide says");
+    assert_eq!(coverage.len(), items.len(), "there are entries beyond the end of the guide");
     let tests = defined_tests();
     for (item, by) in &coverage {
         assert_tests_exist(item, by, &tests);
@@ -34,11 +34,11 @@ pub(crate) fn assert_tests_exist(item: &str, by: &str, tests: &BTreeSet<String>)
         return;
     }
     if by == "heading" {
-        assert!(!item.starts_with("$ ") && !item.ends_with('.'), "{item:?} says something");
+        assert!(!item.starts_with("$ ") && !item.ends_with('.'), "{item:?} is not a heading");
         return;
     }
     for test in by.split(", ") {
-        assert!(tests.contains(test), "{item:?} is held by {test}, and there is no such test");
+        assert!(tests.contains(test), "{item:?} names the unknown test {test}");
     }
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn parse_coverage(text: &str) -> Vec<(&str, &str)> {
     while let Some(item) = lines.next() {
         let item = item.strip_prefix("> ").unwrap_or_else(|| panic!("{item:?} is no item"));
         let by = lines.next().and_then(|line| line.strip_prefix("= "));
-        pairs.push((item, by.unwrap_or_else(|| panic!("nothing holds {item:?}"))));
+        pairs.push((item, by.unwrap_or_else(|| panic!("no test covers {item:?}"))));
     }
     pairs
 }
@@ -111,8 +111,8 @@ fn render(coverage: &[(&str, &str)]) -> String {
     let open = coverage.iter().filter(|(_, by)| by.starts_with("open: ")).count();
     let headings = coverage.iter().filter(|(_, by)| *by == "heading").count();
     let mut text = format!(
-        "Of {} sentences, commands and outputs {} are held by tests, and {open} wait for a \
-         feature.\n\n| the guide | held by |\n|---|---|\n",
+        "Of {} sentences, commands and outputs {} are covered by tests, and {open} wait for a \
+         feature.\n\n| the guide | covered by |\n|---|---|\n",
         coverage.len() - headings,
         coverage.len() - headings - open,
     );

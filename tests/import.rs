@@ -1,4 +1,4 @@
-//! Imports the data of a stopped etcd: the same members, the same keys, the same indexes.
+//! Tests that `quorate import` preserves the members, keys and indexes of a stopped etcd.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ fn import_command(from: &Path, to: &Path, flags: &[&str]) -> Command {
 }
 
 fn import(from: &Path, to: &Path, flags: &[&str]) -> Output {
-    import_command(from, to, flags).output().expect("the program can be started")
+    import_command(from, to, flags).output().expect("the command runs")
 }
 
 pub(crate) fn import_ok(from: &Path, to: &Path) -> String {
@@ -31,18 +31,18 @@ pub(crate) fn import_ok(from: &Path, to: &Path) -> String {
     assert!(output.status.success(), "{output:?}");
     let checked = import(from, to, &["-check"]);
     assert!(checked.status.success(), "{checked:?}");
-    String::from_utf8(output.stdout).expect("words")
+    String::from_utf8(output.stdout).expect("text")
 }
 
 fn import_refused(from: &Path, to: &Path, flags: &[&str], message: &str) {
     assert_refused(&import(from, to, flags), message);
 }
 
-/// The recorded data of a member of etcd, in the directory layout of its release.
+/// Copies the recorded data of an etcd member into `dir`, in the layout of its release.
 fn copy_fixture(name: &str, dir: &Path, layout: [&str; 2]) -> PathBuf {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../core/tests/data").join(name);
     for folder in layout {
-        fs::create_dir_all(dir.join(folder)).expect("a directory can be made");
+        fs::create_dir_all(dir.join(folder)).expect("a directory is created");
     }
     for (path, content) in dir_contents(&source) {
         let file = path.file_name().expect("a file has a name");
@@ -102,15 +102,15 @@ fn imported_fixture_resumes_at_the_last_etcd_index() {
             let response = cluster.client.get(&cluster.url(0, "/version"));
             response.is_ok_and(|response| response.body.contains(r#""etcdcluster":"3.4.0""#))
         });
-        // One recorded key has a time to live. Its expiry takes an index too.
+        // One recorded key has a TTL. Its expiry takes an index too.
         let ttl_key = || cluster.get_local(0, "/ttl");
-        wait_until("what has expired is gone", || {
+        wait_until("expired keys are deleted", || {
             let ttl_key = ttl_key();
             ttl_key.status == 404 || ttl_key.at("/node/ttl").as_i64().is_some_and(|ttl| ttl > 60)
         });
         let expired = u64::from(ttl_key().status == 404);
-        // The indexes continue after etcd's. The new name and URLs of the member came between, and
-        // the version of the cluster if that has changed.
+        // The indexes continue after etcd's. Publishing the member's name and URLs takes one, and
+        // so does a change of the cluster version.
         let written = cluster.put(0, "/after", "x");
         let between = expired + if name.contains("3.4") { 1 } else { 2 };
         assert_eq!(written.at("/node/createdIndex"), last + between + 1);
@@ -133,9 +133,10 @@ fn imported_fixture_resumes_at_the_last_etcd_index() {
 #[test]
 fn refused_import_leaves_no_files() {
     let dir = tempfile::tempdir().expect("a directory for the test");
-    let (from, to) = (dir.path().join("etcd"), dir.path().join("quorate"));
+    let from = dir.path().join("etcd");
+    let to = dir.path().join("quorate");
     import_refused(&from, &to, &[], "there is no directory");
-    fs::create_dir(&from).expect("a directory can be made");
+    fs::create_dir(&from).expect("a directory is created");
     import_refused(&from, &to, &[], "the directory has no etcd log");
     copy_fixture("etcd-3.4.23/snapped", &from, ["member/wal", "member/snap"]);
     import_refused(&from, &to, &["-check"], "there is no directory");
@@ -160,8 +161,8 @@ fn refused_import_leaves_no_files() {
     drop(locked);
     assert!(!to.exists());
 
-    // An earlier import was cut off.
-    fs::create_dir(dir.path().join("quorate.importing")).expect("a directory can be made");
+    // An earlier import was interrupted.
+    fs::create_dir(dir.path().join("quorate.importing")).expect("a directory is created");
     import_refused(&from, &to, &[], "already");
     fs::remove_dir(dir.path().join("quorate.importing")).expect("a directory can be removed");
     import_ok(&from, &to);
@@ -172,7 +173,7 @@ fn refused_import_leaves_no_files() {
         &other,
     );
     import_refused(&from, &other, &["-check"], "differs from");
-    let syntax = Command::new(QUORATE).arg("import").output().expect("the program can be started");
+    let syntax = Command::new(QUORATE).arg("import").output().expect("the command runs");
     assert_eq!(syntax.status.code(), Some(2));
 }
 
@@ -207,9 +208,10 @@ fn check_cluster_import(etcd: &Path) {
         last = Some(cluster.put(key % 3, &format!("/dir{}/key{key}", key % 7), "value"));
     }
     let url = cluster.url(0, "/v2/keys/expires");
-    cluster.client.put(&url, "value=late&ttl=80000").expect("an answer");
+    cluster.client.put(&url, "value=late&ttl=80000").expect("the server responds");
     let before = cluster.await_converged("/");
-    let (index, expected) = (before.index(), tree(&cluster, 0));
+    let index = before.index();
+    let expected = tree(&cluster, 0);
     assert!(last.is_some_and(|response| response.status == 201));
     let running = cluster.data_dir(0);
     import_refused(&running, &cluster.dir().join("none"), &[], "etcd is still running on");
@@ -227,10 +229,10 @@ fn check_cluster_import(etcd: &Path) {
     }
     let next = cluster.put(1, "/after", "x");
     let created = next.at("/node/createdIndex").as_u64();
-    assert!(created > Some(index), "{created:?} behind {index:?}");
+    assert!(created > Some(index), "{created:?} is not after {index:?}");
 }
 
-/// An interrupted import leaves nothing that could be started.
+/// An interrupted import leaves no data directory from which a member could start.
 #[test]
 fn killed_import_can_be_retried() {
     let dir = tempfile::tempdir().expect("a directory for the test");

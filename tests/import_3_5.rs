@@ -1,4 +1,4 @@
-//! Clusters that were imported from etcd 3.5, whose data says that their version is 3.5.0.
+//! Tests clusters imported from etcd 3.5, whose stored cluster version is 3.5.0.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -88,7 +88,8 @@ fn import_from_3_5(program: &Path, test: &str) -> Option<Cluster> {
     put(&cluster);
     cluster.kill_all();
     for member in INITIAL_MEMBERS {
-        let (from, to) = (cluster.dir().join(format!("etcd{member}")), cluster.data_dir(member));
+        let from = cluster.dir().join(format!("etcd{member}"));
+        let to = cluster.data_dir(member);
         fs::rename(&to, &from).expect("the directory is moved");
         let mut command = Command::new(program);
         isolate(&mut command);
@@ -103,7 +104,9 @@ fn import_from_3_5(program: &Path, test: &str) -> Option<Cluster> {
 fn cluster_imported_from_etcd_3_5_replaces_a_lost_member() {
     let test = "cluster_imported_from_etcd_3_5_replaces_a_lost_member";
     let Some(mut cluster) = import_from_3_5(&binary(), test) else { return };
-    [0, 1].into_iter().for_each(|member| cluster.start(member));
+    for member in [0, 1] {
+        cluster.start(member);
+    }
     cluster.await_ready();
     replace_lost_member(&mut cluster);
 }

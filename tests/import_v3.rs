@@ -1,5 +1,5 @@
-//! Imports members of etcd whose clients used both APIs. They must say the same as etcd does when it is
-//! started again on the same data.
+//! Tests imports of etcd members with both v2 and v3 data. Quorate must give the same responses as
+//! etcd does after a restart on the same data.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,7 +11,7 @@ use crate::import::{import_ok, start_on_dir, tree};
 use crate::support::cluster::{Cluster, isolate};
 use crate::support::etcd;
 
-/// What clients do. Keys and values are in base64.
+/// The v3 requests that populate etcd. Keys and values are in base64.
 const WRITES: &[(&str, &str)] = &[
     ("lease/grant", r#"{"ID":77,"TTL":3000}"#),
     ("lease/grant", r#"{"ID":78,"TTL":4000}"#),
@@ -37,7 +37,7 @@ const WRITES: &[(&str, &str)] = &[
     ("auth/user/grant", r#"{"user":"root","role":"root"}"#),
 ];
 
-/// The last requests before the end. etcd writes its database a little later than its log.
+/// The last requests before the shutdown. etcd commits its database a little later than its WAL.
 const LATE_WRITES: &[(&str, &str)] = &[
     ("lease/grant", r#"{"ID":79,"TTL":5000}"#),
     ("kv/put", r#"{"key":"bGF0ZQ==","value":"dg==","lease":79}"#),
@@ -59,12 +59,12 @@ const READS: &[(&str, &str)] = &[
 
 fn post(cluster: &Cluster, member: usize, (path, body): (&str, &str)) -> Value {
     let url = cluster.url(member, &format!("/v3/{path}"));
-    let response = cluster.client.post_json(&url, body).expect("an answer");
+    let response = cluster.client.post_json(&url, body).expect("the server responds");
     assert_eq!(response.status, 200, "{path} {body}: {}", response.body);
     response.json()
 }
 
-/// The answers of all members, and their checksums. What is left of leases is not in them.
+/// Collects the responses and checksums of all members, without the remaining TTLs of leases.
 fn read_state(cluster: &Cluster, client: &Path) -> Vec<Value> {
     let mut all = Vec::new();
     for member in 0..cluster.size() {
@@ -77,7 +77,7 @@ fn read_state(cluster: &Cluster, client: &Path) -> Vec<Value> {
                 assert!(ttl > 2900, "{read:?}: {ttl} seconds are left");
             }
             if let Some(leases) = response.get_mut("leases").and_then(Value::as_array_mut) {
-                // etcd sorts them by the time that is left.
+                // etcd sorts leases by remaining TTL.
                 leases.sort_by_key(|lease| lease["ID"].to_string());
             }
             all.push(response);
@@ -87,7 +87,8 @@ fn read_state(cluster: &Cluster, client: &Path) -> Vec<Value> {
     let mut command = Command::new(client);
     isolate(&mut command);
     command.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.client_urls().join(",")]);
-    let output = command.args(["endpoint", "hashkv", "-w", "json"]).output().expect("it runs");
+    let output =
+        command.args(["endpoint", "hashkv", "-w", "json"]).output().expect("the command runs");
     let hashes: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     for hash in hashes.as_array().expect("a list") {
         let hash = &hash["HashKV"];
@@ -96,7 +97,14 @@ fn read_state(cluster: &Cluster, client: &Path) -> Vec<Value> {
     all
 }
 
-fn check_v3_import(members: usize, killed: bool) {
+/// How the etcd members stop before the import.
+#[derive(Clone, Copy, PartialEq)]
+enum Shutdown {
+    Graceful,
+    Killed,
+}
+
+fn check_v3_import(members: usize, shutdown: Shutdown) {
     let Some(server) = etcd::server_or_skip("taking over keys of the v3 API") else { return };
     let Some(client) = etcd::client_or_skip("taking over keys of the v3 API") else { return };
     let all: Vec<usize> = (0..members).collect();
@@ -111,7 +119,7 @@ fn check_v3_import(members: usize, killed: bool) {
     for write in WRITES.iter().chain(LATE_WRITES) {
         post(&cluster, 0, *write);
     }
-    if killed {
+    if shutdown == Shutdown::Killed {
         cluster.kill_all();
     } else {
         for member in &all {
@@ -154,12 +162,12 @@ fn check_v3_import(members: usize, killed: bool) {
 
 #[test]
 fn import_of_a_stopped_member_matches_the_v3_state_of_etcd() {
-    check_v3_import(1, false);
+    check_v3_import(1, Shutdown::Graceful);
 }
 
 #[test]
 fn import_of_killed_members_matches_the_v3_state_of_etcd() {
-    check_v3_import(3, true);
+    check_v3_import(3, Shutdown::Killed);
 }
 
 #[test]
@@ -172,13 +180,15 @@ fn etcd_snapshot_is_restored_with_higher_revisions() {
     for _ in 0..40 {
         post(&theirs, 0, ("kv/put", r#"{"key":"YTA=","value":"dg=="}"#));
     }
-    WRITES.iter().for_each(|write| drop(post(&theirs, 0, *write)));
+    for write in WRITES {
+        post(&theirs, 0, *write);
+    }
     let mut ours = Cluster::new(3);
     let file = ours.dir().join("snapshot");
     let mut command = Command::new(client);
     isolate(&mut command);
     command.env("ETCDCTL_API", "3").args(["--endpoints", &theirs.url(0, ""), "snapshot", "save"]);
-    assert!(command.arg(&file).output().expect("it runs").status.success());
+    assert!(command.arg(&file).output().expect("the command runs").status.success());
     let expected = post(&theirs, 0, READS[0]);
 
     for member in 0..3 {
@@ -195,6 +205,9 @@ fn etcd_snapshot_is_restored_with_higher_revisions() {
         assert!(revision.len() == 10 && revision.starts_with("10000000"), "{revision}");
     }
     let url = ours.url(0, "/v3/kv/range");
-    let old = ours.client.post_json(&url, r#"{"key":"eA==","revision":40}"#).expect("an answer");
+    let old = ours
+        .client
+        .post_json(&url, r#"{"key":"eA==","revision":40}"#)
+        .expect("the server responds");
     assert!(old.body.contains("has been compacted"), "{}", old.body);
 }

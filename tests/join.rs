@@ -1,4 +1,4 @@
-//! `quorate join`: adds a member to a cluster and starts it, with one command.
+//! Tests `quorate join`, which adds a member to a cluster and starts it.
 
 use std::fs;
 use std::process::Command;
@@ -38,12 +38,12 @@ fn check_join(cluster: Cluster) {
         cluster.await_member(member);
     }
     assert_eq!(cluster.await_converged("/before").at("/node/value"), "1");
-    // The same command starts it again, even if no endpoint answers.
+    // The same command restarts the member, even if no endpoint responds.
     cluster.kill(2);
     cluster.start_with(2, join_command(&cluster, 2, dead_url));
     cluster.await_member(2);
 
-    // A member that lost its data is told what to do, and creates nothing.
+    // A member that lost its data gets a hint, and creates no files.
     cluster.kill(2);
     fs::remove_dir_all(cluster.data_dir(2)).expect("the directory is removed");
     let exit = run(join_command(&cluster, 2, &cluster.url(0, "")));
@@ -71,7 +71,9 @@ fn check_join(cluster: Cluster) {
 #[test]
 fn member_joins_and_is_replaced_with_the_root_password() {
     let mut cluster = Cluster::new(3).with_initial(&[0, 1]).with_flags(&["-bcrypt-cost", "4"]);
-    [0, 1].into_iter().for_each(|member| cluster.start(member));
+    for member in [0, 1] {
+        cluster.start(member);
+    }
     cluster.await_ready();
     for (path, body) in [
         ("user/add", r#"{"name":"root","password":"se@cret"}"#),
@@ -114,10 +116,11 @@ fn refused_join_reports_the_cause() {
     let mut taken = join_command(&cluster, 1, &cluster.url(0, ""));
     taken.args(["-name", "infra0"]);
     run(taken).assert_refused(1, "the name infra0 is taken");
-    let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered").ok();
-    assert_eq!(members.at("/members").as_array().map(Vec::len), Some(1), "nobody was added");
+    let members =
+        cluster.client.get(&cluster.url(0, "/v2/members")).expect("the server responds").ok();
+    assert_eq!(members.at("/members").as_array().map(Vec::len), Some(1), "no member was added");
     let mut listed = join_command(&cluster, 1, &cluster.url(0, ""));
     listed.args(["-initial-cluster", &cluster.initial_cluster()]);
-    assert_eq!(run(listed).status, Some(2), "the list is found out");
+    assert_eq!(run(listed).status, Some(2), "join discovers the member list itself");
     assert!(is_absent(&cluster.data_dir(1)));
 }

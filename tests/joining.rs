@@ -1,4 +1,4 @@
-//! Joining a running cluster: `-initial-cluster-state existing`.
+//! Tests joining a running cluster with `-initial-cluster-state existing`.
 
 use std::fs;
 
@@ -8,16 +8,18 @@ use crate::support::refusal::{ProcessExit, run};
 use crate::support::wait::wait_until;
 use serde_json::json;
 
-/// A cluster of `running` members, and room for others.
+/// Starts a cluster of `running` members, with addresses reserved for `size`.
 fn partial_cluster(running: usize, size: usize) -> Cluster {
     start_first(Cluster::new(size), running)
 }
 
-/// The same, in a given cluster that is not started yet.
+/// Starts the first `running` members of `cluster` as its initial members.
 fn start_first(cluster: Cluster, running: usize) -> Cluster {
     let first: Vec<usize> = (0..running).collect();
     let mut cluster = cluster.with_initial(&first);
-    first.iter().for_each(|member| cluster.start(*member));
+    for member in &first {
+        cluster.start(*member);
+    }
     cluster.await_ready();
     cluster
 }
@@ -47,19 +49,22 @@ fn grow_to_three(cluster: Cluster) {
         join(&mut cluster, member, &(0..=member).collect::<Vec<_>>());
         cluster.await_ready();
         wait_until("it is listed by its name", || {
-            let listed = cluster.client.get(&cluster.url(member, "/v2/members")).expect("answered");
+            let listed = cluster
+                .client
+                .get(&cluster.url(member, "/v2/members"))
+                .expect("the server responds");
             let listed = listed.at("/members");
             let mut listed = listed.as_array().expect("a list").iter();
             listed.any(|other| other["id"] == id.as_str() && other["name"] == name(member))
         });
     }
-    wait_until("all of them vote", || learner_count(&cluster, 0) == 0);
+    wait_until("all learners are promoted", || learner_count(&cluster, 0) == 0);
     cluster.put(2, "/after", "1");
     assert_eq!(cluster.await_converged("/before").at("/node/value"), "1");
-    // It has a vote: without the first member, the two others go on.
+    // The new members vote: they keep the quorum without the first member.
     cluster.kill(0);
     cluster.put(1, "/without", "it");
-    // After a restart, it no longer matters how it joined.
+    // A restart does not depend on how the member joined.
     cluster.kill(2);
     cluster.start(2);
     cluster.await_ready();
@@ -74,7 +79,7 @@ fn member_added_with_a_wrong_url_does_not_cost_the_quorum() {
     let mut cluster = partial_cluster(1, 2);
     let url = cluster.url(0, "/v2/members");
     let body = r#"{"peerURLs":["http://127.0.0.1:9"]}"#;
-    let added = cluster.client.post_json(&url, body).expect("answered");
+    let added = cluster.client.post_json(&url, body).expect("the server responds");
     assert_eq!(added.status, 201, "{added:?}");
     cluster.put(0, "/with", "it");
     cluster.kill(0);
@@ -83,9 +88,9 @@ fn member_added_with_a_wrong_url_does_not_cost_the_quorum() {
     cluster.put(0, "/again", "1");
     // Another such member is removed while only the first member runs.
     let other = cluster.client.post_json(&url, r#"{"peerURLs":["http://127.0.0.1:10"]}"#);
-    let other = other.expect("answered").ok().at("/id");
+    let other = other.expect("the server responds").ok().at("/id");
     let path = format!("{url}/{}", other.as_str().expect("an ID"));
-    assert_eq!(cluster.client.delete(&path).expect("answered").status, 204);
+    assert_eq!(cluster.client.delete(&path).expect("the server responds").status, 204);
     cluster.kill(0);
     cluster.start(0);
     cluster.await_ready();
@@ -98,8 +103,8 @@ fn member_added_with_a_wrong_url_does_not_cost_the_quorum() {
     cluster.await_ready();
     let wrong = added.at("/id");
     let path = format!("{url}/{}", wrong.as_str().expect("an ID"));
-    assert_eq!(cluster.client.delete(&path).expect("answered").status, 204);
-    wait_until("the other votes", || learner_count(&cluster, 1) == 0);
+    assert_eq!(cluster.client.delete(&path).expect("the server responds").status, 204);
+    wait_until("the real member is promoted", || learner_count(&cluster, 1) == 0);
     assert_eq!(cluster.get_quorum(1, "/again").at("/node/value"), "1");
 }
 
@@ -111,46 +116,49 @@ fn learner_reports_what_it_waits_for() {
     let leader = cluster.leader();
     let member = |cluster: &Cluster, id: &str| {
         let url = cluster.url(leader, "/quorate/members");
-        let progress = cluster.client.get(&url).expect("answered").ok();
+        let progress = cluster.client.get(&url).expect("the server responds").ok();
         let members = progress.at("/members");
         let mut members = members.as_array().expect("a list").iter();
         members.find(|member| member["id"] == id).expect("it is listed").clone()
     };
     let id = add(&cluster, 0, 2);
-    wait_until("the leader knows of it", || {
+    wait_until("the leader lists the learner", || {
         let url = cluster.url(leader, "/quorate/members");
-        cluster.client.get(&url).expect("answered").body.contains(&id)
+        cluster.client.get(&url).expect("the server responds").body.contains(&id)
     });
     let added = member(&cluster, &id);
     assert_eq!((&added["role"], &added["healthy"]), (&json!("learner"), &json!(false)));
-    let reason = added["waitsFor"].as_str().expect("words");
+    let reason = added["waitsFor"].as_str().expect("text");
     assert!(reason.contains("it must be started"), "{added}");
-    let other = cluster.client.get(&cluster.url(1 - leader, "/quorate/members")).expect("answered");
+    let other = cluster
+        .client
+        .get(&cluster.url(1 - leader, "/quorate/members"))
+        .expect("the server responds");
     assert_eq!(other.status, 403);
     assert!(other.body.contains(&name(leader)), "{other:?}");
 
     join(&mut cluster, 2, &[0, 1, 2]);
     cluster.await_ready();
-    wait_until("it votes", || member(&cluster, &id)["role"] == "voter");
-    wait_until("it is level", || member(&cluster, &id)["behind"] == 0);
+    wait_until("the learner is promoted", || member(&cluster, &id)["role"] == "voter");
+    wait_until("the member has caught up", || member(&cluster, &id)["behind"] == 0);
     let synced = member(&cluster, &id);
     assert_eq!((&synced["name"], &synced["healthy"]), (&json!(name(2)), &json!(true)), "{synced}");
     let since = synced["healthySince"].as_str().expect("a time").to_owned();
     assert!(synced["match"].as_u64() > Some(0) && synced["waitsFor"].is_null(), "{synced}");
     // The member goes down, and comes back.
     cluster.kill(2);
-    wait_until("that is noticed", || {
+    wait_until("the member is reported as unhealthy", || {
         cluster.put(leader, "/on", "it goes");
         member(&cluster, &id)["healthy"] == false
     });
     assert!(member(&cluster, &id)["behind"].as_u64() > Some(0));
     cluster.start(2);
     cluster.await_ready();
-    wait_until("that is noticed too", || member(&cluster, &id)["healthy"] == true);
+    wait_until("the member is reported as healthy", || member(&cluster, &id)["healthy"] == true);
     assert_ne!(member(&cluster, &id)["healthySince"], since.as_str());
 }
 
-/// Several such members cost nothing either, even if one of the others is lost.
+/// Several unstarted members do not cost the quorum, even if a voter is lost.
 #[test]
 fn unstarted_members_do_not_count_towards_the_quorum() {
     let mut cluster = partial_cluster(3, 5);
@@ -162,7 +170,7 @@ fn unstarted_members_do_not_count_towards_the_quorum() {
     assert_eq!(learner_count(&cluster, 0), 2);
 }
 
-/// A snapshot brings what the log no longer holds.
+/// The snapshot supplies the entries that were compacted from the log.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn new_member_catches_up_by_snapshot() {
@@ -202,17 +210,17 @@ fn member_that_lost_its_data_is_replaced() {
     assert_eq!(cluster.await_converged("/kept").at("/node/value"), "1");
 }
 
-/// In etcd, a lagging member accepts a member that has lost its data, because it does not know that
-/// this member was there before. Together they then write without the members that have everything.
+/// In etcd, a lagging member admits a member that has lost its data, because it does not know that
+/// this member ran before. The two then accept writes without the up-to-date members.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn lagging_member_alone_cannot_admit_a_joining_member() {
     let mut cluster = partial_cluster(3, 4);
     let id = add(&cluster, 0, 3);
-    wait_until("all know of it", || learner_count(&cluster, 2) == 1);
+    wait_until("the third member lists the learner", || learner_count(&cluster, 2) == 1);
     cluster.kill(2);
     join(&mut cluster, 3, &[0, 1, 2, 3]);
-    wait_until("it votes", || learner_count(&cluster, 0) == 0);
+    wait_until("the learner is promoted", || learner_count(&cluster, 0) == 0);
     cluster.put(0, "/kept", "1");
     for member in [0, 1, 3] {
         cluster.kill(member);
@@ -222,15 +230,17 @@ fn lagging_member_alone_cannot_admit_a_joining_member() {
     let url = format!("{}/members", cluster.peer_url(2));
     let listed =
         || cluster.client.get(&url).is_ok_and(|response| response.body.contains("isLearner"));
-    wait_until("the one that lags tells of the learner", listed);
+    wait_until("the lagging member lists the learner", listed);
     join(&mut cluster, 3, &[0, 1, 2, 3]);
     let waiting = "waiting to join the cluster: ";
-    wait_until("it says for whom it waits", || cluster.process(3).log().contains(waiting));
+    wait_until("the member logs which peers it waits for", || {
+        cluster.process(3).log().contains(waiting)
+    });
     let log = cluster.process(3).log();
-    let line = log.lines().find(|line| line.contains(waiting)).expect("it is there");
+    let line = log.lines().find(|line| line.contains(waiting)).expect("it exists");
     assert!(line.contains("infra2 (no quorum has confirmed its answer"), "{line}");
     assert!(line.contains("infra0 (") && line.contains("infra1 ("), "{line}");
-    assert!(!cluster.data_dir(3).join("quorate").exists(), "it takes no place before");
+    assert!(!cluster.data_dir(3).join("quorate").exists(), "no data is written while waiting");
     cluster.start(0);
     cluster.start(1);
     assert_eq!(cluster.process(3).wait().code(), Some(1));
@@ -246,7 +256,8 @@ fn lagging_member_alone_cannot_admit_a_joining_member() {
 #[test]
 fn join_is_refused_when_the_member_list_differs() {
     let cluster = partial_cluster(3, 4);
-    let (all, running) = (cluster.peer_list(&[0, 1, 2, 3]), cluster.peer_list(&[0, 1, 2]));
+    let all = cluster.peer_list(&[0, 1, 2, 3]);
+    let running = cluster.peer_list(&[0, 1, 2]);
     let cases = [
         (all, "member count is unequal", "infra3 is not a member yet: add it first"),
         (
@@ -290,18 +301,18 @@ fn join_compares_peer_urls_by_address() {
     let mapped = format!("http://[::ffff:{address}]:{port}");
     let body = format!("{{\"peerURLs\":[\"{mapped}\"]}}");
     let url = cluster.url(0, "/v2/members");
-    let added = cluster.client.post_json(&url, &body).expect("answered");
+    let added = cluster.client.post_json(&url, &body).expect("the server responds");
     assert_eq!(added.status, 201, "{added:?}");
     join(&mut cluster, 1, &[1, 0]);
     cluster.await_ready();
     wait_until("both have started", || {
-        let listed = cluster.client.get(&url).expect("answered").at("/members");
+        let listed = cluster.client.get(&url).expect("the server responds").at("/members");
         listed.as_array().expect("a list").iter().all(|member| member["name"] != "")
     });
 }
 
-/// One command line works for every machine and every start: to form the cluster, to come late, to
-/// join, and to replace a member.
+/// One command line works for every machine and every start: bootstrap, restart, join and
+/// replacement.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn auto_state_forms_joins_and_replaces_members() {
@@ -331,7 +342,7 @@ fn auto_state_forms_joins_and_replaces_members() {
     add(&cluster, 1, 2);
     auto(&mut cluster, 2, &[0, 1, 2]);
     cluster.await_member(2);
-    // A fourth member lists all. The others still have the first list.
+    // A fourth member lists all four. The initial members keep their original list.
     add(&cluster, 0, 3);
     auto(&mut cluster, 3, &[0, 1, 2, 3]);
     cluster.await_member(3);

@@ -1,4 +1,5 @@
-//! Large stores are replicated, backed up and restarted in bounded memory and disk space.
+//! Tests that large stores are replicated, backed up and restarted in bounded memory and disk
+//! space.
 //!
 //! `QUORATE_LARGE_FULL=1` selects the full sizes, which need a release build and 15 GB of disk.
 //! `QUORATE_BINARY` names another binary to test.
@@ -24,7 +25,7 @@ use support::{binary, etcd};
 
 const MB: u64 = 1_000_000;
 const MIB: u64 = 1 << 20;
-/// The store that crosses the slow link.
+/// The size of the store that crosses the slow link.
 const TRANSFER_BYTES: u64 = 150 * MB;
 
 fn is_full_size() -> bool {
@@ -35,7 +36,7 @@ fn sized(default: u64, full: u64) -> u64 {
     if is_full_size() { full } else { default }
 }
 
-/// Three members. One is stopped, has missed all data, and is at the far end of a slow link.
+/// A cluster of three whose stopped follower has missed all data, and is connected by a slow link.
 struct Transfer {
     cluster: Cluster,
     link: ThrottledLink,
@@ -51,7 +52,8 @@ impl Transfer {
         cluster.start_all();
         cluster.await_ready();
         let leader = cluster.leader();
-        let (url, follower) = (cluster.url(leader, ""), (leader + 1) % 3);
+        let url = cluster.url(leader, "");
+        let follower = (leader + 1) % 3;
         let mut data = Dataset::new("data", TRANSFER_BYTES);
         // Enabling v3 needs all members.
         data.write_batch(&url, 0);
@@ -123,8 +125,8 @@ fn transfer_resumes_after_the_follower_is_killed() {
     });
 }
 
-/// The allocator maps memory in steps of 128 MiB, and `ulimit -d` counts what is mapped. So the small limit
-/// has room for two steps.
+/// The allocator maps memory in steps of 128 MiB, and `ulimit -d` counts mapped memory. So the
+/// small limit has room for two steps.
 fn heap_limit() -> u64 {
     sized(320 * MIB, 1024 * MIB)
 }
@@ -134,7 +136,7 @@ fn with_heap_limit(command: &Command) -> Command {
 }
 
 fn run_with_heap_limit(command: &Command) {
-    let output = with_heap_limit(command).output().expect("it can be started");
+    let output = with_heap_limit(command).output().expect("the command runs");
     assert!(output.status.success(), "{command:?}: {output:?}");
 }
 
@@ -202,17 +204,22 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     const COMPACTIONS_PER_ROUND: usize = 10;
     /// The log has a fixed size, which would dominate a small store.
     const WAL_LIMIT: u64 = 320 * MIB;
-    /// So have the segments that the last two checkpoints have replaced: twice 32 MiB each.
+    /// So do the segments that the last two checkpoints have replaced: twice 32 MiB each.
     const REPLACED_BYTES: u64 = 128 * MIB;
     let live = sized(100 * MB, 1000 * MB);
     let mut cluster = Cluster::started(1);
-    let (url, dir, id) = (cluster.url(0, ""), cluster.data_dir(0), cluster.process(0).id());
+    let url = cluster.url(0, "");
+    let dir = cluster.data_dir(0);
+    let id = cluster.process(0).id();
     let mut data = Dataset::new("data", live);
     data.write_all(&url);
 
     // In random order, old segments become garbage only in part, and have to be rewritten.
-    let (mut rng, batches) = (SplitMix64(1), data.batches());
-    let (mut disk, mut wal, mut memory) = (0, 0, [0; ROUNDS]);
+    let mut rng = SplitMix64(1);
+    let batches = data.batches();
+    let mut disk = 0;
+    let mut wal = 0;
+    let mut memory = [0; ROUNDS];
     for peak in &mut memory {
         for _ in 0..COMPACTIONS_PER_ROUND {
             let mut revision = 0;
@@ -228,7 +235,8 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     }
     data.assert_stored(&url);
 
-    let (ratio, megabytes) = (disk as f64 / live as f64, memory.map(|bytes| bytes / MB));
+    let ratio = disk as f64 / live as f64;
+    let megabytes = memory.map(|bytes| bytes / MB);
     println!("disk: {ratio:.2} times the live data; the log has {} MB", wal / MB);
     println!("peak anonymous memory of each round, in MB: {megabytes:?}");
     assert!(ratio < 2.5 && wal < WAL_LIMIT, "the data directory is too large");
@@ -237,12 +245,13 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     assert!(late < early + early / 4 + 16 * MB, "the memory grows");
 }
 
-/// The first segment of the only member. Every checkpoint needs it, so an earlier one cannot replace the
-/// last.
+/// Finds the oldest segment of the only member. Every checkpoint refers to it, so the member cannot
+/// fall back to an earlier checkpoint.
 fn oldest_segment(cluster: &Cluster) -> PathBuf {
     let files = fs::read_dir(cluster.data_dir(0).join("quorate/segments"));
     let segments = files.expect("there are segments").flatten().filter_map(|file| {
-        let (path, metadata) = (file.path(), file.metadata().ok()?);
+        let path = file.path();
+        let metadata = file.metadata().ok()?;
         (path.extension()? == "seg" && metadata.len() > MIB)
             .then_some((metadata.modified().ok()?, path))
     });
@@ -271,7 +280,8 @@ fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
     assert!(message.contains(&name), "{name} is not in: {message}");
 }
 
-/// Damages a segment below a running member, and has it read all values. Returns its last words.
+/// Damages a segment of a running member, and makes it read all values. Returns its log after it
+/// exits.
 fn log_after_corruption(damage: impl FnOnce(&Path)) -> String {
     let mut cluster = Cluster::started(1);
     Dataset::new("data", 40 * MB).write_all(&cluster.url(0, ""));

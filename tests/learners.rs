@@ -1,4 +1,4 @@
-//! Members that a client adds as learners, as kubeadm and Talos do.
+//! Tests members that a client adds as learners, as kubeadm and Talos do.
 
 use serde_json::json;
 
@@ -21,7 +21,7 @@ fn assert_not_in_sync(response: &TestResponse) {
     assert!(response.body.contains("which is in sync with leader"), "{response:?}");
 }
 
-/// Waits until the leader reports a learner that waits for these words.
+/// Waits until the leader reports a learner that is not promoted for this reason.
 pub(crate) fn await_learner(cluster: &Cluster, reason: &str) {
     wait_until(&format!("the learner waits for {reason:?}"), || {
         let report = cluster.client.get(&cluster.url(cluster.leader(), "/quorate/members"));
@@ -31,10 +31,13 @@ pub(crate) fn await_learner(cluster: &Cluster, reason: &str) {
 
 #[test]
 fn learner_is_not_promoted_until_asked() {
-    let (learner, plain) = (3, 4);
+    let learner = 3;
+    let plain = 4;
     let mut cluster =
         Cluster::new(5).with_initial(&[0, 1, 2]).with_flags(&["-snapshot-count", "10"]);
-    (0..3).for_each(|member| cluster.start(member));
+    for member in 0..3 {
+        cluster.start(member);
+    }
     cluster.await_ready();
     let body = json!({"peerURLs": [cluster.peer_url(learner)], "isLearner": true});
     let id = call(&cluster, 0, "add", &body).ok().at("/member/ID");
@@ -45,9 +48,13 @@ fn learner_is_not_promoted_until_asked() {
     await_learner(&cluster, "a client must promote it");
 
     // Members start from snapshots, and the leader promotes another member meanwhile.
-    (0..30).for_each(|_| drop(cluster.put(0, "/key", "value")));
+    for _ in 0..30 {
+        cluster.put(0, "/key", "value");
+    }
     cluster.kill_all();
-    (0..4).for_each(|member| cluster.start(member));
+    for member in 0..4 {
+        cluster.start(member);
+    }
     cluster.await_ready();
     add(&cluster, 0, plain);
     join(&mut cluster, plain, &[0, 1, 2, learner, plain]);

@@ -1,4 +1,4 @@
-//! Requests that no standard allows, or that few libraries send, but that occur in practice.
+//! Tests HTTP requests that are invalid or unusual, but occur in practice.
 //!
 //! Quorate accepts what etcd accepts, and refuses the rest with the cause.
 
@@ -11,11 +11,11 @@ use crate::support::proxy::Proxy;
 use crate::support::raw::{connect, read_to_end, send, send_and_shutdown, status};
 use crate::support::wait::wait_until;
 
-/// The request, the status of etcd 3.4.23, and a part of the answer that shows what was understood,
-/// or why it was refused. `{}` stands for the headers that every request has.
+/// Each case has the request, the status from etcd 3.4.23, and an excerpt of the response that
+/// shows how the request was parsed or why it was refused. `{}` stands for the common headers.
 ///
-/// With status 0, etcd closes the connection without an answer: it looks for HTTP/1 and HTTP/2 on
-/// one port, and finds neither.
+/// Status 0 means that etcd closes the connection without a response: it multiplexes HTTP/1 and
+/// HTTP/2 on one port, and recognizes neither.
 const CASES: &[(&str, u16, &str)] = &[
     // Characters that clients do not escape.
     (r#"PUT /v2/keys/cfg?value={"port":80} HTTP/1.1{}"#, 201, r#""value":"{\"port\":80}""#),
@@ -81,7 +81,7 @@ fn unusual_requests_get_the_same_status_as_from_etcd() {
             assert_eq!(status(&response).unwrap_or(0), *expected, "etcd: {request}{response}");
         }
         let response = send(&ours.url(0, ""), request.as_bytes());
-        let actual = status(&response).unwrap_or_else(|| panic!("no answer to {request}"));
+        let actual = status(&response).unwrap_or_else(|| panic!("no response to {request}"));
         assert!(actual == *expected || (*expected == 0 && actual >= 400), "{request}{response}");
         assert!(response.contains(excerpt), "{request}{response}");
         let is_empty = response.ends_with("\r\n\r\n") && !request.starts_with("HEAD");
@@ -98,7 +98,8 @@ fn large_request_heads_are_accepted() {
 
     // `-max-url-bytes` alone is enough for a longer URL.
     let cluster = Cluster::new(1).with_flags(&["-max-url-bytes", "200000"]);
-    let (mut cluster, value) = (cluster, "x".repeat(190_000));
+    let mut cluster = cluster;
+    let value = "x".repeat(190_000);
     cluster.start_all();
     cluster.await_ready();
     let request = format!("PUT /v2/keys/long?value={value} HTTP/1.1{HEADERS}");
@@ -172,8 +173,8 @@ fn request_with_a_truncated_body_is_not_applied() {
     assert_eq!(proxy.get("/v2/keys/kept").status, 200);
 }
 
-/// If a watch ends with a complete but empty answer, libraries take that for an event, and fail. If
-/// it is cut off, they ask the next member.
+/// Client libraries mistake a complete but empty watch response for an event, and fail. If the
+/// response is aborted, they retry at the next member.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn watch_is_aborted_when_its_member_stops() {
@@ -183,7 +184,7 @@ fn watch_is_aborted_when_its_member_stops() {
         use std::io::Write as _;
         let mut stream = connect(url);
         let request = format!("GET /v2/keys/w?{query} HTTP/1.1\r\nHost: x\r\n\r\n");
-        stream.write_all(request.as_bytes()).expect("it is sent");
+        stream.write_all(request.as_bytes()).expect("the data is sent");
         stream
     };
     let queries = ["wait=true", "wait=true&recursive=true", "wait=true&stream=true"];
@@ -194,7 +195,7 @@ fn watch_is_aborted_when_its_member_stops() {
     let is_aborted =
         |response: &str| response.starts_with("HTTP/1.1 200 ") && !response.ends_with("0\r\n\r\n");
 
-    // At SIGTERM.
+    // The member gets SIGTERM.
     let direct = queries.map(|query| start_watch(&cluster.url(0, ""), query));
     let forwarded = queries.map(|query| start_watch(&proxy.url(""), query));
     wait_until("all watches have begun", || {
@@ -206,17 +207,17 @@ fn watch_is_aborted_when_its_member_stops() {
         assert!(is_aborted(&response), "{response}");
     }
 
-    // At a removal; the proxy may have asked any of the members.
+    // The member is removed. The proxy may have picked any of the members.
     let removed = start_watch(&cluster.url(1, ""), "wait=true");
     wait_until("the watch has begun", || watchers(&cluster, 1).is_some_and(|count| count > 0));
     cluster.start(0);
     cluster.await_ready();
-    let members = cluster.client.get(&cluster.url(2, "/v2/members")).expect("answered");
+    let members = cluster.client.get(&cluster.url(2, "/v2/members")).expect("the server responds");
     let members = members.at("/members");
     let id = members.as_array().expect("a list").iter().find(|member| member["name"] == "infra1");
     let id = id.and_then(|member| member["id"].as_str()).expect("it has an ID");
     let url = cluster.url(2, &format!("/v2/members/{id}"));
-    assert_eq!(cluster.client.delete(&url).expect("answered").status, 204);
+    assert_eq!(cluster.client.delete(&url).expect("the server responds").status, 204);
     let response = read_to_end(removed);
     assert!(is_aborted(&response), "{response}");
     cluster.process(2).signal(Signal::TERM);

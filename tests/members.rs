@@ -1,4 +1,4 @@
-//! Membership changes through `/v2/members`, with real processes.
+//! Tests membership changes through `/v2/members`.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +37,7 @@ fn removed_member_exits_and_cannot_restart() {
         &cluster.url(others[0], &format!("/v2/members/{removed}")),
         r#"{"peerURLs":["http://127.0.0.1:1"]}"#,
     );
-    assert_eq!(update.expect("answered").status, 410);
+    assert_eq!(update.expect("the server responds").status, 410);
     cluster.put(others[0], "/kept", "2");
     assert_eq!(cluster.get_quorum(others[1], "/kept").at("/node/value"), "2");
     wait_until("both list two members", || {
@@ -65,14 +65,14 @@ fn removal_that_would_lose_the_quorum_is_refused() {
     let cluster = Cluster::started(1);
     let id = id_of(&cluster, 0, 0);
     let refused = cluster.client.delete(&cluster.url(0, &format!("/v2/members/{id}")));
-    let refused = refused.expect("answered");
+    let refused = refused.expect("the server responds");
     assert_eq!((refused.status, refused.at("/message")), (500, json!("Internal Server Error")));
-    let cause = refused.header("X-Quorate-Cause").expect("it says why");
+    let cause = refused.header("X-Quorate-Cause").expect("the response has a cause");
     assert!(cause.contains("not enough started members"), "{cause}");
     assert_eq!(list_members(&cluster, 0).len(), 1);
 }
 
-/// Members of a cluster can move: their URLs change, and the others find them there.
+/// Members can move to new peer URLs.
 #[test]
 fn peer_urls_can_be_updated() {
     let cluster = Cluster::started(3);
@@ -80,12 +80,13 @@ fn peer_urls_can_be_updated() {
     let path = format!("/v2/members/{id}");
     let put = |urls: &str| {
         let body = format!("{{\"peerURLs\":[{urls}]}}");
-        wait_for("the change is answered", || {
+        wait_for("the update gets a response", || {
             let response = cluster.client.put_json(&cluster.url(2, &path), &body).ok()?;
             (response.status != 500).then_some(response)
         })
     };
-    let (current, taken) = (cluster.peer_url(1), cluster.peer_url(0));
+    let current = cluster.peer_url(1);
+    let taken = cluster.peer_url(0);
     let response = put(&format!("\"{taken}\""));
     assert_eq!(
         (response.status, response.at("/message")),
@@ -94,20 +95,23 @@ fn peer_urls_can_be_updated() {
     assert_eq!(put(&format!("\"{current}\",\"http://127.0.0.1:9\"")).status, 204);
     wait_until("all list both URLs", || {
         (0..3).all(|via| {
-            let listed = cluster.client.get(&cluster.url(via, "/v2/members")).expect("answered");
+            let listed =
+                cluster.client.get(&cluster.url(via, "/v2/members")).expect("the server responds");
             listed.body.contains("\"http://127.0.0.1:9\"")
         })
     });
     cluster.put(1, "/after", "1");
 }
 
-/// If all other members are lost, the last one can go on alone, with everything that it has
-/// acknowledged. etcd drops what it does not know to be committed.
+/// If all other members are lost, the survivor can continue alone with every write that it has
+/// acknowledged. etcd drops the entries that it does not know to be committed.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn force_new_cluster_keeps_acknowledged_writes() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
-    (0..3).for_each(|member| cluster.start(member));
+    for member in 0..3 {
+        cluster.start(member);
+    }
     cluster.await_ready();
     let ids: Vec<String> = (0..3).map(|member| id_of(&cluster, 0, member)).collect();
     let mut last = 0;
@@ -125,7 +129,7 @@ fn force_new_cluster_keeps_acknowledged_writes() {
     let remaining: Vec<_> =
         list_members(&cluster, 0).iter().map(|member| member["id"].clone()).collect();
     assert_eq!(remaining, [json!(ids[0])]);
-    // If the others come back, they learn that they were removed.
+    // A former member that comes back learns that it was removed.
     cluster.start(1);
     assert_eq!(cluster.process(1).wait().code(), Some(0));
     assert!(cluster.process(1).log().contains("has been permanently removed"));
@@ -139,7 +143,7 @@ fn force_new_cluster_keeps_acknowledged_writes() {
     let new = add(&cluster, 0, 3);
     join(&mut cluster, 3, &[0, 3]);
     cluster.await_member(3);
-    wait_until("it votes", || learner_count(&cluster, 3) == 0);
+    wait_until("the learner is promoted", || learner_count(&cluster, 3) == 0);
     for read in [cluster.get_quorum(3, "/kept"), cluster.get_local(3, "/kept")] {
         assert_eq!(
             (read.at("/node/value"), read.at("/node/modifiedIndex")),

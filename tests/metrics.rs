@@ -1,4 +1,4 @@
-//! What a member reports about itself: statistics, metrics and logs.
+//! Tests a member's v2 statistics, Prometheus metrics and log level.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,22 +9,37 @@ use crate::support::wait::wait_until;
 
 /// The value of a metric, with its labels; 0 if it is absent.
 fn metric(cluster: &Cluster, member: usize, name: &str) -> f64 {
-    let text = cluster.client.get(&cluster.url(member, "/metrics")).expect("answered").ok().body;
+    let text = cluster
+        .client
+        .get(&cluster.url(member, "/metrics"))
+        .expect("the server responds")
+        .ok()
+        .body;
     let found = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     found.map_or(0.0, |value| value.parse().expect("a number"))
 }
 
+/// Starts three members whose election timeout is so long that a busy machine keeps its leader.
+fn stable_cluster() -> Cluster {
+    let mut cluster = Cluster::new(3).with_flags(&["-election-timeout", "5000"]);
+    cluster.start_all();
+    cluster.await_ready();
+    cluster
+}
+
 #[test]
 fn v2_stats_count_appends_and_followers() {
-    let cluster = Cluster::started(3);
+    let cluster = stable_cluster();
     let leader = cluster.leader();
     for number in 0..10 {
         cluster.put(leader, "/counted", &number.to_string());
+        // Otherwise a slow follower would get several writes in one append.
+        cluster.await_converged("/counted");
     }
     for member in 0..3 {
         let stats = |kind: &str| {
             let url = cluster.url(member, &format!("/v2/stats/{kind}"));
-            cluster.client.get(&url).expect("answered")
+            cluster.client.get(&url).expect("the server responds")
         };
         let local = stats("self").ok();
         let state = if member == leader { "StateLeader" } else { "StateFollower" };
@@ -56,13 +71,13 @@ fn v2_stats_count_appends_and_followers() {
 
 #[test]
 fn metrics_reflect_leadership_writes_and_peer_traffic() {
-    let cluster = Cluster::started(3);
+    let cluster = stable_cluster();
     let leader = cluster.leader();
     let _watch = cluster.client.watch(&cluster.url(leader, "/v2/keys/m?wait=true"));
     for number in 0..10 {
         cluster.put(leader, "/metered", &number.to_string());
     }
-    cluster.client.get(&cluster.url(leader, "/v2/keys/absent")).expect("answered");
+    cluster.client.get(&cluster.url(leader, "/v2/keys/absent")).expect("the server responds");
     let is_leader = |member| metric(&cluster, member, "etcd_server_is_leader");
     assert_eq!((0..3).map(is_leader).sum::<f64>(), 1.0);
     for (name, min) in [
@@ -80,13 +95,14 @@ fn metrics_reflect_leadership_writes_and_peer_traffic() {
         ("process_resident_memory_bytes", 1e6),
         ("process_start_time_seconds", 1e9),
     ] {
-        let value = metric(&cluster, leader, name);
-        assert!(value >= min, "{name} is {value}");
+        wait_until(&format!("{name} reaches {min}"), || metric(&cluster, leader, name) >= min);
     }
-    let members = cluster.client.get(&cluster.url(leader, "/v2/members")).expect("answered");
+    let members =
+        cluster.client.get(&cluster.url(leader, "/v2/members")).expect("the server responds");
     let members = members.at("/members");
     for member in members.as_array().expect("a list") {
-        let (id, name) = (member["id"].as_str().expect("an ID"), &member["name"]);
+        let id = member["id"].as_str().expect("an ID");
+        let name = &member["name"];
         if *name == format!("infra{leader}") {
             continue;
         }
@@ -100,7 +116,7 @@ fn metrics_reflect_leadership_writes_and_peer_traffic() {
     }
 }
 
-/// The dashboards and alert rules that etcd's users have find what they ask for.
+/// Existing dashboards and alert rules for etcd must keep working.
 #[test]
 fn metrics_used_by_etcd_dashboards_and_alerts_exist() {
     let cluster = Cluster::started(3);
@@ -109,7 +125,7 @@ fn metrics_used_by_etcd_dashboards_and_alerts_exist() {
     for name in names.filter(|line| !line.starts_with('#')) {
         wait_until(name, || {
             let response = cluster.client.get(&cluster.url(cluster.leader(), "/metrics"));
-            let text = response.expect("answered").ok().body;
+            let text = response.expect("the server responds").ok().body;
             text.lines().any(|line| line.split(['{', ' ']).next() == Some(name))
         });
     }
@@ -165,9 +181,10 @@ fn metrics(server: Option<&Path>) -> BTreeMap<String, String> {
     cluster.await_ready();
     cluster.put(0, "/metered", "1");
     for path in ["/v2/keys/absent", "/health", "/metrics"] {
-        cluster.client.get(&cluster.url(0, path)).expect("answered");
+        cluster.client.get(&cluster.url(0, path)).expect("the server responds");
     }
-    let text = cluster.client.get(&cluster.url(0, "/metrics")).expect("answered").ok().body;
+    let text =
+        cluster.client.get(&cluster.url(0, "/metrics")).expect("the server responds").ok().body;
     let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     types.map(|(name, kind)| (name.to_owned(), kind.to_owned())).collect()
 }
@@ -176,7 +193,8 @@ fn metrics(server: Option<&Path>) -> BTreeMap<String, String> {
 #[test]
 fn etcd_metrics_are_exported_unless_listed_as_absent() {
     let Some(server) = etcd::server_or_skip("metrics beside etcd's") else { return };
-    let (theirs, ours) = (metrics(Some(&server)), metrics(None));
+    let theirs = metrics(Some(&server));
+    let ours = metrics(None);
     assert!(theirs.len() > 50, "{theirs:?}");
     for (name, kind) in &theirs {
         let absent = ABSENT_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
@@ -191,10 +209,10 @@ fn etcd_metrics_are_exported_unless_listed_as_absent() {
 fn log_level_can_be_changed_at_runtime() {
     let mut cluster = Cluster::started(1);
     let set = |cluster: &Cluster, level: &str| {
-        let (url, body) =
-            (cluster.url(0, "/config/local/log"), format!("{{\"Level\":\"{level}\"}}"));
+        let url = cluster.url(0, "/config/local/log");
+        let body = format!("{{\"Level\":\"{level}\"}}");
         let response = cluster.client.request("PUT", &url, &BTreeMap::new(), Some(&body));
-        assert_eq!(response.expect("answered").status, 204);
+        assert_eq!(response.expect("the server responds").status, 204);
     };
     let traces = |cluster: &mut Cluster| cluster.process(0).log().matches("TRACE").count();
     assert_eq!(traces(&mut cluster), 0);

@@ -1,4 +1,4 @@
-//! From three members of etcd to three of Quorate, one by one, while clients write.
+//! Tests a rolling migration from three etcd members to three Quorate members while clients write.
 //!
 //! `QUORATE_MIGRATION_KEYS` sets the number of keys at the start. For each kind of step, the test
 //! prints the longest time without writes. `QUORATE_MIGRATION_GAPS=1` limits that to one election
@@ -21,12 +21,14 @@ const ETCD_MEMBERS: [usize; 3] = [0, 1, 2];
 
 fn etcd_cluster(etcd: &Path) -> Cluster {
     let mut cluster = Cluster::new(6).with_initial(&ETCD_MEMBERS).with_etcd(etcd, &ETCD_MEMBERS);
-    ETCD_MEMBERS.iter().for_each(|member| cluster.start(*member));
+    for member in ETCD_MEMBERS {
+        cluster.start(member);
+    }
     cluster.await_ready();
     cluster
 }
 
-/// Writes keys of every kind, some with a time to live, some in order.
+/// Writes plain keys, keys with a TTL, and in-order keys.
 fn fill(cluster: &Cluster) {
     for key in 0..env_number("QUORATE_MIGRATION_KEYS").unwrap_or(200) {
         let member = usize::try_from(key % 3).expect("a small number");
@@ -35,13 +37,13 @@ fn fill(cluster: &Cluster) {
     let url = cluster.url(0, "/v2/keys");
     for n in 0..20 {
         let queued = cluster.client.post(&format!("{url}/queue"), &format!("value={n}"));
-        assert_eq!(queued.expect("an answer").status, 201);
+        assert_eq!(queued.expect("the server responds").status, 201);
         let with_ttl = cluster.client.put(&format!("{url}/dated/{n}"), "value=late&ttl=80000");
-        assert_eq!(with_ttl.expect("an answer").status, 201);
+        assert_eq!(with_ttl.expect("the server responds").status, 201);
     }
 }
 
-/// What a member lists, without the `ttl`, which counts down.
+/// Lists all keys at a member, without the `ttl`, which counts down.
 fn listing(cluster: &Cluster, member: usize) -> Value {
     let response = cluster.get_local(member, "/?recursive=true&sorted=true");
     let mut nodes = response.at("/node");
@@ -55,7 +57,7 @@ fn strip_ttl(node: &mut Value) {
     fields.get_mut("nodes").and_then(Value::as_array_mut).into_iter().flatten().for_each(strip_ttl);
 }
 
-/// Waits until these members list the same.
+/// Waits until these members list the same keys.
 fn await_same(cluster: &Cluster, members: &[usize]) {
     wait_until("all of them list the same", || {
         let first = listing(cluster, members[0]);
@@ -66,7 +68,7 @@ fn await_same(cluster: &Cluster, members: &[usize]) {
 /// Adds a member of Quorate through the API, starts it, and waits until it takes part.
 fn add(cluster: &mut Cluster, via: usize, member: usize, members: &[usize]) {
     let body = format!("{{\"peerURLs\":[\"{}\"]}}", cluster.peer_url(member));
-    let added = wait_for("the addition is answered", || {
+    let added = wait_for("the addition gets a response", || {
         let url = cluster.url(via, "/v2/members");
         cluster.client.post_json(&url, &body).ok().filter(|response| response.status != 500)
     });
@@ -102,8 +104,7 @@ fn remove(cluster: &mut Cluster, via: usize, member: usize) {
     }
 }
 
-/// Moves leadership away from a member of etcd 3.4 before its removal. It does not do that by
-/// itself.
+/// Moves leadership away from an etcd 3.4 member, which does not do that itself when it is removed.
 fn move_leader(cluster: &Cluster, from: usize, to: usize) {
     let Some(etcdctl) = etcd::client() else { return };
     let mut command = Command::new(etcdctl);
@@ -141,7 +142,7 @@ fn emit_all_event_kinds(cluster: &Cluster, members: &[usize]) -> usize {
             "POST" => cluster.client.post(&url, form),
             _ => cluster.client.delete(&url),
         };
-        let response = response.expect("an answer");
+        let response = response.expect("the server responds");
         assert!(response.status < 300, "{method} {path} {form}: {response:?}");
     };
     let changes = [
@@ -158,7 +159,9 @@ fn emit_all_event_kinds(cluster: &Cluster, members: &[usize]) -> usize {
         ("DELETE", "/a?prevValue=3", ""),
         ("DELETE", "/deep?recursive=true", ""),
     ];
-    changes.iter().for_each(|(method, path, form)| send(method, path, form));
+    for (method, path, form) in changes {
+        send(method, path, form);
+    }
     // Two of them expire.
     changes.len() + 2
 }
@@ -214,23 +217,23 @@ fn migrate(etcd: &Path, mode: RemovalMode) {
     let mut cluster = etcd_cluster(etcd);
     fill(&cluster);
     let writer = BackgroundWriter::start(&cluster.client_urls());
-    let pulse = WriteProbe::start(cluster.client_urls());
+    let probe = WriteProbe::start(cluster.client_urls());
     let mut gaps = WriteGaps::default();
     let mut members: Vec<usize> = ETCD_MEMBERS.to_vec();
-    pulse.take_longest_gap();
+    probe.take_longest_gap();
     for (old, new) in [(0, 3), (1, 4), (2, 5)] {
         members.push(new);
         add(&mut cluster, old, new, &members.clone());
-        gaps.record(GapCause::Planned, "addition", pulse.take_longest_gap());
+        gaps.record(GapCause::Planned, "addition", probe.take_longest_gap());
         match mode {
             RemovalMode::Planned if cluster.leader() == old => {
                 move_leader(&cluster, old, new);
-                gaps.record(GapCause::Planned, "hand-over", pulse.take_longest_gap());
+                gaps.record(GapCause::Planned, "hand-over", probe.take_longest_gap());
             }
             RemovalMode::Killed => {
                 cluster.kill(old);
                 cluster.put(new, "/killed", "one");
-                gaps.record(GapCause::Sigkill, "SIGKILL", pulse.take_longest_gap());
+                gaps.record(GapCause::Sigkill, "SIGKILL", probe.take_longest_gap());
             }
             RemovalMode::Planned | RemovalMode::Unprepared => {}
         }
@@ -238,11 +241,11 @@ fn migrate(etcd: &Path, mode: RemovalMode) {
         cluster.put(new, "/removed", "one");
         let unprepared = mode == RemovalMode::Unprepared;
         let cause = if unprepared { GapCause::NoHandover } else { GapCause::Planned };
-        gaps.record(cause, "removal", pulse.take_longest_gap());
+        gaps.record(cause, "removal", probe.take_longest_gap());
         members.retain(|member| *member != old);
     }
     cluster.put(3, "/last", "1");
-    pulse.stop();
+    probe.stop();
     let acknowledged = writer.stop();
     gaps.print();
     println!("{} writes were acknowledged", acknowledged.len());
@@ -256,7 +259,7 @@ fn migrate(etcd: &Path, mode: RemovalMode) {
     }
 }
 
-/// Checks that the cluster is now one of Quorate, whatever release it had.
+/// Checks that the cluster has Quorate's version, and keeps its keys across a restart.
 fn assert_migrated(cluster: &mut Cluster, members: &[usize]) {
     wait_until("the cluster is of Quorate's version", || {
         members.iter().all(|member| {
@@ -270,7 +273,9 @@ fn assert_migrated(cluster: &mut Cluster, members: &[usize]) {
     for member in members {
         assert_eq!(cluster.terminate(*member).code(), Some(0));
     }
-    members.iter().for_each(|member| cluster.start(*member));
+    for member in members {
+        cluster.start(*member);
+    }
     cluster.await_ready();
     await_same(cluster, members);
     assert_eq!(listing(cluster, members[0]), before);

@@ -1,4 +1,5 @@
-//! The alerts and the dashboard in `docs/monitoring/` ask for metrics and labels that members have.
+//! Tests that the alerts and the dashboard in `docs/monitoring/` use only exported metrics and
+//! labels.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -17,14 +18,14 @@ const TARGET_LABELS: [&str; 2] = ["job", "instance"];
 
 type Labels = BTreeSet<String>;
 
-/// A query, and the texts that show its labels.
+/// A query, and the alert or legend template that refers to its labels.
 #[derive(Debug)]
 struct PromQuery {
     expression: String,
     template: String,
 }
 
-/// What a query asks for: metrics with labels that it compares, and labels that it groups by.
+/// The names that a query uses: metrics with their matched labels, and grouping labels.
 #[derive(Debug, Default, PartialEq)]
 struct QueryNames {
     metrics: BTreeMap<String, Labels>,
@@ -67,7 +68,7 @@ fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_' || c == ':'
 }
 
-/// Reads an expression of PromQL as far as its names go.
+/// Extracts the metric and label names from a PromQL expression.
 fn parse_names(expression: &str) -> QueryNames {
     let mut names = QueryNames::default();
     let mut rest = expression;
@@ -123,10 +124,11 @@ fn promql_parser_finds_metrics_and_labels() {
 /// The metrics of the running members, with all labels that they have.
 fn metrics(cluster: &Cluster) -> BTreeMap<String, Labels> {
     let mut found: BTreeMap<String, Labels> = BTreeMap::new();
-    // Prometheus makes this one itself.
+    // Prometheus generates this metric itself.
     found.entry("up".to_owned()).or_default();
     for member in cluster.running() {
-        let response = cluster.client.get(&cluster.url(member, "/metrics")).expect("answered").ok();
+        let response =
+            cluster.client.get(&cluster.url(member, "/metrics")).expect("the server responds").ok();
         for line in response.body.lines().filter(|line| !line.starts_with('#')) {
             let (name, rest) = split_while(line, is_name_char);
             let labels = found.entry(name.to_owned()).or_default();
@@ -158,7 +160,7 @@ fn alerts_and_dashboard_use_only_exported_metrics_and_labels() {
     for number in 0..30 {
         cluster.put(leader, "/metered", &number.to_string());
     }
-    cluster.client.get(&cluster.url(leader, "/v2/keys/absent")).expect("answered");
+    cluster.client.get(&cluster.url(leader, "/v2/keys/absent")).expect("the server responds");
     // Messages to this member are lost.
     cluster.kill((leader + 1) % 3);
     let queries: Vec<PromQuery> = alerts().into_iter().chain(dashboard()).collect();
@@ -222,7 +224,8 @@ fn full_store_shows_in_the_metrics() {
     let mut cluster = Cluster::new(1).with_flags(&["-quota-backend-bytes=100000"]);
     cluster.start_all();
     cluster.await_ready();
-    let metrics = || cluster.client.get(&cluster.url(0, "/metrics")).expect("answered").body;
+    let metrics =
+        || cluster.client.get(&cluster.url(0, "/metrics")).expect("the server responds").body;
     assert!(metrics().contains("\nquorate_alarm_nospace 0\n"));
     let put = serde_json::json!({"key": "aw==", "value": "eHh4".repeat(1000)});
     wait_until("the alarm shows", || {
@@ -231,13 +234,13 @@ fn full_store_shows_in_the_metrics() {
     });
 }
 
-/// Queries add up the buckets of a cluster that has members of both.
+/// In a mixed cluster, queries sum the buckets of etcd and Quorate members.
 #[test]
 fn round_trip_histogram_has_the_last_bucket_of_etcd() {
     let cluster = Cluster::started(2);
     let url = cluster.url(cluster.leader(), "/metrics");
     let last = wait_for("a heartbeat was timed", || {
-        let metrics = cluster.client.get(&url).expect("answered").body;
+        let metrics = cluster.client.get(&url).expect("the server responds").body;
         let name = "etcd_network_peer_round_trip_time_seconds_bucket";
         let mut buckets = metrics.lines().filter(|line| line.starts_with(name));
         buckets.nth_back(1).map(str::to_owned)

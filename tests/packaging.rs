@@ -1,4 +1,4 @@
-//! The files of the packages: unit, settings, manual page and completions.
+//! Tests the packaged files: systemd unit, settings, manual page and shell completions.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
@@ -33,7 +33,7 @@ fn unit() -> SystemdUnit {
 fn generated_man_page_is_up_to_date() {
     let mut command = Command::new(QUORATE);
     isolate(&mut command);
-    let output = command.arg("man").output().expect("it runs");
+    let output = command.arg("man").output().expect("the command runs");
     assert_file("docs/generated/quorate.1", &String::from_utf8_lossy(&output.stdout));
 }
 
@@ -43,11 +43,11 @@ fn reload_needs_no_other_package() {
     let unit = read(&packaged("debian/quorate.service"));
     let script = unit.lines().find_map(|line| line.strip_prefix("ExecReload=/bin/sh -c "));
     let script = script.expect("the shell reloads").trim_matches('\'').replace("$$", "$");
-    let mut member = Command::new("sleep").arg("600").spawn().expect("it runs");
+    let mut member = Command::new("sleep").arg("600").spawn().expect("the command runs");
     let mut reload = Command::new("/bin/sh");
     reload.args(["-c", &script]).env("PATH", "/nowhere").env("MAINPID", member.id().to_string());
-    assert!(reload.status().expect("it runs").success());
-    assert_eq!(member.wait().expect("it ends").signal(), Some(Signal::HUP.as_raw()));
+    assert!(reload.status().expect("the command runs").success());
+    assert_eq!(member.wait().expect("the process exits").signal(), Some(Signal::HUP.as_raw()));
 }
 
 /// Tests and `cargo run` must see the daemon use memory as its users do.
@@ -56,7 +56,7 @@ fn cargo_does_not_configure_the_allocator() {
     assert!(!read(&root().join(".cargo/config.toml")).contains("MIMALLOC_"));
 }
 
-/// `systemd-analyze` also looks for the program, so the unit gets one that exists.
+/// `systemd-analyze` also checks that the binary exists, so the unit is pointed at the test build.
 #[test]
 fn systemd_accepts_the_unit() {
     let test = "systemd_accepts_the_unit";
@@ -69,15 +69,16 @@ fn systemd_accepts_the_unit() {
     let text = text.replace("=/usr/bin/quorate ", &format!("={QUORATE} "));
     fs::write(&path, text.replace("man:quorate(1) ", "")).expect("a file is written");
     let mut command = Command::new("systemd-analyze");
-    let output = command.args(["verify", "--man=no"]).arg(&path).output().expect("it runs");
+    let output =
+        command.args(["verify", "--man=no"]).arg(&path).output().expect("the command runs");
     let stderr = String::from_utf8_lossy(&output.stderr);
     let is_relevant = |line: &&str| line.contains("quorate");
     let complaints: Vec<&str> = stderr.lines().filter(is_relevant).collect();
     assert!(output.status.success() && complaints.is_empty(), "{stderr}");
 }
 
-/// Makes what the package's installation makes, in the namespaces of a test: the user, its directory
-/// and the settings.
+/// Creates the user, the state directory and the settings in the test's namespaces, as the package
+/// would.
 fn install() {
     let script = format!(
         "dir=$(mktemp -d)
@@ -92,7 +93,8 @@ fn install() {
          touch /usr/local/bin/quorate
          mount --bind '{QUORATE}' /usr/local/bin/quorate"
     );
-    sandbox::run(Command::new("sh").args(["-e", "-c", &script])).expect("it is installed");
+    sandbox::run(Command::new("sh").args(["-e", "-c", &script]))
+        .expect("the software is installed");
     fs::copy(packaged("debian/quorate.default"), SETTINGS).expect("the settings are copied");
 }
 
@@ -101,7 +103,7 @@ fn start(command: Command, dir: &Path, name: &str) -> Process {
 }
 
 fn await_write(client: &Client, host: &str) {
-    wait_until("the member takes a write", || {
+    wait_until("the member accepts a write", || {
         let url = format!("http://{host}:2379/v2/keys/kept");
         client.put(&url, "value=yes").is_ok_and(|response| response.status < 300)
     });
@@ -126,8 +128,8 @@ fn packaged_unit_starts_a_member() {
     assert!(member.wait().success());
 }
 
-/// Removes the `#` from the lines of a block, as the comment above it says. Other machines get their
-/// own name and addresses, but the same member list.
+/// Uncomments one block of the settings file, as its instructions say. Each machine gets its own
+/// name and addresses, but the same member list.
 fn settings(block: &str, machine: usize) -> String {
     let text = read(Path::new(SETTINGS));
     let chosen = text.lines().filter_map(|line| line.strip_prefix('#'));
@@ -181,11 +183,11 @@ fn packaged_settings_form_a_cluster_and_add_a_member() {
     assert!(members[3].wait().success());
     members[3] = start_on(3);
     await_write(&client, "10.0.1.13");
-    let listed = client.get("http://10.0.1.12:2379/v2/members").expect("answered");
+    let listed = client.get("http://10.0.1.12:2379/v2/members").expect("the server responds");
     assert_eq!(listed.at("/members").as_array().map(Vec::len), Some(4));
 }
 
-/// Each shell gets the completions of the program itself.
+/// Each shell loads the completions that the binary generates.
 #[test]
 fn packaged_completions_work_in_bash_zsh_and_fish() {
     let test = "packaged_completions_work_in_bash_zsh_and_fish";
@@ -225,10 +227,10 @@ fn packaged_completions_work_in_bash_zsh_and_fish() {
     }
 }
 
-/// Builds a package of this version from the program under test.
+/// Builds a package with this version from the binary under test.
 fn build_package(version: &str, dir: &Path) -> Result<PathBuf, String> {
     let target = dir.join("target");
-    fs::create_dir_all(target.join("dist")).expect("a directory is made");
+    fs::create_dir_all(target.join("dist")).expect("a directory is created");
     fs::copy(QUORATE, target.join("dist/quorate")).expect("the program is copied");
     let file = dir.join(format!("{version}.deb"));
     let mut command = Command::new("cargo");
@@ -243,7 +245,7 @@ fn dpkg(args: &[&str]) {
     sandbox::run(&mut command).expect("dpkg succeeds");
 }
 
-/// Makes changes to this machine's files from now on invisible to others.
+/// Changes the root to an overlay, so that later writes do not reach the machine's files.
 fn enter_overlay_root() {
     let script = "dir=$(mktemp -d)
         mount -t tmpfs none $dir
@@ -255,7 +257,7 @@ fn enter_overlay_root() {
     let output = Command::new("sh").args(["-e", "-c", script]).output().expect("there is a shell");
     assert!(output.status.success(), "{output:?}");
     let dir = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-    std::os::unix::fs::chroot(Path::new(&dir).join("root")).expect("root may do that");
+    std::os::unix::fs::chroot(Path::new(&dir).join("root")).expect("chroot succeeds");
     std::env::set_current_dir("/").expect("there is a root");
 }
 

@@ -1,4 +1,4 @@
-//! Patroni manages a PostgreSQL cluster through the v2 API, and through the v3 API.
+//! Tests Patroni failing over a PostgreSQL cluster through the v2 and v3 APIs.
 //!
 //! `QUORATE_PATRONI_FAILOVERS` sets how often the machine of the primary and a member are killed.
 
@@ -41,14 +41,15 @@ fn fail_over(api: PatroniApi) {
     await_rows(&servers, 1 - primary, 1);
     let failovers = env_number("QUORATE_PATRONI_FAILOVERS").unwrap_or(DEFAULT_FAILOVERS);
     for failover in 1..=failovers {
-        // Kills the leader, which answers for the others, and a follower in turn.
+        // Kills the Raft leader and a follower in alternate rounds.
         let leader = cluster.leader();
         let member = if failover % 2 == 1 { leader } else { (leader + 1) % cluster.size() };
-        let (dead, standby) = (primary, 1 - primary);
+        let dead = primary;
+        let standby = 1 - primary;
         servers.kill(dead);
         cluster.kill(member);
         primary = servers.await_primary();
-        assert_eq!(primary, standby, "who is dead cannot be the primary");
+        assert_eq!(primary, standby, "the standby is promoted");
         assert_eq!(leader_key_holder(&cluster, api), postgres::name(standby));
         await_rows(&servers, primary, failover);
         run_sql(&servers, primary, &insert(failover));
@@ -57,7 +58,7 @@ fn fail_over(api: PatroniApi) {
         servers.start(dead);
         servers.await_replica(dead);
         await_rows(&servers, dead, failover + 1);
-        assert_eq!(servers.await_primary(), primary, "who comes back follows");
+        assert_eq!(servers.await_primary(), primary, "the old primary returns as a replica");
     }
 }
 
@@ -71,7 +72,7 @@ fn leader_key_holder(cluster: &Cluster, api: PatroniApi) -> String {
         PatroniApi::V3 => {
             let body = json!({"key": STANDARD.encode(KEY)}).to_string();
             let response = cluster.client.post_json(&cluster.url(member, "/v3/kv/range"), &body);
-            let value = text(response.expect("answered").ok().at("/kvs/0/value"));
+            let value = text(response.expect("the server responds").ok().at("/kvs/0/value"));
             String::from_utf8(STANDARD.decode(value).expect("base64")).expect("text")
         }
     }
@@ -79,7 +80,7 @@ fn leader_key_holder(cluster: &Cluster, api: PatroniApi) -> String {
 
 /// Runs a statement that may be repeated: a new primary accepts no writes at first.
 fn run_sql(servers: &PatroniCluster, server: usize, statement: &str) {
-    wait_for("the statement is carried out", || servers.sql(server, statement));
+    wait_for("the statement succeeds", || servers.sql(server, statement));
 }
 
 fn await_rows(servers: &PatroniCluster, server: usize, rows: u64) {

@@ -1,4 +1,5 @@
-//! The daemon contains no planted bug: only a package of the simulator is compiled with them.
+//! Checks that the `quorate` binary has no planted bugs. Only a simulator package is built with
+//! them.
 
 use std::fs;
 

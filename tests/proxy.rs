@@ -1,4 +1,4 @@
-//! Proxies in front of clusters, because of their flags or because a cluster was full.
+//! Tests proxy mode, entered through `-proxy` or as the fallback when a discovery cluster is full.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -41,7 +41,7 @@ fn proxy_forwards_reads_writes_and_watches() {
     assert_eq!(proxy.get("/v2/keys/none").status, 404);
     let members = proxy.get("/v2/members");
     assert_eq!(members.at("/members").as_array().map(Vec::len), Some(3));
-    let head = Client::new().head(&proxy.url("/v2/keys/a")).expect("the proxy answers");
+    let head = Client::new().head(&proxy.url("/v2/keys/a")).expect("the proxy responds");
     assert_eq!((head.status, head.body.as_str()), (200, ""));
     let large = "x".repeat(200_000);
     proxy.put("/v2/keys/large", &format!("value={large}"));
@@ -66,8 +66,8 @@ fn readonly_proxy_refuses_writes_with_501() {
     assert_eq!(proxy.get("/v2/keys/a").at("/node/value"), "1");
     for response in [
         proxy.put("/v2/keys/a", "value=2"),
-        Client::new().post(&proxy.url("/v2/keys/a"), "value=2").expect("an answer"),
-        Client::new().delete(&proxy.url("/v2/keys/a")).expect("an answer"),
+        Client::new().post(&proxy.url("/v2/keys/a"), "value=2").expect("the server responds"),
+        Client::new().delete(&proxy.url("/v2/keys/a")).expect("the server responds"),
     ] {
         assert_eq!((response.status, response.body.as_str()), (501, ""));
     }
@@ -81,7 +81,7 @@ fn proxy_skips_failed_members_until_they_recover() {
     let mut proxy = start_proxy(&cluster);
     for member in 0..3 {
         cluster.kill(member);
-        wait_until("the others answer through the proxy", || {
+        wait_until("the remaining members respond through the proxy", || {
             proxy.put("/v2/keys/a", &format!("value={member}")).status < 300
         });
         cluster.start(member);
@@ -93,7 +93,7 @@ fn proxy_skips_failed_members_until_they_recover() {
     assert_eq!(failed.status, 502);
     assert_eq!(failed.body, r#"{"message":"proxy: unable to get response from 3 endpoint(s)"}"#);
     cluster.start_all();
-    wait_until("they answer again", || proxy.get("/v2/keys/a?quorum=true").status == 200);
+    wait_until("the members respond again", || proxy.get("/v2/keys/a?quorum=true").status == 200);
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn proxy_without_endpoints_returns_503_and_retries() {
     proxy.await_log("proxy: could not retrieve cluster information");
     let failed = proxy.get("/v2/keys/a");
     assert_eq!(failed.status, 503);
-    let message = failed.at("/message").as_str().expect("words").to_owned();
+    let message = failed.at("/message").as_str().expect("text").to_owned();
     assert!(
         message.starts_with("proxy: zero endpoints currently available: no cluster"),
         "{message}"
@@ -146,7 +146,7 @@ fn proxy_data_dir_overrides_the_bootstrap_flags() {
     command.args(["-force-new-cluster", "-advertise-client-urls", &proxy.url("")]);
     let exit = run(command);
     exit.assert_refused(1, "-force-new-cluster needs the data of a member, but none was found");
-    let files: Vec<_> = fs::read_dir(proxy.data_dir()).expect("it is there").collect();
+    let files: Vec<_> = fs::read_dir(proxy.data_dir()).expect("it exists").collect();
     assert_eq!(files.len(), 2, "one lock and one role: {files:?}");
 }
 
@@ -215,7 +215,7 @@ fn extra_discovery_member_falls_back_to_proxy_permanently() {
         cluster.start_with(1, command);
         let path = format!("/v2/keys/a{start}");
         wait_until("it forwards", || {
-            assert!(cluster.process(1).is_running(), "it ended");
+            assert!(cluster.process(1).is_running(), "the process exited");
             let put = cluster.client.put(&cluster.url(1, &path), "value=1");
             put.is_ok_and(|response| response.status == 201 || response.status == 200)
         });
@@ -225,13 +225,13 @@ fn extra_discovery_member_falls_back_to_proxy_permanently() {
         assert!(TcpStream::connect(cluster.peer_url(1).trim_start_matches("http://")).is_err());
         cluster.kill(1);
     }
-    let roles: Vec<_> = fs::read_dir(cluster.data_dir(1)).expect("it is there").collect();
+    let roles: Vec<_> = fs::read_dir(cluster.data_dir(1)).expect("it exists").collect();
     assert_eq!(roles.len(), 2, "one lock and one role: {roles:?}");
     assert_eq!(registrations(&service, &url).len(), 1);
 }
 
-/// A fake discovery service for one member. Once a member has registered, it lists `first` before
-/// that one. Returns the URL of its token.
+/// Starts a fake discovery service for a cluster of one. Once a member has registered, the service
+/// lists `first` before it. Returns the token URL.
 fn racing_discovery_service(first: String) -> String {
     let (server, url) = listener();
     thread::spawn(move || {
@@ -308,7 +308,7 @@ fn read_request(stream: &TcpStream) -> String {
     head + &String::from_utf8_lossy(&body)
 }
 
-/// A fake member that only lists the members: `endpoints` in this order.
+/// Starts a fake peer that only serves a member list, with `endpoints` as the client URLs.
 fn fake_member(peers: TcpListener, endpoints: &[String]) {
     let peer = peers.local_addr().expect("it is bound");
     let urls: Vec<String> = endpoints.iter().map(|url| format!("{url:?}")).collect();
@@ -333,7 +333,7 @@ fn proxy_serves_as_soon_as_the_cluster_does() {
     cluster.start(0);
     let mut proxy = Proxy::new();
     let flags = proxy_flags(&cluster);
-    // The refresh is far away, so the proxy has to look for members by itself.
+    // The next refresh is an hour away, so the proxy must retry sooner on its own.
     let hour = ["-proxy-refresh-interval", "3600000"];
     proxy.start(&[&flags.each_ref().map(String::as_str)[..], &hour].concat());
     proxy.await_log("no member serves clients yet");
@@ -344,7 +344,7 @@ fn proxy_serves_as_soon_as_the_cluster_does() {
     proxy.await_endpoints(2);
     assert_eq!(proxy.put("/v2/keys/a", "value=1").status, 201);
     let warnings = proxy.log().matches("no member serves clients yet").count();
-    assert!(warnings <= 2, "once a reason, and not every second: {}", proxy.log());
+    assert!(warnings <= 2, "each cause is logged once: {}", proxy.log());
 }
 
 #[test]
@@ -369,7 +369,7 @@ fn proxy_forwards_bodies_and_end_to_end_headers_unchanged() {
         let seen = read_request(&stream);
         let response = "HTTP/1.1 299 Odd\r\nX-Mine: a\r\nX-Mine: b\r\nConnection: X-Hop\r\n\
                       X-Hop: 1\r\nKeep-Alive: timeout=1\r\nContent-Length: 2\r\n\r\nok";
-        stream.write_all(response.as_bytes()).expect("the answer");
+        stream.write_all(response.as_bytes()).expect("the response is transferred");
         seen
     });
     let proxy = Proxy::started(&["-proxy", "on", "-initial-cluster", &format!("a={peer_url}")]);
@@ -381,7 +381,7 @@ fn proxy_forwards_bodies_and_end_to_end_headers_unchanged() {
                 TE: trailers\r\nContent-Length: 3\r\n\r\nabc";
     stream.write_all(sent.as_bytes()).expect("the request");
     let mut response = String::new();
-    stream.read_to_string(&mut response).expect("the answer");
+    stream.read_to_string(&mut response).expect("the response is transferred");
     let seen = seen.join().expect("the server").to_ascii_lowercase();
     assert!(seen.starts_with("patch /a%2fb?c=%20d http/1.1\r\n"), "{seen}");
     assert!(seen.contains("x-mine: 1\r\nx-mine: 2\r\n"), "{seen}");
@@ -403,7 +403,7 @@ fn proxy_forwards_bodies_and_end_to_end_headers_unchanged() {
 fn proxy_retries_reads_but_never_a_sent_write() {
     let ((peers, peer_url), (first, one), (second, two)) = (listener(), listener(), listener());
     fake_member(peers, &[one, two]);
-    // Each server reads requests, and closes the connection without an answer.
+    // Each server reads requests, and closes the connection without a response.
     let counts = [first, second].map(|server| {
         let count = std::sync::Arc::new(std::sync::atomic::AtomicUsize::new(0));
         let seen = std::sync::Arc::clone(&count);
@@ -411,8 +411,7 @@ fn proxy_retries_reads_but_never_a_sent_write() {
             for stream in server.incoming() {
                 let stream = stream.expect("a connection");
                 read_request(&stream);
-                // Counted before the connection ends, because the proxy may answer right after
-                // that.
+                // Count before closing, because the proxy may respond right after the close.
                 seen.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
                 drop(stream);
             }
@@ -439,7 +438,7 @@ fn proxy_does_not_complete_a_truncated_response() {
         let (mut stream, _) = server.accept().expect("a connection");
         read_request(&stream);
         let partial = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n";
-        stream.write_all(partial.as_bytes()).expect("a part of the answer");
+        stream.write_all(partial.as_bytes()).expect("a partial response is sent");
         let _ = aborted.recv();
     });
     let proxy = Proxy::started(&["-proxy", "on", "-initial-cluster", &format!("a={peer_url}")]);
@@ -447,8 +446,8 @@ fn proxy_does_not_complete_a_truncated_response() {
     let mut stream = TcpStream::connect(base.trim_start_matches("http://")).expect("the proxy");
     let sent = b"GET /v2/keys/a HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     stream.write_all(sent).expect("the request");
-    // Waits for the first part of the answer. A proxy that sees the end at the same time need not
-    // forward it.
+    // Wait for the first chunk. A proxy that sees the disconnect at the same time need not forward
+    // it.
     let mut response = Vec::new();
     while !response.ends_with(b"hello\r\n") {
         let mut byte = [0];

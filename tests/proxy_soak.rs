@@ -1,14 +1,13 @@
-//! Members are killed one after the other behind a proxy.
+//! Soak test that kills members one after another behind a proxy.
 //!
 //! `QUORATE_SOAK_REQUESTS` sets how many requests go through the proxy. A twentieth as many long
-//! polls run beside them. `QUORATE_SOAK_SEED` repeats the choices of a run.
+//! polls run beside them. `QUORATE_SOAK_SEED` reproduces a run.
 //!
-//! While all members run, one of them answers every request, and no connection is cut off. While a
-//! member is dead or coming back, two more answers are allowed, as recorded with etcd. 502 means
-//! that the member with the request gave no answer; it may have carried the request out. 500 means
-//! that the cluster had no leader for too long. A long poll ends with its event, or is cut off if
-//! its member dies, as without a proxy. A client that asks again from the same index misses
-//! nothing.
+//! While all members run, every request gets a member's response, and no connection is aborted.
+//! During an outage, two more statuses are allowed, as recorded with etcd. 502 means that the
+//! member did not respond; it may have applied the request. 500 means that the cluster had no
+//! leader for too long. A long poll returns its event, or is aborted if its member dies, as without
+//! a proxy. A client that retries from the same index misses no event.
 
 mod support;
 
@@ -32,7 +31,7 @@ const WRITERS: u64 = 8;
 /// The shared state of a run.
 struct Soak {
     proxy: Proxy,
-    /// Odd from the moment before a member is killed until all are well again.
+    /// Odd from just before a member is killed until all members are healthy again.
     epoch: AtomicU64,
     writers_done: AtomicU64,
     served: AtomicU64,
@@ -40,17 +39,20 @@ struct Soak {
 }
 
 /// The epoch when a request began. It shows whether a member was dead during the request.
-struct EpochMark<'a>(&'a AtomicU64, u64);
+struct EpochMark<'a> {
+    current: &'a AtomicU64,
+    at_start: u64,
+}
 
 impl Soak {
     fn mark(&self) -> EpochMark<'_> {
-        EpochMark(&self.epoch, self.epoch.load(Ordering::SeqCst))
+        EpochMark { current: &self.epoch, at_start: self.epoch.load(Ordering::SeqCst) }
     }
 }
 
 impl EpochMark<'_> {
     fn overlaps_outage(&self) -> bool {
-        self.1 % 2 == 1 || self.0.load(Ordering::SeqCst) != self.1
+        self.at_start % 2 == 1 || self.current.load(Ordering::SeqCst) != self.at_start
     }
 }
 
@@ -66,7 +68,10 @@ fn proxy_gives_no_wrong_response_while_members_are_killed() {
     proxy.await_endpoints(3);
     proxy.put("/v2/keys/end", "value=0").ok();
     let zero = || AtomicU64::new(0);
-    let (epoch, writers_done, served, failed) = (zero(), zero(), zero(), zero());
+    let epoch = zero();
+    let writers_done = zero();
+    let served = zero();
+    let failed = zero();
     let soak = Soak { proxy, epoch, writers_done, served, failed };
     let mut kills = 0;
     thread::scope(|scope| {
@@ -90,12 +95,13 @@ fn proxy_gives_no_wrong_response_while_members_are_killed() {
         }
         cluster.put(0, "/end", "1");
     });
-    let (served, failed) = (soak.served.into_inner(), soak.failed.into_inner());
+    let served = soak.served.into_inner();
+    let failed = soak.failed.into_inner();
     println!(
         "{kills} members were killed; {served} requests were answered by a member, {failed} were \
          not"
     );
-    assert!(served > failed, "hardly anything was answered");
+    assert!(served > failed, "most requests failed");
 }
 
 /// Writes its own keys, and reads back what was acknowledged.
@@ -107,7 +113,7 @@ fn write(soak: &Soak, writer: u64, requests: u64) {
     for number in (0..).take_while(|number| !enough(*number)) {
         let url = soak.proxy.url(&format!("/v2/keys/{writer}/{number}"));
         let mark = soak.mark();
-        let put = client.put(&url, &format!("value={number}")).expect("an answer");
+        let put = client.put(&url, &format!("value={number}")).expect("the server responds");
         let written = match put.status {
             200 | 201 => true,
             _ => {
@@ -116,7 +122,7 @@ fn write(soak: &Soak, writer: u64, requests: u64) {
             }
         };
         let mark = soak.mark();
-        let read = client.get(&format!("{url}?quorum=true")).expect("an answer");
+        let read = client.get(&format!("{url}?quorum=true")).expect("the server responds");
         match read.status {
             200 => assert_eq!(read.at("/node/value"), number.to_string()),
             404 => assert!(!written, "{url} was acknowledged, and is gone"),
@@ -130,9 +136,9 @@ fn write(soak: &Soak, writer: u64, requests: u64) {
     soak.writers_done.fetch_add(1, Ordering::SeqCst);
 }
 
-/// Checks an answer that is only allowed while a member is dead.
+/// Checks an error response that is only allowed during an outage.
 fn assert_outage_error(mark: &EpochMark<'_>, response: &TestResponse) {
-    assert!(mark.overlaps_outage(), "while all were well: {response:?}");
+    assert!(mark.overlaps_outage(), "without an outage: {response:?}");
     match response.status {
         502 => {
             let prefix =
@@ -158,7 +164,7 @@ fn poll(soak: &Soak) {
         let Some(index) = since else {
             let mark = soak.mark();
             let url = soak.proxy.url("/v2/keys/end?quorum=true");
-            let read = client.get(&url).expect("an answer");
+            let read = client.get(&url).expect("the server responds");
             if read.status != 200 {
                 assert_outage_error(&mark, &read);
             } else if read.at("/node/value") == "1" {
@@ -169,13 +175,14 @@ fn poll(soak: &Soak) {
             continue;
         };
         let url = soak.proxy.url(&format!("/v2/keys/end?wait=true&waitIndex={index}"));
-        let (mark, start) = (soak.mark(), Instant::now());
+        let mark = soak.mark();
+        let start = Instant::now();
         let mut watch = match client.watch(&url) {
             Ok(watch) => watch,
-            // The member died after the head of the answer, and before the event.
+            // The member died after the response headers, and before the event.
             Err(error) => {
                 let timed_out = matches!(error, TransportError::Timeout(_));
-                assert!(!timed_out && mark.overlaps_outage(), "while all were well: {error}");
+                assert!(!timed_out && mark.overlaps_outage(), "without an outage: {error}");
                 continue;
             }
         };
@@ -191,7 +198,7 @@ fn poll(soak: &Soak) {
                 let client_timed_out = start.elapsed() >= WATCH_TIMEOUT;
                 assert!(
                     client_timed_out || mark.overlaps_outage(),
-                    "it broke off while all were well"
+                    "the watch was aborted without an outage"
                 );
             }
             // The member no longer has events that old, so the current value counts.
@@ -200,7 +207,7 @@ fn poll(soak: &Soak) {
                 since = None;
             }
             (status, body) => {
-                assert!(mark.overlaps_outage(), "{status} while all were well: {body:?}");
+                assert!(mark.overlaps_outage(), "{status} without an outage: {body:?}");
                 assert!(matches!(status, 500 | 502), "{status}: {body:?}");
             }
         }

@@ -1,7 +1,7 @@
-//! Recordings of real members: a replay does what they did, and shows no secrets.
+//! Tests that a replay reproduces what recorded members did, and that recordings hold no secrets.
 //!
-//! `QUORATE_RECORDINGS` sets how many clusters are recorded, and `QUORATE_REPLAY` names another build of
-//! the program for the replays.
+//! `QUORATE_RECORDINGS` sets how many clusters are recorded, and `QUORATE_REPLAY` names another
+//! binary for the replays.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -42,7 +42,7 @@ fn start(cluster: &mut Cluster, member: usize, list: &[usize], state: &str) {
 
 fn replay(arguments: &[&str]) -> Output {
     let program = std::env::var("QUORATE_REPLAY").unwrap_or_else(|_| QUORATE.to_owned());
-    Command::new(program).arg("replay").args(arguments).output().expect("it runs")
+    Command::new(program).arg("replay").args(arguments).output().expect("the command runs")
 }
 
 /// Replays the recording of a member. Returns how many inputs it has.
@@ -71,7 +71,7 @@ fn write_v3(urls: &[String], stop: &AtomicBool) {
     }
 }
 
-/// A cluster in which much happens, until all its members are stopped.
+/// Records a cluster under writes, faults and membership changes, then stops all its members.
 fn busy_cluster(seed: u64) -> Cluster {
     let mut rng = SplitMix64(seed + 1);
     let values =
@@ -79,7 +79,9 @@ fn busy_cluster(seed: u64) -> Cluster {
     let flags =
         ["-snapshot-count", "300", "-election-timeout", "400", "-heartbeat-interval", "40", values];
     let mut cluster = Cluster::new(4).with_flags(&flags);
-    (0..3).for_each(|member| start(&mut cluster, member, &[0, 1, 2], "new"));
+    for member in 0..3 {
+        start(&mut cluster, member, &[0, 1, 2], "new");
+    }
     cluster.await_ready();
     let urls: Vec<String> = (0..3).map(|member| cluster.url(member, "")).collect();
     let writer = BackgroundWriter::start(&urls);
@@ -105,7 +107,7 @@ fn busy_cluster(seed: u64) -> Cluster {
         add(&cluster, 0, 3);
         start(&mut cluster, 3, &[0, 1, 2, 3], "existing");
         cluster.await_member(3);
-        wait_until("it votes", || learner_count(&cluster, 0) == 0);
+        wait_until("the learner is promoted", || learner_count(&cluster, 0) == 0);
         let id = id_of(&cluster, 0, 1);
         remove(&cluster, 0, &id);
         stop.store(true, Ordering::Relaxed);
@@ -113,16 +115,17 @@ fn busy_cluster(seed: u64) -> Cluster {
     assert!(writer.stop().len() > 10);
     cluster.process(1).wait();
     cluster.mark_exited(1);
-    cluster.running().into_iter().for_each(|member| {
+    for member in cluster.running() {
         cluster.terminate(member);
-    });
+    }
     cluster
 }
 
 #[test]
 fn replay_reproduces_members_under_load_and_faults() {
     let clusters = env_number("QUORATE_RECORDINGS").unwrap_or(2);
-    let (mut recordings, mut inputs) = (0, 0);
+    let mut recordings = 0;
+    let mut inputs = 0;
     for seed in 0..clusters {
         let cluster = busy_cluster(seed);
         for member in 0..4 {
@@ -139,7 +142,7 @@ fn post(cluster: &Cluster, token: &str, path: &str, body: &serde_json::Value) ->
         [("Authorization".to_owned(), token.to_owned())].into_iter().collect();
     let url = cluster.url(0, &format!("/v3/{path}"));
     let response = cluster.client.request("POST", &url, &headers, Some(&body.to_string()));
-    response.expect("answered").ok().body
+    response.expect("the server responds").ok().body
 }
 
 /// Whether any file has this text.
@@ -177,13 +180,16 @@ fn recording_contains_no_secrets() {
         cluster.await_ready();
         cluster.terminate(0);
 
-        let (recorded, data) = (recording_dir(&cluster, 0), cluster.data_dir(0));
-        let secret = token.split('.').next().expect("letters");
+        let recorded = recording_dir(&cluster, 0);
+        let data = cluster.data_dir(0);
+        let secret = token.split('.').next().expect("the random part of the token");
         assert!(any_file_has(&data, secret), "the log has the token");
         assert!(!any_file_has(&recorded, secret) && !any_file_has(&recorded, PASSWORD), "{values}");
         let stored = hashes(&data);
         assert!(stored.len() > 1, "the log has the hashes of passwords");
-        stored.iter().for_each(|hash| assert!(!any_file_has(&recorded, hash), "{hash}"));
+        for hash in &stored {
+            assert!(!any_file_has(&recorded, hash), "{hash}");
+        }
         assert_eq!(any_file_has(&recorded, VALUE), has_values, "{values}");
         assert_eq!(any_file_has(&recorded, NAME), has_values, "{values}");
         replay_ok(&recorded);
@@ -213,7 +219,7 @@ fn sigusr1_starts_and_stops_a_recording() {
     wait_until("it records", || cluster.process(0).log().contains("recording this member in"));
     cluster.put(0, "/seen", "1");
     cluster.process(0).signal(Signal::USR1);
-    wait_until("it has ended", || cluster.process(0).log().contains("has ended"));
+    wait_until("the recording stops", || cluster.process(0).log().contains("has ended"));
     cluster.put(0, "/unseen", "1");
     assert!(any_file_has(&recorded, "/1/seen") && !any_file_has(&recorded, "/1/unseen"));
     let path = recorded.to_str().expect("a path in ASCII");
@@ -223,7 +229,7 @@ fn sigusr1_starts_and_stops_a_recording() {
     let page = fs::read_to_string(page).expect("a page");
     assert!(page.contains("1 recorded members") && page.contains("infra0"));
 
-    // It goes on to serve, and to start from its directory.
+    // The member still restarts from its data directory.
     cluster.kill(0);
     cluster.start(0);
     cluster.await_ready();
@@ -248,7 +254,7 @@ fn replay_refuses_invalid_recordings_without_panicking() {
     fs::write(&file, "something else").expect("a file is written");
     refused(&[path], "it is no recording");
 
-    // A recording with one other byte is refused or ends earlier, but never panics.
+    // A recording with a flipped bit is refused or ends early, but never causes a panic.
     let mut cluster = Cluster::new(1);
     start(&mut cluster, 0, &[0], "new");
     cluster.await_ready();

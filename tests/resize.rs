@@ -1,5 +1,5 @@
-//! A cluster grows and shrinks while clients write: 1, 3, 5, 3, 1 members and back. Leaders are
-//! removed too. Nothing that was acknowledged is lost.
+//! Tests that no acknowledged write is lost while a cluster goes through 1, 3, 5, 3 and 1 members.
+//! Leaders are removed too.
 //!
 //! `QUORATE_RESIZE_ROUNDS` sets the number of rounds. `QUORATE_RESIZE_KILLS=1` also kills the
 //! leader and another member with SIGKILL at each size, and starts them again. The test prints the
@@ -21,7 +21,8 @@ const MAX_MEMBERS: usize = 5;
 
 fn member_id(cluster: &Cluster, via: usize, member: usize) -> Option<String> {
     let listed = cluster.client.get(&cluster.url(via, "/v2/members")).ok()?;
-    let (listed, url) = (listed.at("/members"), cluster.peer_url(member));
+    let listed = listed.at("/members");
+    let url = cluster.peer_url(member);
     let found = listed.as_array()?.iter().find(|other| other["peerURLs"][0] == url.as_str())?;
     Some(found["id"].as_str()?.to_owned())
 }
@@ -45,16 +46,22 @@ fn grow(cluster: &mut Cluster, members: &mut Vec<usize>) {
     command.args(["-initial-cluster", &list, "-initial-cluster-state", "existing"]);
     cluster.start_with(new, command);
     cluster.await_member(new);
-    wait_until("it votes", || learners(cluster, members[0]) == Some(0));
+    wait_until("the learner is promoted", || learners(cluster, members[0]) == Some(0));
 }
 
-/// The leader, or a follower.
-fn pick(cluster: &Cluster, members: &[usize], leader: bool) -> usize {
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    Leader,
+    Follower,
+}
+
+/// Picks one of `members` that has this role.
+fn pick(cluster: &Cluster, members: &[usize], role: Role) -> usize {
     wait_for("there is a leader", || {
         let response = cluster.client.get(&cluster.url(members[0], "/v2/members/leader")).ok()?;
         let current = response.at("/name");
         let current = members.iter().find(|member| current == name(**member).as_str())?;
-        if leader {
+        if role == Role::Leader {
             return Some(*current);
         }
         members.iter().find(|member| *member != current).copied()
@@ -62,8 +69,8 @@ fn pick(cluster: &Cluster, members: &[usize], leader: bool) -> usize {
 }
 
 /// Removes the leader, or a follower.
-fn shrink(cluster: &mut Cluster, members: &mut Vec<usize>, leader: bool) {
-    let old = pick(cluster, members, leader);
+fn shrink(cluster: &mut Cluster, members: &mut Vec<usize>, role: Role) {
+    let old = pick(cluster, members, role);
     members.retain(|member| *member != old);
     let id = wait_for("it is listed", || member_id(cluster, members[0], old));
     wait_for("it is removed", || {
@@ -71,7 +78,7 @@ fn shrink(cluster: &mut Cluster, members: &mut Vec<usize>, leader: bool) {
         let response = cluster.client.delete(&url).ok()?;
         matches!(response.status, 204 | 410).then_some(())
     });
-    assert_eq!(cluster.process(old).wait().code(), Some(0), "it ends by itself");
+    assert_eq!(cluster.process(old).wait().code(), Some(0), "a removed member exits");
     cluster.mark_exited(old);
     fs::remove_dir_all(cluster.data_dir(old)).expect("its directory is removed");
 }
@@ -80,17 +87,17 @@ fn shrink(cluster: &mut Cluster, members: &mut Vec<usize>, leader: bool) {
 fn kill(
     cluster: &mut Cluster,
     members: &[usize],
-    leader: bool,
-    pulse: &WriteProbe,
+    role: Role,
+    probe: &WriteProbe,
     gaps: &mut WriteGaps,
 ) {
-    let killed = pick(cluster, members, leader);
-    let step = if leader { "the leader" } else { "a follower" };
+    let killed = pick(cluster, members, role);
+    let step = if role == Role::Leader { "the leader" } else { "a follower" };
     cluster.kill(killed);
-    gaps.record(GapCause::Sigkill, step, pulse.take_longest_gap());
+    gaps.record(GapCause::Sigkill, step, probe.take_longest_gap());
     cluster.start(killed);
     cluster.await_member(killed);
-    gaps.record(GapCause::Restart, step, pulse.take_longest_gap());
+    gaps.record(GapCause::Restart, step, probe.take_longest_gap());
 }
 
 #[test]
@@ -101,29 +108,35 @@ fn resizing_the_cluster_loses_no_writes() {
     cluster.start(0);
     cluster.await_member(0);
     let writer = BackgroundWriter::start(&cluster.client_urls());
-    let pulse = WriteProbe::start(cluster.client_urls());
-    let (mut members, mut gaps) = (vec![0], WriteGaps::default());
-    pulse.take_longest_gap();
+    let probe = WriteProbe::start(cluster.client_urls());
+    let mut members = vec![0];
+    let mut gaps = WriteGaps::default();
+    probe.take_longest_gap();
     for _ in 0..rounds {
         for size in [3, 5, 3, 1] {
             while members.len() < size {
                 grow(&mut cluster, &mut members);
-                gaps.record(GapCause::Planned, "addition", pulse.take_longest_gap());
+                gaps.record(GapCause::Planned, "addition", probe.take_longest_gap());
             }
             while members.len() > size {
-                let leader = members.len().is_multiple_of(2);
-                shrink(&mut cluster, &mut members, leader);
-                let step = if leader { "removal of the leader" } else { "removal of a follower" };
-                gaps.record(GapCause::Planned, step, pulse.take_longest_gap());
+                let role =
+                    if members.len().is_multiple_of(2) { Role::Leader } else { Role::Follower };
+                shrink(&mut cluster, &mut members, role);
+                let step = if role == Role::Leader {
+                    "removal of the leader"
+                } else {
+                    "removal of a follower"
+                };
+                gaps.record(GapCause::Planned, step, probe.take_longest_gap());
             }
             if kills && members.len() > 1 {
-                for leader in [true, false] {
-                    kill(&mut cluster, &members, leader, &pulse, &mut gaps);
+                for role in [Role::Leader, Role::Follower] {
+                    kill(&mut cluster, &members, role, &probe, &mut gaps);
                 }
             }
         }
     }
-    pulse.stop();
+    probe.stop();
     let acknowledged = writer.stop();
     gaps.print();
     println!("{} writes were acknowledged", acknowledged.len());

@@ -1,5 +1,5 @@
-//! What a member reports at a start, to its log and its service manager: at a restart, alone, or
-//! with flags that contradict its data.
+//! Tests what a starting member reports to its log and to systemd: on a restart, without a quorum,
+//! or with flags that contradict its data.
 
 use std::process;
 
@@ -33,7 +33,7 @@ fn member_sends_ready_watchdog_reload_and_stop_notifications() {
     for _ in 0..10 {
         manager.recv_containing("WATCHDOG=1");
     }
-    // It reports a reload, like any service, but has no files to read again.
+    // The member reports a reload even though it has no files to reload.
     cluster.process(0).signal(Signal::HUP);
     assert!(manager.recv_containing("RELOADING=1").contains("\nMONOTONIC_USEC="));
     manager.recv_containing("READY=1");
@@ -67,7 +67,9 @@ fn member_notifies_ready_before_its_peers_start() {
         cluster.await_ready();
         managers[0].recv_containing("STATUS=serving clients");
         if !restart {
-            (0..3).for_each(|member| assert_eq!(cluster.terminate(member).code(), Some(0)));
+            for member in 0..3 {
+                assert_eq!(cluster.terminate(member).code(), Some(0));
+            }
         }
     }
 }
@@ -75,14 +77,15 @@ fn member_notifies_ready_before_its_peers_start() {
 #[test]
 fn quorum_loss_is_logged_once_with_the_missing_members() {
     let mut cluster = Cluster::started(3);
-    wait_until("all know all by name", || {
+    wait_until("all members have published their names", || {
         (0..3).all(|via| list_members(&cluster, via).iter().all(|member| member["name"] != ""))
     });
     for member in 0..3 {
         let log = cluster.process(member).log();
-        assert!(!log.contains("cannot reach peer"), "all was well: {log}");
+        assert!(!log.contains("cannot reach peer"), "all peers were reachable: {log}");
     }
-    let (first, second) = (id_of(&cluster, 0, 1), id_of(&cluster, 0, 2));
+    let first = id_of(&cluster, 0, 1);
+    let second = id_of(&cluster, 0, 2);
     cluster.kill(1);
     cluster.kill(2);
     let line = await_log(&mut cluster, 0, "no quorum: ");
@@ -141,7 +144,7 @@ fn moved_member_logs_the_command_that_updates_its_peer_url() {
     let (url, rest) = line.split_once("curl ").and_then(|(_, rest)| rest.split_once(' ')).unwrap();
     assert!(rest.starts_with("-XPUT -H 'Content-Type: application/json' -d '"), "{rest}");
     let body = rest.split('\'').nth(3).expect("a quoted body");
-    let response = cluster.client.put_json(url, body).expect("answered");
+    let response = cluster.client.put_json(url, body).expect("the server responds");
     assert_eq!(response.status, 204, "{response:?}");
     assert_eq!(list_members(&cluster, 0)[0]["peerURLs"], json!([new]));
     assert_eq!(cluster.terminate(0).code(), Some(0));

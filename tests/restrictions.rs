@@ -1,4 +1,4 @@
-//! A member lets in no more clients than etcd does with the same settings.
+//! Tests that a member admits no more clients than etcd does with the same settings.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -48,7 +48,8 @@ fn with_certificates() -> (Cluster, Client) {
 }
 
 fn openings(cluster: &Cluster) -> String {
-    let variables = cluster.client.get(&cluster.url(0, "/debug/vars")).expect("answered");
+    let variables =
+        cluster.client.get(&cluster.url(0, "/debug/vars")).expect("the server responds");
     variables.json()["quorate.openings"].to_string()
 }
 
@@ -110,7 +111,7 @@ fn v2_keys_and_gateway_can_be_turned_off() {
     ] {
         let response =
             cluster.client.request(method, &cluster.url(0, path), &BTreeMap::new(), None);
-        assert_eq!(response.expect("answered").status, status, "{method} {path}");
+        assert_eq!(response.expect("the server responds").status, status, "{method} {path}");
     }
 }
 
@@ -132,7 +133,7 @@ fn v3_auth_closes_the_v2_keys_until_root_uses_them() {
     let mut status = Command::new(QUORATE);
     isolate(&mut status);
     let status = status.args(["ctl", "--endpoints", &cluster.url(0, ""), "status"]).output();
-    let stdout = String::from_utf8(status.expect("it runs").stdout).expect("text");
+    let stdout = String::from_utf8(status.expect("the command runs").stdout).expect("text");
     assert!(stdout.contains("infra0 serves the v2 keys without a login"), "{stdout}");
 }
 

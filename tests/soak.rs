@@ -1,8 +1,8 @@
-//! Members are killed over and over while clients write, and nothing is lost.
+//! Soak test that kills members repeatedly while clients write, and checks that no write is lost.
 //!
 //! `QUORATE_SOAK_KILLS` sets the number of single kills. All members are killed at once a tenth as
-//! often. `QUORATE_SOAK_SEED` repeats the choices of a run. `QUORATE_SOAK_ETCD` of the five members
-//! run real etcd, 2.3 with `QUORATE_SOAK_OLD=1`. With `QUORATE_SOAK_SECONDS`, the kills go on for
+//! often. `QUORATE_SOAK_SEED` reproduces a run. `QUORATE_SOAK_ETCD` of the five members
+//! run real etcd, 2.3 with `QUORATE_SOAK_OLD=1`. With `QUORATE_SOAK_SECONDS`, the kills continue for
 //! that long.
 
 mod support;
@@ -65,7 +65,7 @@ fn start_cluster() -> Cluster {
     cluster
 }
 
-/// Kills a member. Starts some of the others that are down first, so that a majority stays.
+/// Kills a member. First restarts enough stopped members that a majority remains.
 fn kill_one(cluster: &mut Cluster, rng: &mut SplitMix64) {
     let down: Vec<usize> = (0..SIZE).filter(|member| !cluster.is_running(*member)).collect();
     let keep_down = rng.below(MINORITY);

@@ -1,5 +1,5 @@
-//! Members whose data directory was replaced by an older copy of itself, or whose log was cut or
-//! damaged.
+//! Tests members whose data directory was replaced by an older copy, or whose WAL was truncated or
+//! corrupted.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,8 @@ fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("the directory of the copy is made");
     for entry in fs::read_dir(from).expect("the directory can be read") {
         let entry = entry.expect("an entry can be read");
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         if from.is_dir() {
             copy_dir(&from, &to);
         } else {
@@ -44,15 +45,18 @@ fn fill(cluster: &Cluster, member: usize, keys: usize) {
     }
 }
 
-/// Waits until the member `observer` has recorded the second start of `member`. In its file of peers, the
-/// number of the last start follows the ID and the incarnation.
+/// Waits until `observer` has recorded the second start of `member`. In the peers file, the number
+/// of the last start follows the ID and the incarnation.
 fn await_second_start(cluster: &Cluster, observer: usize, member: usize) {
-    let response =
-        cluster.client.get(&cluster.url(member, "/v2/stats/self")).expect("an answer").ok();
+    let response = cluster
+        .client
+        .get(&cluster.url(member, "/v2/stats/self"))
+        .expect("the server responds")
+        .ok();
     let id = response.at("/id").as_str().expect("the ID is text").to_owned();
     let id = u64::from_str_radix(&id, 16).expect("the ID is a number");
     let file = cluster.data_dir(observer).join("quorate/peers");
-    wait_until("the second start is written down", || {
+    wait_until("the second start is recorded", || {
         let file = fs::read(&file).expect("the file of the peers can be read");
         let record = file.windows(8 + 16 + 8).find(|part| part.starts_with(&id.to_le_bytes()));
         record.is_some_and(|record| record.ends_with(&2_u64.to_le_bytes()))
@@ -79,11 +83,11 @@ fn member_recovers_from_a_stale_copy_of_an_earlier_boot() {
 
     restore_copy(&cluster, 2, &saved);
     cluster.start(2);
-    wait_until("it knows", || cluster.process(2).log().contains(DATA_LOST));
-    wait_until("it is brought back", || cluster.process(2).log().contains(RECOVERED));
+    wait_until("the member detects its data loss", || cluster.process(2).log().contains(DATA_LOST));
+    wait_until("the member's data is restored", || cluster.process(2).log().contains(RECOVERED));
     cluster.await_converged("/");
 
-    // It counts as before, and the next start shows no trace of this.
+    // The member counts towards the quorum again, and its next start reports no data loss.
     cluster.kill(0);
     fill(&cluster, 2, 3);
     cluster.kill(2);
@@ -99,17 +103,22 @@ fn member_recovers_from_a_stale_copy_of_the_same_boot() {
     fill(&cluster, 0, 3);
     let saved = save_copy(&cluster, member);
     fill(&cluster, 0, 10);
+    cluster.await_converged("/");
     cluster.kill(member);
     restore_copy(&cluster, member, &saved);
     cluster.start(member);
-    wait_until("it knows", || cluster.process(member).log().contains(DATA_LOST));
-    wait_until("it is brought back", || cluster.process(member).log().contains(RECOVERED));
+    wait_until("the member detects its data loss", || {
+        cluster.process(member).log().contains(DATA_LOST)
+    });
+    wait_until("the member's data is restored", || {
+        cluster.process(member).log().contains(RECOVERED)
+    });
     cluster.await_ready();
     cluster.await_converged("/");
 }
 
-/// In etcd, two of three members without these writes replace them, although the third one has
-/// acknowledged them.
+/// In etcd, two members that lack a write form a quorum and overwrite it, although it was
+/// acknowledged.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn stale_copy_and_lagging_member_do_not_form_a_quorum() {
@@ -123,13 +132,13 @@ fn stale_copy_and_lagging_member_do_not_form_a_quorum() {
     restore_copy(&cluster, 2, &saved);
     cluster.start(1);
     cluster.start(2);
-    wait_until("it knows", || cluster.process(2).log().contains(DATA_LOST));
+    wait_until("the member detects its data loss", || cluster.process(2).log().contains(DATA_LOST));
     let written = cluster.client.put(&cluster.url(1, "/v2/keys/other"), "value=x");
     assert!(written.is_ok_and(|response| response.status >= 500), "there is no quorum");
     assert!(!cluster.process(2).log().contains(RECOVERED));
 
     cluster.start(0);
-    wait_until("it is brought back", || cluster.process(2).log().contains(RECOVERED));
+    wait_until("the member's data is restored", || cluster.process(2).log().contains(RECOVERED));
     cluster.await_ready();
     let stored = wait_for("it is there", || {
         Some(cluster.get_quorum(2, "/acknowledged")).filter(|response| response.status == 200)
@@ -138,10 +147,10 @@ fn stale_copy_and_lagging_member_do_not_form_a_quorum() {
     cluster.await_converged("/");
 }
 
-/// The log ends before entries that its member has acknowledged: in the middle of the last batch,
-/// or many batches earlier. That looks like the torn end after a crash. etcd then panics with
-/// `tocommit is out of range`. Here the other members know better, and the member does not count
-/// until it is brought back.
+/// The WAL is truncated below acknowledged entries: within the last batch, or many batches earlier.
+/// That looks like a torn write after a crash, and etcd panics with `tocommit is out of range`.
+/// Here the peers detect the loss, and the member is excluded from quorums until its data is
+/// restored.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
@@ -149,7 +158,8 @@ fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
     for batches in [1, WRITES / 2] {
         let mut cluster = Cluster::started(3);
         let leader = cluster.leader();
-        let (short, down) = ((leader + 1) % 3, (leader + 2) % 3);
+        let short = (leader + 1) % 3;
+        let down = (leader + 2) % 3;
         fill(&cluster, leader, 3);
         let log = last_segment(&cluster.data_dir(short));
         // Each write needs the member whose log will be cut.
@@ -163,13 +173,17 @@ fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
         // In the middle of a batch: all have about the same length.
         truncate(&log, end - (end - start) * (2 * batches - 1) / (2 * WRITES));
         cluster.start(short);
-        wait_until("it knows", || cluster.process(short).log().contains(DATA_LOST));
+        wait_until("the member detects its data loss", || {
+            cluster.process(short).log().contains(DATA_LOST)
+        });
         let other = cluster.client.put(&cluster.url(leader, "/v2/keys/other"), "value=x");
         assert!(other.is_ok_and(|response| response.status >= 500), "there is no quorum");
         assert!(!cluster.process(short).log().contains(RECOVERED));
 
         cluster.start(down);
-        wait_until("it is brought back", || cluster.process(short).log().contains(RECOVERED));
+        wait_until("the member's data is restored", || {
+            cluster.process(short).log().contains(RECOVERED)
+        });
         cluster.await_ready();
         for member in 0..3 {
             for number in 0..WRITES {
@@ -178,14 +192,14 @@ fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
             }
             assert!(!cluster.process(member).log().contains("panic"));
         }
-        // It counts as before.
+        // The member counts towards the quorum again.
         cluster.kill(down);
         cluster.put(short, "/after", "it");
     }
 }
 
-/// No crash damages the middle of a log. So the start is refused with the place and the remedy, the
-/// others go on, and the remedy works.
+/// No crash corrupts the middle of a WAL, so the start is refused with the offset and a remedy. The
+/// other members keep serving, and the remedy works.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn member_with_a_corrupt_wal_is_refused_and_replaced() {
@@ -201,7 +215,7 @@ fn member_with_a_corrupt_wal_is_refused_and_replaced() {
     cluster.start(2);
     assert_eq!(cluster.process(2).wait().code(), Some(1));
     let output = cluster.process(2).log();
-    let name = log.strip_prefix(&dir).expect("it is in there").display();
+    let name = log.strip_prefix(&dir).expect("the WAL is in the data directory").display();
     for message in [
         format!("quorate: {name}: the log is damaged at offset "),
         "  hint: it was durable up to offset ".to_owned(),

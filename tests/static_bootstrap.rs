@@ -1,4 +1,4 @@
-//! The guide's *Static* section, on real processes.
+//! Tests the guide's *Static* section with real processes.
 
 use std::process::Command;
 use std::thread::sleep;
@@ -31,7 +31,7 @@ fn five_members_form_in_any_order() {
 /// No cluster forms before the last member has started.
 fn form_in_order(order: &[usize], delay: Duration) {
     let mut cluster = Cluster::new(order.len());
-    let (last, others) = order.split_last().expect("somebody starts");
+    let (last, others) = order.split_last().expect("the order is not empty");
     for member in others {
         cluster.start(*member);
         sleep(delay);
@@ -48,7 +48,7 @@ fn cluster_does_not_form_until_all_members_start() {
     let mut cluster = Cluster::new(3);
     cluster.start(0);
     cluster.start(1);
-    let warning = wait_for("somebody is waited for", || {
+    let warning = wait_for("the member waits for infra2", || {
         let log = cluster.process(0).log();
         log.lines()
             .find(|line| line.contains("waiting to form") && line.contains("infra2"))
@@ -64,11 +64,12 @@ fn cluster_does_not_form_until_all_members_start() {
     assert_reads_everywhere(&cluster);
 }
 
-/// Several addresses for peers and for clients. All are in the list, and all answer.
+/// Each member has several peer URLs, and the first has several client URLs. All must respond.
 #[test]
 fn member_listens_on_and_advertises_several_addresses() {
     let mut cluster = Cluster::new(2);
-    let (first, second) = (cluster.peer_url(0), cluster.peer_url(1));
+    let first = cluster.peer_url(0);
+    let second = cluster.peer_url(1);
     let both =
         |url: &str| format!("{url},{}", url.replace(":2380", ":3380").replace(":2390", ":3390"));
     let clients =
@@ -89,12 +90,15 @@ fn member_listens_on_and_advertises_several_addresses() {
     cluster.await_ready();
     cluster.put(1, "/a", "1");
     for url in clients.split(',') {
-        let read = cluster.client.get(&format!("{url}/v2/keys/a?quorum=true")).expect("answered");
+        let read = cluster
+            .client
+            .get(&format!("{url}/v2/keys/a?quorum=true"))
+            .expect("the server responds");
         assert_eq!(read.ok().at("/node/value"), "1");
     }
     for (member, url) in [(0, &first), (1, &second)] {
         for url in both(url).split(',') {
-            let peer = cluster.client.get(&format!("{url}/members")).expect("answered");
+            let peer = cluster.client.get(&format!("{url}/members")).expect("the server responds");
             assert_eq!(peer.status, 200, "{url} of member {member}");
         }
     }
@@ -103,7 +107,8 @@ fn member_listens_on_and_advertises_several_addresses() {
 /// Checks that a write at each member can be read at every other, with a quorum read.
 fn assert_reads_everywhere(cluster: &Cluster) {
     for writer in 0..cluster.size() {
-        let (key, value) = (format!("/from{writer}"), format!("value{writer}"));
+        let key = format!("/from{writer}");
+        let value = format!("value{writer}");
         let written = cluster.put(writer, &key, &value);
         for reader in (0..cluster.size()).filter(|reader| *reader != writer) {
             let read = cluster.get_quorum(reader, &key).ok();
@@ -115,14 +120,14 @@ fn assert_reads_everywhere(cluster: &Cluster) {
 
 fn cluster_id(cluster: &Cluster, member: usize) -> String {
     let response = cluster.get_local(member, "/");
-    response.header("X-Etcd-Cluster-ID").expect("keys say the cluster").to_owned()
+    response.header("X-Etcd-Cluster-ID").expect("the response has a cluster ID").to_owned()
 }
 
 /// The addresses and the token that replace those in the guide's commands. The IDs for them were
 /// recorded.
 struct GuideSetup {
     token: &'static str,
-    /// Peer and client URL of each.
+    /// The peer and client URL of each member.
     members: [(&'static str, &'static str); 3],
 }
 
@@ -140,7 +145,8 @@ impl GuideSetup {
             Some(local) => format!("{client},{local}"),
             None => client.to_owned(),
         };
-        let (name, list) = (format!("infra{number}"), self.list());
+        let name = format!("infra{number}");
+        let list = self.list();
         [
             ["-name", &name],
             ["-initial-advertise-peer-urls", peer],
@@ -177,9 +183,13 @@ fn run_guide(guide: &GuideSetup, local: Option<&str>, program: impl Fn(usize) ->
         assert_identity(&client, url, &expected);
     }
     let [(_, first), (_, second), (_, third)] = guide.members;
-    client.put(&format!("{first}/v2/keys/message"), "value=Hello world").expect("answered").ok();
+    client
+        .put(&format!("{first}/v2/keys/message"), "value=Hello world")
+        .expect("the server responds")
+        .ok();
     for url in [second, third] {
-        let read = client.get(&format!("{url}/v2/keys/message?quorum=true")).expect("answered");
+        let read =
+            client.get(&format!("{url}/v2/keys/message?quorum=true")).expect("the server responds");
         assert_eq!(read.ok().at("/node/value"), "Hello world");
     }
     for number in 0..3 {
@@ -202,7 +212,8 @@ fn assert_identity(client: &Client, url: &str, expected: &ClusterIds) {
     });
     let cluster = |response: &TestResponse| response.header("X-Etcd-Cluster-ID").map(str::to_owned);
     assert_eq!(cluster(&members).as_ref(), Some(&expected.cluster));
-    let keys = client.get(&format!("{url}/v2/keys/?quorum=true")).expect("answered").ok();
+    let keys =
+        client.get(&format!("{url}/v2/keys/?quorum=true")).expect("the server responds").ok();
     assert_eq!(cluster(&keys).as_ref(), Some(&expected.cluster));
     let list = members.at("/members");
     let mut found: Vec<(String, String)> = list

@@ -1,4 +1,4 @@
-//! The status page, as a browser shows it.
+//! Tests the status page as a browser renders it.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::support::cluster::Cluster;
 use crate::support::wait::{wait_for, wait_until};
 use crate::v3_users::v3_post;
 
-/// Asks like a browser, with the header for a name and a password if it has one.
+/// Requests a page like a browser, with `credentials` as the `Authorization` header.
 fn get_html(
     cluster: &Cluster,
     member: usize,
@@ -19,10 +19,13 @@ fn get_html(
 ) -> TestResponse {
     let mut headers = BTreeMap::from([("Accept".to_owned(), "text/html,*/*;q=0.8".to_owned())]);
     headers.extend(credentials.map(|basic| ("Authorization".to_owned(), basic.to_owned())));
-    cluster.client.request("GET", &cluster.url(member, path), &headers, None).expect("answered")
+    cluster
+        .client
+        .request("GET", &cluster.url(member, path), &headers, None)
+        .expect("the server responds")
 }
 
-/// Names that a browser would run, or show as something else, if they were no text.
+/// Names that a browser would execute or misrender if they were not escaped.
 const UNSAFE_NAMES: [&str; 3] =
     ["<script>document.body.remove()</script>", "a\"'><i>b</i>", "c&lt;\u{202e}é"];
 
@@ -39,7 +42,7 @@ fn status_page_escapes_names_and_reports_quorum_loss() {
         cluster.start_with(member, command);
     }
     cluster.await_ready();
-    let page = wait_for("all is well", || {
+    let page = wait_for("the cluster is healthy", || {
         let page = browser.open(&cluster.url(0, "/"));
         page.contains("<h1>The cluster is well</h1>").then_some(page)
     });
@@ -70,8 +73,12 @@ fn status_page_reaches_members_that_require_client_certificates() {
     let mut cluster = Cluster::new(3).with_tls();
     cluster.start_all();
     cluster.await_ready();
-    wait_until("all members answer", || {
-        let report = cluster.client.get(&cluster.url(0, "/quorate/status")).expect("answered").ok();
+    wait_until("all members respond", || {
+        let report = cluster
+            .client
+            .get(&cluster.url(0, "/quorate/status"))
+            .expect("the server responds")
+            .ok();
         report.at("/report/well") == true
     });
     assert!(get_html(&cluster, 0, "/", None).ok().body.contains("<!DOCTYPE html>"));
@@ -86,7 +93,10 @@ fn status_page_can_be_disabled_and_requires_root_with_v3_auth() {
         cluster.await_ready();
         assert_eq!(get_html(&cluster, 0, "/", None).status, status);
         assert_eq!(get_html(&cluster, 0, "/quorate/status", None).status, status);
-        assert_eq!(cluster.client.get(&cluster.url(0, "/")).expect("answered").status, 404);
+        assert_eq!(
+            cluster.client.get(&cluster.url(0, "/")).expect("the server responds").status,
+            404
+        );
         if status == 404 {
             continue;
         }
@@ -104,7 +114,7 @@ fn status_page_can_be_disabled_and_requires_root_with_v3_auth() {
             let refused = get_html(&cluster, 0, path, None);
             assert_eq!(refused.status, 401);
             assert!(refused.header("WWW-Authenticate").is_some(), "a browser asks for a password");
-            // Of ann:pw, root:no and root:pw.
+            // The credentials are ann:pw, root:no and root:pw.
             for (basic, status) in [("YW5uOnB3", 401), ("cm9vdDpubw==", 401), ("cm9vdDpwdw==", 200)]
             {
                 let response = get_html(&cluster, 0, path, Some(&format!("Basic {basic}")));

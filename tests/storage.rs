@@ -1,4 +1,4 @@
-//! Where a member keeps its data, how much it keeps, and what happens if nobody takes its log
+//! Tests where a member stores its data, how much it retains, and that it survives failing log
 //! output.
 
 use std::fs::{self, File};
@@ -29,7 +29,7 @@ fn start(cluster: &mut Cluster, member: usize, wal_dir: Option<&Path>) {
     cluster.start_with(member, command);
 }
 
-/// Checks that a start is refused with these words. Returns all of its output.
+/// Checks that a start is refused with `message`. Returns its whole output.
 fn start_refused(
     cluster: &mut Cluster,
     member: usize,
@@ -53,8 +53,8 @@ fn assert_starts_with(cluster: &mut Cluster, wal_dir: Option<&Path>, value: &str
 }
 
 fn move_log(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a directory is made");
-    for entry in fs::read_dir(from).expect("it is there") {
+    fs::create_dir_all(to).expect("a directory is created");
+    for entry in fs::read_dir(from).expect("it exists") {
         let entry = entry.expect("an entry");
         fs::rename(entry.path(), to.join(entry.file_name())).expect("a file is moved");
     }
@@ -64,7 +64,8 @@ fn move_log(from: &Path, to: &Path) {
 #[ignore = "slow: runs in the gate"]
 fn wal_dir_can_be_separate_and_moved() {
     let mut cluster = Cluster::new(2).with_initial(&[0]);
-    let (separate, other) = (cluster.dir().join("log"), cluster.dir().join("other"));
+    let separate = cluster.dir().join("log");
+    let other = cluster.dir().join("other");
     let default = cluster.data_dir(0).join("quorate/wal");
     start(&mut cluster, 0, Some(&separate));
     cluster.await_ready();
@@ -129,7 +130,7 @@ fn run(args: &[&str], paths: &[(&str, &Path)]) -> Output {
         command.arg(flag).arg(path);
     }
     isolate(&mut command);
-    command.output().expect("the program can be started")
+    command.output().expect("the command runs")
 }
 
 fn assert_success(output: &Output) {
@@ -142,9 +143,10 @@ fn etcd_fixture() -> PathBuf {
 
 /// The recorded data of a member of etcd, with its log in a separate directory.
 fn etcd_with_wal_dir(dir: &Path) -> (PathBuf, PathBuf) {
-    let (data, log) = (dir.join("etcd"), dir.join("etcd-wal"));
-    fs::create_dir_all(data.join("member/snap")).expect("a directory is made");
-    fs::create_dir_all(&log).expect("a directory is made");
+    let data = dir.join("etcd");
+    let log = dir.join("etcd-wal");
+    fs::create_dir_all(data.join("member/snap")).expect("a directory is created");
+    fs::create_dir_all(&log).expect("a directory is created");
     for entry in walk(&etcd_fixture()) {
         if entry.extension().is_some_and(|extension| extension == "wal") {
             fs::copy(&entry, log.join(entry.file_name().expect("a name"))).expect("it is copied");
@@ -154,7 +156,8 @@ fn etcd_with_wal_dir(dir: &Path) -> (PathBuf, PathBuf) {
 }
 
 fn walk(dir: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(dir).expect("it is there").map(|entry| entry.expect("one").path());
+    let entries =
+        fs::read_dir(dir).expect("it exists").map(|entry| entry.expect("a directory entry").path());
     entries.flat_map(|path| if path.is_dir() { walk(&path) } else { vec![path] }).collect()
 }
 
@@ -162,7 +165,8 @@ fn walk(dir: &Path) -> Vec<PathBuf> {
 fn import_reads_and_writes_separate_wal_dirs() {
     let mut cluster = Cluster::new(1);
     let (from, from_log) = etcd_with_wal_dir(cluster.dir());
-    let (to, log) = (cluster.data_dir(0), cluster.dir().join("log"));
+    let to = cluster.data_dir(0);
+    let log = cluster.dir().join("log");
     let without = run(&["import"], &[("-from", &from), ("-data-dir", &to)]);
     assert!(String::from_utf8_lossy(&without.stderr).contains("-from-wal-dir"), "{without:?}");
     let paths: [(&str, &Path); 4] =
@@ -176,7 +180,7 @@ fn import_reads_and_writes_separate_wal_dirs() {
     assert_eq!(cluster.get_quorum(0, "/count").at("/node/value"), "12");
 }
 
-/// An existing data directory stays what it is: a symbolic link, or a volume with `lost+found`.
+/// The data directory must remain a symbolic link, or a volume with `lost+found`.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn import_and_restore_accept_a_symlinked_or_mounted_data_dir() {
@@ -187,10 +191,10 @@ fn import_and_restore_accept_a_symlinked_or_mounted_data_dir() {
     let mut cluster = Cluster::new(1);
     let (from, from_log) = etcd_with_wal_dir(cluster.dir());
     let volume = cluster.dir().join("volume");
-    fs::create_dir(&volume).expect("a directory is made");
+    fs::create_dir(&volume).expect("a directory is created");
     let mounted = Command::new("mount").args(["-t", "tmpfs", "none"]).arg(&volume).status();
     assert!(mounted.is_ok_and(|status| status.success()));
-    fs::create_dir(volume.join("lost+found")).expect("a directory is made");
+    fs::create_dir(volume.join("lost+found")).expect("a directory is created");
     let link = cluster.data_dir(0);
     symlink(&volume, &link).expect("a link is made");
 
@@ -209,7 +213,9 @@ fn import_and_restore_accept_a_symlinked_or_mounted_data_dir() {
     let occupied = import(&volume);
     assert!(String::from_utf8_lossy(&occupied.stderr).contains("is not empty"), "{occupied:?}");
 
-    for entry in fs::read_dir(&volume).expect("it is there").map(|entry| entry.expect("one").path())
+    for entry in fs::read_dir(&volume)
+        .expect("it exists")
+        .map(|entry| entry.expect("a directory entry").path())
     {
         match entry.is_dir() {
             true if entry.ends_with("lost+found") => {}
@@ -217,7 +223,8 @@ fn import_and_restore_accept_a_symlinked_or_mounted_data_dir() {
             false => fs::remove_file(entry).expect("it is removed"),
         }
     }
-    let (list, peer) = (cluster.initial_cluster(), cluster.peer_url(0));
+    let list = cluster.initial_cluster();
+    let peer = cluster.peer_url(0);
     let member = ["-initial-cluster", &list, "-initial-advertise-peer-urls", &peer];
     let args = [&["restore", "-name", "infra0"], &member[..]].concat();
     assert_success(&run(&args, &[("-from", &file), ("-data-dir", &volume)]));
@@ -231,7 +238,10 @@ fn form(len: usize) -> String {
 }
 
 fn write(cluster: &Cluster, key: &str, len: usize) -> TestResponse {
-    cluster.client.put(&cluster.url(0, &format!("/v2/keys{key}")), &form(len)).expect("an answer")
+    cluster
+        .client
+        .put(&cluster.url(0, &format!("/v2/keys{key}")), &form(len))
+        .expect("the server responds")
 }
 
 #[test]
@@ -246,7 +256,9 @@ fn full_v2_store_refuses_growth_and_recovers_after_deletes() {
     let refused = write(&cluster, "/more", 100_000);
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("no space, the store has reached"), "{refused:?}");
-    wait_until("the log says so", || cluster.process(0).log().contains("and the limit is 1000000"));
+    wait_until("the log reports it", || {
+        cluster.process(0).log().contains("and the limit is 1000000")
+    });
     assert_eq!(cluster.get_quorum(0, "/0").status, 200);
     assert_eq!(write(&cluster, "/0", 100_000).status, 200, "it is no larger than before");
 
@@ -257,10 +269,10 @@ fn full_v2_store_refuses_growth_and_recovers_after_deletes() {
     assert_eq!(write(&cluster, "/more", 100_000).status, 500);
     for key in 0..2 {
         let url = cluster.url(0, &format!("/v2/keys/{key}"));
-        assert_eq!(cluster.client.delete(&url).expect("an answer").status, 200);
+        assert_eq!(cluster.client.delete(&url).expect("the server responds").status, 200);
     }
     assert_eq!(write(&cluster, "/more", 100_000).status, 201);
-    wait_until("the log says so", || cluster.process(0).log().contains("has room again"));
+    wait_until("the log reports it", || cluster.process(0).log().contains("has room again"));
 }
 
 /// This happens if a terminal is closed, the disk for the log output is full, or the journal is
@@ -273,10 +285,13 @@ fn member_keeps_running_when_log_output_fails() {
         let mut command = cluster.command(0);
         command.args(["-initial-cluster", &cluster.initial_cluster(), "-debug"]);
         command.stdin(Stdio::null()).stdout(full()).stderr(full());
-        command.spawn().expect("the program can be started")
+        command.spawn().expect("the command runs")
     };
     wait_until("it serves", || {
-        assert!(process.try_wait().expect("it can be asked").is_none(), "it has ended");
+        assert!(
+            process.try_wait().expect("the process can be polled").is_none(),
+            "the process exited"
+        );
         let url = cluster.url(0, "/v2/keys/a");
         cluster.client.put(&url, "value=1").is_ok_and(|response| response.status < 300)
     });
@@ -286,10 +301,13 @@ fn member_keeps_running_when_log_output_fails() {
     // The reader of the output goes away.
     let mut command = cluster.command(0);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut process = command.spawn().expect("the program can be started");
+    let mut process = command.spawn().expect("the command runs");
     drop((process.stdout.take(), process.stderr.take()));
     wait_until("it serves", || {
-        assert!(process.try_wait().expect("it can be asked").is_none(), "it has ended");
+        assert!(
+            process.try_wait().expect("the process can be polled").is_none(),
+            "the process exited"
+        );
         let url = cluster.url(0, "/v2/keys/a");
         cluster.client.put(&url, "value=1").is_ok_and(|response| response.status < 300)
     });
@@ -299,13 +317,9 @@ fn member_keeps_running_when_log_output_fails() {
     let version_status = |out: Stdio| {
         let mut command = Command::new(QUORATE);
         command.arg("-version").stdout(out).stderr(full());
-        command.status().expect("the program can be started").code()
+        command.status().expect("the command runs").code()
     };
-    assert_eq!(
-        version_status(full().into()),
-        Some(1),
-        "it was asked for words, and there are none"
-    );
+    assert_eq!(version_status(full().into()), Some(1), "-version fails if it cannot print");
     cluster.start(0);
     cluster.await_ready();
 }
@@ -333,7 +347,7 @@ fn signals_do_not_fail_wal_preallocation() {
         .spawn()
         .expect("there is a shell");
     for _ in 0..100 {
-        let response = cluster.client.put(&url, &form(1 << 20)).expect("an answer");
+        let response = cluster.client.put(&url, &form(1 << 20)).expect("the server responds");
         assert!(response.status < 300, "{response:?}");
     }
     signals.kill().expect("it can be killed");

@@ -1,4 +1,4 @@
-//! Members whose data directories were swapped.
+//! Tests members whose data directories were swapped.
 
 use std::fs;
 
@@ -21,16 +21,17 @@ fn swap_dirs(cluster: &Cluster) {
     }
 }
 
-/// Otherwise each would take part as the other one, at the wrong address.
+/// Otherwise each member would take the other's identity, at the wrong address.
 #[test]
 fn swapped_directories_are_refused_by_name() {
     let mut cluster = Cluster::started(3);
-    wait_until("all know all by name", || {
+    wait_until("all members have published their names", || {
         (0..3).all(|via| list_members(&cluster, via).iter().all(|member| member["name"] != ""))
     });
     for member in 0..3 {
         cluster.put(member, &format!("/kept{member}"), "yes");
     }
+    cluster.await_converged("/");
     let ids: Vec<String> = (0..3).map(|member| id_of(&cluster, 0, member)).collect();
     assert_eq!(cluster.terminate(1).code(), Some(0));
     cluster.kill(2);
@@ -42,8 +43,11 @@ fn swapped_directories_are_refused_by_name() {
     for [member, other] in SWAPPED {
         let status = cluster.process(member).wait().code();
         let exit = ProcessExit { status, output: cluster.process(member).log() };
-        let (dir, own_id, other_id) = (cluster.data_dir(member), &ids[member], &ids[other]);
-        let (member_name, other_name) = (name(member), name(other));
+        let dir = cluster.data_dir(member);
+        let own_id = &ids[member];
+        let other_id = &ids[other];
+        let member_name = name(member);
+        let other_name = name(other);
         exit.assert_refused(
             1,
             &format!(

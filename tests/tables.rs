@@ -1,4 +1,4 @@
-//! Tables of the documentation that describe the code: generated from it, or covered by tests.
+//! Checks the documentation's tables, which are generated from the code or name their tests.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -80,7 +80,7 @@ fn differences_from_etcd_have_tests() {
 fn assert_covered(page: &str, columns: &[&str], rows: &str) {
     let tests = defined_tests();
     let head =
-        format!("| {} | held by |\n|{}", columns.join(" | "), "---|".repeat(columns.len() + 1));
+        format!("| {} | covered by |\n|{}", columns.join(" | "), "---|".repeat(columns.len() + 1));
     let mut text = String::new();
     for (row, by) in parse_coverage(rows) {
         assert_tests_exist(row, by, &tests);
@@ -108,7 +108,7 @@ fn troubleshooting_messages_exist_in_the_source() {
     }
 }
 
-/// Adds all sources below a directory. Texts that continue in the next line are joined.
+/// Appends all source files under `dir`, joining string literals that continue on the next line.
 fn read_sources(dir: &Path, sources: &mut String) {
     for entry in fs::read_dir(dir).expect("a directory can be listed") {
         let path = entry.expect("a directory can be listed").path();
@@ -118,7 +118,9 @@ fn read_sources(dir: &Path, sources: &mut String) {
             let text = fs::read_to_string(path).expect("a source is text");
             let mut parts = text.split("\\\n");
             sources.push_str(parts.next().unwrap_or_default());
-            parts.for_each(|part| sources.push_str(part.trim_start()));
+            for part in parts {
+                sources.push_str(part.trim_start());
+            }
         }
     }
 }

@@ -1,5 +1,5 @@
-//! TLS on both ports: clusters that use it, which certificates they accept, and what they report
-//! about the others.
+//! Tests TLS on the client and peer ports: which certificates are accepted, and how rejections are
+//! logged.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,15 +15,15 @@ use crate::support::{QUORATE, SkipReason, etcd, report_skipped};
 
 const SIZE: usize = 3;
 
-/// A cluster whose clients and members show certificates of an authority. Member `n` shows
-/// `infraN.pem`, clients `client.pem`.
+/// A cluster whose clients and members present certificates from one CA. Member `N` presents
+/// `infraN.pem`, and clients present `client.pem`.
 struct TlsCluster {
     cluster: Cluster,
     ca: TestCa,
 }
 
 impl TlsCluster {
-    /// A cluster of which nothing is started yet.
+    /// Creates the certificates, but starts no member.
     fn new(size: usize) -> Self {
         let ca = TestCa::new("members and clients");
         let cert = ca.issue(&["client"]);
@@ -38,7 +38,7 @@ impl TlsCluster {
         tls
     }
 
-    /// A certificate that any of the members may show.
+    /// Issues a certificate that is valid for any of the members.
     fn certificate(&self) -> IssuedCert {
         self.ca.issue(&[self.cluster.host()])
     }
@@ -75,7 +75,7 @@ impl TlsCluster {
     fn await_log(&mut self, member: usize, message: &str) {
         let process = self.cluster.process(member);
         wait_until(&format!("member {member} says {message:?}"), || {
-            assert!(process.is_running(), "member {member} ended");
+            assert!(process.is_running(), "member {member} exited");
             process.log().contains(message)
         });
     }
@@ -112,7 +112,7 @@ fn client_certificate_authenticates_its_common_name() {
         let headers = auth.into_iter().collect();
         let body = (!body.is_empty()).then_some(body);
         let response = cluster.client.request(method, &cluster.url(0, path), &headers, body);
-        response.expect("answered").status
+        response.expect("the server responds").status
     };
     wait_until("the version of the cluster is decided", || {
         send("PUT", "/v2/auth/users/root", None, r#"{"user":"root","password":"pw"}"#) == 201
@@ -129,7 +129,7 @@ fn client_certificate_authenticates_its_common_name() {
     assert_eq!(
         send("GET", "/v2/keys/own", Some("Basic cm9vdDpubw=="), ""),
         401,
-        "it says something"
+        "wrong credentials override the certificate"
     );
     assert_eq!(send("GET", "/v2/auth/users", None, ""), 401, "it is not root");
     assert_eq!(send("PUT", "/v2/keys/other", Some(root), ""), 201);
@@ -170,7 +170,7 @@ fn curl_is_accepted_only_with_a_client_certificate() {
     tls.await_log(0, "it sent a plain HTTP request to a port with TLS");
 }
 
-/// Two members. The second one shows the certificate `shown` instead of its own.
+/// Starts two members. The second presents the certificate from `issue` instead of a valid one.
 fn start_with_bad_cert(issue: impl FnOnce(&TlsCluster) -> IssuedCert) -> TlsCluster {
     let mut tls = TlsCluster::new(2);
     let cert = issue(&tls);
@@ -213,7 +213,7 @@ fn missing_peer_certificate_is_logged_by_both_peers() {
     let mut tls = TlsCluster::new(2);
     let command = tls.command(0);
     tls.cluster.start_with(0, command);
-    // This member has no certificate and listens without TLS, but trusts the right authority.
+    // This member has no certificate and listens without TLS, but trusts the right CA.
     let mut command = tls.cluster.command(1);
     command.arg("-peer-trusted-ca-file").arg(tls.cluster.dir().join("ca.pem"));
     command.args(["-listen-peer-urls", &tls.cluster.peer_url(1).replace("https", "http")]);
@@ -245,7 +245,10 @@ fn certificates_are_replaced_under_load_without_a_failed_request() {
                 scope.spawn(move || {
                     let mut done = 0;
                     while !stop.load(Ordering::Relaxed) {
-                        client.put(url, &format!("value={done}")).expect("an answer").ok();
+                        client
+                            .put(url, &format!("value={done}"))
+                            .expect("the server responds")
+                            .ok();
                         done += 1;
                     }
                     done
@@ -261,12 +264,12 @@ fn certificates_are_replaced_under_load_without_a_failed_request() {
                 |tls: &mut TlsCluster| tls.cluster.process(member).log().matches(reloaded).count();
             let before = reloads(&mut tls);
             tls.cluster.process(member).signal(Signal::HUP);
-            wait_until("SIGHUP is heeded", || reloads(&mut tls) > before);
+            wait_until("SIGHUP reloads the files", || reloads(&mut tls) > before);
         }
         stop.store(true, Ordering::Relaxed);
         let done: Vec<i32> =
             load.into_iter().map(|load| load.join().expect("no failure")).collect();
-        assert!(done.iter().all(|done| *done > 0), "nothing was asked: {done:?}");
+        assert!(done.iter().all(|done| *done > 0), "a client sent no request: {done:?}");
     });
 }
 
@@ -274,7 +277,8 @@ fn certificates_are_replaced_under_load_without_a_failed_request() {
 #[test]
 fn client_is_refused_once_the_crl_lists_its_certificate() {
     let mut tls = TlsCluster::new(1);
-    let (crl, cert) = (tls.cluster.dir().join("crl.pem"), tls.ca.issue(&["client"]));
+    let crl = tls.cluster.dir().join("crl.pem");
+    let cert = tls.ca.issue(&["client"]);
     replace_file(&crl, &tls.ca.crl(&[]));
     let mut command = tls.command(0);
     command.env("ETCD_CLIENT_CRL_FILE", &crl);
@@ -282,7 +286,7 @@ fn client_is_refused_once_the_crl_lists_its_certificate() {
     tls.cluster.await_ready();
     let version = tls.cluster.url(0, "/version");
     let client = Client::with_tls(&tls.ca, Some(&cert));
-    assert_eq!(client.get(&version).expect("an answer").status, 200);
+    assert_eq!(client.get(&version).expect("the server responds").status, 200);
 
     replace_file(&crl, &tls.ca.crl(&[&cert]));
     // The first failure may be the existing connection, which is cut. The next one is refused.
@@ -291,7 +295,7 @@ fn client_is_refused_once_the_crl_lists_its_certificate() {
         client.get(&version).is_err()
             && process.log().contains("its certificate was refused here: it was revoked")
     });
-    assert_eq!(tls.cluster.client.get(&version).expect("an answer").status, 200);
+    assert_eq!(tls.cluster.client.get(&version).expect("the server responds").status, 200);
 }
 
 #[test]
@@ -354,7 +358,9 @@ fn incomplete_tls_flags_are_refused_before_creating_files() {
         "cannot listen on TLS for https://127.0.0.1:0: KeyFile and CertFile are not presented",
     );
     let file = |name: &str| dir.path().join(name).to_string_lossy().into_owned();
-    let (certificate, key, absent) = (file("one.pem"), file("one.key"), file("absent"));
+    let certificate = file("one.pem");
+    let key = file("one.key");
+    let absent = file("absent");
     refused(
         &["-cert-file", &certificate],
         "error verifying flags, -cert-file and -key-file must be set together",

@@ -1,5 +1,5 @@
-//! The command lines that were recorded with etcd. Each has the same outcome here, or differs for a
-//! reason in `docs/generated/start-ups.md`, or waits for a feature.
+//! Replays the command lines that were recorded with etcd. Each has the same outcome here, differs
+//! for a reason in `docs/generated/start-ups.md`, or awaits a feature.
 
 use std::fmt::Write as _;
 use std::process::Command;
@@ -38,12 +38,12 @@ const ELSEWHERE: &[(&str, &str, Option<&str>)] = &[
     (
         "guide: cluster ID mismatch, newcomer infra3 (default token, ran 7s)",
         "member_with_a_different_initial_cluster_is_refused",
-        Some("as the guide says, it exits with status 1 and both IDs; etcd logs for ever"),
+        Some("as the guide says, it exits with status 1 and both IDs; etcd logs forever"),
     ),
     (
         "cluster ID mismatch, same token so infra0/infra1 IDs equal",
         "member_with_a_different_initial_cluster_is_refused",
-        Some("as the guide says, it exits with status 1 and both IDs; etcd logs for ever"),
+        Some("as the guide says, it exits with status 1 and both IDs; etcd logs forever"),
     ),
     (
         "wiped member restarts with state new: already bootstrapped",
@@ -85,7 +85,7 @@ const ELSEWHERE: &[(&str, &str, Option<&str>)] = &[
     (
         "existing, local name missing",
         "join_is_refused_when_the_member_list_differs",
-        Some("the words are the guide's"),
+        Some("the wording is the guide's"),
     ),
     (
         "wiped member restarts with state existing (rejoins with its old ID)",
@@ -118,7 +118,7 @@ const ELSEWHERE: &[(&str, &str, Option<&str>)] = &[
     (
         "second process on the data dir of a running member",
         "data_dir_locked_by_another_process_is_refused",
-        Some("the data directory itself is locked, and the message names it and the way out"),
+        Some("the data directory itself is locked, and the message names it and the remedy"),
     ),
     ("port in use", "start_is_refused_when_a_port_is_in_use", None),
     ("guide: proxy on with SRV", "guide_dns_commands_form_a_cluster_with_dnsmasq", None),
@@ -143,14 +143,14 @@ type ReasonPredicate = fn(&BootstrapScenario, &StartOutcome) -> bool;
 /// scenarios come first.
 const REASONS: &[(&str, ReasonPredicate)] = &[
     (
-        "the guide's command reaches the guide's error: the list is judged before any certificate \
-         is looked for",
+        "the guide's command reaches the guide's error: the list is validated before any \
+         certificate is looked for",
         |s, _| s.title.contains("with https listen-peer-urls"),
     ),
     ("the default list follows -initial-advertise-peer-urls, as in etcd 3.4", |s, _| {
         s.title == "-name and -initial-advertise-peer-urls without -initial-cluster"
     }),
-    ("a member without a name cannot be told from one that never started", |s, _| {
+    ("a member without a name cannot be distinguished from one that never started", |s, _| {
         s.title == "empty -name"
     }),
     ("the port is above 65535, and the message says so", |s, _| s.title.contains(":99999")),
@@ -158,12 +158,11 @@ const REASONS: &[(&str, ReasonPredicate)] = &[
         s.title.contains("listen") && s.title.contains("nohost.invalid")
     }),
     ("the addresses of 0.4 may be names too", |s, _| s.title.ends_with("addr with hostname")),
+    ("an explicit listen URL overrides one derived from an advertised address", |s, _| {
+        s.title == "-peer-addr and -listen-peer-urls (different pairs)"
+    }),
     (
-        "what is listened on because of an advertised address yields to an explicit listener",
-        |s, _| s.title == "-peer-addr and -listen-peer-urls (different pairs)",
-    ),
-    (
-        "the conflict that is told is the one of the guide's table, between the two flags that \
+        "the reported conflict is the one in the guide's table, between the two flags that \
          were given",
         |s, _| s.title == "ETCD_PEER_ADDR env with the new flag on the command line",
     ),
@@ -180,20 +179,20 @@ const REASONS: &[(&str, ReasonPredicate)] = &[
             seven || !explicit("-initial-advertise-peer-urls") && !explicit("-initial-cluster")
         },
     ),
-    ("equal texts are equal, whether the name resolves or not, as in etcd 3.4", |s, ours| {
+    ("identical URLs match, whether the name resolves or not, as in etcd 3.4", |s, ours| {
         matches!(ours, StartOutcome::Running(_)) && s.title.contains("nohost.invalid")
     }),
-    ("the words are the guide's", |_, ours| {
+    ("the wording is the guide's", |_, ours| {
         exits_with(ours, " not listed in the initial cluster config")
     }),
-    ("the words are the guide's; the hints show both sides and the difference", |_, ours| {
+    ("the wording is the guide's; the hints show both sides and the difference", |_, ours| {
         exits_with(
             ours,
             " has different advertised URLs in the cluster and advertised peer URLs list",
         )
     }),
-    ("the same URL twice is told as such", |_, ours| exits_with(ours, " has duplicate url")),
-    ("as the guide says, the records of TLS count alone where there are some", |s, _| {
+    ("a duplicate URL is reported as such", |_, ours| exits_with(ours, " has duplicate url")),
+    ("as the guide says, only the TLS records are used if there are any", |s, _| {
         s.title.starts_with("both")
     }),
     (
@@ -305,7 +304,7 @@ fn start(scenario: &BootstrapScenario, dns: &MockDnsServer) -> StartOutcome {
             StartOutcome::of(&ProcessExit { status, output: process.log() })
         })
     };
-    wait_for("it ends, or decides who it is", || {
+    wait_for("the process exits or logs its IDs", || {
         try_exit(&mut process)
             .or_else(|| Some(StartOutcome::Running(Some(parse_ids(process.log().lines())?))))
     })
@@ -326,7 +325,8 @@ fn recorded_zones() -> MockDnsServer {
         });
         hosts.map(|host| -> &'static str { host.leak() })
     };
-    let (plain, ssl) = ("_etcd-server", "_etcd-server-ssl");
+    let plain = "_etcd-server";
+    let ssl = "_etcd-server-ssl";
     let [example, both, sslonly, part, one] =
         ["example.com", "both.test", "sslonly.test", "part.test", "one.test"].map(hosts);
     zone("example.com", plain, &example, 21380);
@@ -382,7 +382,7 @@ fn render(all: &[(&BootstrapScenario, &Coverage)]) -> String {
     text
 }
 
-/// A table cell. Leaves out the system's own words on why a name cannot be resolved.
+/// Formats a table cell, without the system-specific reason why a name does not resolve.
 fn cell(text: impl AsRef<str>) -> String {
     let text = text.as_ref().replace('|', "\\|");
     match text.split_once("cannot resolve nohost.invalid: ") {

@@ -1,6 +1,6 @@
-//! A rolling upgrade from an earlier release, while clients write.
+//! Tests rolling upgrades from an earlier release while clients write.
 //!
-//! `QUORATE_EARLIER` is the path of that release's program. Without it, the tests are left out.
+//! `QUORATE_EARLIER` is the path of that release's binary. Without it, the tests are skipped.
 
 use std::path::{Path, PathBuf};
 
@@ -19,37 +19,39 @@ const LAG_BYTES: u64 = 48_000_000;
 pub(crate) fn previous_binary(test: &str) -> Option<PathBuf> {
     let earlier = std::env::var_os("QUORATE_EARLIER").map(PathBuf::from);
     if earlier.is_none() {
-        report_skipped(test, "QUORATE_EARLIER does not name the program of an earlier release");
+        report_skipped(test, "QUORATE_EARLIER does not name the binary of an earlier release");
     }
     earlier
 }
 
-fn start(cluster: &mut Cluster, member: usize, program: &Path) {
-    let mut command = cluster.command_for(program, member);
+fn start(cluster: &mut Cluster, member: usize, executable: &Path) {
+    let mut command = cluster.command_for(executable, member);
     command.args(["-initial-cluster", &cluster.initial_cluster()]);
     cluster.start_with(member, command);
 }
 
-fn started(size: usize, program: &Path) -> Cluster {
+fn started(size: usize, executable: &Path) -> Cluster {
     // So that snapshots of the earlier release are read too.
     let mut cluster = Cluster::new(size).with_flags(&["-snapshot-count", "100"]);
-    (0..size).for_each(|member| start(&mut cluster, member, program));
+    for member in 0..size {
+        start(&mut cluster, member, executable);
+    }
     cluster.await_ready();
     cluster
 }
 
-/// Restarts a member with another program, and waits until it takes part.
-fn replace(cluster: &mut Cluster, member: usize, program: &Path) {
+/// Restarts a member with another binary, and waits until it serves requests.
+fn replace(cluster: &mut Cluster, member: usize, executable: &Path) {
     assert_eq!(cluster.terminate(member).code(), Some(0));
-    start(cluster, member, program);
+    start(cluster, member, executable);
     cluster.await_member(member);
 }
 
-/// Restarts a follower with a program, after so many writes that it needs a snapshot.
-fn replace_after_lag(cluster: &mut Cluster, member: usize, program: &Path, data: &mut Dataset) {
+/// Restarts a follower with another binary, after so many writes that it needs a snapshot.
+fn replace_after_lag(cluster: &mut Cluster, member: usize, executable: &Path, data: &mut Dataset) {
     assert_eq!(cluster.terminate(member).code(), Some(0));
     data.write_all(&cluster.url(cluster.leader(), ""));
-    start(cluster, member, program);
+    start(cluster, member, executable);
     cluster.await_member(member);
     wait_until("the member installs a snapshot", || cluster.installed_snapshots(member) > 0);
 }
@@ -60,7 +62,7 @@ fn has_v3(cluster: &Cluster) -> bool {
     response.expect("the member responds").status != 404
 }
 
-/// Whether a member takes a write of the v3 API.
+/// Whether a member accepts a v3 write.
 fn accepts_v3(cluster: &Cluster, member: usize) -> bool {
     // The key is `k`, and the value `v`.
     let put = r#"{"key":"aw==","value":"dg=="}"#;
@@ -79,7 +81,7 @@ fn rolling_upgrade_from_an_earlier_release_loses_no_writes() {
     let writer = BackgroundWriter::start(&cluster.client_urls());
     cluster.put(0, "/before", "yes");
     for member in MEMBERS {
-        // Until the last member was replaced, there is a way back.
+        // A rollback is possible until the last member is upgraded.
         replace(&mut cluster, member, current);
         if member < 2 {
             assert!(
@@ -153,7 +155,7 @@ fn data_dir_and_backup_of_an_earlier_release_load_completely() {
         (data, dataset::hash(&url, 0))
     });
     let file = cluster.dir().join("backup");
-    let output = backup_command(&earlier, &url, &file).output().expect("it can be started");
+    let output = backup_command(&earlier, &url, &file).output().expect("the command runs");
     assert!(output.status.success(), "{output:?}");
 
     replace(&mut cluster, 0, &binary());

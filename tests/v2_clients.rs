@@ -1,4 +1,4 @@
-//! Common clients of etcd: its command-line client, and the library for Python.
+//! Tests common v2 clients: `etcdctl` and python-etcd.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -79,21 +79,24 @@ const SESSION: &[&str] = &[
 ];
 
 fn etcdctl(program: &Path, cluster: &Cluster) -> Command {
-    // Without a limit, it would wait for ever for an event that does not come.
+    // Without a timeout, etcdctl would wait forever for a missing event.
     let mut command = Command::new("timeout");
     command.arg("30").arg(program);
     isolate(&mut command);
     command.env("ETCDCTL_API", "2").args(["--endpoints", &cluster.url(0, "")]);
+    // A busy machine may exceed the default timeouts.
+    command.args(["--timeout", "20s", "--total-timeout", "25s"]);
     command
 }
 
 /// The output and exit status of a command, without the values that only this server has.
 fn outcome(program: &Path, cluster: &Cluster, line: &str) -> String {
     let mut command = etcdctl(program, cluster);
-    let output = command.args(line.split(' ')).stdin(Stdio::null()).output().expect("it runs");
+    let output =
+        command.args(line.split(' ')).stdin(Stdio::null()).output().expect("the command runs");
     let outputs =
         [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered");
+    let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("the server responds");
     let id = members.at("/members/0/id").as_str().expect("an ID").to_owned();
     let masked = outputs.map(|text| {
         let text =
@@ -106,7 +109,8 @@ fn outcome(program: &Path, cluster: &Cluster, line: &str) -> String {
 fn await_version(cluster: &mut Cluster) {
     cluster.await_ready();
     wait_until("the version of the cluster is decided", || {
-        let response = cluster.client.get(&cluster.url(0, "/version")).expect("answered");
+        let response =
+            cluster.client.get(&cluster.url(0, "/version")).expect("the server responds");
         !response.body.contains("not_decided")
     });
 }
@@ -145,12 +149,12 @@ fn etcdctl_exec_watch_runs_a_command_for_each_event() {
     let log = cluster.dir().join("exec-watch");
     let mut watcher = Process::start(command, &log);
     let has_line = |watcher: &Process, line: &str| watcher.log().lines().any(|other| other == line);
-    wait_until("what has happened is seen", || {
+    wait_until("past events are delivered", || {
         assert!(watcher.is_running(), "{}", watcher.log());
         has_line(&watcher, "set /watched/a 1") && has_line(&watcher, "set /watched/b 2")
     });
     // New events are seen sooner or later: etcdctl starts a new watch after each event.
-    wait_for("what happens is seen", || {
+    wait_for("new events are delivered", || {
         cluster.put(2, "/watched/c", "3");
         has_line(&watcher, "set /watched/c 3").then_some(())
     });
@@ -170,7 +174,8 @@ fn python_etcd_client_works() {
     let url = cluster.url(0, "");
     let (host, port) =
         url.trim_start_matches("http://").split_once(':').expect("a host and a port");
-    let output = Command::new(PYTHON).args([script, host, port]).output().expect("it runs");
+    let output =
+        Command::new(PYTHON).args([script, host, port]).output().expect("the command runs");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stderr}");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "all of it holds\n");

@@ -1,4 +1,4 @@
-//! Random requests get the same answers here as from a real etcd 3.4.
+//! Tests that random v2 requests get the same responses from Quorate as from etcd 3.4.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -56,7 +56,7 @@ fn index() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Times to live are longer than a soak: the exact time of an expiry does not depend on requests.
+/// Generates TTLs that outlast a soak, because the moment of an expiry is not deterministic.
 fn ttl() -> impl Strategy<Value = String> {
     select(vec!["90000", "500000", "", "-1", "x", "1e3"]).prop_map(str::to_owned)
 }
@@ -142,7 +142,8 @@ fn other_request() -> impl Strategy<Value = V2Request> {
     ]);
     let method = select(vec!["GET", "HEAD", "OPTIONS", "PATCH", "GET"]);
     (method, path).prop_map(|(method, path)| {
-        let (query, form) = (Vec::new(), Vec::new());
+        let query = Vec::new();
+        let form = Vec::new();
         V2Request { method, path: path.to_owned(), query, form, content_type: "" }
     })
 }
@@ -179,7 +180,10 @@ impl ServerPair {
         let [theirs, ours] = self.clusters.each_ref().map(index_of);
         if theirs != ours {
             let sequences = self.sequences;
-            *self = Self { requests: self.requests, ..Self::start().expect("it is installed") };
+            *self = Self {
+                requests: self.requests,
+                ..Self::start().expect("the software is installed")
+            };
             self.sequences = sequences;
         }
         self.sequences += 1;
@@ -223,7 +227,9 @@ impl ServerPair {
     fn watch(&self, request: &V2Request) -> Result<(), String> {
         let watches = self.clusters.each_ref().map(|cluster| {
             let url = cluster.url(0, &request.target());
-            self.client.open_stream(request.method, &url, &BTreeMap::new()).expect("an answer")
+            self.client
+                .open_stream(request.method, &url, &BTreeMap::new())
+                .expect("the server responds")
         });
         let [(their_head, theirs), (our_head, ours)] = watches.map(first_line);
         check_equal(&format_head(&their_head), &format_head(&our_head))?;
@@ -247,7 +253,7 @@ impl ServerPair {
 }
 
 fn index_of(cluster: &Cluster) -> u64 {
-    cluster.client.get(&cluster.url(0, "/v2/keys/")).expect("answered").index()
+    cluster.client.get(&cluster.url(0, "/v2/keys/")).expect("the server responds").index()
 }
 
 impl V2Request {
@@ -328,7 +334,8 @@ fn normalize(body: &str) -> String {
 fn normalize_json(value: &mut Value) {
     match value {
         Value::Object(fields) => {
-            // The two servers may round to different seconds, and claim different patches of 3.4.
+            // The two servers may round to different seconds, and report different patch releases
+            // of 3.4.
             for name in ["expiration", "ttl", "etcdserver"] {
                 if let Some(field) = fields.get_mut(name) {
                     *field = Value::Bool(true);

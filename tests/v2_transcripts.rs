@@ -1,5 +1,5 @@
-//! Each request that was recorded with etcd 3.4.23 gets the same answer here, byte for byte, except
-//! for a few deliberate differences.
+//! Tests that each v2 request recorded with etcd 3.4.23 gets the same response, byte for byte,
+//! except for a few deliberate differences.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -23,10 +23,11 @@ fn server() -> (Cluster, V2Replayer) {
     // Three writes come before the first one of a client. The last of them is the version of the
     // cluster.
     wait_until("the cluster version is decided", || {
-        let response = cluster.client.get(&cluster.url(0, "/version")).expect("answered");
+        let response =
+            cluster.client.get(&cluster.url(0, "/version")).expect("the server responds");
         !response.body.contains("not_decided")
     });
-    let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered");
+    let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("the server responds");
     let mut variables = Variables::default();
     variables.set("client_url", &cluster.url(0, ""));
     variables.set("peer_url", &cluster.peer_url(0));
@@ -36,7 +37,7 @@ fn server() -> (Cluster, V2Replayer) {
     (cluster, replay)
 }
 
-/// The first difference, if there is one. Later ones in the same scenario say little.
+/// Replays a scenario, and fails at the first difference: later ones would only follow from it.
 fn replay(steps: &[V2Step]) -> Result<(), String> {
     let (_cluster, mut replay) = server();
     steps.iter().try_for_each(|step| replay.step(step))
@@ -51,15 +52,15 @@ fn every_recorded_v2_request_gets_the_same_response() {
         for _ in 0..CONCURRENCY {
             scope.spawn(|| {
                 loop {
-                    let next = scenarios.lock().expect("nobody panics with it").next();
+                    let next = scenarios.lock().expect("the lock is not poisoned").next();
                     let Some((name, steps)) = next else { return };
                     let result = replay(&steps);
-                    results.lock().expect("nobody panics with it").insert(name, result);
+                    results.lock().expect("the lock is not poisoned").insert(name, result);
                 }
             });
         }
     });
-    let results = results.into_inner().expect("nobody panics with it");
+    let results = results.into_inner().expect("the lock is not poisoned");
     assert!(results.len() > 20, "only {} scenarios", results.len());
     let failures: Vec<String> = results.into_values().filter_map(Result::err).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));

@@ -1,4 +1,4 @@
-//! Libraries for etcd's v3 API work unchanged: two for Python, and one for Node.js.
+//! Tests unmodified v3 client libraries: two for Python, and one for Node.js.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -7,22 +7,22 @@ use std::thread;
 use crate::support::cluster::Cluster;
 use crate::support::{SkipReason, report_skipped};
 
-/// Where distributions install libraries for Python.
+/// The system's interpreter, which finds the libraries that the distribution installs.
 const PYTHON: &str = "/usr/bin/python3";
-/// It finds libraries in the folders of `NODE_PATH`.
+/// Node.js finds libraries through `NODE_PATH`.
 const NODE: &str = "node";
 
-/// A session that a script has with a cluster.
+/// A script that exercises a client library against a cluster.
 struct ClientScript {
     program: &'static str,
     script: &'static str,
-    /// What the program answers if it has the library.
+    /// Interpreter arguments that succeed only if the library is installed.
     probe: [&'static str; 2],
     library: &'static str,
 }
 
 impl ClientScript {
-    /// Runs the script without TLS and with TLS. It gets `addresses` of the cluster.
+    /// Runs the script with and without TLS. `addresses` builds its arguments.
     fn check(&self, members: usize, addresses: fn(&Cluster) -> Vec<String>) {
         let mut probe = Command::new(self.program);
         probe.args(self.probe).stdout(Stdio::null()).stderr(Stdio::null());
@@ -43,15 +43,15 @@ impl ClientScript {
         let mut command = Command::new("timeout");
         command.args(["120", self.program]).arg(PathBuf::from(data).join(self.script));
         command.args(addresses(&cluster));
-        // Python prefers this to the authority that a program names.
+        // Python prefers these variables to the CA that the script names.
         command.env_remove("REQUESTS_CA_BUNDLE").env_remove("CURL_CA_BUNDLE");
-        // The name of each part is shown if one does not hold, or does not end.
+        // Prints the name of each step, to show which one fails or hangs.
         command.env("VERBOSE", "1");
         if with_tls {
             command
                 .args(["ca.pem", "member.pem", "member.key"].map(|file| cluster.dir().join(file)));
         }
-        let output = command.output().expect("it runs");
+        let output = command.output().expect("the command runs");
         let [stdout, stderr] = [output.stdout, output.stderr]
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         assert!(output.status.success(), "with TLS: {with_tls}\n{stderr}");

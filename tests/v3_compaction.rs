@@ -1,4 +1,4 @@
-//! The cluster ends the history of the v3 keys by itself, if flags say how much to keep.
+//! Tests automatic compaction of the v3 history, in periodic and revision mode.
 
 use serde_json::json;
 
@@ -8,7 +8,7 @@ use crate::support::wait::{wait_for, wait_until};
 
 fn post(cluster: &Cluster, path: &str, body: &str) -> TestResponse {
     let url = cluster.url(0, &format!("/v3/kv/{path}"));
-    cluster.client.post_json(&url, body).expect("answered")
+    cluster.client.post_json(&url, body).expect("the server responds")
 }
 
 /// Writes a key some times. Returns the revision of the first write.
@@ -19,7 +19,7 @@ fn write(cluster: &Cluster, times: usize) -> u64 {
     };
     let first = wait_for("the cluster serves the v3 API", put);
     for _ in 1..times {
-        put().expect("the cluster goes on");
+        put().expect("the write succeeds");
     }
     let revision = first.at("/header/revision");
     revision.as_str().and_then(|text| text.parse().ok()).expect("a revision")

@@ -1,8 +1,8 @@
-//! Random requests of the v3 API get the same answers here as from a real etcd 3.4, and leave the same
-//! keys behind.
+//! Tests that random v3 requests get the same responses from Quorate as from etcd 3.4, and leave
+//! the same keys.
 //!
-//! `QUORATE_V3_DIFFERENTIAL` sets the number of requests, and `QUORATE_V3_DIFFERENTIAL_SEED` the first
-//! seed.
+//! `QUORATE_V3_DIFFERENTIAL` sets the number of requests, and `QUORATE_V3_DIFFERENTIAL_SEED` the
+//! first seed.
 
 mod pair;
 mod requests;
@@ -29,7 +29,7 @@ const MAX_SEQUENCE_LEN: usize = 60;
 /// After so many differences, the test ends.
 const MAX_DIFFERENCES: usize = 5;
 
-/// The random choices of a seed.
+/// Creates a proptest runner for one sequence, seeded with `seed`.
 fn runner(seed: u64) -> TestRunner {
     let config = Config {
         cases: 1,
@@ -54,7 +54,8 @@ fn random_v3_requests_get_the_same_responses_as_from_etcd() {
     let count = env_number(COUNT_VAR).unwrap_or(DEFAULT_COUNT);
     let mut seed = env_number(SEED_VAR).unwrap_or_else(|| RandomState::new().hash_one(0) >> 16);
     println!("{COUNT_VAR}={count} {SEED_VAR}={seed}");
-    let (sequences, mut failed) = (sequences(MAX_SEQUENCE_LEN), Vec::new());
+    let sequences = sequences(MAX_SEQUENCE_LEN);
+    let mut failed = Vec::new();
     while pair.borrow().requests < count && failed.len() < MAX_DIFFERENCES {
         let result = runner(seed).run(&sequences, |sequence| {
             pair.borrow_mut().run(&sequence).map_err(TestCaseError::fail)
@@ -65,6 +66,6 @@ fn random_v3_requests_get_the_same_responses_as_from_etcd() {
         }
         seed += 1;
     }
-    assert!(failed.is_empty(), "the answers to the sequences of these seeds differ: {failed:?}");
+    assert!(failed.is_empty(), "the responses differ for these seeds: {failed:?}");
     println!("{} requests without a difference", pair.borrow().requests);
 }

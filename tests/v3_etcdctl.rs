@@ -1,4 +1,4 @@
-//! `etcdctl` with etcd's v3 API says the same as with etcd 3.4, and exits with the same status.
+//! Tests that v3 `etcdctl` has the same output and exit status with Quorate as with etcd 3.4.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -131,7 +131,7 @@ get a
 member remove ID2
 ";
 
-/// A cluster, and what commands and comparisons need to know of it.
+/// A cluster, with the values that the placeholders in commands stand for.
 struct CtlTarget {
     cluster: Cluster,
     /// The IDs of the members.
@@ -142,7 +142,8 @@ struct CtlTarget {
 impl CtlTarget {
     fn new(mut cluster: Cluster) -> Self {
         cluster.await_ready();
-        let listed = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered").json();
+        let listed =
+            cluster.client.get(&cluster.url(0, "/v2/members")).expect("the server responds").json();
         let id = |member: usize| {
             let members = listed["members"].as_array().expect("a list");
             let found = members.iter().find(|listed| listed["name"] == name(member).as_str());
@@ -180,7 +181,7 @@ impl CtlTarget {
         isolate(&mut command);
         command.env("ETCDCTL_API", "3");
         command.args(["--endpoints", &self.cluster.client_urls().join(",")]);
-        // A machine with much to do may need longer than the client waits by default.
+        // A busy machine may exceed the default timeouts.
         command.args(["--dial-timeout=30s", "--command-timeout=30s"]);
         let line = self
             .placeholders()
@@ -196,8 +197,11 @@ impl CtlTarget {
         let input_file = self.cluster.dir().join("input");
         std::fs::write(&input_file, input.replace(';', "\n")).expect("a file is written");
         let input = std::fs::File::open(&input_file).expect("a file is read");
-        let output =
-            self.etcdctl(program, args).stdin(Stdio::from(input)).output().expect("it runs");
+        let output = self
+            .etcdctl(program, args)
+            .stdin(Stdio::from(input))
+            .output()
+            .expect("the command runs");
         let [stdout, stderr] = [output.stdout, output.stderr]
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         if let Some(lease) = stdout.strip_prefix("lease ").filter(|_| stdout.contains(" granted "))
@@ -214,7 +218,7 @@ impl CtlTarget {
     }
 
     fn mask(&self, line: &str) -> String {
-        // Notes of the client about its retries have times and random names.
+        // The client's log lines about retries contain times and random names.
         if let Ok(Value::Object(entry)) = serde_json::from_str(line)
             && let Some(error) = entry.get("error")
         {
@@ -245,16 +249,17 @@ fn compare(session: &str, members: usize) {
     theirs.start_all();
     let mut ours = Cluster::new(members);
     ours.start_all();
-    let (mut theirs, mut ours) = (CtlTarget::new(theirs), CtlTarget::new(ours));
+    let mut theirs = CtlTarget::new(theirs);
+    let mut ours = CtlTarget::new(ours);
     for line in session.lines().filter(|line| !line.is_empty()) {
-        // etcd changes its members only some seconds after the last one has come.
+        // etcd allows membership changes only a few seconds after the last member has connected.
         let [expected, actual] = [&mut theirs, &mut ours].map(|target| {
             wait_for(line, || {
                 let outcome = target.outcome(&program, line);
                 (!outcome.contains("unhealthy cluster")).then_some(outcome)
             })
         });
-        // Any member may have led before. A member of etcd that is removed may end before it answers.
+        // Any member may have been the leader. A removed etcd member may exit before it responds.
         if line != "move-leader ID0" && !expected.contains("server stopped") {
             assert_eq!(actual, expected);
         }
@@ -302,7 +307,7 @@ fn etcdctl_long_running_commands_stream_output() {
     wait_for("new keys are copied", || {
         assert!(process.is_running(), "{}", process.log());
         target.outcome(&program, "put w/b x");
-        let read = copy.etcdctl(&program, "get copy/b").output().expect("it runs");
+        let read = copy.etcdctl(&program, "get copy/b").output().expect("the command runs");
         (read.stdout == b"copy/b\nx\n").then_some(())
     });
 }
@@ -314,7 +319,9 @@ fn etcdctl_connects_with_mutual_tls() {
     cluster.start_all();
     let target = CtlTarget::new(cluster);
     let file = |name: &str| target.cluster.dir().join(name).display().to_string();
-    let (ca, certificate, key) = (file("ca.pem"), file("member.pem"), file("member.key"));
+    let ca = file("ca.pem");
+    let certificate = file("member.pem");
+    let key = file("member.key");
     let tls_flags = format!("--cacert={ca} --cert={certificate} --key={key}");
     for (line, expected) in [
         ("put a 1", "OK\n"),
@@ -322,12 +329,14 @@ fn etcdctl_connects_with_mutual_tls() {
         ("endpoint hashkv --cluster", "https://"),
         ("lock l echo held", "held\n"),
     ] {
-        let output =
-            target.etcdctl(&program, &format!("{tls_flags} {line}")).output().expect("it runs");
+        let output = target
+            .etcdctl(&program, &format!("{tls_flags} {line}"))
+            .output()
+            .expect("the command runs");
         let stdout = String::from_utf8_lossy(&output.stdout);
         assert!(output.status.success() && stdout.contains(expected), "{line}: {output:?}");
     }
     let without = format!("--cacert={ca} get a --dial-timeout=1s");
-    let refused = target.etcdctl(&program, &without).output().expect("it runs");
-    assert!(!refused.status.success(), "no certificate was shown: {refused:?}");
+    let refused = target.etcdctl(&program, &without).output().expect("the command runs");
+    assert!(!refused.status.success(), "no certificate was presented: {refused:?}");
 }

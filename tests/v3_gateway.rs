@@ -1,4 +1,4 @@
-//! What the JSON gateway takes besides plain requests: WebSockets, gRPC metadata, and odd chunks.
+//! Tests the JSON gateway beyond plain requests: WebSockets, gRPC metadata, and unusual chunking.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -12,7 +12,7 @@ use crate::v3_users::{enable_auth, log_in, v3_post};
 struct WebSocket(BufReader<TcpStream>);
 
 impl WebSocket {
-    /// Returns the head of the response too.
+    /// Sends the upgrade request. Returns the socket and the response head.
     fn open(cluster: &Cluster, path: &str, headers: &str) -> (Self, String) {
         let mut stream = BufReader::new(raw::connect(&cluster.url(0, "")));
         let request = format!(
@@ -64,13 +64,18 @@ fn websocket_carries_many_watches_with_a_bearer_subprotocol() {
     let (mut socket, head) = WebSocket::open(&cluster, "/v3/watch", &protocol);
     assert!(head.starts_with("HTTP/1.1 101") && head.contains(": Bearer\r\n"), "{head}");
 
-    (0..500).for_each(|_| socket.send(1, r#"{"create_request":{"key":"aw=="}}"#));
-    (0..500).for_each(|_| assert_eq!(socket.message()["result"]["canceled"], Value::Null));
+    for _ in 0..500 {
+        socket.send(1, r#"{"create_request":{"key":"aw=="}}"#);
+    }
+    for _ in 0..500 {
+        assert_eq!(socket.message()["result"]["canceled"], Value::Null);
+    }
     socket.send(9, "ping");
     assert_eq!(socket.frame(), (10, b"ping".to_vec()));
     v3_post(&cluster, 0, &token, "kv/put", &json!({"key": "aw==", "value": "eA=="})).ok();
-    (0..500)
-        .for_each(|_| assert_eq!(socket.message()["result"]["events"][0]["kv"]["value"], "eA=="));
+    for _ in 0..500 {
+        assert_eq!(socket.message()["result"]["events"][0]["kv"]["value"], "eA==");
+    }
 
     socket.send(1, "nonsense");
     assert_eq!(socket.message()["error"]["grpc_code"], 2);

@@ -1,4 +1,4 @@
-//! Leases while the leader changes.
+//! Tests lease TTLs and renewals, mostly across leader changes.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
@@ -56,7 +56,8 @@ fn lease_keeps_its_remaining_ttl_when_leaders_change_and_members_restart() {
 #[test]
 fn renewals_succeed_during_leadership_transfers() {
     let cluster = cluster_with_lease(600);
-    let (done, renewed) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let done = AtomicBool::new(false);
+    let renewed = AtomicUsize::new(0);
     let renew = |member| {
         while !done.load(Ordering::Relaxed) {
             let response = post(&cluster, member, "lease/keepalive", &json!({"ID": 1}));
@@ -69,7 +70,9 @@ fn renewals_succeed_during_leadership_transfers() {
     };
     let failures = thread::scope(|scope| {
         let clients = [0, 1, 2].map(|member| scope.spawn(move || renew(member)));
-        (0..20).for_each(|_| transfer_leadership(&cluster));
+        for _ in 0..20 {
+            transfer_leadership(&cluster);
+        }
         done.store(true, Ordering::Relaxed);
         clients.map(|client| client.join().expect("the client does not panic"))
     });
@@ -106,7 +109,8 @@ fn renewals_of_one_stream_share_log_entries_and_keep_their_order() {
     let before = index();
     let requests = (1..=LEASES).map(|id| json!({"ID": id}).to_string()).collect::<Vec<_>>();
     let url = cluster.url(0, "/v3/lease/keepalive");
-    let responses = cluster.client.post_json(&url, &requests.concat()).expect("it responds").body;
+    let responses =
+        cluster.client.post_json(&url, &requests.concat()).expect("the member responds").body;
     let ttl = |line| serde_json::from_str::<Value>(line).expect("JSON")["result"]["TTL"].clone();
     let expected = (1..=LEASES).map(|id| json!((600 + id).to_string()));
     assert!(responses.lines().map(ttl).eq(expected), "{responses}");

@@ -1,4 +1,4 @@
-//! Clients that list very many keys disturb nobody.
+//! Tests that clients that list very many keys do not disturb the cluster.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -29,20 +29,26 @@ fn fill(cluster: &Cluster, member: usize) {
     }
 }
 
-/// Asks for all keys. Nothing of the answer is read.
+/// Requests all keys, without reading the response.
 fn start_listing(cluster: &Cluster, member: usize) -> TcpStream {
     let url = cluster.url(member, "");
-    let mut stream = TcpStream::connect(url.trim_start_matches("http://")).expect("it listens");
+    let mut stream =
+        TcpStream::connect(url.trim_start_matches("http://")).expect("the member listens");
     // A zero byte: all keys.
     let body = r#"{"key":"AA==","range_end":"AA=="}"#;
     let length = body.len();
     let head = "POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nConnection: close\r\n";
-    write!(stream, "{head}Content-Length: {length}\r\n\r\n{body}").expect("it takes requests");
+    write!(stream, "{head}Content-Length: {length}\r\n\r\n{body}").expect("the request is sent");
     stream
 }
 
 fn metric(cluster: &Cluster, member: usize, name: &str) -> f64 {
-    let text = cluster.client.get(&cluster.url(member, "/metrics")).expect("answered").ok().body;
+    let text = cluster
+        .client
+        .get(&cluster.url(member, "/metrics"))
+        .expect("the server responds")
+        .ok()
+        .body;
     let found = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     found.expect("the metric is there").parse().expect("a number")
 }
@@ -50,26 +56,27 @@ fn metric(cluster: &Cluster, member: usize, name: &str) -> f64 {
 #[test]
 fn stalled_listings_use_little_memory_and_cause_no_election() {
     let cluster = Cluster::started(3);
+    fill(&cluster, cluster.leader());
     let leader = cluster.leader();
-    fill(&cluster, leader);
     let memory = || metric(&cluster, leader, "process_resident_memory_bytes");
     let changes = || metric(&cluster, leader, "etcd_server_leader_changes_seen_total");
-    let (before, elections) = (memory(), changes());
+    let before = memory();
+    let elections = changes();
 
     let mut lists: Vec<TcpStream> = (0..4).map(|_| start_listing(&cluster, leader)).collect();
     for list in &lists {
-        wait_until("the answer begins", || list.peek(&mut [0]).expect("it is sent") > 0);
+        wait_until("the response begins", || list.peek(&mut [0]).expect("the data is sent") > 0);
     }
     for number in 0..20 {
         cluster.put(leader, "/meanwhile", &number.to_string());
     }
     let growth = memory() - before;
     let total_bytes = (lists.len() * KEYS * VALUE_SIZE) as f64;
-    assert!(growth < total_bytes / 4.0, "{growth} more bytes for {total_bytes} that nobody reads");
+    assert!(growth < total_bytes / 4.0, "grew by {growth} for {total_bytes} unread bytes");
 
     for list in &mut lists {
         let mut text = Vec::new();
-        list.read_to_end(&mut text).expect("the answer is complete");
+        list.read_to_end(&mut text).expect("the response is complete");
         let text = String::from_utf8(text).expect("text");
         assert_eq!(text.matches(r#""mod_revision""#).count(), KEYS);
         assert!(text.contains(&format!(r#"],"count":"{KEYS}"}}"#)), "the number is at the end");

@@ -1,4 +1,4 @@
-//! Many clients log in to the v3 API at the same moment, as after a restart of the server.
+//! Tests many concurrent v3 logins, as they occur after a server restart.
 
 use std::io::Write as _;
 use std::thread;
@@ -15,7 +15,7 @@ use crate::support::wait::{wait_for, wait_until};
 const CLIENTS: usize = 300;
 const PATH: &str = "/v3/auth/authenticate";
 
-/// The member hashes new passwords with this cost.
+/// Starts the member with this bcrypt cost for new passwords.
 fn start(cluster: &mut Cluster, cost: &str) {
     let mut command = cluster.command(0);
     command.args(["-bcrypt-cost", cost, "-initial-cluster", &cluster.initial_cluster()]);
@@ -29,18 +29,18 @@ fn credentials(name: &str) -> String {
 }
 
 fn add_user(connection: &mut KeepAliveConnection, user: &str) {
-    connection.send("POST", "/v3/auth/user/add", "", &credentials(user)).expect("it is sent");
-    let (status, response) = connection.read_response().expect("answered");
+    connection.send("POST", "/v3/auth/user/add", "", &credentials(user)).expect("the data is sent");
+    let (status, response) = connection.read_response().expect("the server responds");
     assert_eq!(status, 200, "{response}");
 }
 
 fn has_token(response: &str) -> bool {
-    let response: Value = serde_json::from_str(response).expect("an answer in JSON");
+    let response: Value = serde_json::from_str(response).expect("a JSON response");
     response["token"].as_str().is_some_and(|token| token.contains('.'))
 }
 
-/// Each has a user of its own, so they share no hash, and the server has just forgotten all of them.
-/// Beside them are one that sends slowly, and one whose password takes longer than it waits.
+/// Each client has its own user, so no hash is shared, and the restart has cleared the password
+/// cache. One more client sends slowly, and another times out before its password is hashed.
 #[test]
 fn concurrent_v3_logins_succeed_after_a_restart() {
     let mut cluster = Cluster::new(1);
@@ -54,16 +54,14 @@ fn concurrent_v3_logins_succeed_after_a_restart() {
     start(&mut cluster, "4");
     let mut connection = KeepAliveConnection::open(&cluster.url(0, ""));
     let users: Vec<String> = (0..CLIENTS).map(|client| format!("u{client}")).collect();
-    users
-        .iter()
-        .map(String::as_str)
-        .chain(["root"])
-        .for_each(|user| add_user(&mut connection, user));
+    for user in users.iter().map(String::as_str).chain(["root"]) {
+        add_user(&mut connection, user);
+    }
     for (path, body) in
         [("auth/user/grant", json!({"user": "root", "role": "root"})), ("auth/enable", json!({}))]
     {
         let url = cluster.url(0, &format!("/v3/{path}"));
-        cluster.client.post_json(&url, &body.to_string()).expect("answered").ok();
+        cluster.client.post_json(&url, &body.to_string()).expect("the server responds").ok();
     }
     cluster.kill(0);
     start(&mut cluster, "4");
@@ -74,7 +72,7 @@ fn concurrent_v3_logins_succeed_after_a_restart() {
     let (first, rest) = body.split_at(9);
     let length = body.len();
     let head = format!("POST {PATH} HTTP/1.1\r\nHost: x\r\nContent-Length: {length}\r\n");
-    write!(slow, "{head}Connection: close\r\n\r\n{first}").expect("it is sent");
+    write!(slow, "{head}Connection: close\r\n\r\n{first}").expect("the data is sent");
     let mut clients: Vec<_> =
         users.iter().map(|user| (user, KeepAliveConnection::open(&url))).collect();
     thread::scope(|scope| {
@@ -86,14 +84,14 @@ fn concurrent_v3_logins_succeed_after_a_restart() {
             });
         });
         for (user, connection) in &mut clients {
-            connection.send("POST", PATH, "", &credentials(user)).expect("it is sent");
+            connection.send("POST", PATH, "", &credentials(user)).expect("the data is sent");
         }
         for (user, connection) in &mut clients {
-            let (status, response) = connection.read_response().expect("answered");
+            let (status, response) = connection.read_response().expect("the server responds");
             assert!(status == 200 && has_token(&response), "{user}: {status} {response}");
         }
     });
-    slow.write_all(rest.as_bytes()).expect("it is sent");
+    slow.write_all(rest.as_bytes()).expect("the data is sent");
     let response = raw::read_to_end(slow);
     assert_eq!(raw::status(&response), Some(200), "{response}");
 }

@@ -1,4 +1,4 @@
-//! `etcdctl snapshot save` takes snapshots from which etcd 3.4 can go on.
+//! Tests that etcd 3.4 can restore the snapshots that `etcdctl snapshot save` takes from Quorate.
 
 use std::fs;
 use std::path::Path;
@@ -29,27 +29,28 @@ fn await_v3(cluster: &Cluster) {
     });
 }
 
-/// Writes keys with several versions, a lease, users and roles, and compacts in between. Returns the
-/// revision of the compaction.
+/// Writes keys with several versions, a lease, users and roles, and compacts in between. Returns
+/// the revision of the compaction.
 fn fill(cluster: &Cluster) -> i64 {
     await_v3(cluster);
     let write = |path: &str, body: Value| v3_post(cluster, 0, "", path, &body).ok().json();
     write("lease/grant", json!({"ID": LEASE, "TTL": 100_000}));
     let mut compacted = 0;
     for round in 1..=3 {
-        for bootstrap in (0..KEYS).step_by(100) {
-            let written = (bootstrap..bootstrap + 100).filter(|number| number % round == 0);
+        for first in (0..KEYS).step_by(100) {
+            let written = (first..first + 100).filter(|number| number % round == 0);
             let puts = written.map(|number| {
                 let value = b64(&"v".repeat(number % 90 + round));
                 let lease = if number % 100 == 0 { LEASE } else { 0 };
                 json!({"request_put": {"key": key(number), "value": value, "lease": lease}})
             });
-            let deletions = (bootstrap..bootstrap + 100).skip(round).step_by(20).map(
+            let deletions = (first..first + 100).skip(round).step_by(20).map(
                 |number| json!({"request_delete_range": {"key": b64(&format!("key{number:05}x"))}}),
             );
             write("kv/txn", json!({"success": puts.chain(deletions).collect::<Value>()}));
         }
-        let (from, to) = (key(round * 500), key(round * 500 + 50));
+        let from = key(round * 500);
+        let to = key(round * 500 + 50);
         let deleted = write("kv/deleterange", json!({"key": from, "range_end": to}));
         assert!(deleted["deleted"].is_string(), "{deleted}");
         if round == 2 {
@@ -59,7 +60,8 @@ fn fill(cluster: &Cluster) -> i64 {
         }
     }
     for len in [5000, 100_000, 1_000_000] {
-        let (key, value) = (b64(&format!("long{len}")), b64(&"x".repeat(len)));
+        let key = b64(&format!("long{len}"));
+        let value = b64(&"x".repeat(len));
         write("kv/put", json!({"key": key, "value": value}));
     }
     write("auth/role/add", json!({"name": "r"}));
@@ -88,7 +90,8 @@ fn etcd_restores_a_quorate_snapshot_with_the_same_state() {
     let ours = Cluster::started(1);
     let compacted = fill(&ours);
     let path = |name: &str| ours.dir().join(name).display().to_string();
-    let (file, second) = (path("snapshot"), path("second"));
+    let file = path("snapshot");
+    let second = path("second");
 
     let refused = etcdctl(&program, &ours, "u:u", &["snapshot", "save", &file]);
     let stderr = String::from_utf8_lossy(&refused.stderr);
@@ -105,7 +108,8 @@ fn etcd_restores_a_quorate_snapshot_with_the_same_state() {
 
     let mut theirs = Cluster::new(1);
     let data_dir = theirs.data_dir(0).display().to_string();
-    let (list, peer) = (theirs.initial_cluster(), theirs.peer_url(0));
+    let list = theirs.initial_cluster();
+    let peer = theirs.peer_url(0);
     let line = ["snapshot", "restore", &file, "--data-dir", &data_dir, "--name", &name(0)];
     let bootstrap = ["--initial-cluster", &list, "--initial-advertise-peer-urls", &peer];
     let restored = etcdctl(&program, &theirs, "", &[&line[..], &bootstrap].concat());
@@ -151,7 +155,7 @@ fn etcd_restores_a_quorate_snapshot_with_the_same_state() {
     v3_post(&theirs, 0, &user, "kv/put", &json!({"key": key(1)})).ok();
     assert_eq!(v3_post(&theirs, 0, &user, "kv/put", &json!({"key": key(2)})).status, 403);
 
-    // The gateway sends the same. `etcdctl` checks the SHA-256 at the end.
+    // The gateway sends the same snapshot. `etcdctl` checks the SHA-256 at the end.
     let lines = v3_post(&ours, 0, &tokens[0], "maintenance/snapshot", &json!({})).ok().body;
     let blobs = lines.lines().map(|line| {
         let line: Value = serde_json::from_str(line).expect("JSON");

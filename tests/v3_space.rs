@@ -1,4 +1,4 @@
-//! A store that has reached its quota takes whatever makes room, and then writes again.
+//! Tests the NOSPACE alarm: a store at its quota accepts requests that free space, then recovers.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,10 +12,10 @@ const QUOTA: &[&str] = &["-quota-backend-bytes", "1000000"];
 
 fn post(cluster: &Cluster, member: usize, path: &str, body: &Value) -> TestResponse {
     let url = cluster.url(member, &format!("/v3/{path}"));
-    cluster.client.post_json(&url, &body.to_string()).expect("answered")
+    cluster.client.post_json(&url, &body.to_string()).expect("the server responds")
 }
 
-/// The text in the form that JSON has for bytes.
+/// Encodes `text` as a protobuf `bytes` field in JSON.
 fn b64(text: &str) -> Value {
     STANDARD.encode(text).into()
 }
@@ -68,13 +68,16 @@ fn nospace_alarm_clears_after_delete_and_compaction() {
     put(&cluster, 0, "/small/leased", &lease).ok();
     let revision = fill(&cluster, 0);
     wait_until("there is an alarm", || alarms(&cluster, 0).as_array().is_some());
-    assert_eq!(cluster.client.get(&cluster.url(0, "/health")).expect("answered").status, 503);
+    assert_eq!(
+        cluster.client.get(&cluster.url(0, "/health")).expect("the server responds").status,
+        503
+    );
     wait_until("the log names what takes the memory", || {
         let log = cluster.process(0).log();
         log.contains("of its limit, -quota-backend-bytes; most space is taken by /big/ (")
     });
 
-    // The alarm outlasts a restart, and so does the knowledge that nobody has asked for it.
+    // The alarm survives a restart, and so does the fact that no client raised it.
     cluster.kill(0);
     cluster.start(0);
     cluster.await_ready();
@@ -85,9 +88,9 @@ fn nospace_alarm_clears_after_delete_and_compaction() {
     let key = json!({"key": b64("compact_rev_key"), "value": b64("17")});
     post(&cluster, 0, "kv/txn", &json!({"success": [{"request_put": key}]})).ok();
     free_space(&cluster, 0);
-    wait_until("writes are taken again", || put(&cluster, 0, "/big/again", "0").status == 200);
+    wait_until("writes are accepted again", || put(&cluster, 0, "/big/again", "0").status == 200);
     assert_eq!(alarms(&cluster, 0), Value::Null);
-    cluster.client.get(&cluster.url(0, "/health")).expect("answered").ok();
+    cluster.client.get(&cluster.url(0, "/health")).expect("the server responds").ok();
 }
 
 #[test]
@@ -101,7 +104,7 @@ fn nospace_alarm_of_a_down_member_clears_too() {
     wait_until("there is an alarm", || alarms(&cluster, leader).as_array().is_some());
     cluster.kill(full);
     free_space(&cluster, leader);
-    wait_until("writes are taken again", || put(&cluster, leader, "/a", "0").status == 200);
+    wait_until("writes are accepted again", || put(&cluster, leader, "/a", "0").status == 200);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Signed tokens of the v3 API: `-auth-token jwt,…`.
+//! Tests JWT authentication in the v3 API (`-auth-token jwt,…`).
 
 use std::fs;
 use std::io::Write as _;
@@ -32,7 +32,7 @@ fn jwt_flag(dir: &Path, method: &str, keygen: &str) -> String {
     format!("{flag},pub-key={}", name("pub"))
 }
 
-/// etcd ends such tokens with each change of any user.
+/// etcd revokes all JWTs whenever any user changes.
 #[test]
 fn jwt_is_revoked_only_when_its_user_changes_password() {
     let keys = tempfile::tempdir().expect("a directory for the keys");
@@ -41,7 +41,8 @@ fn jwt_is_revoked_only_when_its_user_changes_password() {
     cluster.start_all();
     cluster.await_ready();
     enable_auth(&cluster);
-    let (root, user) = (log_in(&cluster, 0, "root"), log_in(&cluster, 1, "u1"));
+    let root = log_in(&cluster, 0, "root");
+    let user = log_in(&cluster, 1, "u1");
     assert_eq!(user.split('.').count(), 3, "{user}");
     let read = json!({"key": "aw=="});
     let reads = |cluster: &Cluster, token: &str| -> Vec<u16> {
@@ -63,7 +64,7 @@ fn jwt_is_revoked_only_when_its_user_changes_password() {
         let mut get = Command::new(etcdctl);
         isolate(&mut get);
         get.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.client_urls().join(",")]);
-        let output = get.args(["--user", "u1:u1", "get", "k"]).output().expect("it runs");
+        let output = get.args(["--user", "u1:u1", "get", "k"]).output().expect("the command runs");
         assert!(output.status.success() && output.stdout.starts_with(b"k\n"), "{output:?}");
     }
     v3_post(&cluster, 2, &root, "auth/user/changepw", &json!({"name": "u1", "password": "new"}))
@@ -87,11 +88,11 @@ fn expired_token_opens_no_watch_on_its_stream() {
     command.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.url(0, "")]);
     command.args(["--user", "u1:u1", "watch", "-i"]).stdin(Stdio::piped());
     command.stdout(file.try_clone().expect("a descriptor is duplicated")).stderr(file);
-    // It exits at the end of its input.
-    let mut client = command.spawn().expect("it runs");
+    // etcdctl exits at the end of its input.
+    let mut client = command.spawn().expect("the command runs");
     let mut input = client.stdin.take().expect("it is piped");
     let printed = || fs::read_to_string(&output).expect("it is text");
-    writeln!(input, "watch --rev 1 k").expect("it is sent");
+    writeln!(input, "watch --rev 1 k").expect("the data is sent");
     wait_until("the first watch gets the key", || printed().contains("PUT"));
 
     let later = log_in(&cluster, 0, "u1");
@@ -99,13 +100,14 @@ fn expired_token_opens_no_watch_on_its_stream() {
         v3_post(&cluster, 0, &later, "kv/range", &json!({"key": "aw=="})).status == 401
     });
     let logins = || {
-        let metrics = cluster.client.get(&cluster.url(0, "/metrics")).expect("answered").body;
+        let metrics =
+            cluster.client.get(&cluster.url(0, "/metrics")).expect("the server responds").body;
         let counts = metrics.lines().filter(|line| line.starts_with("grpc_server_started_total"));
         counts.filter(|line| line.contains("Authenticate")).collect::<String>()
     };
     let before = logins();
-    writeln!(input, "watch --rev 1 k").expect("it is sent");
-    wait_until("the second watch is answered", || {
+    writeln!(input, "watch --rev 1 k").expect("the data is sent");
+    wait_until("the second watch gets a response", || {
         printed().contains("invalid auth token") || printed().matches("PUT").count() > 1
     });
     // Some releases of etcdctl log in again when a watch is refused, and repeat it.
@@ -154,7 +156,10 @@ fn unusable_jwt_keys_are_refused_with_the_file_name() {
     openssl(dir.path(), "pkey -in other -pubout -out other.pub");
     openssl(dir.path(), "ecparam -name secp384r1 -genkey -noout -out ec");
     fs::write(path("empty"), "").expect("a file is written");
-    let (rsa, other, ec, empty) = (path("rsa"), path("other.pub"), path("ec"), path("empty"));
+    let rsa = path("rsa");
+    let other = path("other.pub");
+    let ec = path("ec");
+    let empty = path("empty");
     for (options, cause) in [
         ("RS256,priv-key=/none".to_owned(), "cannot read /none: No such file".to_owned()),
         (format!("ES256,priv-key={rsa}"), format!("{rsa} does not fit sign-method ES256")),

@@ -1,4 +1,4 @@
-//! Each request of the v3 API that was recorded with etcd 3.4.23 gets the same answer here.
+//! Tests that each v3 request recorded with etcd 3.4.23 gets the same response from Quorate.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -18,7 +18,7 @@ fn start(cluster: &mut Cluster) {
     cluster.start_with(0, command);
 }
 
-/// The first difference, if there is one. Later ones in the same scenario say little.
+/// Replays a scenario, and fails at the first difference: later ones would only follow from it.
 fn replay(steps: &[V3Step]) -> Result<(), String> {
     let mut cluster = Cluster::new(1).with_flags(&["-name", "n1"]);
     start(&mut cluster);
@@ -43,15 +43,15 @@ fn every_recorded_v3_request_gets_the_same_response() {
         for _ in 0..CONCURRENCY {
             scope.spawn(|| {
                 loop {
-                    let next = scenarios.lock().expect("nobody panics with it").next();
+                    let next = scenarios.lock().expect("the lock is not poisoned").next();
                     let Some((name, steps)) = next else { return };
                     let result = replay(&steps);
-                    results.lock().expect("nobody panics with it").insert(name, result);
+                    results.lock().expect("the lock is not poisoned").insert(name, result);
                 }
             });
         }
     });
-    let results = results.into_inner().expect("nobody panics with it");
+    let results = results.into_inner().expect("the lock is not poisoned");
     assert!(results.len() >= 17, "only {} scenarios", results.len());
     let failures: Vec<String> = results.into_values().filter_map(Result::err).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));

@@ -1,4 +1,4 @@
-//! Users, roles and permissions of the v3 API, at every member of a cluster.
+//! Tests that every member enforces the users, roles and permissions of the v3 API.
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -24,7 +24,10 @@ pub(crate) fn v3_post(
     let token = (!token.is_empty()).then(|| ("Authorization".to_owned(), token.to_owned()));
     let url = cluster.url(member, &format!("/v3/{path}"));
     let headers: BTreeMap<_, _> = token.into_iter().collect();
-    cluster.client.request("POST", &url, &headers, Some(&body.to_string())).expect("answered")
+    cluster
+        .client
+        .request("POST", &url, &headers, Some(&body.to_string()))
+        .expect("the server responds")
 }
 
 pub(crate) fn log_in(cluster: &Cluster, member: usize, name: &str) -> String {
@@ -95,9 +98,11 @@ fn token_survives_restarts_but_not_a_password_change() {
     let headers = BTreeMap::from([("Authorization".to_owned(), user.clone())]);
     let watch = json!({"create_request": read}).to_string();
     let url = cluster.url(1, "/v3/watch");
-    let watch = cluster.client.post_watch_with(&url, &headers, &watch).expect("answered");
+    let watch =
+        cluster.client.post_watch_with(&url, &headers, &watch).expect("the server responds");
     let (_, messages) = spawn_reader(watch);
-    let next = || messages.recv_timeout(WAIT_TIMEOUT).expect("a message").expect("no end");
+    let next =
+        || messages.recv_timeout(WAIT_TIMEOUT).expect("a message").expect("the stream is open");
     assert!(next().contains("created"));
     let change = json!({"name": "u1", "password": "new"});
     v3_post(&cluster, 2, &root, "auth/user/changepw", &change).ok();
@@ -120,10 +125,15 @@ fn backups_and_member_changes_require_root_with_v3_auth() {
         let url = cluster.url(0, "").replace("http://", &format!("http://{user}"));
         assert_eq!(backup(&url, &file, &[]).status.success(), allowed, "{user}");
     }
-    let remove = cluster.client.delete(&cluster.url(0, "/v2/members/1")).expect("answered");
+    let remove =
+        cluster.client.delete(&cluster.url(0, "/v2/members/1")).expect("the server responds");
     assert_eq!(remove.status, 401);
     assert_eq!(
-        cluster.client.put(&cluster.url(0, "/v2/keys/a"), "value=1").expect("answered").status,
+        cluster
+            .client
+            .put(&cluster.url(0, "/v2/keys/a"), "value=1")
+            .expect("the server responds")
+            .status,
         401
     );
 }

@@ -1,4 +1,4 @@
-//! What watchers and readers get from members that were away.
+//! Tests v2 watches and reads at members that were paused or restarted.
 
 use std::thread;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::support::process::Signal;
 use crate::support::wait::{wait_for, wait_until};
 use serde_json::Value;
 
-/// The member that is away.
+/// The member that is paused or restarted.
 const LAGGING: usize = 2;
 
 /// Pauses the member, and restarts the others. That closes the old connections, whose messages
@@ -39,18 +39,19 @@ fn resume(cluster: &mut Cluster) {
 }
 
 fn watch(cluster: &Cluster, path: &str) -> WatchStream {
-    let watch = cluster.client.watch(&cluster.url(LAGGING, path)).expect("the head comes at once");
+    let watch =
+        cluster.client.watch(&cluster.url(LAGGING, path)).expect("the headers arrive immediately");
     assert_eq!(watch.head.status, 200);
     watch
 }
 
 /// The next line that a watcher gets.
 fn next_event(watch: &mut WatchStream) -> Value {
-    let line = watch.lines.next().expect("something").expect("the answer goes on");
+    let line = watch.lines.next().expect("another line").expect("the response continues");
     serde_json::from_str(&line).expect("it is JSON")
 }
 
-/// Fails to change a key that does not exist: an entry in the log, but no event.
+/// Updates a key that does not exist, which appends a log entry but causes no event.
 fn failing_write(
     client: &Client,
     url: &str,
@@ -69,7 +70,7 @@ fn write(
     client.put(&format!("{url}/v2/keys/many{number}"), &format!("value={round}"))
 }
 
-/// In real etcd, watchers wait for ever for events that came with a snapshot.
+/// In etcd, watchers wait forever for events that arrived in a snapshot.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn watchers_get_events_or_an_error_after_a_snapshot_install() {
@@ -105,17 +106,17 @@ fn watchers_get_events_or_an_error_after_a_snapshot_install() {
 
     // A watch for a future index has missed nothing.
     let late = thread::spawn(move || next_event(&mut late));
-    wait_until("it comes", || {
+    wait_until("the event arrives", || {
         cluster.put(0, "/told/late", "1");
         late.is_finished()
     });
-    let event = late.join().expect("it was told");
+    let event = late.join().expect("the watcher gets an event");
     assert_eq!(event["node"]["key"], "/told/late");
     assert!(event["node"]["modifiedIndex"].as_u64() >= Some(future), "{event}");
 }
 
-/// A restarted member does not know what was committed without it. Until it does, it answers no
-/// reads, not even of what it had shown before.
+/// A restarted member does not know what was committed while it was down. Until it does, it serves
+/// no reads, not even of keys that it served before.
 #[test]
 fn restarted_member_serves_no_reads_older_than_before() {
     let mut cluster = Cluster::started(3);
@@ -125,20 +126,20 @@ fn restarted_member_serves_no_reads_older_than_before() {
     cluster.start(LAGGING);
     let short_timeout = Client::with_timeout(Duration::from_millis(200));
     let url = cluster.url(LAGGING, "/v2/keys/shown");
-    // Asks until the member accepts connections, and a few times more.
+    // Retry until the member accepts connections, and a few times more.
     let mut attempts = 0;
-    wait_until("it is asked without a quorum", || {
+    wait_until("the member gets reads without a quorum", || {
         let is_listening = cluster.client.get(&cluster.url(LAGGING, "/nothing")).is_ok();
         attempts += usize::from(is_listening);
         assert!(
             short_timeout.get(&url).map_or(true, |response| response.status >= 500),
-            "it is alone"
+            "a read was served without a quorum"
         );
         attempts > 5
     });
     cluster.start(0);
-    let response = wait_for("it answers", || {
-        short_timeout.get(&url).ok().filter(|response| response.status < 500)
+    let response = wait_for("the member responds", || {
+        cluster.client.get(&url).ok().filter(|response| response.status < 500)
     });
     assert_eq!((response.status, response.at("/node/value")), (200, "1".into()));
     assert!(response.index() >= index, "{response:?}");

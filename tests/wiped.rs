@@ -1,4 +1,4 @@
-//! Members that took part and have lost their data directories.
+//! Tests members that belonged to a cluster and have lost their data directories.
 
 use std::fs;
 use std::process::Command;
@@ -15,14 +15,16 @@ use crate::support::{QUORATE, sandbox};
 fn wiped_member_is_refused_as_already_bootstrapped() {
     let mut cluster = Cluster::started(3);
     cluster.put(2, "/kept", "yes");
-    let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered").ok();
+    let members =
+        cluster.client.get(&cluster.url(0, "/v2/members")).expect("the server responds").ok();
     let members = members.at("/members");
     let members = members.as_array().expect("a list");
     let id = members.iter().find(|member| member["name"] == name(2)).expect("it is listed");
     let id = id["id"].as_str().expect("an ID").to_owned();
 
     cluster.kill(2);
-    let (dir, aside) = (cluster.data_dir(2), cluster.dir().join("aside"));
+    let dir = cluster.data_dir(2);
+    let aside = cluster.dir().join("aside");
     fs::rename(&dir, &aside).expect("the directory is put aside");
     cluster.start(2);
     assert_eq!(cluster.process(2).wait().code(), Some(1));
@@ -53,23 +55,25 @@ fn start_wiped(cluster: &mut Cluster) {
         }
         fs::remove_dir_all(cluster.data_dir(member)).expect("the directory is removed");
     }
-    WIPED.iter().for_each(|member| cluster.start(*member));
+    for member in WIPED {
+        cluster.start(member);
+    }
 }
 
-/// Checks that a member acknowledges no write: it refuses it, or does not answer.
+/// Checks that a member acknowledges no write: it refuses it, or does not respond.
 fn assert_no_write(client: &Client, key: &str) {
     if let Ok(response) = client.put(key, "value=1") {
         assert!(response.status >= 500, "a write is acknowledged: {response:?}");
     }
 }
 
-/// Waits until both have exited with the refusal for a member that was there before. Until then
-/// they must acknowledge nothing.
+/// Waits until both wiped members are refused as already bootstrapped. Until then they must
+/// acknowledge no write.
 fn await_both_refused(cluster: &mut Cluster) {
-    wait_until("both have ended", || {
-        WIPED
-            .iter()
-            .for_each(|m| assert_no_write(&cluster.client, &cluster.url(*m, "/v2/keys/lost")));
+    wait_until("both members have exited", || {
+        for member in WIPED {
+            assert_no_write(&cluster.client, &cluster.url(member, "/v2/keys/lost"));
+        }
         WIPED.iter().all(|member| !cluster.process(*member).is_running())
     });
     for member in WIPED {
@@ -79,11 +83,11 @@ fn await_both_refused(cluster: &mut Cluster) {
         cluster.mark_exited(member);
     }
     assert!(cluster.process(0).is_running());
-    // It has no quorum, and no other member gives it one.
+    // The survivor has no quorum.
     assert_no_write(&cluster.client, &cluster.url(0, "/v2/keys/alone"));
 }
 
-/// Lets a member that has lost its quorum go on alone, with its data.
+/// Restarts a member that has lost its quorum with `-force-new-cluster`, and checks its data.
 fn force_new_cluster(cluster: &mut Cluster, member: usize) {
     cluster.terminate(member);
     let mut command = cluster.command(member);
@@ -116,8 +120,8 @@ fn two_wiped_members_cannot_overwrite_a_running_survivor() {
     assert_survivor_has_data(&mut cluster);
 }
 
-/// The same, but the survivor is stopped. The others form nothing without it, and are refused once
-/// it comes back.
+/// The wiped members form no cluster while the survivor is stopped, and are refused once it
+/// returns.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn two_wiped_members_cannot_overwrite_a_stopped_survivor() {
@@ -126,8 +130,8 @@ fn two_wiped_members_cannot_overwrite_a_stopped_survivor() {
     cluster.terminate(0);
     start_wiped(&mut cluster);
     for member in WIPED {
-        wait_until("it says for whom it waits", || {
-            assert!(cluster.process(member).is_running(), "member {member} gave up");
+        wait_until("the member logs which peers it waits for", || {
+            assert!(cluster.process(member).is_running(), "member {member} exited");
             cluster.process(member).log().contains("waiting to form the cluster: infra0 (")
         });
         assert_no_write(&cluster.client, &cluster.url(member, "/v2/keys/lost"));
@@ -137,7 +141,7 @@ fn two_wiped_members_cannot_overwrite_a_stopped_survivor() {
     assert_survivor_has_data(&mut cluster);
 }
 
-/// The same, but the survivor runs and cannot be reached.
+/// The survivor runs, but the wiped members cannot reach it.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
@@ -172,15 +176,17 @@ fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
     let client = Client::new();
     let mut members: Vec<Process> = (0..3).map(&start).collect();
     for member in &members {
-        wait_until("it is ready", || member.log().contains("ready to serve client requests"));
+        wait_until("the member is ready", || {
+            member.log().contains("ready to serve client requests")
+        });
     }
-    client.put(&key(0, "kept"), "value=yes").expect("answered").ok();
+    client.put(&key(0, "kept"), "value=yes").expect("the server responds").ok();
     wait_until("the survivor has it", || {
         client.get(&key(0, "kept")).is_ok_and(|response| response.status == 200)
     });
 
     link(0, "down");
-    // The others go on without it, until they lose their data.
+    // The majority continues without the survivor, until it loses its data.
     wait_until("the others write", || {
         client.put(&key(1, "kept"), "value=without").is_ok_and(|response| response.status < 500)
     });
@@ -192,15 +198,17 @@ fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
         members[member] = start(member);
     }
     for member in WIPED {
-        wait_until("it says for whom it waits", || {
-            assert!(members[member].is_running(), "member {member} gave up");
+        wait_until("the member logs which peers it waits for", || {
+            assert!(members[member].is_running(), "member {member} exited");
             members[member].log().contains("waiting to form the cluster: infra0 (")
         });
         assert_no_write(&client, &key(member, "lost"));
     }
     link(0, "up");
-    wait_until("both have ended", || {
-        WIPED.iter().for_each(|member| assert_no_write(&client, &key(*member, "lost")));
+    wait_until("both members have exited", || {
+        for member in WIPED {
+            assert_no_write(&client, &key(member, "lost"));
+        }
         WIPED.iter().all(|member| !members[*member].is_running())
     });
     for member in WIPED {
@@ -209,33 +217,39 @@ fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
         assert!(log.contains(" has already been bootstrapped\n"), "{log}");
     }
     assert!(members[0].is_running());
-    assert_eq!(client.get(&key(0, "kept")).expect("answered").at("/node/value"), "yes");
-    let listed = client.get(&format!("{}/v2/members", url(0, 2379))).expect("answered");
+    assert_eq!(client.get(&key(0, "kept")).expect("the server responds").at("/node/value"), "yes");
+    let listed = client.get(&format!("{}/v2/members", url(0, 2379))).expect("the server responds");
     assert_eq!(listed.at("/members").as_array().map(Vec::len), Some(3));
 }
 
-/// All listed members lose their data. A member that was added later still has it, but is on none
-/// of their lists. It contacts them, so they do not form a second cluster beside it.
+/// All initial members lose their data. A member that was added later still has it, but is not in
+/// their `-initial-cluster`. It contacts them, which stops them from forming a second cluster.
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn wiped_initial_members_form_no_cluster_beside_an_added_member() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
-    (0..3).for_each(|member| cluster.start(member));
-    (0..3).for_each(|member| cluster.await_member(member));
+    for member in 0..3 {
+        cluster.start(member);
+    }
+    for member in 0..3 {
+        cluster.await_member(member);
+    }
     cluster.put(0, "/kept", "yes");
     let added = add(&cluster, 0, 3);
     join(&mut cluster, 3, &[0, 1, 2, 3]);
     cluster.await_member(3);
-    wait_until("it has a vote", || learner_count(&cluster, 3) == 0);
+    wait_until("the learner is promoted", || learner_count(&cluster, 3) == 0);
     for member in 0..3 {
         cluster.kill(member);
         fs::remove_dir_all(cluster.data_dir(member)).expect("the directory is removed");
     }
-    (0..3).for_each(|member| cluster.start(member));
     for member in 0..3 {
-        wait_until("it says for whom it waits", || {
+        cluster.start(member);
+    }
+    for member in 0..3 {
+        wait_until("the member logs which peers it waits for", || {
             assert_no_write(&cluster.client, &cluster.url(member, "/v2/keys/lost"));
-            assert!(cluster.process(member).is_running(), "member {member} gave up");
+            assert!(cluster.process(member).is_running(), "member {member} exited");
             let log = cluster.process(member).log();
             log.contains(&format!("{added} (it contacted this member for the same cluster"))
         });
@@ -246,8 +260,8 @@ fn wiped_initial_members_form_no_cluster_beside_an_added_member() {
     force_new_cluster(&mut cluster, 3);
 }
 
-/// With etcd's rule, members ask nobody before they form a cluster. So a wiped member starts again
-/// under its old ID. But the others know it by its earlier incarnation.
+/// With etcd's rule, members do not check with their peers before they form a cluster. So a wiped
+/// member restarts under its old ID, but its peers remember its earlier incarnation.
 #[test]
 fn wiped_member_is_detected_by_incarnation_under_majority_forming() {
     let mut cluster = Cluster::new(3).with_flags(&["-initial-cluster-form", "majority"]);

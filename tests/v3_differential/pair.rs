@@ -1,4 +1,4 @@
-//! Both servers, and requests to both.
+//! Sends each request to etcd and to Quorate, and compares the responses.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -48,9 +48,9 @@ impl ServerPair {
     /// Makes the requests of a sequence. The error has the first difference and the last requests.
     pub(super) fn run(&mut self, sequence: &Sequence) -> Result<(), String> {
         if self.reset().is_err() {
-            // An earlier difference has left something behind.
+            // An earlier difference has left the servers in different states.
             let requests = self.requests;
-            *self = Self { requests, ..Self::start().expect("it is installed") };
+            *self = Self { requests, ..Self::start().expect("the software is installed") };
         }
         self.log.clear();
         self.execute(sequence).map_err(|difference| {
@@ -74,7 +74,7 @@ impl ServerPair {
         let V3Request { user, path, .. } = *request;
         let mut body = self.resolve_revisions(&request.body);
         if path == "hash" {
-            // Members ask each other in plain numbers.
+            // The peer API takes plain JSON numbers.
             body = body.replace(":\"", ":").replace("\"}", "}");
         }
         if self.is_skipped(request) {
@@ -96,14 +96,14 @@ impl ServerPair {
         Ok(())
     }
 
-    /// Requests to which the answers are known to differ, or depend on the time.
+    /// Whether the responses to `request` are known to differ, or depend on timing.
     fn is_skipped(&self, request: &V3Request) -> bool {
         let has = |text: &str| request.body.contains(text);
         match request.path {
-            // etcd reads the history for its watches when it comes to it.
+            // etcd reads the history for its watches lazily, so a compaction races with them.
             "kv/compaction" if !self.watches.is_empty() => return true,
-            // etcd overlooks that a deletion from a key onwards concerns later keys. If a write then
-            // wants to keep the value of a deleted key, its process ends.
+            // etcd overlooks that an open-ended delete covers later keys. It then crashes if a put
+            // keeps the value of a deleted key.
             "kv/txn" if has("ignore_") && has("\"range_end\":\"AA==\"") => return true,
             // Later releases refuse permissions that concern no key.
             "auth/role/grant" if has("\"key\":\"\"") || has("\"key\":null") => return true,
@@ -111,7 +111,7 @@ impl ServerPair {
             _ if !self.auth_enabled || request.user == "root" => return false,
             _ => {}
         }
-        // For ranges without keys, the verdict of etcd depends on how its tree of permissions has grown.
+        // For empty ranges, etcd's decision depends on the shape of its permission tree.
         if request
             .body
             .lines()
@@ -119,9 +119,9 @@ impl ServerPair {
         {
             return true;
         }
-        // The rest is what etcd 3.4.23 does not check, and Quorate does. For example, `lease/leases` shows
-        // a user only the leases whose keys it may read.
-        // A login fails if an earlier request has changed the password.
+        // The remaining cases are checked by Quorate, but not by etcd 3.4.23. For example,
+        // `lease/leases` shows a user only the leases whose keys it may read. A login fails if an
+        // earlier request has changed the password.
         let is_known =
             USERS.contains(&request.user) && !self.servers[0].token(request.user).is_empty();
         match request.path {
@@ -133,7 +133,7 @@ impl ServerPair {
         }
     }
 
-    /// The text with revisions in the place of distances.
+    /// Replaces each relative revision `"@N"` in `body` with an absolute one.
     fn resolve_revisions(&self, body: &str) -> String {
         let mut parts = body.split("\"@");
         let mut resolved = parts.next().unwrap_or_default().to_owned();
@@ -145,7 +145,7 @@ impl ServerPair {
         resolved
     }
 
-    /// Makes a request to both servers, and compares the answers. Returns that of etcd.
+    /// Sends a request to both servers, and compares the responses. Returns etcd's response.
     fn call(&mut self, user: &str, path: &str, body: &str) -> Result<RawResponse, String> {
         self.requests += 1;
         self.log.push(format!("{user} {path} {body}"));
@@ -171,13 +171,14 @@ impl ServerPair {
         for (server, body) in self.servers.iter_mut().zip(bodies) {
             server.send(user, path, body).map_err(|error| format!("{error} from {server:?}"))?;
         }
-        // Both must be read, or the next request gets the answer to this one.
+        // Read both responses before failing, or the next request would get a stale one.
         let [theirs, ours] = self.servers.each_mut().map(|server| server.recv(path));
         let theirs = theirs.map_err(|error| format!("etcd: {error}"))?;
         Ok([theirs, ours.map_err(|error| format!("here: {error}"))?])
     }
 
-    /// If the servers have drawn IDs for a lease, revokes it, because later answers would have them.
+    /// Revokes a lease for which the servers chose different random IDs, which would show in later
+    /// responses. Returns whether it did.
     fn revoke_random_leases(
         &mut self,
         theirs: &RawResponse,
@@ -247,7 +248,7 @@ impl ServerPair {
 
     fn log_in(&mut self) -> Result<(), String> {
         self.auth_enabled = true;
-        // Quorate ends the watches that their clients may not have any more.
+        // Quorate cancels the watches that their clients are no longer permitted to have.
         self.watches.clear();
         let mut servers = self.servers.iter_mut();
         servers.try_for_each(Server::log_in).map_err(|error| format!("no login: {error}"))
@@ -306,7 +307,7 @@ impl ServerPair {
     }
 }
 
-/// The revision in the header of an answer.
+/// Extracts the revision from the header of a response.
 fn revision_of((_, body): &RawResponse) -> Option<i64> {
     let (_, rest) = body.split_once("\"revision\":\"")?;
     rest.split('"').next()?.parse().ok()

@@ -1,4 +1,4 @@
-//! Random requests.
+//! Proptest strategies that generate random v3 requests.
 //!
 //! There are few keys, leases, users and roles, so that the requests hit one another.
 
@@ -16,11 +16,11 @@ pub(super) const USERS: [&str; 3] = ["root", "u1", "u2"];
 /// One request.
 #[derive(Clone, Debug)]
 pub(super) struct V3Request {
-    /// Who asks while authentication is on. Only [`USERS`] can log in.
+    /// The user who sends the request while auth is enabled. Only [`USERS`] can log in.
     pub(super) user: &'static str,
     /// The path below `/v3/`, or `hash` for the checksum of the keys.
     pub(super) path: &'static str,
-    /// JSON, or something else. Revisions are written `"@N"`: so far from the current one.
+    /// The body, which may be malformed. `"@N"` stands for the current revision plus `N`.
     pub(super) body: String,
 }
 
@@ -39,7 +39,7 @@ fn field(name: &'static str, value: impl Strategy<Value = Value> + 'static) -> F
     value.prop_map(move |value| (name, value)).boxed()
 }
 
-/// An object with all of the first fields and some of the others, which have weights.
+/// Generates an object with all fields of `always`, and a weighted choice of `options`.
 fn object(always: Vec<FieldStrategy>, options: Vec<(u32, FieldStrategy)>) -> JsonStrategy {
     let options = match options.len() {
         0 => Just(Vec::new()).boxed(),
@@ -60,7 +60,7 @@ pub(super) fn b64(plain: &[u8]) -> Value {
     STANDARD.encode(plain).into()
 }
 
-/// There are at most 12 keys with those of locks: above that, etcd leaves open how it sorts equals.
+/// With lock keys there are at most 12 keys. Above that, etcd's sort is not stable.
 fn key() -> JsonStrategy {
     let keys: [&[u8]; 8] = [b"a", b"aa", b"ab", b"b", b"b\0", b"c", b"\xff", b"\xff\xff"];
     let keys = keys.map(b64);
@@ -169,7 +169,7 @@ fn compare() -> JsonStrategy {
         .boxed()
 }
 
-/// Transactions with as many levels of others in them.
+/// Generates transactions that nest up to `levels` deep.
 fn txn(levels: u32) -> JsonStrategy {
     let operation = |name, request| object(vec![field(name, request)], vec![]);
     let mut operations = vec![
@@ -302,7 +302,7 @@ fn auth_request() -> BoxedStrategy<V3Request> {
     .boxed()
 }
 
-/// Locks and elections. Each lease has names of its own, so that nobody waits.
+/// Generates lock and election requests. Each lease uses its own names, so that no request blocks.
 fn lock_or_election() -> BoxedStrategy<V3Request> {
     let owned = |name: &'static str| {
         let lease = select(vec![1, 2, 9]);
@@ -336,7 +336,7 @@ fn lock_or_election() -> BoxedStrategy<V3Request> {
     .boxed()
 }
 
-/// Bodies that only some readers of JSON accept.
+/// Generates bodies that only some JSON parsers accept.
 fn malformed_request() -> BoxedStrategy<V3Request> {
     let texts = [
         "",

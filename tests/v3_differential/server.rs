@@ -1,4 +1,4 @@
-//! One of the two servers.
+//! A client for one of the two compared servers, and the comparison of their responses.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +11,7 @@ use crate::support::connection::KeepAliveConnection;
 use crate::support::recorded_v3::compare_json;
 use crate::support::wait::wait_for;
 
-/// A server, and what a client knows of it.
+/// A server, with the test's connections and auth tokens for it.
 #[derive(Debug)]
 pub(super) struct Server {
     cluster: Cluster,
@@ -22,13 +22,13 @@ pub(super) struct Server {
     local_fields: [String; 2],
 }
 
-/// The status and the body of an answer.
+/// The status and body of a response.
 pub(super) type RawResponse = (u16, String);
 
 impl Server {
-    /// Waits until the server takes writes.
+    /// Waits until the server accepts writes, then connects to it.
     pub(super) fn new(cluster: Cluster) -> Self {
-        let header = wait_for("it takes requests of the v3 API", || {
+        let header = wait_for("the server serves the v3 API", || {
             let url = cluster.url(0, "/v3/kv/deleterange");
             let response = cluster.client.post_json(&url, r#"{"key":"YQ=="}"#).ok()?;
             (response.status == 200).then(|| response.at("/header"))
@@ -46,7 +46,7 @@ impl Server {
         }
     }
 
-    /// Sends a request. Its path is one of [`Ask`](super::requests::Ask).
+    /// Sends a request. `path` is as in [`V3Request`](super::requests::V3Request).
     pub(super) fn send(&mut self, user: &str, path: &str, body: &str) -> io::Result<()> {
         if path == "hash" {
             // etcd soon closes connections to its peer port that are not used.
@@ -57,7 +57,7 @@ impl Server {
         self.client_conn.send("POST", &format!("/v3/{path}"), &token, body)
     }
 
-    /// The answer to the last request.
+    /// Reads the response to the last request.
     pub(super) fn recv(&mut self, path: &str) -> io::Result<RawResponse> {
         if path == "hash" {
             self.peer_conn.read_response()
@@ -107,14 +107,14 @@ impl Server {
     }
 }
 
-/// Compares the answers of etcd and of Quorate.
+/// Compares the responses of etcd and Quorate.
 pub(super) fn compare(
     servers: &[Server; 2],
     theirs: &RawResponse,
     ours: &RawResponse,
 ) -> Result<(), String> {
     let [etcd, quorate] = servers;
-    // etcd tells everybody which users have no password. Here, that looks like a wrong password.
+    // etcd reveals which users have no password. Quorate reports a wrong password instead.
     if theirs.1.contains("password was given for no password user")
         && ours.1.contains("authentication failed, invalid user ID or password")
     {
@@ -139,7 +139,7 @@ pub(super) fn compare(
     })
 }
 
-/// Puts placeholders where answers may differ.
+/// Replaces the fields in which responses may differ with placeholders.
 pub(super) fn mask_variable_fields(value: &mut Value) {
     let Value::Object(fields) = value else {
         return value.as_array_mut().into_iter().flatten().for_each(mask_variable_fields);
@@ -150,11 +150,11 @@ pub(super) fn mask_variable_fields(value: &mut Value) {
             // IDs are random, and terms depend on elections.
             "cluster_id" | "member_id" | "raft_term" => *value = json!("<uint>"),
             "token" => *value = json!("<string>"),
-            // Time passes between the answers.
+            // Time passes between the two responses.
             "TTL" if has_remaining_ttl => {
                 *value = json!(format!("<near:{}>", value.as_str().unwrap_or("")))
             }
-            // What is wrong with JSON is said in the words of the library that reads it.
+            // The wording of a parse error depends on the JSON library.
             "error" | "message" if value.as_str().is_some_and(is_parser_error) => {
                 *value = json!("<string>");
             }

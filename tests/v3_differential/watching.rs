@@ -1,4 +1,4 @@
-//! Streams of watches that are open at both servers.
+//! Opens the same watch streams at etcd and Quorate, and compares their events.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,22 +21,21 @@ pub(super) struct WatchStreams {
 pub(super) struct ExpectedWatch {
     id: i64,
     pub(super) create: Value,
-    /// The client cancels it at once. What it gets before depends on the time.
+    /// Whether the client cancels the watch immediately. Its events then depend on timing.
     canceled: bool,
-    /// The revision of the last event that the watch must have. Later ones do not count. 0 if it gets
-    /// none.
+    /// The revision of the last expected event, or 0 if there is none. Later events are ignored.
     pub(super) last: i64,
     /// The events up to this revision do not count, because etcd drops deletions from it.
     pub(super) compacted: i64,
 }
 
-/// What one server has sent.
+/// The messages that one server has sent on a stream.
 #[derive(Debug)]
 struct StreamState {
     stream: KeepAliveConnection,
     /// The beginning of a message whose rest comes in another chunk.
     partial: String,
-    /// Answers to the requests to create watches.
+    /// The responses to create requests.
     created: Vec<Value>,
     events: BTreeMap<i64, Vec<Value>>,
     /// The messages that ended watches.
@@ -75,8 +74,8 @@ impl StreamState {
         self.canceled.contains_key(&expected.id) || (!expected.canceled && last >= expected.last)
     }
 
-    /// The events that count. If a key has changed twice in one revision, its pair before the change
-    /// does not: etcd gives that before the revision.
+    /// Returns the events to compare. Clears `prev_kv` if a key changed twice in one revision,
+    /// because etcd then reports the value before the revision.
     fn events(&self, expected: &ExpectedWatch) -> Vec<Value> {
         let events = self.events.get(&expected.id).into_iter().flatten();
         let is_compared = |event: &&Value| {
@@ -98,8 +97,8 @@ impl StreamState {
 }
 
 impl WatchStreams {
-    /// Begins watches, and compares whether both servers do. The body has several messages. `None`
-    /// if the first one is refused.
+    /// Creates the watches in `body` at both servers, and compares the responses. Returns `None` if
+    /// the first message is refused.
     pub(super) fn open(
         servers: &[Server; 2],
         user: &str,
@@ -118,7 +117,9 @@ impl WatchStreams {
         for mut stream in streams {
             let head = stream.read_head().map_err(|error| error.to_string())?;
             statuses.push(head.status);
-            let (created, events, canceled) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+            let created = Vec::new();
+            let events = BTreeMap::new();
+            let canceled = BTreeMap::new();
             received.push(StreamState {
                 stream,
                 partial: String::new(),
