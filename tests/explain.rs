@@ -132,7 +132,7 @@ impl StartCase {
             "another program's" => file("PG_VERSION"),
             "a file" => fs::write(data, "precious").expect("a file is written"),
             "an identity" => {
-                fs::create_dir_all(data.join("quorate")).expect("a directory is created")
+                fs::create_dir_all(data.join("quorate")).expect("a directory is created");
             }
             _ => {}
         }

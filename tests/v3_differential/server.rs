@@ -152,7 +152,7 @@ pub(super) fn mask_variable_fields(value: &mut Value) {
             "token" => *value = json!("<string>"),
             // Time passes between the two responses.
             "TTL" if has_remaining_ttl => {
-                *value = json!(format!("<near:{}>", value.as_str().unwrap_or("")))
+                *value = json!(format!("<near:{}>", value.as_str().unwrap_or("")));
             }
             // The wording of a parse error depends on the JSON library.
             "error" | "message" if value.as_str().is_some_and(is_parser_error) => {
