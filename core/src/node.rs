@@ -91,7 +91,7 @@ impl Node {
             Transition::Exit(cause) => exit = Some(cause),
         }
         self.dirty = !is_wake
-            || matches!(&self.phase, NodePhase::Running(replica) if replica.has_pending_work());
+            || matches!(&self.phase, NodePhase::Running(replica) if replica.cx.raft.has_to_apply());
         out.extend(self.ops.drain().map(Output::Disk));
         if let Some(exit) = exit {
             let previous = core::mem::replace(&mut self.phase, NodePhase::Halted(None));
@@ -123,7 +123,7 @@ impl Node {
     /// The member ID and cluster ID of a running member.
     pub(crate) const fn owner(&self) -> Option<LogOwner> {
         match &self.phase {
-            NodePhase::Running(replica) => Some(replica.owner()),
+            NodePhase::Running(replica) => Some(replica.cx.owner),
             _ => None,
         }
     }
@@ -197,7 +197,7 @@ fn handle_booting(
         }
         Ok(Some(BootResult::Member(booted))) => {
             let mut replica = Replica::new(config.clone(), seed, *booted, now, fx);
-            if let Some(exit) = replica.exit.take() {
+            if let Some(exit) = replica.cx.exit.take() {
                 // The member exits at once, so drop the replica's first disk operations.
                 drop(fx.ops.drain());
                 early.reject_all(fx);
@@ -217,31 +217,8 @@ fn handle_running(
     input: Input,
     fx: &mut Effects<'_>,
 ) -> Transition {
-    replica.tick_clock(now);
-    match input {
-        Input::Wake => replica.wake(now, fx),
-        Input::Peer { message, said: intro } => {
-            replica.handle_message(now.mono, message, intro, fx);
-        }
-        Input::Met { peer, said: intro } => {
-            replica.record_peer_version(intro);
-            replica.record_v3_support(peer, intro);
-            replica.handle_intro(now.mono, peer, intro, fx);
-        }
-        Input::Stranger { from, cause } => replica.refuse_peer(now.mono, from, cause, fx),
-        Input::Client { id, request } => replica.handle_request(now, id, request),
-        Input::Gone { id } => replica.cancel_client(id),
-        Input::Disk(done) => replica.handle_disk(now.mono, &done, fx),
-        Input::Http { call, result } => replica.handle_http(now.mono, call, result, fx),
-        Input::Computed { call, result } => replica.handle_task_result(now.mono, call, result, fx),
-        Input::Link { peer, event } => replica.handle_link_event(now.mono, peer, event),
-        Input::Stop => replica.request_stop(now.mono),
-        // A running member has no DNS query or listener pending, and forwards nothing.
-        Input::Dns { .. } | Input::Listening { .. } | Input::EndpointFailed { .. } => {}
-        // The sender may have been added a moment ago, and will retry.
-        Input::Unlisted { .. } => {}
-    }
-    replica.exit.take().map_or(Transition::Stay, Transition::Exit)
+    replica.handle(now, input, fx);
+    replica.cx.exit.take().map_or(Transition::Stay, Transition::Exit)
 }
 
 fn handle_proxying(

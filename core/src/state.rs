@@ -5,6 +5,7 @@
 
 pub mod cluster;
 pub mod entry;
+pub(crate) mod machine;
 pub(crate) mod span;
 pub(crate) mod tree;
 pub mod v2;

@@ -28,7 +28,7 @@ pub struct MemberCopy {
 impl MemberCopy {
     /// The member ID and cluster ID.
     pub fn owner(&self) -> LogOwner {
-        self.replica.owner()
+        self.replica.cx.owner
     }
 
     /// Redacts secrets, and all values if `redactor` says so. Zeroes pending disk writes. The copy
@@ -44,7 +44,7 @@ impl MemberCopy {
 
     /// The replicated state of the member.
     pub fn state(&self) -> StateSnapshot {
-        self.replica.state.snapshot()
+        StateSnapshot::of(&self.replica.cx.state)
     }
 
     /// Encodes everything except the [state](Self::state). Only the same release can decode it.
@@ -89,7 +89,7 @@ impl Node {
 impl From<MemberCopy> for Node {
     fn from(copy: MemberCopy) -> Self {
         let MemberCopy { replica, ops, last_call, dirty } = copy;
-        let config = replica.config().clone();
+        let config = replica.cx.config.clone();
         // Only a booting node uses the seed.
         Self { config, seed: [0; 32], phase: NodePhase::Running(replica), ops, last_call, dirty }
     }

@@ -30,12 +30,12 @@ impl Node {
     pub fn inspect(&self) -> Option<Inspection<'_>> {
         match &self.phase {
             NodePhase::Running(replica) | NodePhase::Halted(Some(replica)) => Some(Inspection {
-                raft: &replica.raft,
-                store: replica.state.store.as_image(),
-                keys: replica.state.keys.as_image(),
-                cluster: &replica.state.cluster,
-                ready: replica.ready,
-                reached: replica.bounds_reached(),
+                raft: &replica.cx.raft,
+                store: replica.cx.state.store.as_image(),
+                keys: replica.cx.state.keys.as_image(),
+                cluster: &replica.cx.state.cluster,
+                ready: replica.cx.ready,
+                reached: replica.cx.bounds_reached(),
             }),
             NodePhase::Booting(..) | NodePhase::Proxying(_) | NodePhase::Halted(None) => None,
         }

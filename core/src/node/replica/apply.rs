@@ -1,178 +1,191 @@
-//! Applies committed entries.
+//! Feeds committed entries to the state machine, and passes their effects on to the other parts.
 //!
-//! Entries are applied in the order of the log, once they are committed and durable here. Each has
-//! the same effect on every member. Only the member that proposed it has a client to answer.
+//! An entry is applied once it is committed and locally durable. Only the member that proposed it
+//! has a client to respond to.
 
 use alloc::format;
-use alloc::sync::Arc;
+use alloc::vec::Vec;
 
-use bytes::Bytes;
-
-use super::Replica;
-use super::promote::UNAPPROVED;
+use super::context::Context;
+use super::{Replica, promote};
 use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::base::time::Now;
-use crate::interface::{Confirmation, Effects, Exit, RequestFailure, Response};
-use crate::raft::{Entry, EntryKind};
-use crate::state::cluster::record::WriteEffect;
-use crate::state::entry::conf_change::ConfChange;
-use crate::state::entry::request::EntryRequest;
-use crate::state::v2::store::{Command, Verb};
+use crate::config::Resources;
+use crate::interface::v3::{NodeError, NodeResponse, WriteOutcome};
+use crate::interface::{Effects, Exit, RequestFailure, Response};
+use crate::proto::log::Proposal;
+use crate::raft::Entry;
+use crate::state::entry::command::ClockUpdate;
+use crate::state::machine::{Applied, MalformedEntry, Rejection, V3Change};
+use crate::state::v3::keyspace::KeyspaceImage;
+use crate::storage::checkpoint::Completion;
 
+/// A response of this size fits any memory budget.
+const SMALL_RESPONSE_BYTES: usize = 4 << 20;
+
+#[deny(clippy::wildcard_enum_match_arm)]
 impl Replica {
-    /// Applies everything that can be applied.
-    pub(super) fn apply_all(&mut self, now: Now, fx: &mut Effects<'_>) {
-        while self.exit.is_none() && self.apply_batch(now, fx) {}
+    /// Applies the committed log at startup. The first campaign needs the membership in it.
+    pub(super) fn replay_log(&mut self, clock: Vec<ClockUpdate>, now: Now, fx: &mut Effects<'_>) {
+        for update in clock {
+            self.cx.state.update_leader_clock(update);
+            self.expiry.handle_clock_update(&self.cx, update);
+        }
+        self.expiry.restore_clock(&self.cx);
+        while self.cx.exit.is_none() && self.apply_batch(fx) {}
+        self.expiry.init_clock(&self.cx, &self.peers, now);
     }
 
-    /// Applies some of the entries that can be applied. Returns whether there were any.
-    pub(super) fn apply_batch(&mut self, now: Now, fx: &mut Effects<'_>) -> bool {
-        let entries = self.raft.to_apply(self.config.bounds.apply_bytes);
+    /// Applies a bounded batch of entries. Returns whether there were any.
+    pub(super) fn apply_batch(&mut self, fx: &mut Effects<'_>) -> bool {
+        let entries = self.cx.raft.to_apply(self.cx.config.bounds.apply_bytes);
         let Some(last) = entries.last().map(Entry::id) else { return false };
         for entry in entries {
-            self.raft.applied(entry.index);
-            self.state.term = entry.term;
-            self.apply_entry(entry, now, fx);
-            if self.exit.is_some() {
+            let Context { raft, state, config, .. } = &mut self.cx;
+            let index = entry.index;
+            assert_eq!(index, raft.applied_index() + 1, "entries are applied in log order");
+            raft.applied(index);
+            let wants_response = |id, proposal: &Proposal, keys: &KeyspaceImage| {
+                // The driver has reserved memory for the response, but by a possibly stale view.
+                let fits = |limit| keys.write_cost(proposal, limit) <= limit;
+                self.clients.proposals.contains(id)
+                    && (fits(SMALL_RESPONSE_BYTES)
+                        || fits(Resources::of(config).connection_bytes()))
+            };
+            match state.apply(entry, wants_response) {
+                Ok(applied) => self.handle_applied(applied, fx),
+                Err(error) => self.cx.exit = Some(cannot_apply(index, &error)),
+            }
+            if self.cx.exit.is_some() {
                 return true;
             }
         }
-        self.bounds_reached.apply_bytes |= self.raft.has_to_apply();
-        self.view_dirty = true;
-        fx.note(Note::Applied { last, store_index: self.state.store.as_image().index() });
+        self.cx.bounds_reached.apply_bytes |= self.cx.raft.has_to_apply();
+        self.cx.view_dirty = true;
+        fx.note(Note::Applied { last, store_index: self.cx.state.store.as_image().index() });
         true
     }
 
-    fn apply_entry(&mut self, entry: Entry, now: Now, fx: &mut Effects<'_>) {
-        match entry.kind {
-            // The no-op of a new leader, or a refused change.
-            EntryKind::Normal if entry.data.is_empty() => {}
-            // Before the switch, only members of etcd write requests of the v3 API.
-            EntryKind::Normal if !self.state.has_v3 => match Command::decode(&entry.data) {
-                Ok(command) => self.apply_command(now, &command, fx),
-                Err(error) => self.fail_apply(entry.index, &format!("{error}")),
-            },
-            EntryKind::Normal => match EntryRequest::decode(&entry.data) {
-                Ok(EntryRequest::V2(command)) => self.apply_command(now, &command, fx),
-                Ok(EntryRequest::V3(request)) => self.apply_v3(now.mono, request),
-                Err(error) => self.fail_apply(entry.index, &format!("{error}")),
-            },
-            EntryKind::ConfChange => match ConfChange::decode(entry.data) {
-                Ok(change) => self.apply_conf_change(&change, now, fx),
-                Err(error) => self.fail_apply(entry.index, &format!("{error}")),
-            },
-        }
-    }
-
-    /// Ends the process, because an entry cannot be carried out. If the entry were skipped, this
-    /// member would differ from the others, and nobody would notice.
-    fn fail_apply(&mut self, index: u64, cause: &str) {
-        let refusal = Refusal::new(format!("cannot apply entry {index} of the log: {cause}"))
-            .hint("only requests of the v2 API can be applied; no later entry was applied")
-            .hint("check whether a client has written with the v3 API");
-        self.exit = Some(Exit::Fault(refusal));
-    }
-
-    fn apply_command(&mut self, now: Now, command: &Command, fx: &mut Effects<'_>) {
-        let clock = command.clock_news();
-        if let Some(update) = clock {
-            self.apply_clock_update(now.mono, update);
-        }
-        match command.verb {
-            Verb::Quorate if clock.is_some() => return,
-            Verb::Quorate => {
-                self.apply_enable_v3(command);
-                return self.apply_nonce(command, fx);
+    fn handle_applied(&mut self, applied: Applied, fx: &mut Effects<'_>) {
+        let Self { cx, clients, lifecycle, .. } = self;
+        match applied {
+            Applied::Nothing => {}
+            Applied::NonceAdopted => lifecycle.note_unless_replayed(cx, Note::AllQuorate, fx),
+            Applied::UnknownMethod { id } => {
+                clients.proposals.complete(cx, id, Response::Failed(RequestFailure::UnknownMethod));
             }
-            Verb::Unknown => {
-                return self
-                    .complete_request(command.id, Response::Failed(RequestFailure::UnknownMethod));
-            }
-            _ => {}
-        }
-        let meaning = match command.verb {
-            Verb::Put => self.state.cluster.meaning(&command.path),
-            _ => WriteEffect::None,
-        };
-        if meaning == WriteEffect::Stale {
-            return;
-        }
-        let applied = self.state.apply(command, &mut self.replies);
-        if applied.result.as_ref().is_some_and(Result::is_ok) {
-            self.apply_cluster_record(&meaning, (now, command.id), &command.value, fx);
-        }
-        if let Some(result) = applied.result {
-            let stamp = self.stamp();
-            self.complete_request(command.id, Response::Keys { result, stamp });
-        }
-    }
-
-    /// Does what a write to the cluster's own records requires beyond the write.
-    fn apply_cluster_record(
-        &mut self,
-        meaning: &WriteEffect,
-        (now, id): (Now, u64),
-        value: &Bytes,
-        fx: &mut Effects<'_>,
-    ) {
-        match *meaning {
-            WriteEffect::Published(member) => {
-                let cluster = Arc::make_mut(&mut self.state.cluster);
-                cluster.publish(member, value);
-                let name = cluster.members.get(&member).map(|m| m.name.clone());
-                if self.is_new_entry() {
-                    fx.note(Note::Published { member, name: name.unwrap_or_default() });
+            Applied::V2 { id, outcome, clock, record } => {
+                if let Some(update) = clock {
+                    self.expiry.handle_clock_update(cx, update);
                 }
-                if self.background.confirm_publication(id) {
-                    // An entry that this member has proposed since its start has come back. So it
-                    // has applied everything that was committed before.
-                    if !core::mem::replace(&mut self.ready, true) {
-                        fx.note(Note::Ready);
-                        self.check_advertised(fx);
-                        self.compare_flags(true, fx);
-                    }
-                    self.mark_restored(now.mono, fx);
+                clients.watches.notify(&outcome.changes, &mut cx.replies);
+                if let Some(record) = record {
+                    lifecycle.handle_record(cx, &mut self.data_loss, id, record, fx);
+                }
+                if let Some(result) = outcome.result {
+                    clients.proposals.complete(
+                        cx,
+                        id,
+                        Response::Keys { result, stamp: cx.stamp() },
+                    );
                 }
             }
-            WriteEffect::Version => {
-                let version = alloc::string::String::from_utf8_lossy(value).into_owned();
-                Arc::make_mut(&mut self.state.cluster).version = Some(version.clone());
-                if self.is_new_entry() {
-                    fx.note(Note::ClusterVersion { version });
+            Applied::V3 { id, result, has_response } => {
+                let revision = cx.state.keys.as_image().revision();
+                let response = match result.and_then(|change| self.handle_v3_change(change)) {
+                    Ok(outcome) if has_response => NodeResponse::Written { outcome, revision },
+                    Ok(_) => NodeResponse::Written { outcome: WriteOutcome::Done, revision },
+                    Err(rejection) => NodeResponse::Refused(match rejection {
+                        Rejection::Keys(error) => NodeError::Keys(error),
+                        Rejection::Auth(error) => NodeError::Users(error),
+                        Rejection::NoSpace => NodeError::NoSpace,
+                        Rejection::Corrupt => NodeError::Corrupt,
+                    }),
+                };
+                self.clients.proposals.complete(&mut self.cx, id, Response::V3(response));
+            }
+            Applied::LeaseCheckpoint { id } => self.leases.handle_checkpoint(cx, id),
+            Applied::ConfChange { id, result: Ok(applied), .. } => {
+                clients.watches.notify(&applied.writes, &mut cx.replies);
+                if let Some(change) = applied.raft {
+                    cx.raft.change_conf(change);
+                }
+                clients.conf_changes.complete(cx, id, Ok(()));
+                if cx.is_removed() {
+                    lifecycle.stop.mark_removed(cx.now);
                 }
             }
-            WriteEffect::Stale | WriteEffect::None => {}
-        }
-    }
-
-    fn apply_conf_change(&mut self, change: &ConfChange, now: Now, fx: &mut Effects<'_>) {
-        match Arc::make_mut(&mut self.state.cluster).apply_change(change, &mut self.state.store) {
-            Ok(applied) => {
-                let replies = &mut self.replies;
-                applied.writes.iter().for_each(|write| self.state.notify(write, replies));
-                applied.raft.into_iter().for_each(|change| self.raft.change_conf(change));
-                self.complete_change(change.id, Ok(()));
-                if self.state.cluster.removed.contains(&self.owner.member) {
-                    self.stop.mark_removed(now.mono);
-                }
-            }
-            Err(refused) => {
-                self.complete_change(change.id, Err(&refused));
-                if self.is_new_entry() && change.node != UNAPPROVED {
-                    let cause = format!("{refused}");
-                    fx.note(Note::ChangeRefused { member: change.node, cause });
+            Applied::ConfChange { id, member, result: Err(error) } => {
+                clients.conf_changes.complete(cx, id, Err(&error));
+                if member != promote::UNAPPROVED {
+                    let note = Note::ChangeRefused { member, cause: format!("{error}") };
+                    lifecycle.note_unless_replayed(cx, note, fx);
                 }
             }
         }
     }
 
-    /// Answers the client that waits here for the request, if there is one.
-    pub(super) fn complete_request(&mut self, id: u64, response: Response) {
-        if let Some(request) = self.clients.take(id) {
-            let confirmed = Response::Confirmed(Confirmation::Quorum);
-            let response = if request.is_barrier { confirmed } else { response };
-            self.reply(request.client, response, true);
-        }
+    /// Updates the statistics and timers after a v3 request. Returns the result for its client.
+    fn handle_v3_change(&mut self, change: V3Change) -> Result<WriteOutcome, Rejection> {
+        let counters = &mut self.clients.counters;
+        Ok(match change {
+            V3Change::Put(put) => {
+                counters.count(&put.changes);
+                WriteOutcome::Put(put.response)
+            }
+            V3Change::DeleteRange(delete) => {
+                counters.count(&delete.changes);
+                WriteOutcome::DeleteRange(delete.response)
+            }
+            V3Change::Txn(result) => {
+                counters.txns += 1;
+                let txn = result?;
+                counters.count(&txn.changes);
+                WriteOutcome::Txn(txn.response)
+            }
+            V3Change::Compaction { revision } => {
+                self.space.schedule_sweep(self.cx.now, revision);
+                WriteOutcome::Done
+            }
+            V3Change::LeaseGrant { lease, response } => {
+                counters.grants += 1;
+                self.leases.start_timer(&self.cx, lease);
+                WriteOutcome::LeaseGrant(response)
+            }
+            V3Change::LeaseRevoke { lease, deleted } => {
+                self.leases.stop_timer(lease);
+                counters.count(&deleted?);
+                counters.revocations += 1;
+                WriteOutcome::Done
+            }
+            V3Change::Alarm(alarms) => WriteOutcome::Alarm(alarms),
+            V3Change::Authenticate(response) => WriteOutcome::Authenticate(response),
+            V3Change::Done => WriteOutcome::Done,
+        })
     }
+
+    /// Passes a completion to the snapshots. If it finishes an installation, replaces the state.
+    pub(super) fn advance_snapshots(&mut self, completion: Completion<'_>, fx: &mut Effects<'_>) {
+        let cx = &mut self.cx;
+        let installed = self.snapshots.handle_completion(cx, &mut self.log, completion, fx);
+        let Some((last, snapshot)) = installed else { return };
+        let notified_index = cx.state.store.as_image().index();
+        cx.state = snapshot.into_state(last.term);
+        cx.view_dirty = true;
+        self.clients.watches.catch_up(cx, notified_index);
+        self.expiry.restore_clock(cx);
+        self.lifecycle.retry_publish(cx.now);
+        if cx.is_removed() {
+            self.lifecycle.stop.mark_removed(cx.now);
+        }
+        fx.note(Note::Applied { last, store_index: cx.state.store.as_image().index() });
+    }
+}
+
+fn cannot_apply(index: u64, cause: &MalformedEntry) -> Exit {
+    let refusal = Refusal::new(format!("cannot apply entry {index} of the log: {cause}"))
+        .hint("only requests of the v2 API can be applied; no later entry was applied")
+        .hint("check whether a client has written with the v3 API");
+    Exit::Fault(refusal)
 }

@@ -1,198 +1,198 @@
-//! Client requests on their way through the log.
-//!
-//! A request gets an ID that is unique in the cluster, and is answered when its entry is applied
-//! here. It waits until a leader is known. No request is proposed twice, because the first proposal
-//! may have succeeded without an answer.
+//! The clients that wait at this member, in one queue for each kind of request.
 
-use alloc::collections::{BTreeMap, VecDeque};
+pub(super) mod conf_changes;
+pub(super) mod proposals;
+pub(super) mod reads;
+mod watches;
 
-use bytes::Bytes;
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
+use super::context::Context;
+use super::space::Space;
 use crate::base::id::{ClientId, MemberId};
-use crate::base::time::{Duration, Instant, WallTime};
+use crate::base::time::{Duration, ExpiryClock, Instant};
 use crate::config::Bounds;
+use crate::interface::v3::{ApplyCounters, NodeError, NodeResponse, WriteRequest};
+use crate::interface::{Request, RequestFailure, Response};
+use crate::proto::log::{RaftRequest, RequestHeader};
+use crate::state::entry::command::ZeroFields;
+use crate::state::entry::redactor::Redactor;
+use crate::state::v2::store::{Command, Expiry, Verb};
+use conf_changes::ConfChanges;
+use proposals::{EntryDraft, PendingRequests};
+use reads::{ReadKind, ReadQueue};
+use watches::Watches;
 
-/// The client requests of one member.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct PendingRequests {
-    next_id: u64,
-    by_id: BTreeMap<u64, PendingRequest>,
-    by_client: BTreeMap<ClientId, u64>,
-    /// When requests run out of time, in order. Those that were answered leave it once they are
-    /// first.
-    deadlines: VecDeque<(Instant, u64)>,
-    unproposed: VecDeque<(u64, EntryDraft)>,
-    unproposed_bytes: usize,
-    /// The sum of [`PendingRequest::reused_bytes`].
-    reused_bytes: u64,
+/// How long a v3 write waits for the v3 API to be enabled, which a new cluster does at once.
+const V3_ENABLE_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Clients {
+    pub(super) proposals: PendingRequests,
+    pub(super) reads: ReadQueue,
+    pub(super) conf_changes: ConfChanges,
+    pub(super) watches: Watches,
+    /// Writes that wait for the v3 API to be enabled, with their deadlines.
+    deferred: VecDeque<(Instant, ClientId, WriteRequest)>,
+    /// `MoveLeader` requests that wait for their target to lead, with their deadlines.
+    transfers: Vec<(Instant, ClientId, MemberId)>,
+    /// The v3 requests of all members' clients that this member has applied.
+    pub(super) counters: ApplyCounters,
 }
 
-/// The data of an entry that is to be proposed.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct EntryDraft {
-    pub(super) data: Bytes,
-    /// Whether it has a time to live that a leader may have to count anew.
-    pub(super) has_ttl: bool,
-}
-
-impl From<Bytes> for EntryDraft {
-    fn from(data: Bytes) -> Self {
-        Self { data, has_ttl: false }
-    }
-}
-
-/// A request that waits for its answer.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct PendingRequest {
-    /// The client that waits.
-    pub(super) client: ClientId,
-    /// When the request came in.
-    pub(super) since: Instant,
-    /// Whether the result of the entry does not matter, only that it came through the log.
-    pub(super) is_barrier: bool,
-    /// Bytes of the values that the request writes again without carrying them.
-    reused_bytes: u64,
-}
-
-impl PendingRequests {
-    /// Starts without requests. As in etcd, the IDs begin with 16 bits of the member's ID, then 40
-    /// bits of the start time in milliseconds. So no two members, and no two starts of one member,
-    /// use the same ID.
-    pub(super) fn new(member: MemberId, wall: WallTime) -> Self {
-        let millis = wall.unix_nanos().unsigned_abs() / 1_000_000;
-        let millis = if planted!(ReuseRequestIds) { 0 } else { millis };
-        let next_id = member.0 << 48 | (millis & 0xff_ffff_ffff) << 8;
-        Self {
-            next_id,
-            by_id: BTreeMap::new(),
-            by_client: BTreeMap::new(),
-            deadlines: VecDeque::new(),
-            unproposed: VecDeque::new(),
-            unproposed_bytes: 0,
-            reused_bytes: 0,
-        }
+impl Clients {
+    /// Whether `request` may join the waiting ones, among them `lease_requests` about leases.
+    pub(super) fn has_capacity(
+        &self,
+        bounds: &Bounds,
+        request: &Request,
+        lease_requests: usize,
+    ) -> bool {
+        self.proposals.has_capacity(bounds)
+            && match request {
+                Request::Keys(_) => self.reads.len() < bounds.requests,
+                Request::V3(_) => {
+                    self.reads.len() + self.deferred.len() + lease_requests < bounds.requests
+                }
+                _ => true,
+            }
     }
 
-    /// An ID that no other request in the cluster has.
-    pub(super) fn next_request_id(&mut self) -> u64 {
-        self.next_id = self.next_id.wrapping_add(1);
-        self.next_id
-    }
-
-    /// Whether another request can be taken.
-    pub(super) fn has_capacity(&self, bounds: &Bounds) -> bool {
-        self.by_id.len() < bounds.requests && self.unproposed_bytes < bounds.request_bytes
-    }
-
-    /// Adds a request with an ID from [`PendingRequests::next_request_id`]. `draft` is its entry.
-    pub(super) fn add(
+    pub(super) fn add_v2(
         &mut self,
-        id: u64,
+        cx: &mut Context,
         client: ClientId,
-        draft: impl Into<EntryDraft>,
-        now: Instant,
-        timeout: Duration,
+        command: Command,
+        clock: &ExpiryClock,
     ) {
-        let draft = draft.into();
-        let (deadline, is_barrier) = (now + timeout, false);
-        self.by_id.insert(id, PendingRequest { client, since: now, is_barrier, reused_bytes: 0 });
-        self.by_client.insert(client, id);
-        // Mostly, the last request has the most time left.
-        let after = self.deadlines.iter().rev().take_while(|(other, _)| *other > deadline).count();
-        self.deadlines.insert(self.deadlines.len() - after, (deadline, id));
-        self.unproposed_bytes += draft.data.len();
-        self.unproposed.push_back((id, draft));
+        if planted!(ReadWithoutQuorum) && command.verb == Verb::Get && cx.raft.leads() {
+            let result = cx.state.store.as_image().read(&command.path, command.recursive);
+            return cx.reply(client, Response::Keys { result, stamp: cx.stamp() });
+        }
+        // In a mixed cluster, quorum reads go through the log, as in etcd.
+        if command.verb == Verb::Get && cx.state.cluster.nonce.is_some() {
+            return self.reads.add(cx.now, client, ReadKind::Key(command));
+        }
+        let id = cx.next_request_id();
+        let time = match command.expiry {
+            // The leader needs this time to restart the TTL on its own clock.
+            Expiry::After(_) => clock.at(cx.now).unix_nanos(),
+            Expiry::Never | Expiry::At(_) => 0,
+        };
+        let data = Command { id, time, ..command }.encode_with(ZeroFields::Omitted);
+        self.proposals.add(cx, id, client, EntryDraft { data, has_ttl: time != 0 }, 0);
     }
 
-    /// Marks a request that only has to come through the log. Its result does not matter.
-    pub(super) fn mark_barrier(&mut self, id: u64) {
-        if let Some(request) = self.by_id.get_mut(&id) {
-            request.is_barrier = true;
+    pub(super) fn add_v3(
+        &mut self,
+        cx: &mut Context,
+        space: &mut Space,
+        client: ClientId,
+        write: WriteRequest,
+    ) {
+        if !cx.state.allows_v3_entries {
+            return self.deferred.push_back((cx.now + V3_ENABLE_TIMEOUT, client, write));
+        }
+        let WriteRequest { proposal, user: username, auth_revision } = write;
+        let reused_bytes = cx.state.keys.as_image().retained_value_bytes(&proposal);
+        if !space.admits_v3(cx, &proposal, self.proposals.reused_bytes() + reused_bytes) {
+            return cx.reply(client, Response::V3(NodeResponse::Refused(NodeError::NoSpace)));
+        }
+        let id = cx.next_request_id();
+        let header = Some(RequestHeader { id, username, auth_revision });
+        let data = RaftRequest { id: 0, proposal: Some(proposal), header }.encode_to_vec().into();
+        self.proposals.add(cx, id, client, EntryDraft { data, has_ttl: false }, reused_bytes);
+    }
+
+    pub(super) fn has_deferred_writes(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    /// Submits the deferred writes once the v3 API is enabled, or fails them at their deadlines.
+    pub(super) fn resume_deferred(&mut self, cx: &mut Context, space: &mut Space) {
+        if cx.state.allows_v3_entries {
+            while let Some((_, client, write)) = self.deferred.pop_front() {
+                self.add_v3(cx, space, client, write);
+            }
+        }
+        while let Some((_, client, _)) = self.deferred.pop_front_if(|(at, ..)| cx.now >= *at) {
+            cx.reply(client, Response::V3(NodeResponse::Refused(NodeError::NotCapable)));
         }
     }
 
-    /// Records that a request makes the store larger by `bytes` more than its length.
-    pub(super) fn set_reused_bytes(&mut self, id: u64, bytes: u64) {
-        if bytes > 0
-            && let Some(request) = self.by_id.get_mut(&id)
-        {
-            request.reused_bytes = bytes;
-            self.reused_bytes += bytes;
-        }
+    pub(super) fn move_leader(&mut self, cx: &mut Context, client: ClientId, to: MemberId) {
+        let response = if !cx.raft.leads() {
+            NodeResponse::Refused(NodeError::NotLeader)
+        } else if to == cx.owner.member {
+            NodeResponse::Moved
+        } else if !cx.raft.hand_to(cx.now, to) {
+            NodeResponse::Refused(NodeError::BadTransferee)
+        } else {
+            return self.transfers.push((cx.now + cx.config.election_timeout * 2, client, to));
+        };
+        cx.reply(client, Response::V3(response));
     }
 
-    /// The sum of those bytes, for all requests that are not applied yet.
-    pub(super) const fn reused_bytes(&self) -> u64 {
-        self.reused_bytes
+    pub(super) fn finish_transfers(&mut self, cx: &mut Context) {
+        self.transfers.retain(|&(deadline, client, to)| {
+            if cx.raft.leader() == Some(to) {
+                cx.reply(client, Response::V3(NodeResponse::Moved));
+            } else if cx.now >= deadline {
+                cx.fail(client, RequestFailure::TimedOut);
+            } else {
+                return true;
+            }
+            false
+        });
     }
 
-    /// Shows the data of each request that was not proposed to `visit`, which must keep its length.
-    pub(super) fn for_each_data(&mut self, visit: &mut dyn FnMut(&mut Bytes)) {
-        self.unproposed.iter_mut().for_each(|(_, draft)| visit(&mut draft.data));
+    /// When a proposal, a membership change or a read next times out or is retried.
+    pub(super) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        let queues =
+            [self.proposals.deadline(), self.conf_changes.deadline(), self.reads.deadline(cx)];
+        queues.into_iter().flatten().min()
     }
 
-    /// The next request that was not proposed.
-    pub(super) fn peek_unproposed(&self) -> Option<EntryDraft> {
-        self.unproposed.front().map(|(_, draft)| draft.clone())
+    /// When a deferred write or a leadership transfer next times out.
+    pub(super) fn v3_deadline(&self) -> Option<Instant> {
+        let deferred = self.deferred.front().map(|(deadline, ..)| *deadline);
+        deferred.into_iter().chain(self.transfers.first().map(|(deadline, ..)| *deadline)).min()
     }
 
-    /// Removes that request from the queue, because it was proposed or never will be. Returns its
-    /// ID.
-    pub(super) fn pop_unproposed(&mut self) -> Option<u64> {
-        let (id, draft) = self.unproposed.pop_front()?;
-        self.unproposed_bytes -= draft.data.len();
-        Some(id)
-    }
-
-    /// Whether a client waits here for the request.
-    pub(super) fn contains(&self, id: u64) -> bool {
-        self.by_id.contains_key(&id)
-    }
-
-    /// Removes a request to answer it. Returns the waiting client, if there is one here.
-    pub(super) fn take(&mut self, id: u64) -> Option<PendingRequest> {
-        let request = self.by_id.remove(&id)?;
-        self.by_client.remove(&request.client);
-        self.reused_bytes -= request.reused_bytes;
-        while self.deadlines.front().is_some_and(|(_, id)| !self.by_id.contains_key(id)) {
-            self.deadlines.pop_front();
-        }
-        Some(request)
-    }
-
-    /// Drops the request of a client that is gone. If it was proposed, it is still carried out.
+    /// Forgets a client that has disconnected. A request that was proposed may still be applied.
     pub(super) fn cancel(&mut self, client: ClientId) {
-        if let Some(id) = self.by_client.get(&client).copied() {
-            self.take(id);
-            self.remove_unproposed(id);
+        self.watches.cancel(client);
+        self.proposals.cancel(client);
+        self.conf_changes.cancel(client);
+    }
+
+    /// Fails all waiting requests, including those of `lease_clients`, because the member stops.
+    pub(super) fn reject_all(&mut self, cx: &mut Context, lease_clients: Vec<ClientId>) {
+        let waiting = (self.proposals.take_clients())
+            .chain(self.reads.take_clients())
+            .chain(lease_clients)
+            .chain(self.deferred.drain(..).map(|(_, client, _)| client))
+            .chain(self.transfers.drain(..).map(|(_, client, _)| client))
+            .chain(self.conf_changes.take_clients());
+        for client in waiting {
+            cx.fail(client, RequestFailure::Stopping);
         }
+        self.watches.close_all(cx);
     }
 
-    /// Removes the next request whose time has run out.
-    pub(super) fn take_expired(&mut self, now: Instant) -> Option<PendingRequest> {
-        let (_, id) = *self.deadlines.front().filter(|(deadline, _)| *deadline <= now)?;
-        self.remove_unproposed(id);
-        self.take(id)
+    pub(super) fn redact(&mut self, redactor: &Redactor) {
+        self.proposals.redact(redactor);
+        self.reads.redact(redactor);
+        self.watches.redact(redactor);
     }
 
-    /// Removes any request, when the member stops.
-    pub(super) fn take_any(&mut self) -> Option<PendingRequest> {
-        let id = *self.by_id.keys().next()?;
-        self.remove_unproposed(id);
-        self.take(id)
-    }
-
-    fn remove_unproposed(&mut self, id: u64) {
-        if let Some(at) = self.unproposed.iter().position(|(unproposed, _)| *unproposed == id)
-            && let Some((_, draft)) = self.unproposed.remove(at)
-        {
-            self.unproposed_bytes -= draft.data.len();
-        }
-    }
-
-    /// When the next request runs out of time.
-    pub(super) fn deadline(&self) -> Option<Instant> {
-        self.deadlines.front().map(|(deadline, _)| *deadline)
+    pub(super) fn check_invariants(&self) {
+        self.proposals.check_invariants();
+        self.reads.check_invariants();
+        self.conf_changes.check_invariants();
     }
 }

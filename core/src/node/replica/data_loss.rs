@@ -1,14 +1,13 @@
 //! Detects whether this member has lost data that it had acknowledged.
 //!
-//! Its data directory may have been cut, or replaced by an older copy. The member cannot see that
-//! by itself. But the others remember its last start and how far it had acknowledged, and tell it
-//! so whenever they talk to it. Until it has heard them, or an election timeout has passed, it
-//! neither votes nor acknowledges.
+//! Its data directory may have been truncated, or replaced by an older copy, which the member
+//! cannot detect alone. But each peer records its last boot ID and its last acknowledgement, and
+//! sends that record on every connection. A restarted member neither votes nor acknowledges until
+//! all voters have connected, or an election timeout has passed.
 //!
-//! If it has lost data, it is [behind](Integrity::Behind) and does not count until something that
-//! it has proposed since comes back to it. That state is durable, so that a restart does not forget
-//! it. Later reports of older starts are ignored, but how far the member had acknowledged is still
-//! compared.
+//! After [data loss](Integrity::Behind), the member stays out of the quorum until it has applied an
+//! entry that it proposed afterwards. That state is durable. Later reports of older boot IDs are
+//! ignored, but acknowledgements are still compared.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -16,50 +15,47 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-use super::Replica;
-use crate::base::disk::{AtomicWrite, OpResult};
+use super::context::{Context, Start};
+use super::small_files::release_reserve;
+use crate::base::disk::{DiskOps, OpResult};
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
-use crate::interface::{Effects, Output};
+use crate::interface::Effects;
 use crate::raft::{Body, Integrity, Message};
 use crate::state::cluster::boots::{AckPosition, BootHistory, PeerHistory};
 use crate::state::cluster::identity::{Identity, Incarnation, Introduction};
 
-/// How long to wait for space on the disk.
+/// The delay before a write that found the disk full is retried.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The identity of this member, and what it has promised to the others.
+/// The identity of this member, and the acknowledgements that it has sent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct DataLossDetector {
     identity: Identity,
-    /// How far it may have acknowledged, by its log, when it was started or last stopped being
-    /// behind.
+    /// The highest acknowledgement that the log supported at the start, or at the last recovery.
     baseline: AckPosition,
-    /// What it has promised to each of the others since.
+    /// The highest acknowledgement sent to each peer since then.
     sent_acks: BTreeMap<MemberId, AckPosition>,
-    /// The members that this process has heard.
+    /// The peers that have connected to this process.
     contacted: BTreeSet<MemberId>,
-    /// When it no longer waits for the members that it has not heard.
+    /// When to stop waiting for the other peers.
     wait_until: Instant,
     file: IdentityFile,
-    /// The durable starts of the directory. Others may not hear of a start before it is durable.
+    /// The boot IDs on disk. Peers must not learn of a boot ID before it is durable.
     durable_boots: Option<BootHistory>,
-    /// When to retry a write that found no space.
     retry_at: Instant,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum IdentityFile {
-    /// The file holds the current identity.
     Saved,
-    /// The file must be written.
     Dirty,
-    /// The file is being written. The identity may have changed since.
-    Writing(AtomicWrite, Identity),
+    /// This identity is being written. The current one may have changed since.
+    Writing(Identity),
 }
 
-/// The vote or acknowledgement that a message gives to its receiver.
+/// The vote or acknowledgement in a message, if any.
 pub(super) const fn ack_of(message: &Message) -> Option<AckPosition> {
     let term = message.term;
     match message.body {
@@ -70,36 +66,34 @@ pub(super) const fn ack_of(message: &Message) -> Option<AckPosition> {
 }
 
 impl DataLossDetector {
-    /// `saved` says whether the identity is durable.
     pub(super) fn new(
         identity: Identity,
         baseline: AckPosition,
         wait_until: Instant,
-        saved: bool,
+        start: Start,
     ) -> Self {
-        let file = if saved { IdentityFile::Saved } else { IdentityFile::Dirty };
-        let (sent_acks, contacted, retry_at) =
-            (BTreeMap::new(), BTreeSet::new(), Instant::default());
-        let durable_boots = saved.then_some(identity.boots);
-        Self { identity, baseline, sent_acks, contacted, wait_until, file, durable_boots, retry_at }
+        // Bootstrap has already written the identity of a new directory.
+        let is_saved = start == Start::First;
+        Self {
+            identity,
+            baseline,
+            sent_acks: BTreeMap::new(),
+            contacted: BTreeSet::new(),
+            wait_until,
+            file: if is_saved { IdentityFile::Saved } else { IdentityFile::Dirty },
+            durable_boots: is_saved.then_some(identity.boots),
+            retry_at: Instant::default(),
+        }
     }
 
-    /// The incarnation of the data directory.
     pub(super) const fn incarnation(&self) -> Incarnation {
         self.identity.incarnation
     }
 
-    /// The starts that others may hear of, once they are durable.
     pub(super) const fn durable_boots(&self) -> Option<BootHistory> {
         self.durable_boots
     }
 
-    /// Whether the current identity is durable.
-    const fn is_saved(&self) -> bool {
-        matches!(self.file, IdentityFile::Saved)
-    }
-
-    /// When the file must be written.
     pub(super) fn deadline(&self) -> Option<Instant> {
         matches!(self.file, IdentityFile::Dirty).then_some(self.retry_at)
     }
@@ -111,7 +105,7 @@ impl DataLossDetector {
         }
     }
 
-    /// Records what a message promises, because its receiver may remember that.
+    /// Records the acknowledgement in an outgoing message, because its receiver may remember it.
     pub(super) fn record_sent(&mut self, message: &Message) {
         if let Some(acked) = ack_of(message) {
             let sent = self.sent_acks.entry(message.to).or_default();
@@ -119,12 +113,9 @@ impl DataLossDetector {
         }
     }
 
-    /// Says what this member lacks of what `peer` remembers, if anything.
-    fn find_loss(
-        &self,
-        peer: MemberId,
-        PeerHistory { boot, acked }: PeerHistory,
-    ) -> Option<String> {
+    /// Describes the data that `peer` has on record and this member lacks, if any.
+    fn find_loss(&self, peer: MemberId, history: PeerHistory) -> Option<String> {
+        let PeerHistory { boot, acked } = history;
         let boots: &BootHistory = &self.identity.boots;
         if !boots.holds(boot) {
             return Some(format!(
@@ -132,8 +123,7 @@ impl DataLossDetector {
                 boot.number
             ));
         }
-        // A peer that knows this start may remember promises of this start or of an earlier one. So
-        // may a peer that knows no start.
+        // A record with the current boot ID, or with none, may cover acknowledgements of this run.
         let sent = self.sent_acks.get(&peer).copied().unwrap_or_default();
         let is_current = [boots.last().id, 0].contains(&boot.id);
         let local = if is_current { self.baseline.max(sent) } else { self.baseline };
@@ -156,19 +146,14 @@ impl DataLossDetector {
             None
         }
     }
-}
 
-impl Replica {
-    /// Sets the integrity of this member when it starts. `fresh` says that it has just created its
-    /// log.
-    pub(super) fn init_integrity(&mut self, now: Instant, fresh: bool, fx: &mut Effects<'_>) {
-        let identity = self.data_loss.identity;
-        let voters = &self.raft.conf().voters;
-        let alone = voters.len() == 1 && voters.contains(&self.owner.member);
+    pub(super) fn init_integrity(&mut self, cx: &mut Context, start: Start, fx: &mut Effects<'_>) {
+        let identity = self.identity;
+        let alone = cx.is_only_voter();
         let integrity = match identity.behind {
-            // No other voter is left that it could have promised anything.
+            // No other voter is left that could rely on the lost acknowledgements.
             true if alone => {
-                self.data_loss.set_identity(Identity { behind: false, ..identity });
+                self.set_identity(Identity { behind: false, ..identity });
                 Integrity::Sound
             }
             true => {
@@ -176,170 +161,122 @@ impl Replica {
                 fx.note(Note::Behind { cause });
                 Integrity::Behind
             }
-            false if fresh || alone => Integrity::Sound,
+            false if start == Start::First || alone => Integrity::Sound,
             false => Integrity::Unsure,
         };
-        self.raft.set_integrity(now, integrity);
+        cx.raft.set_integrity(cx.now, integrity);
     }
 
-    /// Handles what a peer remembers of this member.
+    /// Compares a peer's record of this member with the local data. Describes the loss, if any.
     pub(super) fn check_evidence(
         &mut self,
-        now: Instant,
+        cx: &Context,
         peer: MemberId,
         intro: Introduction,
-        fx: &mut Effects<'_>,
-    ) {
-        self.data_loss.contacted.insert(peer);
-        // The peer may remember another data directory that had this member's ID.
-        let local = self.data_loss.identity.incarnation;
-        let known = intro.evidence.filter(|known| known.incarnation == local);
-        let Some(evidence) = known.map(|known| known.past) else { return };
-        let Some(cause) = self.data_loss.find_loss(peer, evidence) else { return };
-        let identity = self.data_loss.identity;
+    ) -> Option<String> {
+        self.contacted.insert(peer);
+        let identity = self.identity;
+        // The record may be of another data directory that had this member's ID.
+        let evidence =
+            intro.evidence.filter(|known| known.incarnation == identity.incarnation)?.past;
+        let cause = self.find_loss(peer, evidence)?;
         if !identity.boots.holds(evidence.boot) {
-            let boots = identity.boots.with(evidence.boot);
-            self.data_loss.set_identity(Identity { boots, ..identity });
+            self.set_identity(Identity { boots: identity.boots.with(evidence.boot), ..identity });
         }
-        let name = self.state.cluster.display_name(peer);
-        self.mark_data_lost(now, format!("member {name} remembers that {cause}"), fx);
+        let name = cx.state.cluster.display_name(peer);
+        Some(format!("member {name} remembers that {cause}"))
     }
 
-    /// Detects lost entries by a heartbeat. Its commit index covers only entries that this member
-    /// has acknowledged. If it is beyond the end of the log, entries are lost.
-    pub(super) fn check_heartbeat(
-        &mut self,
-        now: Instant,
-        message: &Message,
-        fx: &mut Effects<'_>,
-    ) {
-        let Body::Heartbeat { commit, .. } = message.body else { return };
-        let last = self.raft.log().last().index;
-        let planted = planted!(CommitOutOfRange);
-        if message.term >= self.raft.term() && commit > last && !planted {
-            let from = self.state.cluster.display_name(message.from);
-            let log = match last {
-                0 => "is empty".into(),
-                last => format!("ends at {last}"),
-            };
-            let cause = format!(
-                "leader {from} reports that this member acknowledged entry {commit}, but its log \
-                 {log}"
-            );
-            self.mark_data_lost(now, cause, fx);
+    /// Takes this member out of the quorum. Returns false if its data loss was already known.
+    pub(super) fn mark_data_lost(&mut self, cx: &mut Context) -> bool {
+        let is_new = cx.raft.integrity() != Integrity::Behind;
+        if is_new {
+            self.set_identity(Identity { behind: true, ..self.identity });
+            cx.raft.set_integrity(cx.now, Integrity::Behind);
         }
+        is_new
     }
 
-    fn mark_data_lost(&mut self, now: Instant, cause: String, fx: &mut Effects<'_>) {
-        if self.raft.integrity() == Integrity::Behind {
+    /// Ends the wait after a restart, once all other voters have connected or the time is up.
+    pub(super) fn finish_integrity_check(&mut self, cx: &mut Context) {
+        if cx.raft.integrity() != Integrity::Unsure {
             return;
         }
-        let identity = self.data_loss.identity;
-        self.data_loss.set_identity(Identity { behind: true, ..identity });
-        self.raft.set_integrity(now, Integrity::Behind);
-        // The messages that wait for the disk may hold promises that this member must no longer
-        // make.
-        self.log.drop_held();
-        // Clients may have read more than this member now holds.
-        self.ready = false;
-        self.background.restart_publish(now);
-        self.view_dirty = true;
-        fx.note(Note::Behind { cause });
-        self.exit_if_replaced();
-    }
-
-    /// Ends the wait after a start, once all other voters were heard or the time is up.
-    pub(super) fn finish_integrity_check(&mut self, now: Instant) {
-        if self.raft.integrity() != Integrity::Unsure {
-            return;
-        }
-        let local = self.owner.member;
-        let mut others = self.raft.conf().voters.iter().filter(|id| **id != local).peekable();
+        let local = cx.owner.member;
+        let mut others = cx.raft.conf().voters.iter().filter(|id| **id != local).peekable();
         let has_others = others.peek().is_some();
-        if now >= self.data_loss.wait_until
-            || has_others && others.all(|id| self.data_loss.contacted.contains(id))
-        {
-            self.raft.set_integrity(now, Integrity::Sound);
+        if cx.now >= self.wait_until || has_others && others.all(|id| self.contacted.contains(id)) {
+            cx.raft.set_integrity(cx.now, Integrity::Sound);
         }
     }
 
-    /// Makes this member sound again if it was behind: something that it has proposed since has
-    /// come back.
-    pub(super) fn mark_restored(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        if self.raft.integrity() != Integrity::Behind {
+    /// Rejoins the quorum after data loss, because an entry proposed since then has been applied.
+    pub(super) fn mark_restored(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+        if cx.raft.integrity() != Integrity::Behind {
             return;
         }
-        let identity = self.data_loss.identity;
-        // It now keeps the promises of all its starts again, even of those that it has not heard
-        // of.
+        let identity = self.identity;
+        // The log now covers the acknowledgements of all earlier runs, even of unknown ones.
         let boots = identity.boots.settled();
-        self.data_loss.set_identity(Identity { behind: false, boots, ..identity });
-        self.data_loss.baseline = AckPosition::from_log(self.raft.term(), self.raft.log().last());
-        self.data_loss.sent_acks.clear();
-        self.raft.set_integrity(now, Integrity::Sound);
+        self.set_identity(Identity { behind: false, boots, ..identity });
+        self.baseline = AckPosition::from_log(cx.raft.term(), cx.raft.log().last());
+        self.sent_acks.clear();
+        cx.raft.set_integrity(cx.now, Integrity::Sound);
         fx.note(Note::BroughtBack);
     }
 
-    /// Whether messages may leave. Before that, the start of this member must be durable, and so
-    /// must the fact that it is behind.
-    pub(super) fn may_send(&self) -> bool {
-        let data_lost = self.raft.integrity() == Integrity::Behind;
-        self.data_loss.durable_boots.is_some() && (!data_lost || self.data_loss.is_saved())
+    /// Whether messages may be sent. The boot ID, and any known data loss, must be durable first.
+    pub(super) fn may_send(&self, cx: &Context) -> bool {
+        let data_lost = cx.raft.integrity() == Integrity::Behind;
+        self.durable_boots.is_some() && (!data_lost || matches!(self.file, IdentityFile::Saved))
     }
 
-    /// Writes the identity, if it has changed.
-    pub(super) fn write_identity(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        if matches!(self.data_loss.file, IdentityFile::Dirty) && now >= self.data_loss.retry_at {
-            let identity = self.data_loss.identity;
-            self.data_loss.file = IdentityFile::Writing(identity.write(fx.ops), identity);
-        }
+    /// Returns the identity if the caller must write it now.
+    pub(super) fn begin_write(&mut self, at: Instant) -> Option<Identity> {
+        self.deadline().filter(|due| *due <= at)?;
+        self.file = IdentityFile::Writing(self.identity);
+        Some(self.identity)
     }
 
-    /// Handles the result of a disk operation. Returns whether it was about the identity file.
-    pub(super) fn handle_identity_io(
+    /// Handles the end of that write. Returns whether the durable boot IDs have changed.
+    pub(super) fn handle_written(
         &mut self,
-        now: Instant,
+        cx: &mut Context,
         done: &OpResult,
-        fx: &mut Effects<'_>,
+        ops: &mut DiskOps,
     ) -> bool {
-        if !matches!(&self.data_loss.file, IdentityFile::Writing(replace, _) if replace.owns(done.ticket))
-        {
-            return false;
+        match (core::mem::replace(&mut self.file, IdentityFile::Dirty), &done.result) {
+            (_, Err(error)) if error.kind.is_lack() => {
+                release_reserve(ops);
+                self.retry_at = cx.now + RETRY_INTERVAL;
+            }
+            (_, Err(error)) => cx.exit_on_disk_error("writing the identity failed", error),
+            (IdentityFile::Writing(written), Ok(_)) if written == self.identity => {
+                self.file = IdentityFile::Saved;
+                let before = self.durable_boots.replace(written.boots);
+                return before.is_some_and(|before| before != written.boots);
+            }
+            (_, Ok(_)) => {}
         }
-        let IdentityFile::Writing(mut replace, content) =
-            core::mem::replace(&mut self.data_loss.file, IdentityFile::Dirty)
-        else {
-            unreachable!("the file is being written");
-        };
-        self.data_loss.file = match &done.result {
-            Err(error) if error.kind.is_lack() => {
-                super::reserve::release(fx.ops);
-                self.data_loss.retry_at = now + RETRY_INTERVAL;
-                IdentityFile::Dirty
-            }
-            Err(error) => {
-                self.exit_on_disk_error("writing the identity failed", error);
-                IdentityFile::Dirty
-            }
-            _ if !replace.done(done.ticket, fx.ops) => IdentityFile::Writing(replace, content),
-            _ if content != self.data_loss.identity => IdentityFile::Dirty,
-            _ => {
-                let before = self.data_loss.durable_boots.replace(content.boots);
-                if before.is_some_and(|before| before != content.boots) {
-                    self.reconnect_peers(fx);
-                }
-                IdentityFile::Saved
-            }
-        };
-        true
+        false
     }
+}
 
-    /// Connects to all peers again. Members introduce themselves when they connect, so the others
-    /// learn the new starts only on new connections.
-    fn reconnect_peers(&mut self, fx: &mut Effects<'_>) {
-        self.view_dirty = true;
-        fx.out.push(Output::Peers(self.connections.reset()));
+/// Describes the data loss that a heartbeat reveals. Its commit index covers only entries that this
+/// member has acknowledged, so the index cannot be beyond the end of an intact log.
+pub(super) fn check_heartbeat(cx: &Context, message: &Message) -> Option<String> {
+    if planted!(CommitOutOfRange) {
+        return None;
     }
+    let Body::Heartbeat { commit, .. } = message.body else { return None };
+    let last = cx.raft.log().last().index;
+    (message.term >= cx.raft.term() && commit > last).then(|| {
+        let from = cx.state.cluster.display_name(message.from);
+        let log = if last == 0 { "is empty".into() } else { format!("ends at {last}") };
+        format!(
+            "leader {from} reports that this member acknowledged entry {commit}, but its log {log}"
+        )
+    })
 }
 
 #[cfg(test)]
@@ -355,7 +292,7 @@ mod tests {
         for byte in 1..boots {
             identity.boots = identity.boots.next(&[byte; 32]);
         }
-        DataLossDetector::new(identity, baseline, Instant::from_nanos(0), true)
+        DataLossDetector::new(identity, baseline, Instant::from_nanos(0), Start::First)
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! Batches and messages that wait for the disk.
+//! Holds back Raft messages until the log writes that they depend on are durable.
 //!
-//! Each batch that goes to the log has a ticket, and the log's tickets end in order. The gate of a
-//! message names a ticket, and the message is held back until that ticket has ended.
+//! Each batch written to the log has a ticket, and tickets complete in order. The [`Gate`] of a
+//! message selects the ticket that the message waits for.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::Ticket;
 use crate::raft::{Gate, HardState, Message, Outgoing, WriteId};
 
-/// Batches on their way to the disk, and the messages held back for them.
+/// The batches that are not durable yet, and the messages that wait for them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Durability {
-    /// The last batch whose term, vote or commit index counts.
+    /// The last batch that changed the hard state.
     hard: Ticket,
     /// The last batch.
     log: Ticket,
@@ -26,18 +26,18 @@ pub struct Durability {
     held: VecDeque<(Ticket, Message)>,
 }
 
-/// What Raft must be told when a batch is durable.
+/// The writes to report to Raft once a batch is durable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PendingBatch {
     ticket: Ticket,
-    /// Term, vote and commit index, if they count.
+    /// The term, vote and commit index, if the batch changes them.
     pub hard: Option<HardState>,
-    /// The entries, if it has any.
+    /// The write of the batch's entries, if it has any.
     pub written: Option<WriteId>,
 }
 
 impl Durability {
-    /// Records that a batch went to the disk under `ticket`.
+    /// Records that a batch was submitted to the disk under `ticket`.
     pub fn began(&mut self, ticket: Ticket, hard: Option<HardState>, written: Option<WriteId>) {
         assert!(ticket > self.log, "tickets ascend");
         self.log = ticket;
@@ -47,14 +47,14 @@ impl Durability {
         self.batches.push_back(PendingBatch { ticket, hard, written });
     }
 
-    /// Records that everything up to `ticket` is durable. Returns what Raft must be told, in order.
+    /// Records that all batches up to `ticket` are durable, and returns them in order.
     pub fn ended(&mut self, ticket: Ticket) -> Vec<PendingBatch> {
         self.durable = self.durable.max(ticket);
         let ready = self.batches.iter().take_while(|batch| batch.ticket <= ticket).count();
         self.batches.drain(..ready).collect()
     }
 
-    /// Holds a message back until [`Durability::release`] may let it leave.
+    /// Holds a message until [`Durability::release`] finds its gate open.
     pub fn hold(&mut self, outgoing: Outgoing) {
         let ticket = match outgoing.gate {
             Gate::HardState if planted!(VoteBeforeSync) => self.durable,
@@ -65,7 +65,7 @@ impl Durability {
         self.held.push_back((ticket, outgoing.message));
     }
 
-    /// Passes the messages that may leave now to `send`, in the order in which they were made.
+    /// Passes the messages whose batches are durable to `send`, in their original order.
     pub fn release(&mut self, mut send: impl FnMut(Message)) {
         for _ in 0..self.held.len() {
             match self.held.pop_front() {
@@ -76,17 +76,16 @@ impl Durability {
         }
     }
 
-    /// Shows the data of each entry to `visit`, which must keep its length.
+    /// Passes the data of each held entry to `visit`, which must preserve its length.
     pub(crate) fn for_each_data(&mut self, visit: &mut dyn FnMut(&mut Bytes)) {
         self.held.iter_mut().for_each(|(_, message)| message.for_each_data(visit));
     }
 
-    /// Drops all messages that are held back.
     pub(crate) fn drop_held(&mut self) {
         self.held.clear();
     }
 
-    /// The messages that are held back, and how many tickets each of them waits for.
+    /// The held messages, each with the number of tickets that it still waits for.
     pub fn held(&self) -> impl Iterator<Item = (u64, &Message)> {
         self.held.iter().map(|(ticket, message)| (self.distance(*ticket), message))
     }
@@ -96,9 +95,8 @@ impl Durability {
     }
 }
 
-/// For a model checker that explores all states. It matters only how far tickets are from being
-/// durable, not how many there were. The messages that are held back are left to
-/// [`Durability::held`], because it depends on the network whether their order matters.
+/// Hashes tickets relative to the durable one, so that a model checker merges equivalent states.
+/// Held messages are left to [`Durability::held`], because only some networks preserve their order.
 impl Hash for Durability {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { hard, log, durable: _, batches, held: _ } = self;

@@ -1,67 +1,52 @@
-//! The log on the disk: what waits for it, and whether there is room in it.
+//! Writes the Raft log to the WAL, and handles a full disk.
 //!
-//! The log reserves its space ahead, so a full disk is noticed before anything is lost. Entries
-//! that do not fit are refused, or the leader sends them again later, and leadership goes to a
-//! member that has room. A lack of file descriptors is treated like a full disk, because the log
-//! needs one for its next segment. If the disk fails, however, nothing is known of its content any
-//! more, and the process ends.
+//! The WAL preallocates its space, so a full disk is detected before any data is lost. Entries that
+//! do not fit are refused or resent later, and a leader transfers leadership. Running out of file
+//! descriptors counts as a full disk. Any other disk error exits the process.
 //!
-//! A follower without room for what the leader sends is *stalled*: it applies nothing new. It refuses
-//! writes and linearizable reads at once, so that clients try another member.
+//! A follower without room for the leader's entries is *stalled*. It refuses writes and
+//! linearizable reads at once, so that clients try another member.
 
-use alloc::vec::Vec;
-
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Replica;
-use super::durability::{Durability, PendingBatch};
-use crate::base::disk::{DiskError, DiskErrorKind, DiskOps, OpResult, Ticket};
-use crate::base::error::Refusal;
+use super::context::Context;
+use super::durability::Durability;
+use crate::base::disk::{DiskErrorKind, DiskOps, OpResult, Ticket};
 use crate::base::id::LogId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
-use crate::interface::{Effects, Exit, RequestFailure};
-use crate::raft::{Body, HardState, Message, Outgoing, WriteBatch};
-use crate::storage::wal::{self, SnapshotMark, Wal};
+use crate::interface::{Effects, RequestFailure};
+use crate::raft::{Body, HardState, Raft, WriteBatch};
+use crate::storage::wal::{self, SnapshotMark, Wal, WalEvent};
 
-/// How often a full disk is asked for space again.
+/// How often allocation is retried on a full disk.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The log on the disk.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct DurableLog {
+pub(crate) struct DurableLog {
     wal: Wal,
-    durability: Durability,
-    /// When a full disk is asked for space again.
+    pub(super) durability: Durability,
     retry_at: Option<Instant>,
-    /// Whether entries were turned away since the last wake, because the disk is full.
+    /// Whether a full disk has caused entries to be rejected since the last wake.
     rejected: bool,
-    /// The last entry of the log when the leader's entries or snapshot found no room, and what was
-    /// lacking. This member is stalled as long as its log ends there.
+    /// The last log entry when the leader's entries or snapshot found no room, and the cause. The
+    /// member is stalled as long as its log ends there.
     stalled: Option<(LogId, DiskErrorKind)>,
 }
 
 impl DurableLog {
-    /// Keeps `segments` files of the log even if they are not needed, as long as the disk has
-    /// space.
+    /// Retains `segments` WAL files even if they are obsolete, as long as the disk has space.
     pub(super) fn new(mut wal: Wal, segments: usize) -> Self {
         wal.keep(segments);
         let durability = Durability::default();
         Self { wal, durability, retry_at: None, rejected: false, stalled: None }
     }
 
-    /// Shows the data of each entry in a message that waits to `visit`, which must keep its length.
-    pub(super) fn for_each_data(&mut self, visit: &mut dyn FnMut(&mut Bytes)) {
-        self.durability.for_each_data(visit);
-    }
-
-    /// Replaces all that waits for the disk by zeros.
+    /// Zeroes the data that waits to be written.
     pub(super) fn zero(&mut self) {
         self.wal.zero();
     }
 
-    /// Writes a batch to the log.
     pub(super) fn write(&mut self, batch: &WriteBatch, ops: &mut DiskOps) {
         let record =
             wal::WalBatch { hard_state: Some(batch.hard), entries: &batch.entries, mark: None };
@@ -69,65 +54,60 @@ impl DurableLog {
         self.durability.began(ticket, batch.hard_changed.then_some(batch.hard), batch.written);
     }
 
-    /// Writes the mark of a snapshot, which counts from then on. Returns the ticket of that batch.
+    /// Writes the mark that makes a snapshot valid for recovery. Returns the ticket of the write.
     pub(super) fn write_mark(
         &mut self,
         hard: HardState,
-        write_mark: SnapshotMark,
+        mark: SnapshotMark,
         ops: &mut DiskOps,
     ) -> Ticket {
-        let batch = wal::WalBatch { hard_state: Some(hard), entries: &[], mark: Some(write_mark) };
+        let batch = wal::WalBatch { hard_state: Some(hard), entries: &[], mark: Some(mark) };
         let ticket = self.wal.append(&batch, ops);
         self.durability.began(ticket, Some(hard), None);
         ticket
     }
 
-    /// Handles the result of a disk operation.
-    pub(super) fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> wal::WalEvent {
-        self.wal.handle(done, ops)
+    /// Handles a disk result, and tells Raft which of its writes have become durable.
+    pub(super) fn handle(
+        &mut self,
+        cx: &mut Context,
+        done: &OpResult,
+        ops: &mut DiskOps,
+    ) -> WalEvent {
+        let event = self.wal.handle(done, ops);
+        if let WalEvent::Durable(ticket) = event {
+            for batch in self.durability.ended(ticket) {
+                if let Some(hard) = batch.hard {
+                    cx.raft.hard_durable(cx.now, hard);
+                }
+                if let Some(written) = batch.written {
+                    cx.raft.written(written);
+                }
+            }
+        }
+        event
     }
 
-    /// Returns the batches that are durable once `ticket` is, in order.
-    pub(super) fn take_durable(&mut self, ticket: Ticket) -> Vec<PendingBatch> {
-        self.durability.ended(ticket)
-    }
-
-    /// Holds a message back until what it promises is durable.
-    pub(super) fn hold(&mut self, outgoing: Outgoing) {
-        self.durability.hold(outgoing);
-    }
-
-    /// Passes the messages that may leave now to `send`.
-    pub(super) fn release(&mut self, send: impl FnMut(Message)) {
-        self.durability.release(send);
-    }
-
-    /// Drops the messages that wait.
-    pub(super) fn drop_held(&mut self) {
-        self.durability.drop_held();
-    }
-
-    /// Removes the segments that hold nothing from `index` on.
+    /// Removes the WAL segments that end before `index`.
     pub(super) fn remove_before(&mut self, index: u64, ops: &mut DiskOps) {
         self.wal.release(index, ops);
     }
 
-    /// Removes segments that are kept but not needed, because something else lacks space.
+    /// Removes the obsolete WAL segments, because another file needs their space.
     pub(super) fn free_space(&mut self, ops: &mut DiskOps) {
         self.wal.free_space(ops);
     }
 
-    /// Whether the disk has refused more space.
-    pub(super) fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.wal.full().is_some()
     }
 
     /// Whether a full disk was reported, and has space again.
-    fn has_recovered(&self) -> bool {
+    pub(super) fn has_recovered(&self) -> bool {
         self.retry_at.is_some() && !self.is_full()
     }
 
-    /// What the disk lacks, if it has refused more space.
+    /// The resource that has run out, if any.
     fn shortage(&self) -> Option<DiskErrorKind> {
         self.wal.full().map(|error| error.kind)
     }
@@ -137,25 +117,23 @@ impl DurableLog {
         self.is_full() && !self.wal.has_room(wal::ENTRY_OVERHEAD)
     }
 
-    /// Checks whether the disk has become full, or has space again. Returns a note if that is new.
-    pub(super) fn check_space(&mut self, now: Instant) -> Option<Note> {
+    /// Logs that the disk has become full, or has space again.
+    pub(super) fn check_space(&mut self, now: Instant, fx: &mut Effects<'_>) {
         let full = self.wal.full().map(|error| (error.kind, error.message.clone()));
-        let note = match (full, self.retry_at) {
-            (Some((DiskErrorKind::NoFiles, cause)), None) => Some(Note::NoFiles { cause }),
-            (Some((_, cause)), None) => Some(Note::DiskFull { cause }),
-            (None, Some(_)) => Some(Note::DiskRecovered),
-            _ => None,
-        };
+        match (full, self.retry_at) {
+            (Some((DiskErrorKind::NoFiles, cause)), None) => fx.note(Note::NoFiles { cause }),
+            (Some((_, cause)), None) => fx.note(Note::DiskFull { cause }),
+            (None, Some(_)) => fx.note(Note::DiskRecovered),
+            _ => {}
+        }
         self.retry_at = self.wal.full().map(|_| now + retry_interval());
-        note
     }
 
-    /// When [`DurableLog::retry`] is due.
     pub(super) const fn deadline(&self) -> Option<Instant> {
         self.retry_at
     }
 
-    /// Asks a full disk for space once more, if it is time to.
+    /// Retries the allocation on a full disk, if that is due.
     pub(super) fn retry(&mut self, now: Instant, ops: &mut DiskOps) {
         if self.retry_at.is_some_and(|at| now >= at) {
             self.retry_at = Some(now + retry_interval());
@@ -163,14 +141,10 @@ impl DurableLog {
         }
     }
 
-    /// Whether entries fit, on top of those that are not written yet. Both are given as a number of
-    /// entries and the bytes of their data. If they do not fit, the log is asked to make room.
-    fn try_reserve(
-        &mut self,
-        (entries, bytes): (usize, usize),
-        (unwritten, unwritten_bytes): (usize, usize),
-        ops: &mut DiskOps,
-    ) -> bool {
+    /// Whether `entries` more entries with `bytes` of data fit after Raft's unwritten ones. If not,
+    /// the WAL starts to make room.
+    fn reserve(&mut self, raft: &Raft, entries: usize, bytes: usize, ops: &mut DiskOps) -> bool {
+        let (unwritten, unwritten_bytes) = raft.unwritten();
         let overhead = wal::ENTRY_OVERHEAD.saturating_mul((entries + unwritten) as u64);
         let needed = overhead.saturating_add((bytes + unwritten_bytes) as u64);
         self.wal.make_room(needed, ops);
@@ -179,59 +153,27 @@ impl DurableLog {
         fits
     }
 
-    /// Whether not even one more entry fits, and whether some were turned away since the last wake.
-    fn take_full_state(&mut self) -> (bool, bool) {
-        (self.is_exhausted(), core::mem::take(&mut self.rejected))
-    }
-}
-
-impl Replica {
-    /// Handles the result of a disk operation. Returns false if it was not about the log.
-    pub(super) fn handle_log_io(
+    /// Whether the entries in a message fit. If not, the caller drops the message: the leader
+    /// resends an append, but a forwarded proposal is lost.
+    pub(super) fn reserve_for_message(
         &mut self,
-        now: Instant,
-        done: &OpResult,
+        cx: &mut Context,
+        body: &Body,
         fx: &mut Effects<'_>,
     ) -> bool {
-        match self.log.handle(done, fx.ops) {
-            wal::WalEvent::Durable(ticket) => {
-                for batch in self.log.take_durable(ticket) {
-                    batch.hard.into_iter().for_each(|hard| self.raft.hard_durable(now, hard));
-                    batch.written.into_iter().for_each(|written| self.raft.written(written));
-                }
-                self.finish_snapshot(ticket, fx);
-                if self.log.has_recovered() {
-                    self.log.check_space(now).into_iter().for_each(|note| fx.note(note));
-                }
-            }
-            wal::WalEvent::RoomChanged => {
-                self.log.check_space(now).into_iter().for_each(|note| fx.note(note));
-            }
-            wal::WalEvent::Fault(error) => {
-                self.exit_on_disk_error("writing the log failed", &error)
-            }
-            wal::WalEvent::Progress => {}
-            wal::WalEvent::Unrelated => return false,
-        }
-        true
-    }
-
-    /// Whether there is room for the entries in a message. If not, the message is ignored. The
-    /// leader sends an append again, but a forwarded proposal is lost.
-    pub(super) fn reserve_for_message(&mut self, body: &Body, fx: &mut Effects<'_>) -> bool {
         match body {
             Body::Append { entries, .. } | Body::Propose { entries } if !entries.is_empty() => {
                 let bytes = entries.iter().map(|entry| entry.data.len()).sum();
-                let fits = self.reserve_entries(entries.len(), bytes, fx)
-                    // There may be room without the entries that came too early.
-                    || self.log.is_full()
-                        && self.raft.clear_reordered()
-                        && self.reserve_entries(entries.len(), bytes, fx);
+                let fits = self.reserve(&cx.raft, entries.len(), bytes, fx.ops)
+                    // There may be room without the entries that arrived out of order.
+                    || self.is_full()
+                        && cx.raft.clear_reordered()
+                        && self.reserve(&cx.raft, entries.len(), bytes, fx.ops);
                 // Forwarded proposals have no index yet.
-                let last = self.raft.log().last().index;
+                let last = cx.raft.log().last().index;
                 let is_new = entries.last().is_some_and(|entry| entry.index > last);
-                if let Some(shortage) = self.log.shortage().filter(|_| !fits && is_new) {
-                    self.stall(shortage);
+                if let Some(shortage) = self.shortage().filter(|_| !fits && is_new) {
+                    self.stall(cx, shortage);
                 }
                 fits
             }
@@ -240,55 +182,46 @@ impl Replica {
     }
 
     /// Records that the leader's entries or snapshot have found no room.
-    pub(super) fn stall(&mut self, shortage: DiskErrorKind) {
-        if !self.raft.leads() && !planted!(ForwardWhileFull) {
-            self.log.stalled = Some((self.raft.log().last(), shortage));
+    pub(super) fn stall(&mut self, cx: &Context, shortage: DiskErrorKind) {
+        if planted!(ForwardWhileFull) {
+            return;
+        }
+        if !cx.raft.leads() {
+            self.stalled = Some((cx.raft.log().last(), shortage));
         }
     }
 
-    /// The error for clients, if the log cannot grow.
-    pub(super) fn stall_error(&self) -> Option<RequestFailure> {
-        let stalled = self.log.stalled.filter(|(last, _)| *last == self.raft.log().last());
-        let exhausted = || self.log.shortage().filter(|_| self.log.is_exhausted());
+    /// The error for clients while the log cannot grow.
+    pub(super) fn stall_error(&self, cx: &Context) -> Option<RequestFailure> {
+        let stalled = self.stalled.filter(|(last, _)| *last == cx.raft.log().last());
+        let exhausted = || self.shortage().filter(|_| self.is_exhausted());
         stalled.map(|(_, shortage)| shortage).or_else(exhausted).map(to_failure)
     }
 
-    /// Whether a client's entry with `bytes` of data can be proposed now. If not, the log is making
-    /// room for it.
+    /// Whether an entry with `bytes` of data can be proposed now. If not, the WAL is making room.
     ///
     /// # Errors
     /// This member could not apply the entry, because its disk is full.
     pub(super) fn may_propose(
         &mut self,
+        cx: &Context,
         bytes: usize,
         fx: &mut Effects<'_>,
     ) -> Result<bool, RequestFailure> {
-        match (self.reserve_entries(1, bytes, fx), self.log.shortage()) {
+        match (self.reserve(&cx.raft, 1, bytes, fx.ops), self.shortage()) {
             (false, Some(shortage)) => Err(to_failure(shortage)),
-            (fits, _) => self.stall_error().map_or(Ok(fits), Err),
+            (fits, _) => self.stall_error(cx).map_or(Ok(fits), Err),
         }
     }
 
-    /// Whether the log has room for `entries` more entries, with `bytes` of data in all.
-    fn reserve_entries(&mut self, entries: usize, bytes: usize, fx: &mut Effects<'_>) -> bool {
-        self.log.try_reserve((entries, bytes), self.raft.unwritten(), fx.ops)
-    }
-
-    /// Hands over leadership if the disk is full, or has just been too small for some entries.
-    /// Other members may have room.
-    pub(super) fn transfer_if_full(&mut self, now: Instant) {
-        let (full, rejected) = self.log.take_full_state();
-        self.raft.set_full(now, full);
+    /// Transfers leadership if the disk is full, or has just had no room for some entries.
+    pub(super) fn transfer_if_full(&mut self, cx: &mut Context) {
+        let full = self.is_exhausted();
+        let rejected = core::mem::take(&mut self.rejected);
+        cx.raft.set_full(cx.now, full);
         if full || rejected {
-            self.raft.transfer(now);
+            cx.raft.transfer(cx.now);
         }
-    }
-
-    /// Ends the process because the disk has failed: its content is no longer known.
-    pub(super) fn exit_on_disk_error(&mut self, context: &str, error: &DiskError) {
-        let refusal = Refusal::new(alloc::format!("{context}: {}", error.message))
-            .hint("only durable writes were acknowledged; check the disk, then start again");
-        self.exit = Some(Exit::Fault(refusal));
     }
 }
 

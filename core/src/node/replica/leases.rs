@@ -1,16 +1,15 @@
-//! Lease expiry.
+//! Expires v3 leases.
 //!
-//! Only the leader counts the time of leases, and revokes expired ones through the log. It keeps
-//! renewals in memory, so a new leader must assume that a lease was just renewed. Checkpoints bound
-//! what that costs:
+//! Only the leader runs lease timers, and it revokes expired leases through the log. Renewals stay
+//! in its memory, so a new leader must assume that a lease was just renewed. *Lease checkpoints*
+//! bound the resulting extension:
 //!
 //! - The leader logs the remaining TTL of a lease that was not renewed for a few seconds. The next
 //!   renewal clears this checkpoint through the log, before the client gets its response.
-//! - While any lease has a checkpoint, the leader logs each second that passes. One such entry counts
-//!   for all leases.
+//! - While any lease has a checkpoint, one entry a second counts down all such leases.
 //!
-//! A new leader continues from the log. So no lease expires early, and time without a leader does not
-//! count against clients that could not renew.
+//! A new leader continues from the log. So no lease expires early, and time without a leader does
+//! not count against clients that could not renew.
 
 mod requests;
 
@@ -19,7 +18,8 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::Replica;
+use super::clients::reads::ReadQueue;
+use super::context::Context;
 use crate::base::time::{Duration, Instant};
 use crate::config::Bounds;
 use crate::interface::Effects;
@@ -27,25 +27,22 @@ use crate::interface::v3::LeaseTtl;
 use crate::proto::lease::LeaseRevokeRequest;
 use crate::proto::log::{LeaseCheckpoint, LeaseCheckpointRequest, Proposal};
 use crate::state::v3::keyspace::{KeyspaceImage, Lease};
-pub(super) use requests::LeaseRequest;
 use requests::LeaseRequests;
 
-/// The most leases that are revoked in one round, so that many expiries do not delay other writes.
+/// The most leases revoked in one round, so that mass expiry does not delay other writes.
 const REVOCATIONS_PER_ROUND: usize = 500;
-/// The pause between two such rounds, and after a proposal that Raft has refused.
+/// The delay between two such rounds, and after a proposal that Raft has dropped.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the leader logs the time that has passed.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// The most idle leases in one entry.
 const CHECKPOINTS_PER_ENTRY: usize = 2000;
 
-/// What a member keeps about leases besides the replicated state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Leases {
     /// See [`Bounds::lease_checkpoint`].
     idle_after: Duration,
-    /// Present while this member leads, and has applied everything that earlier leaders have written.
-    /// Before that, the revocation of a lease may still be in the log.
+    /// Present only on an established leader. Before that, the log may still hold a revocation.
     timers: Option<LeaseTimers>,
     requests: LeaseRequests,
 }
@@ -60,12 +57,12 @@ struct LeaseTimers {
     /// When each lease without a checkpoint gets one.
     by_checkpoint: BTreeSet<(Instant, i64)>,
     next_round: Instant,
-    /// The log has the passage of time up to here. Remaining TTLs in the log count from this instant.
+    /// The time up to which the log has counted down. Remaining TTLs in the log start here.
     logged_until: Instant,
-    /// When the next entry may be proposed after Raft has refused one.
+    /// When the next entry may be proposed after Raft has dropped one.
     retry_at: Instant,
-    /// The entry of checkpoints that is not applied yet, by its request ID. There is one at a time, so
-    /// renewals share entries, and none pile up while the log is stuck.
+    /// The request ID of the unapplied checkpoint entry. There is one at a time, so renewals share
+    /// entries, and none pile up while the log is stuck.
     in_flight: Option<u64>,
     /// The leases to which that entry gives a checkpoint.
     checkpointing: BTreeSet<i64>,
@@ -86,34 +83,147 @@ impl Leases {
         }
     }
 
-    /// How many clients wait here.
     pub(super) fn request_count(&self) -> usize {
         self.requests.len()
     }
 
-    /// When a lease that is renewed now gets a checkpoint.
-    fn checkpoint_at(&self, now: Instant, ttl: Duration) -> Instant {
-        now + if planted!(CheckpointAtHalfTtl) { ttl / 2 } else { self.idle_after }
+    pub(super) fn check_invariants(&self) {
+        let Some(timers) = &self.timers else { return };
+        assert_eq!(timers.by_id.len(), timers.by_expiry.len(), "every timer has one expiry");
+        assert!(timers.by_checkpoint.len() <= timers.by_id.len(), "only timers get checkpoints");
+        assert!(timers.in_flight.is_some() || timers.checkpointing.is_empty());
     }
 
-    /// Gives a lease its whole TTL.
+    /// Restarts the timer of a lease with its full TTL.
     fn renew(&mut self, now: Instant, id: i64, ttl: Duration) {
-        let checkpoint_at = Some(self.checkpoint_at(now, ttl));
+        let idle_after = if planted!(CheckpointAtHalfTtl) { ttl / 2 } else { self.idle_after };
+        let checkpoint_at = Some(now + idle_after);
         if let Some(timers) = &mut self.timers {
             timers.set(id, LeaseTimer { expires: now + ttl, checkpoint_at });
         }
     }
+
+    /// Whether this member is the leader and runs the lease timers.
+    fn is_primary(&self, cx: &Context) -> bool {
+        let term = self.timers.as_ref().map(|timers| timers.term);
+        cx.raft.leads() && term == Some(cx.raft.term())
+    }
+
+    pub(super) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        let has_renewals = self.requests.has_unlogged();
+        let timers = self.timers.iter();
+        let timers =
+            timers.flat_map(|timers| [timers.next_expiry(), timers.next_entry(has_renewals)]);
+        timers.chain([self.requests_deadline(cx)]).flatten().min()
+    }
+
+    /// Revokes expired leases, writes checkpoints, and routes the requests of clients.
+    pub(super) fn serve(&mut self, cx: &mut Context, reads: &mut ReadQueue, fx: &mut Effects<'_>) {
+        let term = cx.raft.term();
+        let is_primary = if planted!(EndLeasesAnywhere) {
+            term == cx.state.term
+        } else {
+            cx.is_established_leader()
+        };
+        if self.timers.take_if(|timers| !is_primary || timers.term != term).is_some() {
+            self.requeue_requests(reads);
+        }
+        if is_primary && self.timers.is_none() {
+            let keys = cx.state.keys.as_image();
+            self.timers = Some(LeaseTimers::resume(cx.now, term, keys, cx.config.election_timeout));
+        }
+        if let Some(mut timers) = self.timers.take() {
+            timers.revoke_expired(cx);
+            self.write_checkpoints(cx, &mut timers);
+            self.timers = Some(timers);
+        }
+        self.route_requests(cx, reads, fx);
+    }
+
+    /// Proposes one entry with the elapsed time, the waiting renewals, and the idle leases.
+    fn write_checkpoints(&mut self, cx: &mut Context, timers: &mut LeaseTimers) {
+        if timers.next_entry(self.requests.has_unlogged()).is_none_or(|at| cx.now < at) {
+            return;
+        }
+        let elapsed = whole_seconds(cx.now.since(timers.logged_until));
+        let logged_until = timers.logged_until + seconds(elapsed);
+        let is_logged = if planted!(CheckpointAtHalfTtl) { false } else { elapsed > 0 };
+        let mut checkpoints = Vec::from_iter(is_logged.then(|| LeaseCheckpoint::elapsed(elapsed)));
+        let renewed = self.requests.renewals_to_log();
+        checkpoints.extend(renewed.map(|id| LeaseCheckpoint { id, remaining_ttl: 0 }));
+        let idle = timers.by_checkpoint.iter().take_while(|(at, _)| *at <= cx.now);
+        let idle = idle.filter_map(|(_, id)| Some((*id, timers.by_id.get(id)?.expires)));
+        let idle: Vec<(i64, Instant)> = idle.take(CHECKPOINTS_PER_ENTRY).collect();
+        checkpoints.extend(idle.iter().map(|&(id, expires)| {
+            // Rounded up, or a new leader would let the lease expire early.
+            let remaining_ttl = whole_seconds(expires.since(logged_until)).saturating_add(1);
+            LeaseCheckpoint { id, remaining_ttl }
+        }));
+        let request = LeaseCheckpointRequest { checkpoints };
+        timers.in_flight = cx.propose(Proposal::LeaseCheckpoint(request));
+        if timers.in_flight.is_none() {
+            timers.retry_at = cx.now + ROUND_INTERVAL;
+            return;
+        }
+        timers.logged_until = logged_until;
+        self.requests.renewals_proposed();
+        for (id, expires) in idle {
+            timers.set(id, LeaseTimer { expires, checkpoint_at: None });
+            timers.checkpointing.insert(id);
+        }
+    }
+
+    pub(super) fn start_timer(&mut self, cx: &Context, id: i64) {
+        if let Some(lease) = cx.state.keys.as_image().lease(id) {
+            self.renew(cx.now, id, seconds(lease.granted_ttl()));
+        }
+    }
+
+    pub(super) fn stop_timer(&mut self, id: i64) {
+        if let Some(timers) = &mut self.timers {
+            timers.remove(id);
+        }
+    }
+
+    /// Responds to the renewals that were in the entry with this request ID.
+    pub(super) fn handle_checkpoint(&mut self, cx: &mut Context, id: u64) {
+        if self.is_primary(cx)
+            && let Some(timers) = &mut self.timers
+            && timers.in_flight.take_if(|in_flight| *in_flight == id).is_some()
+        {
+            timers.checkpointing.clear();
+            self.finish_logged_renewals(cx);
+        }
+    }
+
+    /// Whether a later leader may find a checkpoint of this lease in the log.
+    fn has_checkpoint(&self, cx: &Context, id: i64) -> bool {
+        if planted!(RenewInMemory) {
+            return false;
+        }
+        let logged = cx.state.keys.as_image().lease(id).map_or(0, Lease::remaining_ttl);
+        logged > 0 || self.timers.iter().any(|timers| timers.checkpointing.contains(&id))
+    }
+
+    /// The remaining TTL of a lease `at` some time, or after a renewal. `None` if it has expired.
+    fn lease_ttl(&self, cx: &Context, id: i64, at: Option<Instant>) -> Option<LeaseTtl> {
+        let granted = cx.state.keys.as_image().lease(id)?.granted_ttl();
+        let timer = self.timers.as_ref()?.by_id.get(&id)?;
+        let left = at.map_or(granted, |at| whole_seconds(timer.expires.since(at)));
+        Some(LeaseTtl { granted, left: left.min(granted) })
+    }
 }
 
 impl LeaseTimers {
-    /// The timers of a new leader. Clients get `grace` to find it.
+    /// Creates the timers of a new leader. Clients get `grace` to find that leader.
     fn resume(now: Instant, term: u64, keys: &KeyspaceImage, grace: Duration) -> Self {
         let mut timers = Self { term, logged_until: now, ..Self::default() };
         for lease in keys.leases() {
-            let (remaining, granted) = (keys.remaining_ttl(lease), lease.granted_ttl());
+            let remaining = keys.remaining_ttl(lease);
+            let granted = lease.granted_ttl();
             let left = seconds(if remaining > 0 { remaining.min(granted) } else { granted });
             let expires = if planted!(EndLeasesAtElection) { now } else { now + left + grace };
-            // The lease may have been idle for long, and this leader may not last either.
+            // The lease may have been idle for a long time, and this leader may not last either.
             let checkpoint_at = (remaining <= 0).then_some(now);
             timers.set(lease.id(), LeaseTimer { expires, checkpoint_at });
         }
@@ -135,7 +245,7 @@ impl LeaseTimers {
         }
     }
 
-    /// When the next entry of checkpoints is due. `has_renewals` says whether renewals wait for it.
+    /// When the next checkpoint entry is due. `has_renewals` says whether renewals wait for it.
     fn next_entry(&self, has_renewals: bool) -> Option<Instant> {
         if self.in_flight.is_some() {
             return None;
@@ -154,6 +264,26 @@ impl LeaseTimers {
     fn next_expiry(&self) -> Option<Instant> {
         self.by_expiry.first().map(|(at, _)| (*at).max(self.next_round))
     }
+
+    /// Proposes to revoke one round of expired leases.
+    fn revoke_expired(&mut self, cx: &mut Context) {
+        let now = cx.now;
+        let is_due = |timers: &Self| timers.next_expiry().is_some_and(|at| at <= now);
+        for _ in 0..REVOCATIONS_PER_ROUND {
+            let Some(&(_, id)) = self.by_expiry.first().filter(|_| is_due(self)) else { return };
+            if planted!(NeverEndLeases) {
+                self.remove(id);
+                continue;
+            }
+            if cx.propose(Proposal::LeaseRevoke(LeaseRevokeRequest { id })).is_none() {
+                break;
+            }
+            self.remove(id);
+        }
+        if is_due(self) {
+            self.next_round = now + ROUND_INTERVAL;
+        }
+    }
 }
 
 fn seconds(seconds: i64) -> Duration {
@@ -162,130 +292,4 @@ fn seconds(seconds: i64) -> Duration {
 
 fn whole_seconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_secs()).unwrap_or(i64::MAX)
-}
-
-impl Replica {
-    /// Whether this member is the leader that counts the time of leases.
-    fn is_lease_primary(&self) -> bool {
-        let term = self.leases.timers.as_ref().map(|timers| timers.term);
-        self.raft.leads() && term == Some(self.raft.term())
-    }
-
-    /// When [`serve_leases`](Self::serve_leases) has work to do.
-    pub(super) fn leases_deadline(&self) -> Option<Instant> {
-        let has_renewals = self.leases.requests.has_unlogged();
-        let timers = self.leases.timers.iter();
-        let timers =
-            timers.flat_map(|timers| [timers.next_expiry(), timers.next_entry(has_renewals)]);
-        timers.chain([self.lease_requests_deadline()]).flatten().min()
-    }
-
-    /// Revokes expired leases, writes checkpoints, and routes the requests of clients.
-    pub(super) fn serve_leases(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        let term = self.raft.term();
-        let is_primary =
-            (self.raft.leads() || planted!(EndLeasesAnywhere)) && term == self.state.term;
-        if self.leases.timers.take_if(|timers| !is_primary || timers.term != term).is_some() {
-            self.requeue_lease_requests();
-        }
-        if is_primary && self.leases.timers.is_none() {
-            let (keys, grace) = (self.state.keys.as_image(), self.config.election_timeout);
-            self.leases.timers = Some(LeaseTimers::resume(now, term, keys, grace));
-        }
-        if let Some(mut timers) = self.leases.timers.take() {
-            self.revoke_expired(now, &mut timers);
-            self.write_checkpoints(now, &mut timers);
-            self.leases.timers = Some(timers);
-        }
-        self.route_lease_requests(now, fx);
-    }
-
-    fn revoke_expired(&mut self, now: Instant, timers: &mut LeaseTimers) {
-        let is_due = |timers: &LeaseTimers| timers.next_expiry().is_some_and(|at| at <= now);
-        for _ in 0..REVOCATIONS_PER_ROUND {
-            let Some(&(_, id)) = timers.by_expiry.first().filter(|_| is_due(timers)) else {
-                return;
-            };
-            let revoke = Proposal::LeaseRevoke(LeaseRevokeRequest { id });
-            if !planted!(NeverEndLeases) && self.propose_v3(revoke).is_none() {
-                break;
-            }
-            timers.remove(id);
-        }
-        if is_due(timers) {
-            timers.next_round = now + ROUND_INTERVAL;
-        }
-    }
-
-    /// Proposes one entry with the time that has passed, the renewals that wait, and the idle leases.
-    fn write_checkpoints(&mut self, now: Instant, timers: &mut LeaseTimers) {
-        if timers.next_entry(self.leases.requests.has_unlogged()).is_none_or(|at| now < at) {
-            return;
-        }
-        let elapsed = whole_seconds(now.since(timers.logged_until));
-        let logged_until = timers.logged_until + seconds(elapsed);
-        let is_logged = elapsed > 0 && !planted!(CheckpointAtHalfTtl);
-        let mut checkpoints = Vec::from_iter(is_logged.then(|| LeaseCheckpoint::elapsed(elapsed)));
-        let renewed = self.leases.requests.renewals_to_log();
-        checkpoints.extend(renewed.map(|id| LeaseCheckpoint { id, remaining_ttl: 0 }));
-        let idle = timers.by_checkpoint.iter().take_while(|(at, _)| *at <= now);
-        let idle = idle.filter_map(|(_, id)| Some((*id, timers.by_id.get(id)?.expires)));
-        let idle: Vec<(i64, Instant)> = idle.take(CHECKPOINTS_PER_ENTRY).collect();
-        checkpoints.extend(idle.iter().map(|&(id, expires)| {
-            // Rounded up, or a new leader would let the lease expire early.
-            let remaining_ttl = whole_seconds(expires.since(logged_until)).saturating_add(1);
-            LeaseCheckpoint { id, remaining_ttl }
-        }));
-        let request = LeaseCheckpointRequest { checkpoints };
-        timers.in_flight = self.propose_v3(Proposal::LeaseCheckpoint(request));
-        if timers.in_flight.is_none() {
-            timers.retry_at = now + ROUND_INTERVAL;
-            return;
-        }
-        timers.logged_until = logged_until;
-        self.leases.requests.renewals_proposed();
-        for (id, expires) in idle {
-            timers.set(id, LeaseTimer { expires, checkpoint_at: None });
-            timers.checkpointing.insert(id);
-        }
-    }
-
-    /// Starts the timer of a lease that was granted.
-    pub(super) fn lease_granted(&mut self, now: Instant, id: i64) {
-        if let Some(lease) = self.state.keys.as_image().lease(id) {
-            self.leases.renew(now, id, seconds(lease.granted_ttl()));
-        }
-    }
-
-    /// Stops the timer of a lease that was revoked.
-    pub(super) fn lease_revoked(&mut self, id: i64) {
-        if let Some(timers) = &mut self.leases.timers {
-            timers.remove(id);
-        }
-    }
-
-    /// Responds to the renewals that were in the entry with this request ID.
-    pub(super) fn lease_checkpoints_applied(&mut self, id: u64) {
-        if self.is_lease_primary()
-            && let Some(timers) = &mut self.leases.timers
-            && timers.in_flight.take_if(|in_flight| *in_flight == id).is_some()
-        {
-            timers.checkpointing.clear();
-            self.finish_logged_renewals();
-        }
-    }
-
-    /// Whether a later leader may find a checkpoint of this lease in the log.
-    fn has_checkpoint(&self, id: i64) -> bool {
-        let logged = self.state.keys.as_image().lease(id).map_or(0, Lease::remaining_ttl);
-        logged > 0 || self.leases.timers.iter().any(|timers| timers.checkpointing.contains(&id))
-    }
-
-    /// What is left of a lease: at `now`, or after its renewal. `None` if it has expired.
-    fn lease_ttl(&self, id: i64, now: Option<Instant>) -> Option<LeaseTtl> {
-        let granted = self.state.keys.as_image().lease(id)?.granted_ttl();
-        let timer = self.leases.timers.as_ref()?.by_id.get(&id)?;
-        let left = now.map_or(granted, |now| whole_seconds(timer.expires.since(now)));
-        Some(LeaseTtl { granted, left: left.min(granted) })
-    }
 }

@@ -1,11 +1,11 @@
-//! Snapshots of a running member: its own, so that the log can be removed; those that it sends to
-//! followers; and those from a leader, which replace its state.
+//! Saves snapshots so that the log can be truncated, sends them to followers, and installs the
+//! leader's.
 //!
 //! A small state is one file, and travels in one message. A large one is a
 //! [checkpoint](crate::storage::checkpoint), which followers [fetch](crate::peer::transfer).
 //!
-//! One job runs at a time. Encoding and decoding run outside the loop. A snapshot counts only once its
-//! mark is in the log.
+//! One job runs at a time. Encoding and decoding run outside the loop. A snapshot is valid for
+//! recovery only once its *mark*, a record in the WAL, is durable.
 
 mod download;
 mod install;
@@ -15,23 +15,22 @@ mod save;
 mod upload;
 
 use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::Replica;
+use super::context::Context;
+use super::durable_log::DurableLog;
 use crate::base::disk::{DiskErrorKind, Ticket};
-use crate::base::error::Refusal;
-use crate::base::http::CallResponse;
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::base::transfer::Transfers;
-use crate::interface::{Effects, Exit, TaskResult};
+use crate::interface::Effects;
 use crate::peer::transfer::TransferReport;
 use crate::raft::{ConfState, Log, Snapshot};
+use crate::state::cluster::identity::Incarnation;
 use crate::state::v3::keyspace::DroppedRecord;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::{
@@ -45,7 +44,9 @@ use retention::LogRetention;
 use save::{SnapshotDraft, SnapshotSchedule};
 use upload::Uploads;
 
-/// The state of the work on snapshots.
+/// The last entry and the content of a snapshot that must now replace the state.
+type Installed = (LogId, StateSnapshot);
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Snapshots {
     dir: SnapshotDir,
@@ -56,7 +57,7 @@ pub(super) struct Snapshots {
     draft: Option<SnapshotDraft>,
     /// The v3 records that were swept since the last snapshot.
     dropped: Vec<DroppedRecord>,
-    /// The segments of the last snapshot into which the values have still to move.
+    /// The segments of the last snapshot whose values are still on the heap.
     unmapped: Vec<SegmentId>,
     /// The last entry whose bytes were counted, and the bytes of all entries so far.
     counted_index: u64,
@@ -68,7 +69,7 @@ pub(super) struct Snapshots {
     uploads: Uploads,
     /// The leader that has sent the snapshot that is being installed, and its term.
     sender: (MemberId, u64),
-    /// How the last download has failed.
+    /// The report of the last download, if it failed.
     failed_download: Option<TransferReport>,
 }
 
@@ -89,13 +90,13 @@ enum SnapshotJob {
     Encoding { call: CallId, last: LogId, conf: ConfState, save: bool },
     /// A snapshot that the leader has sent as a whole is being decoded.
     Decoding { call: CallId, snapshot: Box<Snapshot> },
-    /// A file is being written, with this member's state or with the state that replaces it.
+    /// A file is being written: this member's state, or the leader's that `replaces` it.
     Saving { saver: SnapshotWriter, replaces: Option<Box<(Snapshot, StateSnapshot)>> },
-    /// The next piece of a file is being encoded. The file has `written` bytes.
+    /// The next chunk of a file is being encoded. The file has `written` bytes so far.
     EncodingChunk { call: CallId, saver: SnapshotWriter, written: u64 },
-    /// A piece is being written, and more follow.
+    /// A chunk is being written, and more follow.
     SavingChunk { saver: SnapshotWriter, rest: SnapshotEncoder, written: u64 },
-    /// The mark is on its way to the disk.
+    /// The mark is being written to the WAL.
     Marking { ticket: Ticket, last: LogId },
     /// The segments of a checkpoint are being written. Its file follows.
     #[serde(skip)]
@@ -109,7 +110,7 @@ enum SnapshotJob {
 }
 
 impl Snapshots {
-    /// Starts without a job, after the entry `applied`. A snapshot is due after `count` more entries.
+    /// Starts idle at the index `applied`. A snapshot is due after `count` more entries.
     pub(super) fn new(dir: SnapshotDir, files: SegmentFiles, applied: u64, count: u64) -> Self {
         let due = applied.saturating_add(count);
         Self {
@@ -130,7 +131,7 @@ impl Snapshots {
         }
     }
 
-    /// Makes a snapshot from the disk or from the leader the base of the next one. Returns its state.
+    /// Makes a loaded or received snapshot the base of the next one. Returns its state.
     pub(super) fn set_base(
         &mut self,
         last: LogId,
@@ -161,7 +162,7 @@ impl Snapshots {
         [self.schedule.deadline(), self.uploads.deadline(), download].into_iter().flatten().min()
     }
 
-    /// Whether nothing is lost if this is serialized.
+    /// Whether serialization loses nothing.
     pub(super) fn is_copyable(&self) -> bool {
         let holds_data = matches!(
             self.job,
@@ -173,8 +174,8 @@ impl Snapshots {
         !holds_data && self.uploads.is_empty()
     }
 
-    /// Forgets which records were dropped. If a recording hides keys, its replay drops them in another
-    /// order; but it computes nothing from them.
+    /// Zeroes the dropped records. The replay of a redacted recording drops them in another order,
+    /// but computes nothing from them.
     pub(super) fn zero(&mut self) {
         self.dropped.fill(DroppedRecord::default());
     }
@@ -211,134 +212,101 @@ impl Snapshots {
         self.applied_bytes += new.map(|entry| entry.data.len() as u64).sum::<u64>();
         self.counted_index = applied.max(self.counted_index);
     }
-}
 
-impl Replica {
+    pub(super) fn check_invariants(&self, cx: &Context) {
+        assert!(self.counted_index <= cx.raft.applied_index(), "only applied entries are counted");
+    }
+
     /// Continues the transfers, and starts the next job if one is due.
-    pub(super) fn run_snapshots(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        self.snapshots.count_applied(self.raft.log(), self.raft.applied_index());
-        self.snapshots.schedule.tick(now);
-        self.run_uploads(now, fx);
-        self.run_download(now, fx);
-        if !matches!(self.snapshots.job, SnapshotJob::Idle) {
+    pub(super) fn run(
+        &mut self,
+        cx: &mut Context,
+        log: &mut DurableLog,
+        incarnation: Incarnation,
+        fx: &mut Effects<'_>,
+    ) {
+        self.count_applied(cx.raft.log(), cx.raft.applied_index());
+        self.schedule.tick(cx.now);
+        self.run_uploads(cx, fx);
+        self.run_download(cx, log, fx);
+        if !matches!(self.job, SnapshotJob::Idle) {
             return;
         }
-        match self.raft.take_incoming() {
-            Some(snapshot) => self.begin_install(now, snapshot, fx),
-            None => self.save_if_due(now, fx),
+        match cx.raft.take_incoming() {
+            Some(snapshot) => self.begin_install(cx, log, snapshot, incarnation, fx),
+            None => self.save_if_due(cx, fx),
         }
     }
 
-    /// Handles the result of a computation.
-    pub(crate) fn handle_task_result(
+    /// Handles a finished checkpoint task, or a disk result that no other part waits for.
+    pub(super) fn handle_completion(
         &mut self,
-        now: Instant,
-        call: CallId,
-        result: TaskResult,
-        fx: &mut Effects<'_>,
-    ) {
-        match result {
-            TaskResult::Largest(largest) => self.report_largest(largest, fx),
-            TaskResult::Encoded(data) => self.handle_encoded(call, data, fx),
-            TaskResult::Piece(chunk) => self.handle_encoded_chunk(call, chunk, fx),
-            TaskResult::Decoded(state) => self.handle_decoded(now, call, state, fx),
-            TaskResult::Checkpoint(outcome) => {
-                self.handle_snapshot_completion(now, Completion::Work(call, &outcome.0), fx);
-            }
-            // The tasks of clients ask for these.
-            TaskResult::Hashed(_)
-            | TaskResult::Verified(_)
-            | TaskResult::HashedKeys(_)
-            | TaskResult::LaidOut(_) => {}
-        }
-    }
-
-    /// Handles the end of a step of a checkpoint, or of a disk operation that no other part waits for.
-    pub(super) fn handle_snapshot_completion(
-        &mut self,
-        now: Instant,
+        cx: &mut Context,
+        log: &mut DurableLog,
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
-    ) {
-        self.handle_upload_completion(completion, fx);
-        match (&self.snapshots.job, completion) {
+    ) -> Option<Installed> {
+        self.handle_upload_completion(cx, completion, fx);
+        let mut installed = None;
+        match (&self.job, completion) {
             (
                 SnapshotJob::Saving { .. } | SnapshotJob::SavingChunk { .. },
                 Completion::Disk(done),
             ) => {
-                self.handle_file_written(now, done, fx);
+                installed = self.handle_file_written(cx, log, done, fx);
             }
             (SnapshotJob::WritingSegments { .. }, _) => {
-                self.handle_segment_written(now, completion, fx)
+                self.handle_segment_written(cx, log, completion, fx);
             }
-            (SnapshotJob::Relocating(_), _) => self.handle_relocated(now, completion, fx),
-            (SnapshotJob::Downloading(_), _) => self.handle_downloaded(now, completion, fx),
+            (SnapshotJob::Relocating(_), _) => self.handle_relocated(cx, log, completion, fx),
+            (SnapshotJob::Downloading(_), _) => {
+                installed = self.handle_downloaded(cx, log, completion, fx);
+            }
             _ => {}
         }
-        // A disk that has failed is not trusted any more, even if the job was given up meanwhile.
+        if planted!(IgnoreFailedDirSync) {
+            return installed;
+        }
+        // A disk error is fatal even if its job was abandoned in the meantime.
         if let Completion::Disk(done) = completion
             && let Err(error) = &done.result
             && error.kind == DiskErrorKind::Other
-            && self.exit.is_none()
-            && !planted!(IgnoreFailedDirSync)
+            && cx.exit.is_none()
         {
-            self.exit_on_disk_error("writing a snapshot failed", error);
+            cx.exit_on_disk_error("writing a snapshot failed", error);
         }
+        installed
     }
 
-    /// Handles the answer to a call, if it belongs to a transfer.
-    pub(super) fn handle_transfer_response(
+    /// Writes the mark of a snapshot to the log, which makes the snapshot valid for recovery.
+    fn mark_snapshot(
         &mut self,
-        now: Instant,
-        call: CallId,
-        result: &Result<CallResponse, String>,
+        cx: &Context,
+        log: &mut DurableLog,
+        mark: SnapshotMark,
         fx: &mut Effects<'_>,
     ) {
-        self.handle_report(now, call, result, fx);
-        self.handle_chunk(now, call, result, fx);
+        let ticket = log.write_mark(cx.raft.hard_state(), mark, fx.ops);
+        self.job = SnapshotJob::Marking { ticket, last: mark.id() };
+        self.schedule.set_due(mark.id().index.saturating_add(cx.config.snapshot_count));
     }
 
-    /// Writes the mark of a snapshot into the log. From then on, the snapshot counts.
-    fn mark_snapshot(&mut self, mark_snapshot: SnapshotMark, fx: &mut Effects<'_>) {
-        let ticket = self.log.write_mark(self.raft.hard_state(), mark_snapshot, fx.ops);
-        let snapshots = &mut self.snapshots;
-        snapshots.job = SnapshotJob::Marking { ticket, last: mark_snapshot.id() };
-        snapshots
-            .schedule
-            .set_due(mark_snapshot.id().index.saturating_add(self.config.snapshot_count));
-    }
-
-    /// Finishes a snapshot if its mark is durable: the log is, up to `ticket`.
-    pub(super) fn finish_snapshot(&mut self, ticket: Ticket, fx: &mut Effects<'_>) {
-        let snapshots = &mut self.snapshots;
-        let SnapshotJob::Marking { ticket: mark_ticket, last } = snapshots.job else { return };
+    /// Finishes a snapshot if its mark is durable. The log is durable up to `ticket`.
+    pub(super) fn finish(&mut self, log: &mut DurableLog, ticket: Ticket, fx: &mut Effects<'_>) {
+        let SnapshotJob::Marking { ticket: mark_ticket, last } = self.job else { return };
         if ticket < mark_ticket {
             return;
         }
-        snapshots.job = SnapshotJob::Idle;
-        snapshots.dir.marked(last, fx.ops);
-        let catalog = snapshots.newest.as_ref().and_then(|newest| newest.catalog.as_deref());
-        snapshots.files.on_mark_durable(catalog, fx.ops);
+        self.job = SnapshotJob::Idle;
+        self.dir.marked(last, fx.ops);
+        let catalog = self.newest.as_ref().and_then(|newest| newest.catalog.as_deref());
+        self.files.on_mark_durable(catalog, fx.ops);
         fx.note(Note::SnapshotSaved { last });
         // Keep the log from the previous snapshot on, in case this one cannot be read.
-        let previous = snapshots.dir.kept().iter().rev().nth(1);
-        let keep_from = match previous {
-            Some(_) if planted!(KeepLogForNewest) => last.index + 1,
-            previous => previous.map_or(0, |previous| previous.index) + 1,
-        };
-        self.log.remove_before(keep_from, fx.ops);
-    }
-
-    /// Removes files that are kept but not needed, because a snapshot lacks space.
-    fn free_space(&mut self, fx: &mut Effects<'_>) {
-        self.log.free_space(fx.ops);
-        self.snapshots.dir.free_space(fx.ops);
-    }
-
-    /// Ends the process, because one of its own files is damaged. Clients may be reading from it.
-    fn exit_on_corruption(&mut self, path: &str) {
-        let refusal = Refusal::new(alloc::format!("{path} is missing or damaged"))
-            .hint("check the disk, then start again: a start verifies every file");
-        self.exit = Some(Exit::Fault(refusal));
+        let mut keep_from = self.dir.kept().iter().rev().nth(1).map(|previous| previous.index);
+        if planted!(KeepLogForNewest) && keep_from.is_some() {
+            keep_from = Some(last.index);
+        }
+        log.remove_before(keep_from.unwrap_or(0) + 1, fx.ops);
     }
 }

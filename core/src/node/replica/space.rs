@@ -1,120 +1,190 @@
-//! What a member does when the store comes near a limit, and when it has room again.
+//! Keeps the store within its limits: admits writes, manages the `NOSPACE` alarm, and compacts.
 //!
-//! A member that refuses a write for lack of space raises the alarm `NOSPACE`, after which all members
-//! refuse what makes the store larger. Once there is room, it ends the alarm. If it cannot, because it
-//! is down or was removed, the leader does.
+//! A member that refuses a write for lack of space raises the alarm, after which all members refuse
+//! requests that grow the store. The member disarms the alarm once there is room again. If it is
+//! down or was removed, the leader does so.
+
+mod compactor;
+mod quota;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::Replica;
-use super::quota::Usage;
+use super::context::Context;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
+use crate::config::Config;
 use crate::interface::{Effects, Output, Task};
 use crate::proto::log::Proposal;
 use crate::proto::maintenance::{AlarmAction, AlarmRequest, AlarmType};
+use crate::state::v2::store::Command;
+use crate::state::v3::keyspace::DroppedRecord;
+use compactor::Compactor;
+use quota::{Quota, Usage};
 
-/// How often a member looks whether an alarm can end.
+/// How often a member checks whether it can disarm an alarm.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a member knows of its space besides the quota.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct SpaceMonitor {
-    /// While an alarm holds, when to look next whether it can end.
+/// The most compacted records that are swept in one turn.
+const SWEEP_BATCH: usize = 1000;
+
+/// How long compacted history stays readable, so that slightly lagging watches miss nothing.
+const SWEEP_DELAY: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Space {
+    quota: Quota,
+    pub(super) compactor: Compactor,
+    /// When to start freeing compacted history, and before which revision.
+    sweep: Option<(Instant, i64)>,
+    /// While an alarm is active, when to check next whether it can be disarmed.
     check_at: Option<Instant>,
-    /// Whether the largest prefixes are being found.
+    /// Whether a task is searching for the largest prefixes.
     is_scanning: bool,
-    /// The revision of the last compaction, and the bytes that only the next one frees. They do not
-    /// count: otherwise a store whose keys were all deleted could stay full.
+    /// The last compacted revision, and the bytes that only the next compaction frees. The quota
+    /// ignores them, or a store whose keys were all deleted could stay full.
     unreadable: (i64, u64),
-    /// The part of those bytes that stays on the heap, and the bytes of that revision's deletions.
+    /// The heap's share of those bytes, and the bytes of that revision's tombstones.
     lingering: (u64, u64),
 }
 
-impl SpaceMonitor {
-    pub(super) const fn deadline(&self) -> Option<Instant> {
-        self.check_at
-    }
-}
-
-impl Replica {
-    /// About how many bytes the keys of both APIs take, as far as the quota counts them.
-    pub(super) fn quota_bytes(&self) -> u64 {
-        let (store, keys) = (self.state.store.as_image(), self.state.keys.as_image());
-        let v3 = keys.bytes().saturating_sub(self.space.unreadable.1) + keys.lease_bytes();
-        store.bytes().saturating_add(v3)
-    }
-
-    /// Reports a store that becomes full, and ends alarms.
-    pub(super) fn check_space(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        let keys = self.state.keys.as_image();
-        if self.space.unreadable.0 != keys.compacted() {
-            self.space.unreadable = (keys.compacted(), keys.unreadable_bytes());
-            self.space.lingering = keys.lingering_index_bytes();
+impl Space {
+    pub(super) fn new(config: &Config, now: Instant) -> Self {
+        Self {
+            quota: Quota::new(config.storage.quota),
+            compactor: Compactor::new(config.v3.history, now),
+            sweep: None,
+            check_at: None,
+            is_scanning: false,
+            unreadable: (0, 0),
+            lingering: (0, 0),
         }
-        let (unreadable, deletions) = self.space.lingering;
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.check_at.into_iter().chain(self.sweep.map(|(at, _)| at)).min()
+    }
+
+    pub(super) fn schedule_sweep(&mut self, now: Instant, revision: i64) {
+        self.sweep.get_or_insert((now + SWEEP_DELAY, revision));
+    }
+
+    /// Frees one batch of compacted history, and passes each record to `on_drop`.
+    pub(super) fn sweep(&mut self, cx: &mut Context, on_drop: impl FnMut(DroppedRecord)) {
+        let Some((_, revision)) = self.sweep.filter(|(at, _)| cx.now >= *at) else { return };
+        if !cx.state.keys.sweep_before(revision, SWEEP_BATCH, on_drop) {
+            // A later compaction waits for its own delay.
+            let keys = cx.state.keys.as_image();
+            self.sweep = keys.needs_sweep().then(|| (cx.now + SWEEP_DELAY, keys.compacted()));
+        }
+    }
+
+    pub(super) fn admits_v2(&mut self, cx: &Context, command: &Command) -> bool {
+        let store = cx.state.store.as_image();
+        let v3_bytes = cx.state.keys.as_image().bytes();
+        // Anonymous writes must not take the space that authenticated v3 users need.
+        let starves_v3 = cx.state.users.as_image().enabled()
+            && cx.state.auth.allows_guest_write(&command.path)
+            && !self.quota.leaves_room_for_v3(store, v3_bytes, command);
+        !starves_v3 && self.quota.admits(store, v3_bytes, command)
+    }
+
+    /// Whether a v3 write fits beside `pending_bytes`. Raises the alarm if the store is full.
+    pub(super) fn admits_v3(
+        &mut self,
+        cx: &mut Context,
+        proposal: &Proposal,
+        pending_bytes: u64,
+    ) -> bool {
+        let bytes = self.quota_bytes(cx) + pending_bytes;
+        let compacted = cx.state.keys.as_image().compacted();
+        let fits = self.quota.admits_v3(bytes, proposal)
+            && self.quota.admits_compaction_key(bytes, proposal, compacted);
+        // A single large write that does not fit raises no alarm.
+        if !fits
+            && !self.quota.has_room(self.quota_bytes(cx))
+            && !cx.state.alarms.has(AlarmType::Nospace)
+        {
+            propose_alarm(cx, AlarmAction::Activate, cx.owner.member.0);
+        }
+        fits
+    }
+
+    /// The approximate size of the keys of both APIs, as the quota counts it.
+    fn quota_bytes(&self, cx: &Context) -> u64 {
+        let keys = cx.state.keys.as_image();
+        let v3 = keys.bytes().saturating_sub(self.unreadable.1) + keys.lease_bytes();
+        cx.state.store.as_image().bytes().saturating_add(v3)
+    }
+
+    /// Reports a filling store, and disarms alarms. `unsaved_bytes` of values await a checkpoint.
+    pub(super) fn check(&mut self, cx: &mut Context, unsaved_bytes: u64, fx: &mut Effects<'_>) {
+        let keys = cx.state.keys.as_image();
+        if self.unreadable.0 != keys.compacted() {
+            self.unreadable = (keys.compacted(), keys.unreadable_bytes());
+            self.lingering = keys.lingering_index_bytes();
+        }
+        let (unreadable, deletions) = self.lingering;
         let index = keys.index_bytes().saturating_sub(unreadable) + keys.lease_bytes();
-        let heap = self.state.store.as_image().bytes().saturating_add(index);
-        let heap = heap.saturating_add(self.snapshots.unsaved_bytes());
-        self.quota.observe_heap(heap, deletions, self.config.first_start.memory());
-        let bytes = self.quota_bytes();
-        let should_report = self.quota.should_report(now, bytes);
-        self.quota.take_note(bytes).into_iter().for_each(|note| fx.note(note));
-        if should_report && !core::mem::replace(&mut self.space.is_scanning, true) {
-            let (keys, store) = (self.state.keys.image(), self.state.store.image());
+        let heap = cx.state.store.as_image().bytes().saturating_add(index);
+        let heap = heap.saturating_add(unsaved_bytes);
+        self.quota.observe_heap(heap, deletions, cx.config.first_start.memory());
+        let bytes = self.quota_bytes(cx);
+        let should_report = self.quota.should_report(cx.now, bytes);
+        fx.out.extend(self.quota.take_note(bytes).map(Output::Note));
+        if should_report && !core::mem::replace(&mut self.is_scanning, true) {
+            let task =
+                Task::FindLargest { keys: cx.state.keys.image(), store: cx.state.store.image() };
             let call = fx.next_call();
-            fx.out.push(Output::Compute { call, task: Task::FindLargest { keys, store } });
+            fx.out.push(Output::Compute { call, task });
         }
-        self.clear_alarms(now, bytes);
+        self.clear_alarms(cx, bytes);
     }
 
     /// Reports which prefixes take the most space.
-    pub(super) fn report_largest(&mut self, largest: Vec<(String, u64)>, fx: &mut Effects<'_>) {
-        self.space.is_scanning = false;
-        if let Some(Usage { bytes, limit }) = self.quota.fullest(self.quota_bytes()) {
+    pub(super) fn report_largest(
+        &mut self,
+        cx: &Context,
+        largest: Vec<(String, u64)>,
+        fx: &mut Effects<'_>,
+    ) {
+        self.is_scanning = false;
+        if let Some(Usage { bytes, limit }) = self.quota.fullest(self.quota_bytes(cx)) {
             fx.note(Note::StoreFilling { bytes, limit, largest });
         }
     }
 
-    /// Raises the alarm, if it was not one large write that did not fit.
-    pub(super) fn raise_nospace(&mut self) {
-        if !self.quota.has_room(self.quota_bytes()) && !self.state.alarms.has(AlarmType::Nospace) {
-            self.propose_alarm(AlarmAction::Activate, self.owner.member.0);
-        }
-    }
-
-    fn clear_alarms(&mut self, now: Instant, bytes: u64) {
-        let mut raised = self.state.alarms.automatic(AlarmType::Nospace).peekable();
+    fn clear_alarms(&mut self, cx: &mut Context, bytes: u64) {
+        let mut raised = cx.state.alarms.automatic(AlarmType::Nospace).peekable();
         if raised.peek().is_none() {
-            self.space.check_at = None;
+            self.check_at = None;
             return;
         }
-        if self.space.check_at.is_some_and(|at| now < at) {
+        if self.check_at.is_some_and(|at| cx.now < at) {
             return;
         }
-        self.space.check_at = Some(now + CHECK_INTERVAL);
+        self.check_at = Some(cx.now + CHECK_INTERVAL);
         if !self.quota.has_room(bytes) {
             return;
         }
         let is_active =
-            |member| self.raft.follower_status(member).is_some_and(|followed| followed.heard);
+            |member| cx.raft.follower_status(member).is_some_and(|followed| followed.heard);
         let can_clear = |member: &u64| {
             let member = MemberId(*member);
-            let is_gone = !self.state.cluster.members.contains_key(&member);
-            member == self.owner.member || self.raft.leads() && (is_gone || !is_active(member))
+            let is_gone = !cx.state.cluster.members.contains_key(&member);
+            member == cx.owner.member || cx.raft.leads() && (is_gone || !is_active(member))
         };
         let cleared: Vec<u64> = raised.filter(can_clear).collect();
         for member in cleared {
-            self.propose_alarm(AlarmAction::Deactivate, member);
+            propose_alarm(cx, AlarmAction::Deactivate, member);
         }
     }
+}
 
-    fn propose_alarm(&mut self, action: AlarmAction, member_id: u64) {
-        let (action, alarm) = (action.into(), AlarmType::Nospace.into());
-        self.propose_v3(Proposal::Alarm(AlarmRequest { action, member_id, alarm }));
-    }
+fn propose_alarm(cx: &mut Context, action: AlarmAction, member_id: u64) {
+    let alarm = AlarmType::Nospace.into();
+    cx.propose(Proposal::Alarm(AlarmRequest { action: action.into(), member_id, alarm }));
 }

@@ -1,11 +1,10 @@
-//! `KeepAlive` and `TimeToLive`, from the member that takes them to the leader.
+//! Routes `KeepAlive` and `TimeToLive` requests to the leader, and serves them there.
 //!
-//! Both may be repeated. So a request follows the leadership until its timeout: it waits during an
-//! election, and goes to a new leader without waiting for the response of the old one.
+//! Both are safe to retry. So a request waits during an election, and goes to a new leader without
+//! waiting for the response of the old one.
 //!
-//! The leader responds as to a linearizable read: once a quorum has confirmed that it still leads, and
-//! it has applied everything that was committed before. Otherwise it might not know of a new lease, or
-//! renew one that a later leader revokes.
+//! The leader serves them like linearizable reads. Otherwise it might miss a new lease, or renew
+//! one that a later leader revokes.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -16,16 +15,16 @@ use core::mem;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
-use super::seconds;
+use super::{Leases, seconds};
 use crate::base::http::{Call, CallResponse, Method};
 use crate::base::id::{CallId, ClientId};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::interface::v3::{LeaseTtl, NodeError, NodeRequest, NodeResponse};
-use crate::interface::{Effects, Output, RequestFailure, Response};
-use crate::node::replica::reads::ReadKind;
-use crate::node::replica::{Replica, request_timeout};
+use crate::interface::{Effects, Output, Response};
+use crate::node::replica::clients::reads::{LeaseRequest, ReadKind, ReadQueue};
+use crate::node::replica::context::Context;
 use crate::peer::leases::{self, LeaseInternalRequest, LeaseInternalResponse};
 use crate::proto::lease::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest};
 
@@ -34,36 +33,24 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most forwarded requests in flight. Each takes a connection to the leader.
 const MAX_FORWARDED: usize = 64;
 /// Election timeouts without a leader after which requests are refused, so that clients try another
-/// member. Streams that require a leader end after the same time.
+/// member. Streams that require a leader are closed after the same time.
 const LEADERLESS_TIMEOUTS: u32 = 3;
 
-/// A client's request about a lease.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(in crate::node::replica) struct LeaseRequest {
-    client: ClientId,
-    lease: i64,
-    /// Whether it is a `KeepAlive`.
-    is_renewal: bool,
-    /// Whether another member has forwarded it. That member looks for the leader by itself.
-    is_forwarded: bool,
-    since: Instant,
-}
-
-/// The requests that wait at this member, except those that wait for a quorum among the reads.
+/// The waiting requests, apart from those in the read queue.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct LeaseRequests {
-    /// Those that wait for a leader, or to be forwarded.
+    /// Requests that wait for a leader, or for their turn to be forwarded.
     queued: Vec<LeaseRequest>,
     forwarded: BTreeMap<CallId, LeaseRequest>,
     /// The term of the leader to which they were forwarded.
     term: u64,
     /// When forwarding resumes after a failure.
     retry_at: Option<Instant>,
-    /// Which of the leader's peer URLs is used. Each retry takes the next.
+    /// Selects one of the leader's peer URLs. Each retry uses the next.
     url_index: usize,
-    /// Renewals that wait for the next entry of checkpoints.
+    /// Renewals that wait for the next checkpoint entry.
     unlogged: Vec<LeaseRequest>,
-    /// Renewals in the entry that is not applied yet.
+    /// Renewals in the checkpoint entry that is in flight.
     logging: Vec<LeaseRequest>,
 }
 
@@ -72,12 +59,10 @@ impl LeaseRequests {
         self.queued.len() + self.forwarded.len() + self.unlogged.len() + self.logging.len()
     }
 
-    /// Whether renewals wait for the next entry of checkpoints.
     pub(super) const fn has_unlogged(&self) -> bool {
         !self.unlogged.is_empty()
     }
 
-    /// The leases of those renewals.
     pub(super) fn renewals_to_log(&self) -> impl Iterator<Item = i64> {
         self.unlogged.iter().map(|request| request.lease)
     }
@@ -102,7 +87,7 @@ impl LeaseRequests {
 }
 
 impl LeaseRequest {
-    fn to_call(&self, leader: &Url) -> Call {
+    fn to_call(self, leader: &Url) -> Call {
         let id = self.lease;
         let (path, body) = if self.is_renewal {
             (leases::KEEP_ALIVE_PATH, LeaseKeepAliveRequest { id }.encode_to_vec())
@@ -118,7 +103,7 @@ impl LeaseRequest {
         }
     }
 
-    /// What the leader's response says of the lease. `None` if it is a failure.
+    /// Decodes the leader's response. Returns `None` if the request must be retried.
     fn decode(&self, response: &CallResponse) -> Option<NodeResponse> {
         let lease = match response.status {
             404 => None,
@@ -137,14 +122,8 @@ impl LeaseRequest {
     }
 }
 
-impl Replica {
-    /// Takes a request about a lease.
-    pub(in crate::node::replica) fn handle_lease_request(
-        &mut self,
-        now: Instant,
-        client: ClientId,
-        kind: &NodeRequest,
-    ) {
+impl Leases {
+    pub(crate) fn add_request(&mut self, cx: &Context, client: ClientId, kind: &NodeRequest) {
         let (kind, is_forwarded) = match kind {
             NodeRequest::Forwarded(kind) => (&**kind, true),
             kind => (kind, false),
@@ -153,84 +132,88 @@ impl Replica {
             return;
         };
         let is_renewal = matches!(kind, NodeRequest::KeepAlive(_));
-        let request = LeaseRequest { client, lease, is_renewal, is_forwarded, since: now };
-        self.leases.requests.queued.push(request);
+        let request = LeaseRequest { client, lease, is_renewal, is_forwarded, since: cx.now };
+        self.requests.queued.push(request);
     }
 
-    /// When requests are refused for the lack of a leader. `None` while there is one.
-    fn leaderless_deadline(&self) -> Option<Instant> {
+    /// When requests are refused for lack of a leader. `None` while there is one.
+    fn leaderless_deadline(&self, cx: &Context) -> Option<Instant> {
         let timeouts = if planted!(RefuseRenewalInElection) { 0 } else { LEADERLESS_TIMEOUTS };
-        let deadline = self.leadership.since() + self.config.election_timeout * timeouts;
-        self.raft.leader().is_none().then_some(deadline)
+        let deadline = cx.leadership.since() + cx.config.election_timeout * timeouts;
+        cx.raft.leader().is_none().then_some(deadline)
     }
 
     /// When a request times out, or is retried.
-    pub(super) fn lease_requests_deadline(&self) -> Option<Instant> {
-        let requests = &self.leases.requests;
+    pub(super) fn requests_deadline(&self, cx: &Context) -> Option<Instant> {
+        let requests = &self.requests;
         let oldest = requests.iter().map(|request| request.since).min()?;
-        let timeout = Some(oldest + request_timeout(&self.config));
-        [timeout, self.leaderless_deadline(), requests.retry_at].into_iter().flatten().min()
+        let timeout = Some(oldest + cx.request_timeout());
+        [timeout, self.leaderless_deadline(cx), requests.retry_at].into_iter().flatten().min()
     }
 
-    /// Takes back the requests that this member has accepted as the leader, because it no longer leads.
-    pub(super) fn requeue_lease_requests(&mut self) {
-        let LeaseRequests { queued, unlogged, logging, .. } = &mut self.leases.requests;
+    /// Queues again the requests that this member accepted before it lost leadership.
+    pub(super) fn requeue_requests(&mut self, reads: &mut ReadQueue) {
+        let LeaseRequests { queued, unlogged, logging, .. } = &mut self.requests;
         queued.append(logging);
         queued.append(unlogged);
-        queued.append(&mut self.reads.take_lease_requests());
+        queued.append(&mut reads.take_lease_requests());
     }
 
     /// Passes the queued requests to the leader, which may be this member.
-    pub(super) fn route_lease_requests(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        if self.leases.requests.len() == 0 {
+    pub(super) fn route_requests(
+        &mut self,
+        cx: &mut Context,
+        reads: &mut ReadQueue,
+        fx: &mut Effects<'_>,
+    ) {
+        if self.requests.len() == 0 {
             return;
         }
-        self.expire_lease_requests(now);
-        let (term, requests) = (self.raft.term(), &mut self.leases.requests);
-        requests.url_index += usize::from(requests.retry_at.take_if(|at| *at <= now).is_some());
-        let is_new = self.raft.leader().is_some() && mem::replace(&mut requests.term, term) != term;
-        if is_new && !planted!(RenewAtFormerLeader) {
+        self.expire_requests(cx);
+        let term = cx.raft.term();
+        let requests = &mut self.requests;
+        requests.url_index += usize::from(requests.retry_at.take_if(|at| *at <= cx.now).is_some());
+        let is_new = cx.raft.leader().is_some() && mem::replace(&mut requests.term, term) != term;
+        let is_new = if planted!(RenewAtFormerLeader) { false } else { is_new };
+        if is_new {
             requests.queued.splice(..0, mem::take(&mut requests.forwarded).into_values());
             requests.retry_at = None;
         }
-        if self.is_lease_primary() {
-            for request in mem::take(&mut self.leases.requests.queued) {
+        if self.is_primary(cx) {
+            for request in mem::take(&mut self.requests.queued) {
                 if planted!(AnswerForLeasesAlone) {
-                    self.serve_lease_request(now, request);
+                    self.respond(cx, request);
                 } else {
-                    self.reads.add(request.since, request.client, ReadKind::Lease(request));
+                    reads.add(request.since, request.client, ReadKind::Lease(request));
                 }
             }
-        } else if !self.raft.leads() {
-            let from_peers = self.leases.requests.queued.extract_if(.., |it| it.is_forwarded);
-            for request in from_peers.collect::<Vec<_>>() {
-                self.reply_lease(request, NodeResponse::Refused(NodeError::NotLeader));
+        } else if !cx.raft.leads() {
+            for request in self.requests.queued.extract_if(.., |request| request.is_forwarded) {
+                cx.reply(request.client, Response::V3(NodeResponse::Refused(NodeError::NotLeader)));
             }
-            self.forward_lease_requests(fx);
+            self.forward_requests(cx, fx);
         }
     }
 
-    fn expire_lease_requests(&mut self, now: Instant) {
+    fn expire_requests(&mut self, cx: &mut Context) {
         // An entry that was applied in this turn may have removed the leader.
-        self.view_dirty |= self.leadership.set_leader(now, self.raft.leader());
-        if self.leaderless_deadline().is_some_and(|at| at <= now) {
-            for request in self.leases.requests.remove_if(|_| true) {
-                self.reply_lease(request, NodeResponse::Refused(NodeError::NoLeader));
+        cx.observe_leader();
+        if self.leaderless_deadline(cx).is_some_and(|at| at <= cx.now) {
+            for request in self.requests.remove_if(|_| true) {
+                cx.reply(request.client, Response::V3(NodeResponse::Refused(NodeError::NoLeader)));
             }
         }
-        let timeout = request_timeout(&self.config);
-        for request in self.leases.requests.remove_if(|request| request.since + timeout <= now) {
-            let failure =
-                self.leadership.timeout_error(request.since, self.config.election_timeout);
-            self.reply(request.client, Response::Failed(failure), true);
+        let timeout = cx.request_timeout();
+        for request in self.requests.remove_if(|request| request.since + timeout <= cx.now) {
+            cx.time_out(request.client, request.since);
         }
     }
 
-    fn forward_lease_requests(&mut self, fx: &mut Effects<'_>) {
-        let leader = self.raft.leader().and_then(|leader| self.members().members.get(&leader));
+    fn forward_requests(&mut self, cx: &Context, fx: &mut Effects<'_>) {
+        let leader = cx.raft.leader().and_then(|leader| cx.members().members.get(&leader));
         let urls = leader.map_or(&[][..], |leader| &leader.peer_urls);
-        let url = urls.get(self.leases.requests.url_index % urls.len().max(1)).cloned();
-        let requests = &mut self.leases.requests;
+        let url = urls.get(self.requests.url_index % urls.len().max(1)).cloned();
+        let requests = &mut self.requests;
         let Some(url) = url.filter(|_| requests.retry_at.is_none()) else { return };
         let capacity = MAX_FORWARDED.saturating_sub(requests.forwarded.len());
         for request in requests.queued.drain(..capacity.min(requests.queued.len())) {
@@ -240,59 +223,49 @@ impl Replica {
         }
     }
 
-    /// Handles the leader's response. Returns false if no request waits for this call.
-    pub(in crate::node::replica) fn handle_lease_response(
+    /// Handles the leader's response, if the call belongs to a forwarded request.
+    pub(crate) fn handle_response(
         &mut self,
-        now: Instant,
+        cx: &mut Context,
         call: CallId,
         result: &Result<CallResponse, String>,
-    ) -> bool {
-        let requests = &mut self.leases.requests;
-        let Some(request) = requests.forwarded.remove(&call) else { return false };
+    ) {
+        let requests = &mut self.requests;
+        let Some(request) = requests.forwarded.remove(&call) else { return };
         if let Some(reply) = result.as_ref().ok().and_then(|response| request.decode(response)) {
-            self.reply_lease(request, reply);
+            cx.reply(request.client, Response::V3(reply));
         } else {
             requests.queued.insert(0, request);
-            requests.retry_at.get_or_insert(now + self.config.heartbeat_interval);
+            requests.retry_at.get_or_insert(cx.now + cx.config.heartbeat_interval);
         }
-        true
     }
 
-    /// Renews a lease, or tells its remaining TTL. A quorum has confirmed the leader since the request
-    /// came in.
-    pub(in crate::node::replica) fn serve_lease_request(
-        &mut self,
-        now: Instant,
-        request: LeaseRequest,
-    ) {
+    /// Renews a lease or reports its TTL, after a quorum has confirmed this member's leadership.
+    pub(crate) fn respond(&mut self, cx: &mut Context, request: LeaseRequest) {
         let id = request.lease;
-        let remaining = self.lease_ttl(id, (!request.is_renewal).then_some(now));
+        let remaining = self.lease_ttl(cx, id, (!request.is_renewal).then_some(cx.now));
         if let Some(lease) = remaining.filter(|_| request.is_renewal) {
-            if !planted!(IgnoreRenewal) {
-                self.leases.renew(now, id, seconds(lease.granted));
+            if planted!(IgnoreRenewal) {
+                // The timer keeps its old expiry.
+            } else {
+                self.renew(cx.now, id, seconds(lease.granted));
             }
             // A later leader must learn of the renewal, or the lease would expire early.
-            if self.has_checkpoint(id) && !planted!(RenewInMemory) {
-                return self.leases.requests.unlogged.push(request);
+            if self.has_checkpoint(cx, id) {
+                return self.requests.unlogged.push(request);
             }
         }
-        self.reply_lease(request, NodeResponse::Lease(remaining));
+        cx.reply(request.client, Response::V3(NodeResponse::Lease(remaining)));
     }
 
-    pub(super) fn finish_logged_renewals(&mut self) {
-        for request in mem::take(&mut self.leases.requests.logging) {
-            self.reply_lease(request, NodeResponse::Lease(self.lease_ttl(request.lease, None)));
+    pub(super) fn finish_logged_renewals(&mut self, cx: &mut Context) {
+        for request in mem::take(&mut self.requests.logging) {
+            let ttl = self.lease_ttl(cx, request.lease, None);
+            cx.reply(request.client, Response::V3(NodeResponse::Lease(ttl)));
         }
     }
 
-    /// Responds to all requests, because the member stops.
-    pub(in crate::node::replica) fn reject_lease_requests(&mut self) {
-        for request in self.leases.requests.remove_if(|_| true) {
-            self.reply(request.client, Response::Failed(RequestFailure::Stopping), true);
-        }
-    }
-
-    fn reply_lease(&mut self, request: LeaseRequest, reply: NodeResponse) {
-        self.reply(request.client, Response::V3(reply), true);
+    pub(crate) fn take_clients(&mut self) -> Vec<ClientId> {
+        self.requests.remove_if(|_| true).iter().map(|request| request.client).collect()
     }
 }

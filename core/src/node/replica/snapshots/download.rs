@@ -1,7 +1,7 @@
-//! A follower fetches the leader's checkpoint: the segments that it lacks, then the snapshot file.
+//! Fetches the leader's checkpoint on a follower: the missing segments, then the snapshot file.
 //!
-//! One chunk is on its way while the one before it is written, so the slower of network and disk sets
-//! the pace. A request that fails is repeated. Each segment is verified as soon as it is on the disk.
+//! One chunk is in flight while the previous one is written, so the slower of network and disk sets
+//! the pace. Failed requests are retried. Each segment is verified as soon as it is on disk.
 
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -28,10 +28,10 @@ use crate::storage::checkpoint::{
 };
 use crate::storage::snap::{self, SaveEvent, SnapshotCopier};
 
-/// The time between two notes on the progress of a transfer.
+/// The interval between two log events about the progress of a transfer.
 pub(super) const NOTE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Where a download comes from, and how this member asks.
+/// The leader that serves a download, and the parameters of the requests to it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DownloadSource {
     pub(super) leader: MemberId,
@@ -44,7 +44,7 @@ pub(super) struct DownloadSource {
     pub(super) min_chunk: u64,
 }
 
-/// Why a download has ended without a checkpoint.
+/// Why a download has failed.
 #[derive(Clone, Debug)]
 pub(super) enum DownloadError {
     LeaderChanged,
@@ -60,7 +60,7 @@ pub(super) struct Download {
     snapshot: Snapshot,
     offer: CheckpointOffer,
     source: DownloadSource,
-    /// The files that have not arrived, and how much has arrived of the first.
+    /// The files that are not complete yet. `offset` bytes of the first have arrived.
     missing: VecDeque<DownloadFile>,
     offset: u64,
     request: Option<ChunkRequest>,
@@ -112,7 +112,8 @@ impl Download {
     ) -> Self {
         // The transfers of earlier leaders would otherwise fill the disk.
         files.remove_unlisted(&offer.segments().map(|(id, _)| id).collect(), fx.ops);
-        let (mut verifier, mut missing) = (SegmentVerifier::default(), VecDeque::new());
+        let mut verifier = SegmentVerifier::default();
+        let mut missing = VecDeque::new();
         let mut status = TransferStatus {
             index: snapshot.last.index,
             total: offer.total(),
@@ -152,7 +153,7 @@ impl Download {
         &self.status
     }
 
-    /// Whether it still needs a leader whose term is over.
+    /// Whether the download still needs files from the leader of an earlier term.
     pub(super) fn is_outdated_in(&self, term: u64) -> bool {
         term != self.source.term && !self.missing.is_empty()
     }
@@ -174,8 +175,9 @@ impl Download {
             return;
         }
         let DownloadSource { owner, incarnation, timeout, .. } = self.source;
-        // A short rest would cost a request and a sync of its own.
-        let (chunk, rest) = (self.pacer.chunk(), file.len - self.offset);
+        // A short remainder would cost a request and a sync of its own.
+        let chunk = self.pacer.chunk();
+        let rest = file.len - self.offset;
         let len = if rest <= chunk + chunk / 2 { rest } else { chunk };
         let url = &self.offer.urls[self.failures % self.offer.urls.len()];
         let range = self.offset..self.offset + len;
@@ -186,7 +188,7 @@ impl Download {
         self.request = Some(ChunkRequest { call, sent_at: now, len });
     }
 
-    /// Handles the answer to a call, if it is the request for a chunk.
+    /// Handles the response to a call, if that call requested a chunk.
     pub(super) fn handle_response(
         &mut self,
         now: Instant,
@@ -232,7 +234,7 @@ impl Download {
         self.verifier.handle(completion, fx)?;
         match (&self.stage, completion) {
             (DownloadStage::Fetching, Completion::Disk(done)) => {
-                self.handle_written(done, files, fx)?
+                self.handle_written(done, files, fx)?;
             }
             (DownloadStage::Reading(ticket), Completion::Disk(done)) if *ticket == done.ticket => {
                 self.stage = match done.result.clone().map_err(DownloadError::Disk)? {
@@ -261,7 +263,7 @@ impl Download {
         Ok(None)
     }
 
-    /// Removes what the next download cannot use. Returns the report for the leader.
+    /// Removes the files that the next download cannot use. Returns the report for the leader.
     pub(super) fn abandon(
         mut self,
         error: &DownloadError,
@@ -274,7 +276,9 @@ impl Download {
         }
         let damaged = match error {
             DownloadError::DamagedSegment(id) => {
-                if !planted!(ResumeWithDamagedSegment) {
+                if planted!(ResumeWithDamagedSegment) {
+                    // The segment stays usable.
+                } else {
                     files.mark_suspect(*id, fx.ops);
                 }
                 Some(self.file_name(Some(*id)))
@@ -311,7 +315,7 @@ impl Download {
         }
         let Snapshot { last, conf, .. } = &self.snapshot;
         let snapshot_file = self.snapshot_file.get_or_insert_with(|| {
-            // The disk works in order, so the result of this comes before that of the file.
+            // Disk operations complete in order, so this sync precedes the file's.
             self.segments.sync_dirs(fx.ops);
             SnapshotCopier::begin(self.source.owner, *last, conf, self.offer.data, fx.ops)
         });
@@ -347,8 +351,9 @@ impl Download {
     }
 
     fn log_progress(&self, fx: &mut Effects<'_>) {
-        let (peer, status) = (self.source.leader, self.status.clone());
-        fx.note(Note::CheckpointTransfer { direction: TransferDirection::Receiving, peer, status });
+        let status = self.status.clone();
+        let direction = TransferDirection::Receiving;
+        fx.note(Note::CheckpointTransfer { direction, peer: self.source.leader, status });
     }
 }
 

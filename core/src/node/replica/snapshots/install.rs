@@ -1,202 +1,207 @@
-//! Replaces a follower's state by the leader's, which comes in one message or is downloaded.
+//! Installs the leader's snapshot on a follower, from a single message or from a download.
 
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
-use alloc::vec::Vec;
 use core::mem;
 
-use super::SnapshotJob;
 use super::download::{Download, DownloadError, DownloadSource};
+use super::{Installed, SnapshotJob, Snapshots};
 use crate::base::error::Refusal;
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
-use crate::base::time::Instant;
 use crate::interface::{Effects, Exit, Output, Task};
-use crate::node::replica::{Replica, request_timeout};
+use crate::node::replica::context::Context;
+use crate::node::replica::durable_log::DurableLog;
 use crate::peer::transfer::CheckpointOffer;
 use crate::raft::Snapshot;
+use crate::state::cluster::identity::Incarnation;
 use crate::storage::checkpoint::{Completion, LoadedSnapshot};
 use crate::storage::dump::{self, StateSnapshot};
 use crate::storage::snap::SnapshotWriter;
 use crate::storage::wal::SnapshotMark;
 
-impl Replica {
-    /// Records who has sent a snapshot, unless Raft ignores it because another is being installed. The
-    /// leader may change before the installation can begin.
-    pub(in crate::node::replica) const fn record_snapshot_sender(
-        &mut self,
-        from: MemberId,
-        term: u64,
-    ) {
-        if !self.raft.is_installing() {
-            self.snapshots.sender = (from, term);
+impl Snapshots {
+    /// Records the sender of a snapshot, because the leader may change before the installation
+    /// begins. Raft ignores a snapshot while another is being installed.
+    pub(crate) const fn record_sender(&mut self, cx: &Context, from: MemberId, term: u64) {
+        if !cx.raft.is_installing() {
+            self.sender = (from, term);
         }
     }
 
-    /// Begins to install a snapshot from the leader.
-    pub(super) fn begin_install(&mut self, now: Instant, snapshot: Snapshot, fx: &mut Effects<'_>) {
+    pub(super) fn begin_install(
+        &mut self,
+        cx: &mut Context,
+        log: &mut DurableLog,
+        snapshot: Snapshot,
+        incarnation: Incarnation,
+        fx: &mut Effects<'_>,
+    ) {
         if snapshot.data == dump::ETCD_V3 {
-            self.refuse_etcd_v3(snapshot.last);
+            cx.exit = Some(refuse_etcd_v3(snapshot.last));
         } else if CheckpointOffer::is_offer(&snapshot.data) {
-            self.begin_download(now, snapshot, fx);
+            self.begin_download(cx, log, snapshot, incarnation, fx);
         } else {
             let call = fx.next_call();
             fx.out.push(Output::Compute { call, task: Task::Decode(snapshot.data.clone()) });
-            self.snapshots.job = SnapshotJob::Decoding { call, snapshot: Box::new(snapshot) };
+            self.job = SnapshotJob::Decoding { call, snapshot: Box::new(snapshot) };
         }
     }
 
-    /// Ends the process, because the leader is etcd and has v3 data. Without that data, this member
-    /// would serve an empty keyspace, and as the leader erase the data of other members.
-    fn refuse_etcd_v3(&mut self, last: LogId) {
-        let refusal = Refusal::new(format!(
-            "cannot install the snapshot at index {}: the etcd cluster has v3 data",
-            last.index
-        ))
-        .hint("among members of etcd, Quorate replicates only the v2 API; nothing was installed")
-        .hint("remove this member from the cluster, and move the data with 'quorate import'");
-        self.exit = Some(Exit::Fault(refusal));
-    }
-
     /// Saves a snapshot that came in one message, if it could be decoded.
-    pub(super) fn handle_decoded(
+    pub(crate) fn handle_decoded(
         &mut self,
-        now: Instant,
+        cx: &mut Context,
         call: CallId,
         state: Result<StateSnapshot, String>,
         fx: &mut Effects<'_>,
     ) {
-        match (mem::take(&mut self.snapshots.job), state) {
+        match (mem::take(&mut self.job), state) {
             (SnapshotJob::Decoding { call: expected, snapshot }, Ok(state)) if expected == call => {
-                let saver = SnapshotWriter::start(self.owner, &snapshot, fx.ops);
+                let saver = SnapshotWriter::start(cx.owner, &snapshot, fx.ops);
                 let replaces = Some(Box::new((*snapshot, state)));
-                self.snapshots.job = SnapshotJob::Saving { saver, replaces };
+                self.job = SnapshotJob::Saving { saver, replaces };
             }
             (SnapshotJob::Decoding { call: expected, .. }, Err(cause)) if expected == call => {
-                self.abort_install(now, cause, fx);
+                abort_install(cx, cause, fx);
             }
-            (job, _) => self.snapshots.job = job,
+            (job, _) => self.job = job,
         }
     }
 
-    pub(super) fn abort_install(&mut self, now: Instant, cause: String, fx: &mut Effects<'_>) {
-        fx.note(Note::SnapshotFailed { cause });
-        self.raft.not_installed(now);
-    }
-
-    fn begin_download(&mut self, now: Instant, snapshot: Snapshot, fx: &mut Effects<'_>) {
+    fn begin_download(
+        &mut self,
+        cx: &mut Context,
+        log: &mut DurableLog,
+        snapshot: Snapshot,
+        incarnation: Incarnation,
+        fx: &mut Effects<'_>,
+    ) {
         let Some(offer) = CheckpointOffer::from_data(&snapshot.data) else {
-            return self.abort_install(now, "the leader's offer is malformed".into(), fx);
+            return abort_install(cx, "the leader's offer is malformed".into(), fx);
         };
-        let (leader, term) = self.snapshots.sender;
+        let (leader, term) = self.sender;
         let source = DownloadSource {
             leader,
             term,
-            owner: self.owner,
-            incarnation: self.data_loss.incarnation(),
-            timeout: request_timeout(&self.config),
-            min_chunk: self.config.bounds.segment_chunk(),
+            owner: cx.owner,
+            incarnation,
+            timeout: cx.request_timeout(),
+            min_chunk: cx.config.bounds.segment_chunk(),
         };
-        let download = Download::begin(now, snapshot, offer, source, &mut self.snapshots.files, fx);
-        self.snapshots.failed_download = None;
-        self.snapshots.job = SnapshotJob::Downloading(Box::new(download));
-        self.view_dirty = true;
-        self.run_download(now, fx);
+        let download = Download::begin(cx.now, snapshot, offer, source, &mut self.files, fx);
+        self.failed_download = None;
+        self.job = SnapshotJob::Downloading(Box::new(download));
+        cx.view_dirty = true;
+        self.run_download(cx, log, fx);
     }
 
-    /// Continues the download, unless its leader was replaced. The next one makes an offer of its own.
-    pub(super) fn run_download(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        let SnapshotJob::Downloading(download) = &mut self.snapshots.job else { return };
-        if download.is_outdated_in(self.raft.term()) && !planted!(FetchFromFormerLeader) {
-            return self.abort_download(now, &DownloadError::LeaderChanged, fx);
-        }
-        download.advance(now, fx);
-    }
-
-    /// Handles the answer to a call, if it is a chunk of the download.
-    pub(super) fn handle_chunk(
+    /// Continues the download, unless the leader has changed. A new leader makes its own offer.
+    pub(super) fn run_download(
         &mut self,
-        now: Instant,
+        cx: &mut Context,
+        log: &mut DurableLog,
+        fx: &mut Effects<'_>,
+    ) {
+        let SnapshotJob::Downloading(download) = &mut self.job else { return };
+        if planted!(FetchFromFormerLeader) {
+            return download.advance(cx.now, fx);
+        }
+        if download.is_outdated_in(cx.raft.term()) {
+            return self.abort_download(cx, log, &DownloadError::LeaderChanged, fx);
+        }
+        download.advance(cx.now, fx);
+    }
+
+    /// Handles the response to a call, if it is a chunk of the download.
+    pub(crate) fn handle_chunk(
+        &mut self,
+        cx: &mut Context,
+        log: &mut DurableLog,
         call: CallId,
         result: &Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) {
-        let SnapshotJob::Downloading(download) = &mut self.snapshots.job else { return };
-        self.view_dirty = true;
-        if let Err(error) = download.handle_response(now, call, result, fx) {
-            self.abort_download(now, &error, fx);
+        let SnapshotJob::Downloading(download) = &mut self.job else { return };
+        cx.view_dirty = true;
+        if let Err(error) = download.handle_response(cx.now, call, result, fx) {
+            self.abort_download(cx, log, &error, fx);
         }
     }
 
     /// Handles a completion during the download, and installs the checkpoint after the last.
     pub(super) fn handle_downloaded(
         &mut self,
-        now: Instant,
+        cx: &mut Context,
+        log: &mut DurableLog,
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
-    ) {
-        let SnapshotJob::Downloading(download) = &mut self.snapshots.job else { return };
-        match download.handle(completion, &mut self.snapshots.files, fx) {
-            Ok(None) => {}
-            Ok(Some((snapshot, content))) => self.install(now, &snapshot, content, fx),
-            Err(error) => self.abort_download(now, &error, fx),
-        }
-    }
-
-    /// Ends the download. Its complete segments stay, so the next one resumes.
-    fn abort_download(&mut self, now: Instant, error: &DownloadError, fx: &mut Effects<'_>) {
-        let SnapshotJob::Downloading(download) = mem::take(&mut self.snapshots.job) else { return };
-        if let DownloadError::Disk(error) = error {
-            if !self.handle_snapshot_error(error, fx) {
-                return;
+    ) -> Option<Installed> {
+        let SnapshotJob::Downloading(download) = &mut self.job else { return None };
+        match download.handle(completion, &mut self.files, fx) {
+            Ok(loaded) => {
+                loaded.map(|(snapshot, content)| self.install(cx, log, &snapshot, content, fx))
             }
-            self.stall(error.kind);
+            Err(error) => {
+                self.abort_download(cx, log, &error, fx);
+                None
+            }
         }
-        self.snapshots.failed_download =
-            Some(download.abandon(error, &mut self.snapshots.files, fx));
-        self.raft.not_installed(now);
-        self.view_dirty = true;
     }
 
-    /// Installs a snapshot that came in one message, and is durable.
-    pub(super) fn install_whole(
+    /// Aborts the download. Its complete segments stay, so that the next download resumes.
+    fn abort_download(
         &mut self,
-        now: Instant,
-        snapshot: &Snapshot,
-        state: StateSnapshot,
+        cx: &mut Context,
+        log: &mut DurableLog,
+        error: &DownloadError,
         fx: &mut Effects<'_>,
     ) {
-        let len = snapshot.data.len() as u64;
-        self.install(
-            now,
-            snapshot,
-            LoadedSnapshot { state, catalog: None, dropped: Vec::new(), len },
-            fx,
-        );
+        let SnapshotJob::Downloading(download) = mem::take(&mut self.job) else { return };
+        if let DownloadError::Disk(error) = error {
+            if !self.handle_snapshot_error(cx, log, error, fx) {
+                return;
+            }
+            log.stall(cx, error.kind);
+        }
+        self.failed_download = Some(download.abandon(error, &mut self.files, fx));
+        cx.raft.not_installed(cx.now);
+        cx.view_dirty = true;
     }
 
-    fn install(
+    /// Makes a durable snapshot from the leader the base of the log.
+    pub(super) fn install(
         &mut self,
-        now: Instant,
+        cx: &mut Context,
+        log: &mut DurableLog,
         snapshot: &Snapshot,
         content: LoadedSnapshot,
         fx: &mut Effects<'_>,
-    ) {
-        self.raft.installed(now, snapshot);
-        let state = self.snapshots.set_base(snapshot.last, snapshot.conf.clone(), content);
-        self.snapshots.files.drop_fallback();
-        self.snapshots.failed_download = None;
-        self.mark_snapshot(SnapshotMark::Installed(snapshot.last), fx);
-        self.state.replace(state, snapshot.last.term, &mut self.replies);
-        self.restore_clock(now);
-        self.view_dirty = true;
-        self.background.retry_publish(now);
-        if self.state.cluster.removed.contains(&self.owner.member) {
-            self.stop.mark_removed(now);
-        }
-        let store_index = self.state.store.as_image().index();
-        fx.note(Note::Applied { last: snapshot.last, store_index });
+    ) -> Installed {
+        cx.raft.installed(cx.now, snapshot);
+        let state = self.set_base(snapshot.last, snapshot.conf.clone(), content);
+        self.files.drop_fallback();
+        self.failed_download = None;
+        self.mark_snapshot(cx, log, SnapshotMark::Installed(snapshot.last), fx);
+        (snapshot.last, state)
     }
+}
+
+pub(super) fn abort_install(cx: &mut Context, cause: String, fx: &mut Effects<'_>) {
+    fx.note(Note::SnapshotFailed { cause });
+    cx.raft.not_installed(cx.now);
+}
+
+/// The exit for a snapshot from an etcd leader with v3 data. Without that data, this member would
+/// serve an empty keyspace, and as the leader erase the data of other members.
+fn refuse_etcd_v3(last: LogId) -> Exit {
+    let refusal = Refusal::new(format!(
+        "cannot install the snapshot at index {}: the etcd cluster has v3 data",
+        last.index
+    ))
+    .hint("among members of etcd, Quorate replicates only the v2 API; nothing was installed")
+    .hint("remove this member from the cluster, and move the data with 'quorate import'");
+    Exit::Fault(refusal)
 }

@@ -1,21 +1,20 @@
-//! How large the next chunk of a download is, and when it is requested.
+//! Chooses the size of each chunk of a download, and when to request it.
 //!
-//! Chunks grow while they arrive quickly, so that any link is filled and none runs into the timeout. An
-//! idle cluster sends as fast as it can. One that takes writes sends small chunks at a limited rate,
-//! which leaves processors and disks to its clients.
+//! Chunks grow while their latency is low, which fills any link without timeouts. An idle cluster
+//! sends at full speed. A busy one is throttled, which leaves CPU and disk to its clients.
 
 use crate::base::time::{Duration, Instant};
 
-/// Bytes of the largest chunk. The end of a file may add a half. A call takes 16 MiB at most.
+/// Bytes of the largest chunk. The last of a file may be 50 % larger; a call is limited to 16 MiB.
 const MAX_CHUNK: u64 = 8 << 20;
 
 /// Bytes of a chunk while the rate is limited.
 const BUSY_CHUNK: u64 = 1 << 20;
 
-/// Bytes of entries a second from which on a cluster counts as busy.
+/// The write rate, in bytes of entries a second, from which a cluster counts as busy.
 const BUSY_WRITE_RATE: u64 = 100_000;
 
-/// Bytes a second that a busy cluster sends, unless it writes so fast that the follower needs more.
+/// The download rate from a busy cluster in bytes a second, unless catching up needs more.
 const BUSY_RATE: u64 = 64 << 20;
 
 /// The follower may always fetch this many times as fast as the cluster writes.
@@ -24,7 +23,6 @@ const CATCH_UP_FACTOR: u64 = 4;
 /// The time over which the cluster's write rate is measured.
 const WINDOW: Duration = Duration::from_millis(100);
 
-/// The pause after a request has failed.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]
@@ -35,7 +33,7 @@ pub(super) struct Pacer {
     next_at: Instant,
     /// When the window began, and the bytes that the leader had applied by then.
     window: Option<(Instant, u64)>,
-    /// Bytes a second. It decays over several windows, so a pause of the writers causes no burst.
+    /// Bytes a second. It decays over several windows, so a pause in the writes causes no burst.
     write_rate: u64,
 }
 
@@ -45,17 +43,15 @@ impl Pacer {
         Self { min_chunk, timeout, chunk: min_chunk, next_at: now, window: None, write_rate: 0 }
     }
 
-    /// Bytes of the next chunk.
     pub(super) const fn chunk(&self) -> u64 {
         self.chunk
     }
 
-    /// When the next chunk may be requested.
     pub(super) const fn next_at(&self) -> Instant {
         self.next_at
     }
 
-    /// Records that `len` bytes have arrived, and how many the leader has applied.
+    /// Records a chunk of `len` bytes, with the leader's total of applied bytes.
     pub(super) fn record_chunk(
         &mut self,
         sent_at: Instant,
@@ -82,7 +78,6 @@ impl Pacer {
         .max(self.min_chunk);
     }
 
-    /// Records that a request has failed.
     pub(super) fn record_failure(&mut self, now: Instant) {
         self.chunk = self.min_chunk;
         self.next_at = now + RETRY_INTERVAL;

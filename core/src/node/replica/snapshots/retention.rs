@@ -1,29 +1,28 @@
-//! How much of the applied log stays in memory for followers.
+//! Decides how much of the applied log stays in memory for followers.
 //!
-//! A follower that lags a little finds the last entries. One that gets a snapshot finds all entries
-//! after it, as long as they fit into a share of the memory. Beyond that, it gets a second snapshot. That
-//! is cheap for v3 keys: the follower fetches only the segments that it lacks.
+//! The most recent entries stay for slightly lagging followers. During a snapshot transfer, all
+//! entries after the snapshot stay, up to a share of the memory. Beyond that, the follower gets a
+//! second snapshot, of which it fetches only the new segments.
 
 use serde::{Deserialize, Serialize};
 
-use super::SnapshotJob;
-use crate::node::replica::Replica;
+use super::{SnapshotJob, Snapshots};
+use crate::node::replica::context::Context;
 use crate::raft::Log;
 
-/// Entries are dropped each time that this part of what may stay has been added. Most members need
-/// few of them.
+/// The log is compacted whenever it has grown by `catch_up_bytes` divided by this.
 const COMPACTION_DIVISOR: u64 = 8;
 
 /// The log for followers that get a snapshot may take the memory divided by this.
 const MEMORY_DIVISOR: u64 = 8;
 
-/// If the memory is not known, it may take this many times what stays for followers that lag.
+/// If the memory is unknown, that log may take this many times `catch_up_bytes`.
 const CATCH_UP_FACTOR: u64 = 8;
 
 /// When the log in memory is compacted next.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct LogRetention {
-    /// At this applied index, if the log does not grow too large before.
+    /// The applied index at which to compact, unless the log grows too large first.
     due_index: u64,
     /// The bytes of all applied entries at the last compaction.
     applied_bytes: u64,
@@ -35,53 +34,51 @@ impl LogRetention {
     }
 }
 
-impl Replica {
+impl Snapshots {
     /// Drops applied entries from memory, except those that followers may need.
-    pub(in crate::node::replica) fn compact_log(&mut self) {
-        let last = self.raft.applied_index();
-        let snapshots = &mut self.snapshots;
-        if self.raft.conf().is_single() && self.raft.log().base().index > 0 {
-            // There are no followers, and a new one needs a snapshot anyway. The memory of the entries
-            // is used again while the processor's caches have it.
-            snapshots.count_applied(self.raft.log(), last);
-            snapshots.retention.applied_bytes = snapshots.applied_bytes;
-            return self.raft.compact(last);
+    pub(crate) fn compact_log(&mut self, cx: &mut Context) {
+        let last = cx.raft.applied_index();
+        if cx.raft.conf().is_single() && cx.raft.log().base().index > 0 {
+            // A new follower needs a snapshot anyway. Freeing entries at once lets the allocator
+            // reuse their memory while it is in the CPU cache.
+            self.count_applied(cx.raft.log(), last);
+            self.retention.applied_bytes = self.applied_bytes;
+            return cx.raft.compact(last);
         }
-        // A follower that gets the snapshot in the making needs the entries after it.
-        let is_encoding = matches!(snapshots.job, SnapshotJob::Encoding { .. });
-        let bytes = self.config.bounds.catch_up_bytes;
-        let added = snapshots.applied_bytes - snapshots.retention.applied_bytes;
+        // A follower that gets the snapshot being encoded needs the entries after it.
+        let is_encoding = matches!(self.job, SnapshotJob::Encoding { .. });
+        let bytes = cx.config.bounds.catch_up_bytes;
+        let added = self.applied_bytes - self.retention.applied_bytes;
         if is_encoding
-            || last < snapshots.retention.due_index && added <= bytes as u64 / COMPACTION_DIVISOR
+            || last < self.retention.due_index && added <= bytes as u64 / COMPACTION_DIVISOR
         {
             return;
         }
-        snapshots.count_applied(self.raft.log(), last);
-        let due_index = last.saturating_add(self.config.snapshot_count);
-        snapshots.retention = LogRetention { due_index, applied_bytes: snapshots.applied_bytes };
+        self.count_applied(cx.raft.log(), last);
+        let due_index = last.saturating_add(cx.config.snapshot_count);
+        self.retention = LogRetention { due_index, applied_bytes: self.applied_bytes };
 
-        let by_count = last.saturating_sub(self.config.snapshot_catch_up_entries);
-        let by_bytes = compaction_index(self.raft.log(), by_count, last, bytes);
-        self.bounds_reached.catch_up_bytes |= by_bytes > by_count;
-        self.raft.compact(self.needed_after().map_or(by_bytes, |needed| needed.min(by_bytes)));
+        let by_count = last.saturating_sub(cx.config.snapshot_catch_up_entries);
+        let by_bytes = compaction_index(cx.raft.log(), by_count, last, bytes);
+        cx.bounds_reached.catch_up_bytes |= by_bytes > by_count;
+        cx.raft.compact(self.needed_after(cx).map_or(by_bytes, |needed| needed.min(by_bytes)));
     }
 
-    /// The entry after which followers that get a snapshot need the log, if the log can be kept.
-    fn needed_after(&self) -> Option<u64> {
-        let log = self.raft.log();
-        let base_limit = self.config.bounds.catch_up_bytes as u64;
-        let limit = match self.config.first_start.memory() {
+    /// The index after which snapshot transfers need the log, if it fits in memory.
+    fn needed_after(&self, cx: &Context) -> Option<u64> {
+        let log = cx.raft.log();
+        let base_limit = cx.config.bounds.catch_up_bytes as u64;
+        let limit = match cx.config.first_start.memory() {
             Some(memory) => (memory / MEMORY_DIVISOR).max(base_limit * 2),
             None => base_limit.saturating_mul(CATCH_UP_FACTOR),
         };
-        let needed = [self.raft.compaction_limit(), self.offered_index()].into_iter().flatten();
+        let needed = [cx.raft.compaction_limit(), self.offered_index(cx)].into_iter().flatten();
         let needed = needed.filter(|index| *index >= log.base().index).min();
         needed.filter(|_| log.memory() as u64 <= limit)
     }
 }
 
-/// The last entry that can be compacted: `from`, or a later one if the entries after it, up to
-/// `last`, are longer than `max_bytes` bytes.
+/// The last index to compact: `from`, or a later one so that at most `max_bytes` stay up to `last`.
 fn compaction_index(log: &Log, from: u64, last: u64, max_bytes: usize) -> u64 {
     let mut bytes = 0;
     let mut retained = (from + 1..=last).rev();

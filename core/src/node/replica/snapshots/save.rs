@@ -1,8 +1,8 @@
-//! The snapshots of a member's own state: when one is due, and how it is written.
+//! Schedules and writes the snapshots of this member's own state.
 //!
-//! So that a snapshot costs less than the writes before it, the log must first grow as large as the last
-//! snapshot file, unless that was small. A large state is synced in chunks, and the log has the disk in
-//! between.
+//! Unless the last snapshot was small, the log must first grow as large as its file, so that
+//! snapshots cost less than the writes between them. A large state is synced in chunks, between
+//! which the WAL can use the disk.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -12,34 +12,36 @@ use core::mem;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{SavedSnapshot, SnapshotJob};
+use super::{Installed, SavedSnapshot, SnapshotJob, Snapshots};
 use crate::base::disk::{DiskError, OpResult};
 use crate::base::id::{CallId, LogId};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::interface::{Effects, Output, Task};
-use crate::node::replica::Replica;
+use crate::node::replica::context::Context;
+use crate::node::replica::durable_log::DurableLog;
 use crate::proto::log::{LeaseCheckpointRequest, Proposal};
-use crate::raft::{Entry, Snapshot};
+use crate::raft::{Entry, Raft, Snapshot};
 use crate::state::v3::keyspace::DroppedRecord;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::{
-    Catalog, CheckpointLimits, CheckpointWriter, Completion, SegmentError, SegmentVerifier,
+    Catalog, CheckpointLimits, CheckpointWriter, Completion, LoadedSnapshot, SegmentError,
+    SegmentVerifier,
 };
 use crate::storage::dump::StateSnapshot;
 use crate::storage::snap::{SaveEvent, SnapshotChunk, SnapshotEncoder, SnapshotWriter};
 use crate::storage::wal::SnapshotMark;
 
-/// The pause after a snapshot has failed, and between two proposals of an entry for one.
+/// The delay after a failed snapshot, and between two no-op entries proposed for a snapshot.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Halved so often, a checkpoint rewrites a single segment.
+/// After this many halvings of its rewrite budget, a checkpoint rewrites a single segment.
 const MAX_HALVINGS: u32 = 8;
 
 /// When the next snapshot is due.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct SnapshotSchedule {
-    /// The applied index from which on a small snapshot is due.
+    /// The applied index at which a small snapshot is due.
     due: u64,
     /// The bytes of all applied entries when the last snapshot began.
     applied_bytes: u64,
@@ -47,13 +49,13 @@ pub(super) struct SnapshotSchedule {
     size: u64,
     /// Bytes of its segments.
     segment_bytes: u64,
-    /// Bytes of garbage that they can take before they need rewriting.
+    /// Bytes of garbage that the segments tolerate before they need rewriting.
     garbage_budget: i64,
     /// Bytes of the records that were dropped since.
     dropped_bytes: u64,
     /// Whether the last attempt has failed for lack of space or descriptors.
     has_failed: bool,
-    /// How often the amount of rewriting is halved, because the disk had no space for it.
+    /// How often the rewrite budget was halved, because the disk had no space.
     halvings: u32,
     /// Nothing is written before this time.
     retry_at: Option<Instant>,
@@ -65,7 +67,7 @@ pub(super) struct SnapshotSchedule {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct SnapshotDraft {
     pub(super) saved: SavedSnapshot,
-    /// When it began: the bytes of all applied entries, and the number and bytes of dropped records.
+    /// This field and the next two are the counters at the time the snapshot began.
     applied_bytes: u64,
     dropped: usize,
     dropped_bytes: u64,
@@ -88,7 +90,7 @@ impl SnapshotSchedule {
         self.propose_at.take_if(|at| now >= *at);
     }
 
-    /// Bytes of the entries since the last snapshot if the next has failed, otherwise 0.
+    /// Bytes of the entries since the last snapshot if a newer one has failed, otherwise 0.
     pub(super) const fn unsaved_bytes(&self, applied_bytes: u64) -> u64 {
         if self.has_failed { applied_bytes - self.applied_bytes } else { 0 }
     }
@@ -116,218 +118,210 @@ impl SnapshotSchedule {
     }
 }
 
-impl Replica {
+impl Snapshots {
     /// Starts a snapshot if one is due, or if a follower needs one.
-    pub(super) fn save_if_due(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        let may_write = self.snapshots.schedule.retry_at.is_none();
-        if may_write && !self.snapshots.unmapped.is_empty() {
-            let mut verifier = SegmentVerifier::relocating(self.state.keys.image());
-            verifier.add(self.snapshots.unmapped.iter().copied(), fx);
-            self.snapshots.job = SnapshotJob::Relocating(verifier);
+    pub(super) fn save_if_due(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+        let may_write = self.schedule.retry_at.is_none();
+        if may_write && !self.unmapped.is_empty() {
+            let mut verifier = SegmentVerifier::relocating(cx.state.keys.image());
+            verifier.add(self.unmapped.iter().copied(), fx);
+            self.job = SnapshotJob::Relocating(verifier);
             return;
         }
-        let save = may_write && self.is_save_due(now);
-        let sends_whole = self.raft.wants_snapshot() && !self.full_state_targets().is_empty();
+        let save = may_write && self.is_save_due(cx);
+        let sends_whole = cx.raft.wants_snapshot() && !self.full_state_targets(cx).is_empty();
         if !save && !sends_whole {
             return;
         }
-        let index = self.raft.applied_index();
-        let mut last = LogId { term: self.state.term, index };
+        let index = cx.raft.applied_index();
+        let mut last = LogId { term: cx.state.term, index };
         if planted!(SnapshotOfOwnTerm) {
-            last.term = self.raft.term();
+            last.term = cx.raft.term();
         }
         if planted!(ApplyTwice) {
-            last = self.raft.log().get(index - 1).map_or(last, Entry::id);
+            last = cx.raft.log().get(index - 1).map_or(last, Entry::id);
         }
-        let saved = SavedSnapshot { last, conf: self.raft.conf().into(), catalog: None };
-        let (state, conf) = (self.state.snapshot(), saved.conf.clone());
-        // A large state is saved in chunks, after the follower has got it.
-        let is_large = self.has_large_state();
+        let saved = SavedSnapshot { last, conf: cx.raft.conf().into(), catalog: None };
+        let state = StateSnapshot::of(&cx.state);
+        let conf = saved.conf.clone();
+        // A large state is saved in chunks, after it was sent to the follower.
+        let is_large = self.has_large_state(cx);
         let save = save && !(sends_whole && is_large);
-        self.snapshots.draft = save.then(|| SnapshotDraft {
+        self.draft = save.then(|| SnapshotDraft {
             saved,
-            applied_bytes: self.snapshots.applied_bytes,
-            dropped: self.snapshots.dropped.len(),
-            dropped_bytes: self.snapshots.schedule.dropped_bytes,
+            applied_bytes: self.applied_bytes,
+            dropped: self.dropped.len(),
+            dropped_bytes: self.schedule.dropped_bytes,
             size: 0,
             new_segments: Vec::new(),
         });
         if sends_whole || !is_large {
             let call = fx.next_call();
             fx.out.push(Output::Compute { call, task: Task::Encode(state) });
-            self.snapshots.job = SnapshotJob::Encoding { call, last, conf, save };
-        } else if self.uses_segments() {
-            self.write_segments(state, fx);
+            self.job = SnapshotJob::Encoding { call, last, conf, save };
+        } else if self.uses_segments(cx) {
+            self.write_segments(cx, state, fx);
         } else {
-            self.write_snapshot_file(state, fx);
+            self.write_snapshot_file(cx, state, fx);
         }
     }
 
     /// Whether the state is too large to be encoded at once.
-    pub(super) fn has_large_state(&self) -> bool {
-        let bytes = self.state.store.as_image().bytes() + self.state.keys.as_image().bytes();
-        self.uses_segments()
-            || bytes.max(self.snapshots.schedule.size) > self.config.bounds.snapshot_chunk()
+    pub(super) fn has_large_state(&self, cx: &Context) -> bool {
+        let bytes = cx.state.store.as_image().bytes() + cx.state.keys.as_image().bytes();
+        self.uses_segments(cx) || bytes.max(self.schedule.size) > cx.config.bounds.snapshot_chunk()
     }
 
-    /// Whether the v3 records go into segments. That is never undone: the values are read from there.
-    fn uses_segments(&self) -> bool {
-        self.snapshots.catalog().is_some()
-            || self.state.keys.as_image().bytes() > self.config.bounds.snapshot_chunk()
+    /// Whether v3 records go into segments. That is irreversible, because values are read there.
+    fn uses_segments(&self, cx: &Context) -> bool {
+        self.catalog().is_some()
+            || cx.state.keys.as_image().bytes() > cx.config.bounds.snapshot_chunk()
     }
 
-    fn is_save_due(&mut self, now: Instant) -> bool {
-        let (bounds, snapshots) = (&self.config.bounds, &self.snapshots);
-        let schedule = &snapshots.schedule;
-        let index = self.raft.applied_index();
-        let grown = snapshots.applied_bytes - schedule.applied_bytes;
+    fn is_save_due(&mut self, cx: &mut Context) -> bool {
+        let bounds = &cx.config.bounds;
+        let schedule = &self.schedule;
+        let index = cx.raft.applied_index();
+        let grown = self.applied_bytes - schedule.applied_bytes;
         let is_large = grown >= bounds.log_bytes.max(schedule.size);
         let small = schedule.size + schedule.segment_bytes <= bounds.small_snapshot;
         let due = small && index >= schedule.due;
-        self.bounds_reached.log_bytes |= is_large && !due;
-        let is_new = snapshots.newest.as_ref().is_none_or(|newest| index > newest.last.index);
-        if due || is_new && (is_large || self.lacks_checkpoint_to_offer() || self.must_convert()) {
+        cx.bounds_reached.log_bytes |= is_large && !due;
+        let is_new = self.newest.as_ref().is_none_or(|newest| index > newest.last.index);
+        if due
+            || is_new && (is_large || self.lacks_checkpoint_to_offer(cx) || self.must_convert(cx))
+        {
             return true;
         }
-        if !self.can_free_space() {
+        if !self.can_free_space(cx) {
             return false;
         }
-        // Snapshots are named by their last entry. An idle cluster needs one more for the next.
-        if !is_new && self.snapshots.schedule.propose_at.is_none() {
-            self.snapshots.schedule.propose_at = Some(now + RETRY_INTERVAL);
-            self.propose_v3(Proposal::LeaseCheckpoint(LeaseCheckpointRequest::default()));
+        // A snapshot is named after its last entry, so an idle cluster needs a no-op entry first.
+        if !is_new && self.schedule.propose_at.is_none() {
+            self.schedule.propose_at = Some(cx.now + RETRY_INTERVAL);
+            cx.propose(Proposal::LeaseCheckpoint(LeaseCheckpointRequest::default()));
         }
         is_new
     }
 
-    /// Whether the last snapshot has many v3 records in its file, as earlier releases, restores and
-    /// imports write it.
-    fn must_convert(&self) -> bool {
-        let snapshots = &self.snapshots;
-        snapshots.catalog().is_none()
-            && snapshots.schedule.size > self.config.bounds.snapshot_chunk()
-            && self.uses_segments()
+    /// Whether the last snapshot holds many v3 records in its own file, as after an upgrade from an
+    /// earlier release, a restore or an import.
+    fn must_convert(&self, cx: &Context) -> bool {
+        self.catalog().is_none()
+            && self.schedule.size > cx.config.bounds.snapshot_chunk()
+            && self.uses_segments(cx)
     }
 
     /// Whether a checkpoint would free much more than it writes.
-    fn can_free_space(&self) -> bool {
-        let schedule = &self.snapshots.schedule;
-        let threshold = self.config.bounds.log_bytes.max(schedule.size);
+    fn can_free_space(&self, cx: &Context) -> bool {
+        let schedule = &self.schedule;
+        let threshold = cx.config.bounds.log_bytes.max(schedule.size);
         let excess = schedule.dropped_bytes.saturating_sub_signed(schedule.garbage_budget);
-        let obsolete = self.snapshots.files.obsolete_bytes();
-        // A member that has not caught up may have the segments of a transfer that will resume. During a
-        // sweep, more is still to come.
-        self.ready
-            && self.snapshots.catalog().is_some()
-            && !self.state.keys.as_image().needs_sweep()
+        let obsolete = self.files.obsolete_bytes();
+        // A member that is not ready may hold the segments of a transfer that will resume. A
+        // running sweep will produce more garbage.
+        cx.ready
+            && self.catalog().is_some()
+            && !cx.state.keys.as_image().needs_sweep()
             && (excess > threshold || obsolete > threshold.max(schedule.segment_bytes / 8))
     }
 
     /// Bytes of the entries that were applied since the draft began.
     fn grown_during_draft(&self) -> u64 {
-        let snapshots = &self.snapshots;
-        snapshots.draft.as_ref().map_or(0, |draft| snapshots.applied_bytes - draft.applied_bytes)
+        self.draft.as_ref().map_or(0, |draft| self.applied_bytes - draft.applied_bytes)
     }
 
-    /// Whether another member, or the leader's snapshot, waits for the job.
-    fn is_urgent(&self) -> bool {
-        self.raft.wants_snapshot() || self.raft.is_installing()
-    }
-
-    fn write_segments(&mut self, state: StateSnapshot, fx: &mut Effects<'_>) {
-        let (bounds, snapshots) = (&self.config.bounds, &self.snapshots);
+    fn write_segments(&mut self, cx: &Context, state: StateSnapshot, fx: &mut Effects<'_>) {
+        let bounds = &cx.config.bounds;
         // Rewriting takes space before it frees any, and it would delay a follower.
-        let rewrite = if snapshots.schedule.has_failed || self.is_urgent() {
+        let rewrite = if self.schedule.has_failed || is_urgent(&cx.raft) {
             0
         } else {
-            (bounds.log_bytes.max(snapshots.schedule.size) * 2) >> snapshots.schedule.halvings
+            (bounds.log_bytes.max(self.schedule.size) * 2) >> self.schedule.halvings
         };
         let sizes = CheckpointLimits { segment: bounds.segment_bytes(), rewrite };
-        let catalog = snapshots.catalog().cloned().unwrap_or_default();
-        let writer = CheckpointWriter::begin(
-            self.state.keys.image(),
-            catalog,
-            snapshots.dropped.clone(),
-            sizes,
-            fx,
-        );
-        self.snapshots.job = SnapshotJob::WritingSegments { writer: Box::new(writer), state };
+        let catalog = self.catalog().cloned().unwrap_or_default();
+        let keys = cx.state.keys.image();
+        let writer = CheckpointWriter::begin(keys, catalog, self.dropped.clone(), sizes, fx);
+        self.job = SnapshotJob::WritingSegments { writer: Box::new(writer), state };
     }
 
-    /// Continues to write the segments of a checkpoint, and then begins its file.
+    /// Continues to write the segments of a checkpoint, then starts its snapshot file.
     pub(super) fn handle_segment_written(
         &mut self,
-        now: Instant,
+        cx: &mut Context,
+        log: &mut DurableLog,
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
     ) {
-        let (grown, is_urgent) = (self.grown_during_draft(), self.is_urgent());
-        let snapshots = &mut self.snapshots;
-        let SnapshotJob::WritingSegments { mut writer, state } = mem::take(&mut snapshots.job)
-        else {
+        let grown = self.grown_during_draft();
+        let is_urgent = is_urgent(&cx.raft);
+        let SnapshotJob::WritingSegments { mut writer, state } = mem::take(&mut self.job) else {
             unreachable!("segments are being written")
         };
         // The longer a checkpoint takes, the more values wait on the heap for the next.
-        let base = self.config.bounds.segment_chunk().max(writer.written() / 64);
+        let base = cx.config.bounds.segment_chunk().max(writer.written() / 64);
         let chunk = chunk_bytes(base, writer.written(), grown * 2, is_urgent);
-        match writer.handle(completion, chunk, &mut snapshots.files, fx) {
-            Ok(false) => snapshots.job = SnapshotJob::WritingSegments { writer, state },
+        match writer.handle(completion, chunk, &mut self.files, fx) {
+            Ok(false) => self.job = SnapshotJob::WritingSegments { writer, state },
             Ok(true) => {
                 let (catalog, new_segments) = writer.finish();
-                let draft = snapshots.draft.as_mut().expect("a checkpoint has a draft");
+                let draft = self.draft.as_mut().expect("a checkpoint has a draft");
                 if planted!(RemoveSegmentsBeforeMark) {
-                    snapshots.files.drop_fallback();
-                    snapshots.files.on_mark_durable(Some(&catalog), fx.ops);
+                    self.files.drop_fallback();
+                    self.files.on_mark_durable(Some(&catalog), fx.ops);
                 }
                 draft.saved.catalog = Some(Arc::new(catalog));
                 draft.new_segments = new_segments;
-                self.write_snapshot_file(state, fx);
+                self.write_snapshot_file(cx, state, fx);
             }
-            Err(SegmentError::Damaged(id)) => self.exit_on_corruption(&id.path()),
+            Err(SegmentError::Damaged(id)) => cx.exit_on_corruption(&id.path()),
             Err(SegmentError::Disk(error)) => {
-                writer.abort(&mut snapshots.files, fx.ops);
-                self.abort_save(now, error, fx);
+                writer.abort(&mut self.files, fx.ops);
+                self.abort_save(cx, log, error, fx);
             }
         }
     }
 
-    fn write_snapshot_file(&mut self, state: StateSnapshot, fx: &mut Effects<'_>) {
-        let draft = self.snapshots.draft.as_ref().expect("a file has a draft");
+    fn write_snapshot_file(&mut self, cx: &Context, state: StateSnapshot, fx: &mut Effects<'_>) {
+        let draft = self.draft.as_ref().expect("a file has a draft");
         let SavedSnapshot { last, conf, catalog } = draft.saved.clone();
-        let chunks = SnapshotEncoder::new(self.owner, last, conf, state, catalog);
-        self.encode_chunk(SnapshotWriter::create(last, fx.ops), chunks, 0, fx);
+        let chunks = SnapshotEncoder::new(cx.owner, last, conf, state, catalog);
+        self.encode_chunk(cx, SnapshotWriter::create(last, fx.ops), chunks, 0, fx);
     }
 
-    /// Asks for the next piece of a file that has `written` bytes.
+    /// Requests the encoding of the next chunk of a file that has `written` bytes.
     fn encode_chunk(
         &mut self,
+        cx: &Context,
         saver: SnapshotWriter,
         rest: SnapshotEncoder,
         written: u64,
         fx: &mut Effects<'_>,
     ) {
-        let base = self.config.bounds.snapshot_chunk();
-        let bytes = chunk_bytes(base, written, self.grown_during_draft(), self.is_urgent());
-        let (call, bytes) = (fx.next_call(), usize::try_from(bytes).unwrap_or(usize::MAX));
+        let base = cx.config.bounds.snapshot_chunk();
+        let bytes = chunk_bytes(base, written, self.grown_during_draft(), is_urgent(&cx.raft));
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        let call = fx.next_call();
         fx.out.push(Output::Compute { call, task: Task::EncodePiece { rest, bytes } });
-        self.snapshots.job = SnapshotJob::EncodingChunk { call, saver, written };
+        self.job = SnapshotJob::EncodingChunk { call, saver, written };
     }
 
-    /// Writes the next piece of a file.
-    pub(super) fn handle_encoded_chunk(
+    pub(crate) fn handle_encoded_chunk(
         &mut self,
         call: CallId,
         chunk: SnapshotChunk,
         fx: &mut Effects<'_>,
     ) {
-        let snapshots = &mut self.snapshots;
-        snapshots.job = match mem::take(&mut snapshots.job) {
+        self.job = match mem::take(&mut self.job) {
             SnapshotJob::EncodingChunk { call: expected, mut saver, written }
                 if expected == call =>
             {
                 saver.write(&chunk, fx.ops);
                 let written = written + chunk.len();
-                snapshots.draft.iter_mut().for_each(|draft| draft.size = written);
+                if let Some(draft) = &mut self.draft {
+                    draft.size = written;
+                }
                 match chunk.rest {
                     Some(rest) => SnapshotJob::SavingChunk { saver, rest, written },
                     None => SnapshotJob::Saving { saver, replaces: None },
@@ -338,137 +332,164 @@ impl Replica {
     }
 
     /// Sends and saves a state that was encoded as a whole.
-    pub(super) fn handle_encoded(&mut self, call: CallId, data: Bytes, fx: &mut Effects<'_>) {
-        let (mut last, mut conf, save) = match mem::take(&mut self.snapshots.job) {
+    pub(crate) fn handle_encoded(
+        &mut self,
+        cx: &mut Context,
+        call: CallId,
+        data: Bytes,
+        fx: &mut Effects<'_>,
+    ) {
+        let (mut last, mut conf, save) = match mem::take(&mut self.job) {
             SnapshotJob::Encoding { call: expected, last, conf, save } if expected == call => {
                 (last, conf, save)
             }
-            job => return self.snapshots.job = job,
+            job => return self.job = job,
         };
         if planted!(SkipApply) {
-            last = LogId { term: self.state.term, index: self.raft.applied_index() };
+            last = LogId { term: cx.state.term, index: cx.raft.applied_index() };
         }
         if planted!(SnapshotOfLaterMembers) {
-            conf = self.raft.conf().into();
+            conf = cx.raft.conf().into();
         }
         let snapshot = Snapshot { last, conf, data };
-        // Followers that have come to need a snapshot in the meantime get this one too.
-        if last.index >= self.raft.log().base().index {
-            self.send_whole_state(&snapshot, fx);
+        // Followers that have started to need a snapshot in the meantime get this one too.
+        if last.index >= cx.raft.log().base().index {
+            self.send_whole_state(cx, &snapshot, fx);
         }
-        if let Some(draft) = self.snapshots.draft.as_mut().filter(|_| save) {
+        if let Some(draft) = self.draft.as_mut().filter(|_| save) {
             draft.size = snapshot.data.len() as u64;
-            let saver = SnapshotWriter::start(self.owner, &snapshot, fx.ops);
-            self.snapshots.job = SnapshotJob::Saving { saver, replaces: None };
+            let saver = SnapshotWriter::start(cx.owner, &snapshot, fx.ops);
+            self.job = SnapshotJob::Saving { saver, replaces: None };
         }
     }
 
-    /// Handles the result of a disk operation while a snapshot file is written.
     pub(super) fn handle_file_written(
         &mut self,
-        now: Instant,
+        cx: &mut Context,
+        log: &mut DurableLog,
         done: &OpResult,
         fx: &mut Effects<'_>,
-    ) {
+    ) -> Option<Installed> {
         let (SnapshotJob::Saving { saver, .. } | SnapshotJob::SavingChunk { saver, .. }) =
-            &mut self.snapshots.job
+            &mut self.job
         else {
-            return;
+            return None;
         };
         let event = saver.handle(done, fx.ops);
-        match (event, mem::take(&mut self.snapshots.job)) {
+        match (event, mem::take(&mut self.job)) {
             (SaveEvent::Progress, SnapshotJob::SavingChunk { saver, rest, written }) => {
-                self.encode_chunk(saver, rest, written, fx);
+                self.encode_chunk(cx, saver, rest, written, fx);
             }
             (SaveEvent::Saved(_), SnapshotJob::Saving { replaces: Some(replaces), .. }) => {
                 let (snapshot, state) = *replaces;
-                self.install_whole(now, &snapshot, state, fx);
+                let len = snapshot.data.len() as u64;
+                let content = LoadedSnapshot { state, catalog: None, dropped: Vec::new(), len };
+                return Some(self.install(cx, log, &snapshot, content, fx));
             }
-            (SaveEvent::Saved(last), _) => self.commit_draft(last, fx),
+            (SaveEvent::Saved(last), _) => self.commit_draft(cx, log, last, fx),
             (SaveEvent::Failed(error), SnapshotJob::Saving { replaces: Some(_), .. }) => {
-                if self.handle_snapshot_error(&error, fx) {
-                    self.stall(error.kind);
-                    self.abort_install(now, error.message, fx);
+                if self.handle_snapshot_error(cx, log, &error, fx) {
+                    log.stall(cx, error.kind);
+                    super::install::abort_install(cx, error.message, fx);
                 }
             }
-            (SaveEvent::Failed(error), _) => self.abort_save(now, error, fx),
-            (SaveEvent::Progress | SaveEvent::Unrelated, job) => self.snapshots.job = job,
+            (SaveEvent::Failed(error), _) => self.abort_save(cx, log, error, fx),
+            (SaveEvent::Progress | SaveEvent::Unrelated, job) => self.job = job,
         }
+        None
     }
 
     /// Makes the draft, whose file is durable, the last snapshot.
-    fn commit_draft(&mut self, last: LogId, fx: &mut Effects<'_>) {
-        let snapshots = &mut self.snapshots;
-        let draft = snapshots.draft.take().expect("a file has a draft");
-        snapshots.dropped = snapshots.dropped.split_off(draft.dropped);
+    fn commit_draft(
+        &mut self,
+        cx: &Context,
+        log: &mut DurableLog,
+        last: LogId,
+        fx: &mut Effects<'_>,
+    ) {
+        let draft = self.draft.take().expect("a file has a draft");
+        self.dropped = self.dropped.split_off(draft.dropped);
         if planted!(ForgetRecordsDroppedMeanwhile) {
-            snapshots.dropped.clear();
+            self.dropped.clear();
         }
-        if !snapshots.schedule.has_failed {
-            snapshots.schedule.halvings = snapshots.schedule.halvings.saturating_sub(1);
+        if !self.schedule.has_failed {
+            self.schedule.halvings = self.schedule.halvings.saturating_sub(1);
         }
-        snapshots.schedule.applied_bytes = draft.applied_bytes;
-        let dropped_bytes = snapshots.schedule.dropped_bytes - draft.dropped_bytes;
-        snapshots.schedule.record_saved(draft.size, draft.saved.catalog.as_deref(), dropped_bytes);
-        snapshots.newest = Some(draft.saved);
-        snapshots.unmapped = draft.new_segments;
-        self.mark_snapshot(SnapshotMark::Saved(last), fx);
+        self.schedule.applied_bytes = draft.applied_bytes;
+        let dropped_bytes = self.schedule.dropped_bytes - draft.dropped_bytes;
+        self.schedule.record_saved(draft.size, draft.saved.catalog.as_deref(), dropped_bytes);
+        self.newest = Some(draft.saved);
+        self.unmapped = draft.new_segments;
+        self.mark_snapshot(cx, log, SnapshotMark::Saved(last), fx);
     }
 
     /// Continues to move values into the new segments.
     pub(super) fn handle_relocated(
         &mut self,
-        now: Instant,
+        cx: &mut Context,
+        log: &mut DurableLog,
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
     ) {
-        let SnapshotJob::Relocating(verifier) = &mut self.snapshots.job else { return };
+        let SnapshotJob::Relocating(verifier) = &mut self.job else { return };
         match verifier.handle(completion, fx) {
             Ok(()) if !verifier.is_done() => return,
-            Ok(()) => self.snapshots.unmapped.clear(),
-            Err(SegmentError::Damaged(id)) => self.exit_on_corruption(&id.path()),
-            Err(SegmentError::Disk(error)) => self.abort_save(now, error, fx),
+            Ok(()) => self.unmapped.clear(),
+            Err(SegmentError::Damaged(id)) => cx.exit_on_corruption(&id.path()),
+            Err(SegmentError::Disk(error)) => self.abort_save(cx, log, error, fx),
         }
-        self.snapshots.job = SnapshotJob::Idle;
+        self.job = SnapshotJob::Idle;
     }
 
-    /// Ends the process if the disk has failed, and is not just full: it may have lost other data, and
-    /// it probably holds the log. Otherwise makes space. Returns whether the member continues.
+    /// Frees space if the disk is full, and returns true. Any other error exits the process: the
+    /// disk may have lost other data, and probably holds the log too.
     pub(super) fn handle_snapshot_error(
         &mut self,
+        cx: &mut Context,
+        log: &mut DurableLog,
         error: &DiskError,
         fx: &mut Effects<'_>,
     ) -> bool {
         if error.kind.is_lack() {
-            self.free_space(fx);
+            log.free_space(fx.ops);
+            self.dir.free_space(fx.ops);
         } else {
-            self.exit_on_disk_error("writing a snapshot failed", error);
+            cx.exit_on_disk_error("writing a snapshot failed", error);
         }
         error.kind.is_lack()
     }
 
-    fn abort_save(&mut self, now: Instant, error: DiskError, fx: &mut Effects<'_>) {
-        if !self.handle_snapshot_error(&error, fx) {
+    fn abort_save(
+        &mut self,
+        cx: &mut Context,
+        log: &mut DurableLog,
+        error: DiskError,
+        fx: &mut Effects<'_>,
+    ) {
+        if !self.handle_snapshot_error(cx, log, &error, fx) {
             return;
         }
-        let snapshots = &mut self.snapshots;
-        snapshots.draft = None;
-        if !mem::replace(&mut snapshots.schedule.has_failed, true) {
-            snapshots.schedule.halvings = (snapshots.schedule.halvings + 1).min(MAX_HALVINGS);
+        self.draft = None;
+        if !mem::replace(&mut self.schedule.has_failed, true) {
+            self.schedule.halvings = (self.schedule.halvings + 1).min(MAX_HALVINGS);
         }
-        snapshots.schedule.retry_at = Some(now + RETRY_INTERVAL);
-        let wait = (self.config.snapshot_count / 10).max(1);
-        snapshots.schedule.due = self.raft.applied_index().saturating_add(wait);
-        self.fail_offers(&error.message, fx);
+        self.schedule.retry_at = Some(cx.now + RETRY_INTERVAL);
+        let wait = (cx.config.snapshot_count / 10).max(1);
+        self.schedule.due = cx.raft.applied_index().saturating_add(wait);
+        self.fail_offers(cx, &error.message, fx);
         fx.note(Note::SnapshotFailed { cause: error.message });
     }
 }
 
+/// Whether a follower, or the leader's snapshot, waits for the current job.
+fn is_urgent(raft: &Raft) -> bool {
+    raft.wants_snapshot() || raft.is_installing()
+}
+
 /// The size of the next chunk of a snapshot that has `written` bytes, while the log has `grown`.
 ///
-/// The snapshot grows at least twice as fast as the log, so that it is complete before the next is due.
-/// If another job waits, which is `urgent`, each chunk doubles it. A chunk is in memory as a whole, so it
-/// has a limit.
+/// The snapshot grows at least twice as fast as the log, so it completes before the next is due.
+/// If it is `urgent`, each chunk doubles it. A chunk is buffered whole, so its size is capped.
 fn chunk_bytes(base: u64, written: u64, grown: u64, urgent: bool) -> u64 {
     const MAX_CHUNK: u64 = 32 << 20;
     let lag = grown.saturating_mul(2).saturating_sub(written);

@@ -1,7 +1,7 @@
 //! The leader's side of checkpoint [transfers](crate::peer::transfer).
 //!
-//! The leader asks each follower that needs a large snapshot whether it can fetch one, offers it a
-//! checkpoint, and follows its progress. The chunks are served from the view, outside the loop. The
+//! The leader polls each follower that needs a large snapshot, offers it a checkpoint if it can
+//! fetch one, and tracks its progress. Chunks are served from the view, outside the loop. The
 //! offered files stay readable even if a later checkpoint removes them.
 
 use alloc::collections::BTreeMap;
@@ -12,8 +12,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::SavedSnapshot;
 use super::download::NOTE_INTERVAL;
+use super::{SavedSnapshot, Snapshots};
 use crate::base::disk::{DiskErrorKind, Op, OpOutput, OpResult, Ticket};
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, MemberId};
@@ -22,7 +22,7 @@ use crate::base::time::Instant;
 use crate::base::tls::TlsRole;
 use crate::base::transfer::{TransferDirection, TransferStatus};
 use crate::interface::{Effects, Output};
-use crate::node::replica::{Replica, request_timeout};
+use crate::node::replica::context::Context;
 use crate::peer::stream::MAX_FRAME_LEN;
 use crate::peer::transfer::{CheckpointOffer, STATUS_PATH, TransferReport};
 use crate::raft::{ReplicationMode, Snapshot};
@@ -30,7 +30,7 @@ use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::{Catalog, CheckpointIo as _, Completion, ResultKind, TaskKind};
 use crate::storage::snap;
 
-/// Election timeouts without a report after which the leader stops keeping files and log for a follower.
+/// Election timeouts without a report before the leader releases a follower's files and log.
 const SILENT_TIMEOUTS: u32 = 60;
 
 /// The followers that get a large snapshot, and the checkpoint for them.
@@ -38,14 +38,14 @@ const SILENT_TIMEOUTS: u32 = 60;
 pub(super) struct Uploads {
     followers: BTreeMap<MemberId, UploadTarget>,
     checkpoint: Option<OfferedCheckpoint>,
-    /// The offered file that is being verified, because it has arrived damaged.
+    /// The offered file that is being verified, because a follower has received it corrupt.
     verifying: Option<(CallId, String)>,
 }
 
 #[derive(Clone, Debug)]
 struct UploadTarget {
     stage: UploadStage,
-    /// The request for its report that is under way.
+    /// The poll that is in flight.
     call: Option<CallId>,
     poll_at: Instant,
     /// How many requests have failed. Each failure tries its next URL.
@@ -57,15 +57,14 @@ struct UploadTarget {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum UploadStage {
-    /// It is not known whether it can fetch a checkpoint.
+    /// The follower has not reported yet whether it can fetch a checkpoint.
     Unknown,
-    /// It cannot, and waits for the whole state in one message.
+    /// The follower cannot fetch, and waits for the whole state in one message.
     NeedsWhole,
-    /// It cannot, and the state is too large for one message.
+    /// The follower cannot fetch, and the state is too large for one message.
     NeedsUpgrade,
-    /// It waits for an offer.
     NeedsOffer,
-    /// It has got the offer of the checkpoint at this index.
+    /// The follower was offered the checkpoint at this index.
     Fetching(u64),
 }
 
@@ -73,10 +72,10 @@ enum UploadStage {
 #[derive(Clone, Debug)]
 struct OfferedCheckpoint {
     saved: SavedSnapshot,
-    /// The reads that are under way: those of segments, and that of the snapshot file.
+    /// The reads in flight. `None` stands for the snapshot file.
     reading: BTreeMap<Ticket, Option<SegmentId>>,
     snapshot_file: Bytes,
-    /// By the names under which followers ask for them.
+    /// The files, by the names under which followers request them.
     files: Arc<BTreeMap<String, Bytes>>,
     offer: Option<CheckpointOffer>,
 }
@@ -86,7 +85,7 @@ impl Uploads {
         self.followers.is_empty() && self.verifying.is_none()
     }
 
-    /// When a follower is next asked for its report.
+    /// When a follower is polled next.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let idle = self.followers.values().filter(|follower| follower.call.is_none());
         idle.map(|follower| follower.poll_at).min()
@@ -138,87 +137,93 @@ impl UploadTarget {
     }
 }
 
-impl Replica {
-    /// Does what the followers that need a large snapshot wait for.
-    pub(super) fn run_uploads(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        if self.snapshots.uploads.followers.is_empty() && !self.raft.wants_snapshot() {
+impl Snapshots {
+    /// Advances the transfers to the followers that need a large snapshot.
+    pub(super) fn run_uploads(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+        if self.uploads.followers.is_empty() && !cx.raft.wants_snapshot() {
             return;
         }
-        self.track_followers(now);
-        self.poll_followers(now, fx);
-        self.read_checkpoint(fx);
-        self.make_offers(fx);
+        self.track_followers(cx);
+        self.poll_followers(cx, fx);
+        self.read_checkpoint(cx, fx);
+        self.make_offers(cx, fx);
     }
 
     /// The followers that need a snapshot, and get the whole state in one message.
-    pub(super) fn full_state_targets(&self) -> Vec<MemberId> {
-        let mut targets = self.raft.snapshot_targets();
-        targets.retain(|id| match self.snapshots.uploads.followers.get(id) {
+    pub(super) fn full_state_targets(&self, cx: &Context) -> Vec<MemberId> {
+        let mut targets = cx.raft.snapshot_targets();
+        targets.retain(|id| match self.uploads.followers.get(id) {
             Some(follower) => follower.stage == UploadStage::NeedsWhole,
-            None => !self.has_large_state(),
+            None => !self.has_large_state(cx),
         });
         targets
     }
 
     /// Sends the whole state to the followers that wait for it.
-    pub(super) fn send_whole_state(&mut self, snapshot: &Snapshot, fx: &mut Effects<'_>) {
+    pub(super) fn send_whole_state(
+        &mut self,
+        cx: &mut Context,
+        snapshot: &Snapshot,
+        fx: &mut Effects<'_>,
+    ) {
         let is_too_large = snapshot.data.len() as u64 >= MAX_FRAME_LEN;
-        for id in self.full_state_targets() {
-            match self.snapshots.uploads.followers.get_mut(&id) {
+        for id in self.full_state_targets(cx) {
+            match self.uploads.followers.get_mut(&id) {
                 Some(follower) if is_too_large => follower.require_upgrade(id, fx),
-                _ => self.raft.send_snapshot_to(id, snapshot.clone()),
+                _ => cx.raft.send_snapshot_to(id, snapshot.clone()),
             }
         }
     }
 
-    /// Whether a follower waits for an offer, and no snapshot on the disk will do.
-    pub(super) fn lacks_checkpoint_to_offer(&self) -> bool {
-        let snapshots = &self.snapshots;
-        let offered = snapshots.uploads.checkpoint.iter().map(|checkpoint| &checkpoint.saved);
-        snapshots.uploads.needing_offer().next().is_some()
-            && !offered.chain(&snapshots.newest).any(|saved| self.can_offer(saved))
+    /// Whether a follower waits for an offer, and no saved snapshot is suitable.
+    pub(super) fn lacks_checkpoint_to_offer(&self, cx: &Context) -> bool {
+        let offered = self.uploads.checkpoint.iter().map(|checkpoint| &checkpoint.saved);
+        self.uploads.needing_offer().next().is_some()
+            && !offered.chain(&self.newest).any(|saved| self.can_offer(cx, saved))
     }
 
     /// The index of the checkpoint that followers fetch, or are about to.
-    pub(super) fn offered_index(&self) -> Option<u64> {
-        let snapshots = &self.snapshots;
-        let offered = snapshots.uploads.checkpoint.iter().map(|checkpoint| &checkpoint.saved);
-        let drafted = snapshots.draft.iter().map(|draft| &draft.saved);
-        let mut candidates = offered.chain(&snapshots.newest).chain(drafted);
-        let is_needed = !snapshots.uploads.followers.is_empty();
-        candidates.find(|saved| is_needed && self.can_offer(saved)).map(|saved| saved.last.index)
+    pub(super) fn offered_index(&self, cx: &Context) -> Option<u64> {
+        let offered = self.uploads.checkpoint.iter().map(|checkpoint| &checkpoint.saved);
+        let drafted = self.draft.iter().map(|draft| &draft.saved);
+        let mut candidates = offered.chain(&self.newest).chain(drafted);
+        let is_needed = !self.uploads.followers.is_empty();
+        candidates
+            .find(|saved| is_needed && self.can_offer(cx, saved))
+            .map(|saved| saved.last.index)
     }
 
-    /// Shows the followers that wait for an offer why there is none.
-    pub(super) fn fail_offers(&mut self, cause: &str, fx: &mut Effects<'_>) {
-        for (id, follower) in &mut self.snapshots.uploads.followers {
+    /// Records, for each follower that waits for an offer, why there is none.
+    pub(super) fn fail_offers(&mut self, cx: &mut Context, cause: &str, fx: &mut Effects<'_>) {
+        for (id, follower) in &mut self.uploads.followers {
             if follower.stage == UploadStage::NeedsOffer {
                 follower.fail(*id, format!("the leader cannot prepare a checkpoint: {cause}"), fx);
                 // The next report leads to the next attempt.
                 follower.stage = UploadStage::Unknown;
-                self.view_dirty = true;
+                cx.view_dirty = true;
             }
         }
     }
 
     /// Whether the log continues a snapshot, and the followers that wait are members in it.
-    fn can_offer(&self, saved: &SavedSnapshot) -> bool {
+    fn can_offer(&self, cx: &Context, saved: &SavedSnapshot) -> bool {
         let is_member = |id| saved.conf.voters.contains(&id) || saved.conf.learners.contains(&id);
-        saved.last.index >= self.raft.log().base().index
-            && self.snapshots.uploads.needing_offer().all(is_member)
+        saved.last.index >= cx.raft.log().base().index
+            && self.uploads.needing_offer().all(is_member)
     }
 
-    /// Adds the followers that have come to need a large snapshot, and forgets those that are done.
-    fn track_followers(&mut self, now: Instant) {
-        let (targets, is_large) = (self.raft.snapshot_targets(), self.has_large_state());
-        let timeout = self.config.election_timeout * SILENT_TIMEOUTS;
-        let uploads = &mut self.snapshots.uploads;
+    /// Adds the followers that now need a large snapshot, and removes the finished and silent ones.
+    fn track_followers(&mut self, cx: &mut Context) {
+        let targets = cx.raft.snapshot_targets();
+        let is_large = self.has_large_state(cx);
+        let timeout = cx.config.election_timeout * SILENT_TIMEOUTS;
+        let uploads = &mut self.uploads;
         let before = uploads.followers.len();
         uploads.followers.retain(|id, follower| {
-            let Some(progress) = self.raft.follower_status(*id) else { return false };
+            let Some(progress) = cx.raft.follower_status(*id) else { return false };
             let is_done = match follower.stage {
                 UploadStage::Fetching(index) if progress.matched >= index => {
-                    self.raft.record_installed_snapshot(*id, index);
+                    cx.raft.record_installed_snapshot(*id, index);
                     true
                 }
                 UploadStage::Fetching(_) => false,
@@ -227,9 +232,9 @@ impl Replica {
                     progress.feed == ReplicationMode::Log
                 }
             };
-            !is_done && now.since(follower.last_contact) < timeout
+            !is_done && cx.now.since(follower.last_contact) < timeout
         });
-        self.view_dirty |= uploads.followers.len() != before;
+        cx.view_dirty |= uploads.followers.len() != before;
         for id in targets {
             match uploads.followers.get_mut(&id) {
                 // Its download has failed, or the offer was lost.
@@ -237,8 +242,8 @@ impl Replica {
                     follower.stage = UploadStage::Unknown;
                 }
                 None if is_large => {
-                    uploads.followers.insert(id, UploadTarget::new(now));
-                    self.view_dirty = true;
+                    uploads.followers.insert(id, UploadTarget::new(cx.now));
+                    cx.view_dirty = true;
                 }
                 Some(_) | None => {}
             }
@@ -248,15 +253,15 @@ impl Replica {
         }
     }
 
-    fn poll_followers(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        for (id, follower) in &mut self.snapshots.uploads.followers {
-            if follower.call.is_some() || now < follower.poll_at {
+    fn poll_followers(&mut self, cx: &Context, fx: &mut Effects<'_>) {
+        for (id, follower) in &mut self.uploads.followers {
+            if follower.call.is_some() || cx.now < follower.poll_at {
                 continue;
             }
-            follower.poll_at = now + self.config.election_timeout;
-            let urls = self.state.cluster.members.get(id).map_or(&[][..], |m| &m.peer_urls);
+            follower.poll_at = cx.now + cx.config.election_timeout;
+            let urls = cx.state.cluster.members.get(id).map_or(&[][..], |m| &m.peer_urls);
             let Some(url) = urls.get(follower.failures % urls.len().max(1)) else { continue };
-            let timeout = request_timeout(&self.config);
+            let timeout = cx.request_timeout();
             let request = Call::get(format!("{url}{STATUS_PATH}"), TlsRole::Peer, timeout);
             let call = fx.next_call();
             follower.call = Some(call);
@@ -264,26 +269,26 @@ impl Replica {
         }
     }
 
-    /// Handles the answer to a call, if it is the report of a follower.
-    pub(super) fn handle_report(
+    /// Handles the response to a call, if it is the report of a follower.
+    pub(crate) fn handle_report(
         &mut self,
-        now: Instant,
+        cx: &mut Context,
         call: CallId,
         result: &Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) {
-        let followers = &mut self.snapshots.uploads.followers;
+        let followers = &mut self.uploads.followers;
         let Some((&id, follower)) = followers.iter_mut().find(|(_, f)| f.call == Some(call)) else {
             return;
         };
         follower.call = None;
-        self.view_dirty = true;
+        cx.view_dirty = true;
         let report = match parse_report(id, result) {
             Ok(Some(report)) => report,
             Ok(None) => {
-                let keys = self.state.keys.as_image();
-                follower.last_contact = now;
-                // The long values alone may show that encoding the state is no use.
+                let keys = cx.state.keys.as_image();
+                follower.last_contact = cx.now;
+                // If the long values alone exceed one message, encoding the state is pointless.
                 if keys.bytes() - keys.index_bytes() >= MAX_FRAME_LEN {
                     follower.require_upgrade(id, fx);
                 } else if follower.stage != UploadStage::NeedsUpgrade {
@@ -296,13 +301,13 @@ impl Replica {
                 return follower.fail(id, format!("the follower does not report: {cause}"), fx);
             }
         };
-        follower.last_contact = now;
+        follower.last_contact = cx.now;
         match follower.stage {
             UploadStage::Fetching(index) if report.status.index == index => {
                 let has_changed = report.status.failure != follower.status.failure;
                 follower.status = report.status;
-                if has_changed || now.since(follower.logged_at) >= NOTE_INTERVAL {
-                    follower.logged_at = now;
+                if has_changed || cx.now.since(follower.logged_at) >= NOTE_INTERVAL {
+                    follower.logged_at = cx.now;
                     follower.log_progress(id, fx);
                 }
             }
@@ -320,9 +325,9 @@ impl Replica {
         }
     }
 
-    /// Finds out whether the damage that a follower has seen is on this member's disk.
+    /// Checks whether the corruption that a follower has reported is on this member's disk.
     fn verify_offered(&mut self, name: &str, fx: &mut Effects<'_>) {
-        let uploads = &mut self.snapshots.uploads;
+        let uploads = &mut self.uploads;
         let Some(checkpoint) = &uploads.checkpoint else { return };
         let segment = SegmentId::parse(name);
         let work = match (segment, checkpoint.files.get(name)) {
@@ -332,19 +337,21 @@ impl Replica {
             (Some(_), None) => return,
             (None, _) => TaskKind::VerifySnapshot(checkpoint.snapshot_file.clone()),
         };
-        if !planted!(OfferDamagedFileAgain) {
-            uploads.verifying = Some((fx.compute(work), path(&checkpoint.saved, segment)));
+        if planted!(OfferDamagedFileAgain) {
+            return;
         }
+        uploads.verifying = Some((fx.compute(work), path(&checkpoint.saved, segment)));
     }
 
-    /// Begins to read the files of the last snapshot, if a follower waits and they will do.
-    fn read_checkpoint(&mut self, fx: &mut Effects<'_>) {
-        let uploads = &self.snapshots.uploads;
-        let is_loaded = uploads.checkpoint.as_ref().is_some_and(|old| self.can_offer(&old.saved));
+    /// Starts to read the files of the last snapshot, if a follower waits and they are suitable.
+    fn read_checkpoint(&mut self, cx: &Context, fx: &mut Effects<'_>) {
+        let uploads = &self.uploads;
+        let is_loaded =
+            uploads.checkpoint.as_ref().is_some_and(|old| self.can_offer(cx, &old.saved));
         if is_loaded || uploads.needing_offer().next().is_none() {
             return;
         }
-        let Some(saved) = self.snapshots.newest.as_ref().filter(|new| self.can_offer(new)) else {
+        let Some(saved) = self.newest.as_ref().filter(|new| self.can_offer(cx, new)) else {
             return;
         };
         let segments = saved.catalog.as_deref().into_iter().flat_map(Catalog::files);
@@ -354,7 +361,7 @@ impl Replica {
             (ticket, segment)
         };
         let reading = segments.map(|(id, _)| Some(id)).chain([None]).map(read).collect();
-        self.snapshots.uploads.checkpoint = Some(OfferedCheckpoint {
+        self.uploads.checkpoint = Some(OfferedCheckpoint {
             saved: saved.clone(),
             reading,
             snapshot_file: Bytes::new(),
@@ -366,65 +373,66 @@ impl Replica {
     /// Handles a completion, if it is about the offered files.
     pub(super) fn handle_upload_completion(
         &mut self,
+        cx: &mut Context,
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
     ) {
         match completion {
-            Completion::Disk(done) => self.handle_file_read(done, fx),
+            Completion::Disk(done) => self.handle_file_read(cx, done, fx),
             Completion::Work(call, outcome) => {
-                let verifying = &mut self.snapshots.uploads.verifying;
+                let verifying = &mut self.uploads.verifying;
                 if let Some((_, path)) = verifying.take_if(|(expected, _)| *expected == call)
                     && !matches!(outcome, ResultKind::Intact(true))
                 {
-                    self.exit_on_corruption(&path);
+                    cx.exit_on_corruption(&path);
                 }
             }
         }
     }
 
-    fn handle_file_read(&mut self, done: &OpResult, fx: &mut Effects<'_>) {
-        let Some(checkpoint) = &mut self.snapshots.uploads.checkpoint else { return };
+    fn handle_file_read(&mut self, cx: &mut Context, done: &OpResult, fx: &mut Effects<'_>) {
+        let Some(checkpoint) = &mut self.uploads.checkpoint else { return };
         let Some(segment) = checkpoint.reading.remove(&done.ticket) else { return };
-        let local = self.state.cluster.members.get(&self.owner.member);
+        let local = cx.state.cluster.members.get(&cx.owner.member);
         let urls =
             local.into_iter().flat_map(|local| &local.peer_urls).map(|url| url.as_str().into());
         let is_usable = match &done.result {
             Ok(OpOutput::Bytes(file)) => checkpoint.add(segment, file, urls),
             Err(error) if error.kind.is_lack() => {
-                self.snapshots.uploads.checkpoint = None;
-                return self.fail_offers(&error.message, fx);
+                self.uploads.checkpoint = None;
+                return self.fail_offers(cx, &error.message, fx);
             }
             Err(error) if error.kind != DiskErrorKind::NotFound => {
-                return self.exit_on_disk_error("reading a snapshot failed", error);
+                return cx.exit_on_disk_error("reading a snapshot failed", error);
             }
             Ok(_) | Err(_) => false,
         };
         if !is_usable {
             let path = path(&checkpoint.saved, segment);
-            self.exit_on_corruption(&path);
+            cx.exit_on_corruption(&path);
         }
     }
 
-    fn make_offers(&mut self, fx: &mut Effects<'_>) {
-        let Some(checkpoint) = &self.snapshots.uploads.checkpoint else { return };
+    fn make_offers(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+        let Some(checkpoint) = &self.uploads.checkpoint else { return };
         let is_ready = checkpoint.reading.is_empty()
-            && self.snapshots.uploads.verifying.is_none()
-            && self.can_offer(&checkpoint.saved);
+            && self.uploads.verifying.is_none()
+            && self.can_offer(cx, &checkpoint.saved);
         let Some(offer) = checkpoint.offer.as_ref().filter(|_| is_ready) else { return };
-        let targets = self.raft.snapshot_targets();
+        let targets = cx.raft.snapshot_targets();
         let SavedSnapshot { last, conf, .. } = &checkpoint.saved;
-        // The view must have the files before a follower asks for them, which takes a round trip.
-        for (id, follower) in &mut self.snapshots.uploads.followers {
+        // The next view has the files, and is published before a follower can request them.
+        for (id, follower) in &mut self.uploads.followers {
             if follower.stage != UploadStage::NeedsOffer || !targets.contains(id) {
                 continue;
             }
             let snapshot = Snapshot { last: *last, conf: conf.clone(), data: offer.to_data() };
-            self.raft.send_snapshot_to(*id, snapshot);
+            cx.raft.send_snapshot_to(*id, snapshot);
             follower.stage = UploadStage::Fetching(last.index);
-            self.view_dirty = true;
+            cx.view_dirty = true;
             if follower.status.index != last.index {
-                let (index, total) = (last.index, offer.total());
-                follower.status = TransferStatus { index, total, ..TransferStatus::default() };
+                let total = offer.total();
+                follower.status = TransferStatus { index: last.index, total, ..Default::default() };
                 follower.log_progress(*id, fx);
             }
         }
@@ -432,7 +440,7 @@ impl Replica {
 }
 
 impl OfferedCheckpoint {
-    /// Adds the content of a segment, or of the snapshot file. Returns false if it is cut off.
+    /// Adds the content of a segment, or of the snapshot file. Returns false if it is truncated.
     fn add(
         &mut self,
         segment: Option<SegmentId>,
@@ -459,7 +467,7 @@ fn path(saved: &SavedSnapshot, segment: Option<SegmentId>) -> String {
     segment.map_or_else(|| snap::path(saved.last, "snap"), SegmentId::path)
 }
 
-/// The report of the member `id`. `None` if the member does not know the resource.
+/// Parses the report of member `id`. Returns `None` if its release has no such endpoint.
 fn parse_report(
     id: MemberId,
     result: &Result<CallResponse, String>,

@@ -1,7 +1,7 @@
-//! Detects flags of the first start that contradict the data.
+//! Warns about bootstrap flags that contradict the data directory.
 //!
-//! A member with data ignores these flags. But they show what the operator believes: that the
-//! machine now has another address, or that there is one cluster where there are three.
+//! A member with data ignores these flags. But they show what the operator expects, for example
+//! that the machine has a new address, or that three single members form one cluster.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -10,51 +10,49 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::Replica;
 use crate::base::member::Member;
 use crate::base::note::{Note, PeerUrlMismatch};
 use crate::base::url::Url;
 use crate::config::Config;
-use crate::interface::Effects;
+use crate::interface::{Effects, Output};
+use crate::node::replica::context::Context;
 use crate::state::cluster::Cluster;
 use crate::state::cluster::list::{InitialCluster, ResolvedHosts};
 
 /// Whether the flags were compared with the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum FlagCheck {
-    /// Not yet.
     Pending,
-    /// They were compared without a quorum, so this member may not know the last changes.
+    /// The comparison ran without a quorum, so it may have missed the latest membership changes.
     WithoutQuorum,
-    /// Nothing is left to compare.
     Done,
 }
 
-impl Replica {
-    /// Notes once where the flags contradict the data. `quorum` says whether this member knows
-    /// everything that was committed.
-    pub(super) fn compare_flags(&mut self, has_quorum: bool, fx: &mut Effects<'_>) {
-        let is_due = match self.flag_check {
-            FlagCheck::Pending => true,
-            FlagCheck::WithoutQuorum => has_quorum,
-            FlagCheck::Done => false,
-        };
-        if !is_due {
-            return;
+impl FlagCheck {
+    pub(super) fn run_without_quorum(&mut self, cx: &Context, fx: &mut Effects<'_>) {
+        if *self == Self::Pending {
+            self.run(Self::WithoutQuorum, cx, fx);
         }
-        self.flag_check = if has_quorum { FlagCheck::Done } else { FlagCheck::WithoutQuorum };
-        if let Some(local) = self.state.cluster.members.get(&self.owner.member) {
-            differences(&self.config, local, &self.state.cluster, has_quorum)
-                .into_iter()
-                .for_each(|note| fx.note(note));
+    }
+
+    pub(super) fn run_with_quorum(&mut self, cx: &Context, fx: &mut Effects<'_>) {
+        if *self != Self::Done {
+            self.run(Self::Done, cx, fx);
         }
+    }
+
+    fn run(&mut self, next: Self, cx: &Context, fx: &mut Effects<'_>) {
+        *self = next;
+        let Some(local) = cx.state.cluster.members.get(&cx.owner.member) else { return };
+        let notes = differences(&cx.config, local, &cx.state.cluster, next == Self::Done);
+        fx.out.extend(notes.into_iter().map(Output::Note));
     }
 }
 
-/// Where the flags of a member contradict its cluster.
+/// Returns a note for each way in which a member's flags contradict its cluster.
 fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: bool) -> Vec<Note> {
     let given = |flag| config.first_start.text(flag).filter(|text| !text.is_empty());
-    // Malformed flags are ignored like all others.
+    // A restart ignores malformed bootstrap flags too.
     let Ok(bootstrap) = config.bootstrap() else { return Vec::new() };
     let list = given("initial-cluster")
         .and_then(|_| InitialCluster::parse(&config.first_start.expose("initial-cluster")).ok());
@@ -97,7 +95,7 @@ fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: b
     notes
 }
 
-/// Whether both lists may name the same addresses. DNS is not asked, so any host name may match.
+/// Whether both lists may name the same addresses. Without a DNS lookup, any host name may match.
 fn may_be_same(flags: &[Url], known: &[Url]) -> bool {
     let known = InitialCluster::alone("", known);
     known.advertised_matches("", flags, &ResolvedHosts::new()).is_ok()

@@ -1,4 +1,4 @@
-//! When entries arrived in the log of this member. They may be applied long after.
+//! Records when log entries arrived at this member, which may be long before they are applied.
 
 use alloc::collections::VecDeque;
 
@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use crate::base::time::Instant;
 use crate::raft::Entry;
 
-/// The batches of entries that arrived since the start, without those that are applied.
+/// The unapplied batches of entries that have arrived since the start.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ArrivalTimes(VecDeque<ArrivedBatch>);
 
-/// A batch of entries: the first index, the index after the last, and when they arrived.
+/// The entries `first..end`, and their arrival time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct ArrivedBatch {
     first: u64,

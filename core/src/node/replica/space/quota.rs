@@ -1,63 +1,51 @@
 //! The size limits of the store.
 //!
-//! The quota limits the whole store. A second limit, which no flag lifts, holds for the part that stays
-//! on the heap: the v2 store, and the index of the v3 keys. If a member needs more memory than there is,
-//! the system kills it, and again after each start. So writes that would exceed either limit are refused.
+//! The quota limits the whole store, including v3 history and leases. A second limit, which no flag
+//! lifts, applies to the data on the heap: the v2 store and the index of the v3 keys. Without it, a
+//! member could run out of memory, and again at each restart.
 //!
-//! The member that receives the request decides, by what it has applied, before it proposes the
-//! write. Once a write is in the log, all members carry it out, whatever their limits are.
-//! Otherwise their stores would differ. What a member proposes by itself is always allowed. So are
-//! requests that do not make the store larger: reads, deletions, refreshed times to live, and
-//! values that are no longer than before.
-//!
-//! The keys of the v3 API count too. They keep their history, so each write of one makes the store
-//! larger. Only a compaction makes it smaller, so whatever leads to one is always allowed. Leases count too.
-
-use alloc::vec::Vec;
+//! The member that receives a write checks the limits before it proposes the write. All members
+//! apply a logged write whatever their own limits are, or their stores would diverge. Internal
+//! proposals are always allowed, and so are requests that do not grow the store or that lead to a
+//! compaction.
 
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
-use crate::proto::kv::{Operation, PutRequest, RequestOp, TxnRequest};
 use crate::proto::log::Proposal;
+use crate::state::machine::{has_put, may_grow};
 use crate::state::v2::store::{Command, StoreImage, Verb};
 
-/// Stands for the name that the store makes up for a new key. Any unused name will do.
+/// Stands in for the name that the store generates for an in-order key.
 const PLACEHOLDER_NAME: &str = "/00000000000000000000";
 
-/// The key by which the API servers of Kubernetes agree on the next compaction.
-const COMPACTION_KEY: &[u8] = b"compact_rev_key";
-
-/// The longest value of that key that is always allowed. It is a revision.
-const MAX_REVISION_LEN: usize = 32;
-
-/// How often that key may be written into a full store between two compactions. Each API server writes it
-/// once in five minutes.
+/// How often Kubernetes may write its compaction key to a full store between two compactions. Each
+/// API server writes it once in five minutes.
 const COMPACTION_KEY_WRITES: u32 = 1000;
 
-/// The least time between two reports of a store that is filling. Its size may go up and down.
+/// The minimum interval between two reports of a filling store, whose size may fluctuate.
 const REPORT_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The same for a store that is full.
 const FULL_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The share of the usable memory that the store may take on the heap. A member that installs a snapshot
-/// holds two indexes, and the rest is for the log and for clients.
+/// The share of the usable memory that the store may take on the heap. A member that installs a
+/// snapshot holds two indexes, and the rest is for the log and for clients.
 const HEAP_PERCENT: u64 = 40;
 
 /// The limits of one member, and whether one was reached.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Quota {
+pub(super) struct Quota {
     limit: Option<u64>,
-    /// The store on the heap, as of the last turn. `None` if the usable memory is unknown.
+    /// The heap usage as of the last turn. `None` if the usable memory is unknown.
     heap: Option<Usage>,
     state: QuotaState,
-    /// When the largest prefixes were last reported, and when because the store was full.
+    /// When the largest prefixes were last reported: for any reason, and for a full store.
     reported_at: Option<Instant>,
     full_reported_at: Option<Instant>,
-    /// The last compaction, and the writes of [`COMPACTION_KEY`] into the full store since.
+    /// The last compacted revision, and the writes of Kubernetes' compaction key since then.
     compaction_key_writes: (i64, u32),
 }
 
@@ -71,13 +59,13 @@ pub(super) struct Usage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum QuotaState {
     Within,
-    /// A write was refused, and no note says so yet.
+    /// A write was refused, which is not logged yet.
     Reached,
     Reported,
 }
 
 impl Quota {
-    pub(crate) const fn new(limit: Option<u64>) -> Self {
+    pub(super) const fn new(limit: Option<u64>) -> Self {
         let state = QuotaState::Within;
         Self {
             limit,
@@ -89,11 +77,10 @@ impl Quota {
         }
     }
 
-    /// Records how many bytes of the store stay on the heap, and how many the process may use.
+    /// Records the `bytes` of the store on the heap, and the `memory` that the process may use.
     ///
-    /// `deletions` are the bytes among them that record the deletions of the compacted revision. They take
-    /// about as much as the deleted keys did, and the compaction that frees them needs a later write. So
-    /// they are discounted, but only enough to leave room for that write.
+    /// `deletions` of those bytes are tombstones of the compacted revision. Only a later write and
+    /// compaction can free them, so they are discounted just enough to admit that write.
     pub(super) fn observe_heap(&mut self, bytes: u64, deletions: u64, memory: Option<u64>) {
         self.heap = memory.map(|memory| {
             let limit = memory / 100 * HEAP_PERCENT;
@@ -101,31 +88,30 @@ impl Quota {
         });
     }
 
-    /// Each limit, with what counts against it. `bytes` is the size of all keys.
+    /// The usage of each limit. `bytes` is the size of all keys.
     fn usages(&self, bytes: u64) -> impl Iterator<Item = Usage> {
         self.limit.map(|limit| Usage { bytes, limit }).into_iter().chain(self.heap)
     }
 
-    /// The limit of which the largest share is used.
+    /// The limit with the highest utilization.
     pub(super) fn fullest(&self, bytes: u64) -> Option<Usage> {
         let share =
             |usage: &Usage| (u128::from(usage.bytes) << 32) / u128::from(usage.limit.max(1));
         self.usages(bytes).max_by_key(share)
     }
 
-    /// Whether the store can grow by so many bytes.
     fn fits(&self, bytes: u64, growth: u64) -> bool {
         self.usages(bytes).all(|usage| usage.bytes.saturating_add(growth) <= usage.limit)
     }
 
     /// Whether the store uses at most 90 % of each limit.
-    pub(crate) fn has_room(&self, bytes: u64) -> bool {
+    pub(super) fn has_room(&self, bytes: u64) -> bool {
         self.usages(bytes).all(|usage| usage.bytes <= usage.limit / 10 * 9)
     }
 
-    /// Whether to report the largest prefixes: if the store has just become full, or if it has 80 %
-    /// of a limit. Neither is reported often. To be called before [`take_note`](Self::take_note).
-    pub(crate) fn should_report(&mut self, now: Instant, bytes: u64) -> bool {
+    /// Whether to report the largest prefixes, because the store has just become full or has
+    /// reached 80 % of a limit. Must be called before [`take_note`](Self::take_note).
+    pub(super) fn should_report(&mut self, now: Instant, bytes: u64) -> bool {
         let is_due =
             |last: Option<Instant>, interval| last.is_none_or(|last| now.since(last) >= interval);
         let is_full = matches!(self.state, QuotaState::Reached) && !self.has_room(bytes);
@@ -141,24 +127,24 @@ impl Quota {
         reports
     }
 
-    /// Whether a request may be proposed. `v3_bytes` are the bytes of the keys of the v3 API.
-    pub(crate) fn admits(&mut self, store: &StoreImage, v3_bytes: u64, command: &Command) -> bool {
+    /// Whether a v2 request may be proposed. `v3_bytes` is the size of the v3 keys.
+    pub(super) fn admits(&mut self, store: &StoreImage, v3_bytes: u64, command: &Command) -> bool {
         let value: &[u8] = if command.dir { &[] } else { &command.value };
         let bytes = store.bytes().saturating_add(v3_bytes);
         if self.fits(
             bytes,
             StoreImage::max_growth(command.path.len() + PLACEHOLDER_NAME.len(), value.len()),
         ) {
-            // Most stores have room, so nobody has to look for what is there now.
+            // The common case needs no lookup of the existing key.
             return true;
         }
         let growth = growth(store, command);
         self.record_result(growth == 0 || self.fits(bytes, growth))
     }
 
-    /// Whether a v2 request that may be anonymous leaves room for the users of the v3 API. The v2 store
-    /// gets half of each limit, and cannot bring the whole store above four fifths.
-    pub(crate) fn leaves_room_for_v3(
+    /// Whether a possibly anonymous v2 request leaves room for v3 users. The v2 store gets half of
+    /// each limit, and cannot take the whole store above four fifths.
+    pub(super) fn leaves_room_for_v3(
         &self,
         store: &StoreImage,
         v3_bytes: u64,
@@ -173,9 +159,9 @@ impl Quota {
             })
     }
 
-    /// Whether a request of the v3 API may be proposed. `bytes` is the size of all keys.
-    pub(crate) fn admits_v3(&mut self, bytes: u64, proposal: &Proposal) -> bool {
-        // Most stores have room for the largest request, so its size need not be known.
+    /// Whether a v3 request may be proposed. `bytes` is the size of all keys.
+    pub(super) fn admits_v3(&mut self, bytes: u64, proposal: &Proposal) -> bool {
+        // A half-empty store has room for any request, whose size then need not be computed.
         let is_half_empty = self.usages(bytes).all(|usage| usage.bytes <= usage.limit / 2);
         // Long values count on the heap too: they are there until the next checkpoint.
         let growth = || match proposal {
@@ -188,8 +174,8 @@ impl Quota {
         )
     }
 
-    /// Whether a request that [`admits_v3`](Self::admits_v3) lets into a full store may be proposed. Writes of
-    /// [`COMPACTION_KEY`] add history too, so they must lead to a compaction. `compacted` is the last one.
+    /// Limits the writes of Kubernetes' compaction key to a full store. They add history too, so
+    /// they must lead to a compaction after the revision `compacted`.
     pub(super) fn admits_compaction_key(
         &mut self,
         bytes: u64,
@@ -213,9 +199,8 @@ impl Quota {
         fits
     }
 
-    /// Returns a note when the store has become full, and when it has room again. `bytes` is the size
-    /// of all keys.
-    pub(crate) fn take_note(&mut self, bytes: u64) -> Option<Note> {
+    /// Returns a note when the store has become full, and when it has room again.
+    pub(super) fn take_note(&mut self, bytes: u64) -> Option<Note> {
         match self.state {
             QuotaState::Reached => {
                 self.state = QuotaState::Reported;
@@ -224,7 +209,7 @@ impl Quota {
                 let Usage { bytes, limit } = self.usages(bytes).min_by_key(free)?;
                 Some(Note::StoreFull { bytes, limit })
             }
-            // Only at 90 %, so that there is no note each time a key is deleted and written again.
+            // The margin of 10 % avoids a note each time a key is deleted and written again.
             QuotaState::Reported if self.has_room(bytes) => {
                 self.state = QuotaState::Within;
                 Some(Note::StoreHasRoom)
@@ -234,7 +219,7 @@ impl Quota {
     }
 }
 
-/// How many bytes a request of the v2 API adds to its store.
+/// The bytes that a v2 request adds to the store.
 fn growth(store: &StoreImage, command: &Command) -> u64 {
     let value: &[u8] = if command.dir { &[] } else { &command.value };
     match command.verb {
@@ -245,38 +230,14 @@ fn growth(store: &StoreImage, command: &Command) -> u64 {
     }
 }
 
-/// Whether a request of the v3 API may make the store larger.
-pub(super) fn may_grow(proposal: &Proposal) -> bool {
-    match proposal {
-        Proposal::Put(_) | Proposal::LeaseGrant(_) => true,
-        Proposal::Txn(txn) => {
-            has_put(txn, |put| put.key != COMPACTION_KEY || put.value.len() > MAX_REVISION_LEN)
-        }
-        _ => false,
-    }
-}
-
-/// Whether a transaction has a write that `predicate`.
-fn has_put(txn: &TxnRequest, predicate: impl Fn(&PutRequest) -> bool) -> bool {
-    let mut stack = Vec::from([txn]);
-    while let Some(txn) = stack.pop() {
-        for RequestOp { request } in txn.success.iter().chain(&txn.failure) {
-            match request {
-                Some(Operation::Put(put)) if predicate(put) => return true,
-                Some(Operation::Txn(txn)) => stack.push(txn),
-                _ => {}
-            }
-        }
-    }
-    false
-}
-
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::proto::kv::{CompactionRequest, DeleteRangeRequest};
+    use crate::proto::kv::{
+        CompactionRequest, DeleteRangeRequest, Operation, PutRequest, RequestOp, TxnRequest,
+    };
     use crate::state::v2::store::{Store, Ttl};
     use crate::state::v3::keyspace::Keyspace;
 

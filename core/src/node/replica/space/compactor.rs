@@ -1,49 +1,45 @@
-//! The history of the v3 keys, which the cluster ends by itself if flags say how much to keep.
+//! Automatic compaction of the v3 history, by age or by number of revisions.
 //!
-//! Every member remembers which revision was the newest at what time. Only the leader compacts. So
-//! after a change of the leader, the next one goes on in time.
+//! Only the leader compacts, but every member samples the current revision over time. So a new
+//! leader continues on schedule.
 
 use alloc::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use super::Replica;
 use crate::base::time::{Duration, Instant};
 use crate::config::Retention;
+use crate::node::replica::context::Context;
 use crate::proto::kv::CompactionRequest;
 use crate::proto::log::Proposal;
 
-/// The longest pause between two compactions if a time is kept, as in etcd.
+/// The longest interval between two compactions in periodic mode, as in etcd.
 const MAX_PERIOD: Duration = Duration::from_secs(3600);
-/// The pause between two compactions if a number of revisions is kept, as in etcd.
+/// The interval between two compactions in revision mode, as in etcd.
 const REVISION_INTERVAL: Duration = Duration::from_secs(300);
-/// When a member that does not lead looks again. So after a restart or a change of the leader, the
-/// history does not grow for another [`REVISION_INTERVAL`].
+/// How often a follower checks whether it leads, so that a new leader compacts promptly.
 const FOLLOWER_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What is remembered of the past.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Compactor {
+pub(crate) struct Compactor {
     retention: Retention,
-    /// When to look next. `None` if all history is kept.
+    /// When to check next. `None` if all history is retained.
     check_at: Option<Instant>,
-    /// The newest revision at a time; the oldest first.
+    /// Samples of the current revision, oldest first.
     revisions: VecDeque<(Instant, i64)>,
 }
 
 impl Compactor {
-    pub(super) fn new(retention: Retention, now: Instant) -> Self {
+    pub(crate) fn new(retention: Retention, now: Instant) -> Self {
         let check_at = (retention != Retention::All).then_some(now);
         Self { retention, check_at, revisions: VecDeque::new() }
     }
 
-    /// When to look next.
-    pub(super) const fn deadline(&self) -> Option<Instant> {
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
         self.check_at
     }
 
-    /// The revision before which no history is kept any more, if it is time to ask. `leads` says
-    /// whether this member can compact.
+    /// Returns the revision to compact to, if a check is due.
     fn due_revision(&mut self, now: Instant, revision: i64, is_leader: bool) -> Option<i64> {
         self.check_at.filter(|check_at| now >= *check_at)?;
         match self.retention {
@@ -69,26 +65,22 @@ impl Compactor {
             }
         }
     }
+
+    /// Proposes a compaction of the history that is older than the configured retention.
+    pub(crate) fn compact_if_due(&mut self, cx: &mut Context) {
+        let keys = cx.state.keys.as_image();
+        let is_leader = cx.raft.leads() && cx.state.allows_v3_entries;
+        let Some(revision) = self.due_revision(cx.now, keys.revision(), is_leader) else { return };
+        if is_leader && revision > keys.compacted() {
+            cx.propose(Proposal::Compaction(CompactionRequest { revision, physical: false }));
+        }
+    }
 }
 
-/// The pause that divides a time into equal parts, so that little more than this time is kept.
+/// Divides the retention into equal intervals, so that little more than the retention is kept.
 fn period(time: Duration) -> Duration {
     let parts = time.as_nanos().div_ceil(MAX_PERIOD.as_nanos()).max(1);
     time / u32::try_from(parts).unwrap_or(u32::MAX)
-}
-
-impl Replica {
-    /// Ends the history that is older than the flags say.
-    pub(super) fn auto_compact(&mut self, now: Instant) {
-        let keys = self.state.keys.as_image();
-        let (newest, compacted) = (keys.revision(), keys.compacted());
-        let is_leader = self.raft.leads() && self.state.has_v3;
-        let Some(revision) = self.compactor.due_revision(now, newest, is_leader) else { return };
-        if is_leader && revision > compacted {
-            let physical = false;
-            self.propose_v3(Proposal::Compaction(CompactionRequest { revision, physical }));
-        }
-    }
 }
 
 #[cfg(test)]
@@ -97,7 +89,7 @@ mod tests {
 
     use super::*;
 
-    /// The compactions if a new revision is written each minute.
+    /// The minute and revision of each compaction, if one revision is written each minute.
     fn compactions(retention: Retention, minutes: i64) -> Vec<(i64, i64)> {
         let at = |minute: i64| Instant::from_nanos(minute.unsigned_abs() * 60_000_000_000);
         let mut compactor = Compactor::new(retention, at(0));

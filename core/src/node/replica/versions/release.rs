@@ -1,48 +1,39 @@
-//! The release of etcd whose rules hold, and the version that this member reports.
+//! Decides which etcd release's rules apply, and which version this member reports.
 //!
-//! No setting fits both 2.3 and 3.4, and no cluster mixes the two. The version that the cluster has
-//! agreed on decides. Before there is one, the versions of the peers decide.
+//! No behavior suits both etcd 2.3 and 3.4, and no cluster mixes the two. The cluster version
+//! decides or, until there is one, the versions of the peers.
 
-use super::Replica;
+use super::Versions;
+use crate::node::replica::context::Context;
 use crate::raft::EtcdRelease;
 use crate::state::cluster::Cluster;
-use crate::state::cluster::identity::Introduction;
 use crate::state::cluster::version::{Version, VersionProfile};
 
-impl Replica {
-    /// Records a peer's version. It matters until the cluster has agreed on one.
-    pub(crate) fn record_peer_version(&mut self, intro: Introduction) {
-        if !self.has_v2_peer && intro.server.is_some_and(is_v2) {
-            self.has_v2_peer = true;
-            self.view_dirty = true;
-        }
-    }
-
-    /// The release of etcd whose rules hold.
-    pub(super) fn release(&self) -> EtcdRelease {
+impl Versions {
+    pub(crate) fn release(&self, cx: &Context) -> EtcdRelease {
         let from_peers = if self.has_v2_peer { EtcdRelease::V2_3 } else { EtcdRelease::V3_4 };
-        agreed_release(&self.state.cluster).unwrap_or(from_peers)
+        agreed_release(&cx.state.cluster).unwrap_or(from_peers)
     }
 
     /// The versions that this member reports.
-    pub(super) fn personality(&self) -> VersionProfile {
-        match (self.release(), agreed_release(&self.state.cluster)) {
+    pub(crate) fn profile(&self, cx: &Context) -> VersionProfile {
+        match (self.release(cx), agreed_release(&cx.state.cluster)) {
             (EtcdRelease::V3_4, None) => VersionProfile::UNDECIDED,
             (release, _) => VersionProfile::among(release),
         }
     }
 }
 
-/// The release that the cluster has agreed on. If all members are Quorate, the rules of 3.4 hold.
+/// The release that the cluster has agreed on. If all members run Quorate, that is 3.4.
 fn agreed_release(cluster: &Cluster) -> Option<EtcdRelease> {
     if cluster.nonce.is_some() {
         return Some(EtcdRelease::V3_4);
     }
-    let version = cluster.version.as_deref().and_then(Version::parse)?;
+    let version = super::cluster_version(cluster)?;
     Some(if is_v2(version) { EtcdRelease::V2_3 } else { EtcdRelease::V3_4 })
 }
 
-fn is_v2(version: Version) -> bool {
+pub(super) fn is_v2(version: Version) -> bool {
     version < VersionProfile::V3_4.min_cluster
 }
 

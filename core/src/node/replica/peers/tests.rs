@@ -12,8 +12,7 @@ fn intro(byte: u8) -> Introduction {
 }
 
 fn loaded(known: &[(u64, u8)]) -> KnownPeers {
-    let mut known_peers = KnownPeers::load(&mut DiskOps::default());
-    known_peers.file = PeersFile::Idle;
+    let mut known_peers = KnownPeers { file: PeersFile::Idle, ..KnownPeers::default() };
     let known = known.iter().map(|(id, byte)| {
         (MemberId(*id), KnownPeer { incarnation: incarnation(*byte), past: PeerHistory::default() })
     });
@@ -27,14 +26,13 @@ fn check(known_peers: &mut KnownPeers, from: u64, intro: Introduction) -> Admiss
 
 #[test]
 fn messages_are_deferred_until_incarnation_is_durable() {
-    let mut known_peers = KnownPeers::load(&mut DiskOps::default());
+    let mut known_peers = KnownPeers::default();
     assert!(matches!(check(&mut known_peers, 1, intro(1)), Admission::Deferred));
     let mut known_peers = loaded(&[]);
     assert!(matches!(check(&mut known_peers, 1, intro(1)), Admission::Deferred));
     assert!(known_peers.quorate.is_empty());
-    let mut script = DiskOps::default();
-    known_peers.write(NOW, &BTreeSet::new(), &mut script);
-    let PeersFile::Writing(_, content) = core::mem::replace(&mut known_peers.file, PeersFile::Idle)
+    known_peers.begin_write(NOW, &BTreeSet::new());
+    let PeersFile::Writing(content) = core::mem::replace(&mut known_peers.file, PeersFile::Idle)
     else {
         panic!("nothing is written");
     };
@@ -49,7 +47,7 @@ fn peer_with_changed_incarnation_is_refused() {
     let mut known_peers = loaded(&[(1, 1)]);
     assert!(matches!(check(&mut known_peers, 1, intro(1)), Admission::Accepted));
     assert!(matches!(check(&mut known_peers, 1, intro(2)), Admission::Refused(_)));
-    // The first contact counts, also while it is being written.
+    // The first contact wins, even while it is being written.
     assert!(matches!(check(&mut known_peers, 2, intro(2)), Admission::Deferred));
     assert!(matches!(check(&mut known_peers, 2, intro(3)), Admission::Deferred));
     assert_eq!(known_peers.pending[&MemberId(2)].incarnation, incarnation(2));
@@ -99,13 +97,11 @@ fn acknowledgements_are_written_after_a_delay() {
     known_peers.record_ack(NOW, MemberId(2), acked);
     assert_eq!(known_peers.known[&MemberId(1)].past.acked, acked);
     let due = known_peers.deadline().unwrap();
-    let mut script = DiskOps::default();
-    known_peers.write(NOW, &BTreeSet::new(), &mut script);
+    known_peers.begin_write(NOW, &BTreeSet::new());
     assert!(matches!(known_peers.file, PeersFile::Idle));
-    known_peers.write(due, &BTreeSet::new(), &mut script);
-    assert!(
-        matches!(&known_peers.file, PeersFile::Writing(_, all) if all[&MemberId(1)].past.acked == acked)
-    );
+    known_peers.begin_write(due, &BTreeSet::new());
+    let PeersFile::Writing(records) = &known_peers.file else { panic!("nothing is written") };
+    assert_eq!(records[&MemberId(1)].past.acked, acked);
     assert_eq!(known_peers.deadline(), None);
 }
 
@@ -128,7 +124,7 @@ fn etcd_member_without_v2_api_is_refused_and_sent_nothing() {
     let etcd = |text| Introduction { server: Version::parse(text), ..Introduction::default() };
     assert!(known_peers.is_compatible(MemberId(2)));
     let Admission::Refused(cause) = check(&mut known_peers, 2, etcd("3.6.1")) else {
-        panic!("it is taken")
+        panic!("the peer was accepted")
     };
     assert!(cause.contains("etcd 3.6.1"), "{cause}");
     assert!(!known_peers.is_compatible(MemberId(2)) && known_peers.etcd.contains(&MemberId(2)));

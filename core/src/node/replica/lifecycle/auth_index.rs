@@ -1,19 +1,19 @@
-//! Finds out when a member that has started knows whether authentication is on.
+//! Determines from which index a starting member knows whether authentication is enabled.
 //!
-//! The status page and the log level must work without a quorum, so they cannot wait until the member is
-//! ready. But the commit index on the disk may be older than what the member had applied.
+//! The status page and the log level endpoint must work without a quorum, so they cannot wait for
+//! readiness. But the commit index on disk may be older than the index that the member had applied.
 
 use crate::proto::log::Proposal;
 use crate::raft::{Entry, Log};
 use crate::state::entry::request::EntryRequest;
 use crate::state::v2::auth::ENABLED_KEY;
 
-/// The index up to which the member must have applied its log.
+/// The index up to which the log must be applied before the state shows if auth is enabled.
 pub(super) fn auth_known_at(log: &Log, commit: u64) -> u64 {
     let mut uncommitted = (commit + 1..=log.last().index).rev();
     match uncommitted.find(|index| log.get(*index).is_some_and(enables_auth)) {
         Some(index) => index,
-        // A member that joins has no log. It knows the users once it is ready.
+        // A joining member has no log, and learns the users only by catching up.
         None if commit == 0 => u64::MAX,
         None => commit,
     }

@@ -1,38 +1,40 @@
 //! Detects a member that was started on the data directory of another.
 //!
-//! The data directory decides which member a process is. With the wrong directory, the process
-//! would take part as the other member, at the wrong address and under the wrong name, while its
-//! own directory lies idle or is used elsewhere. A member may be renamed, but not to the name of
-//! another member.
+//! The data directory determines the member ID. On the wrong directory, a process would act as the
+//! other member, at the wrong address. So a member may be renamed, but not to a peer's name.
 
 use alloc::format;
 use alloc::string::String;
 
-use super::Replica;
 use crate::base::error::Refusal;
 use crate::base::id::MemberId;
+use crate::config::Config;
 use crate::interface::Exit;
+use crate::node::replica::context::Context;
 use crate::state::cluster::Cluster;
 
-impl Replica {
-    /// Ends the process if the list of members shows that the directory belongs to another member.
-    pub(super) fn refuse_swapped_directory(&mut self) {
-        if planted!(AcceptSwapped) {
-            return;
-        }
-        let (local, name) = (self.owner.member, self.config.name.as_str());
-        if let Some((owner, other)) = find_name_conflict(&self.state.cluster, local, name) {
-            self.exit = Some(Exit::Refused(swap_refusal(
-                &self.config.data_dir,
-                (&owner, local),
-                (name, other),
-            )));
-        }
+/// Exits the process if the membership shows that the directory belongs to another member.
+pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
+    if planted!(AcceptSwapped) {
+        return;
     }
+    let Config { name, data_dir: dir, .. } = &*cx.config;
+    let local = cx.owner.member;
+    let Some((owner, other)) = find_name_conflict(&cx.state.cluster, local, name) else { return };
+    let refusal = Refusal::new(format!(
+        "the data directory {dir} belongs to member {owner} ({local}), but -name {name} belongs to \
+         member {other}"
+    ))
+    .hint("if the two data directories were swapped, start each member on its own directory")
+    .hint(format!("if this is member {owner}, start it with -name {owner}"))
+    .hint(format!(
+        "if the directory of member {name} is lost, remove {other} from the cluster and add it \
+         again, then start it with an empty directory and -initial-cluster-state existing"
+    ));
+    cx.exit = Some(Exit::Refused(refusal));
 }
 
-/// The name by which the cluster knows `local`, and the other member that has the name `name`. `None`
-/// if there is no such conflict.
+/// If `name` belongs to another member, returns the recorded name of `local` and that member's ID.
 fn find_name_conflict(
     cluster: &Cluster,
     local: MemberId,
@@ -44,23 +46,6 @@ fn find_name_conflict(
     }
     let other = cluster.iter().find(|member| member.id != local && member.name == name)?;
     Some((known.clone(), other.id))
-}
-
-fn swap_refusal(
-    dir: &str,
-    (owner, local): (&str, MemberId),
-    (name, other): (&str, MemberId),
-) -> Refusal {
-    Refusal::new(format!(
-        "the data directory {dir} belongs to member {owner} ({local}), but -name {name} belongs to \
-         member {other}"
-    ))
-    .hint("if the two data directories were swapped, start each member on its own directory")
-    .hint(format!("if this is member {owner}, start it with -name {owner}"))
-    .hint(format!(
-        "if the directory of member {name} is lost, remove {other} from the cluster and add it \
-         again, then start it with an empty directory and -initial-cluster-state existing"
-    ))
 }
 
 #[cfg(test)]

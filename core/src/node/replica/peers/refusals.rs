@@ -1,7 +1,7 @@
-//! Decides which refusals of peers are logged.
+//! Limits how often refused peers are logged.
 //!
-//! A refused peer tries again, and anyone who can reach the peer port can make up causes. So each
-//! pair of peer and cause is logged once, and only a few new ones a minute.
+//! A refused peer retries, and anyone who can reach the peer port can provoke new causes. So each
+//! pair of peer and cause is logged once, and only a few new pairs a minute.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -11,25 +11,21 @@ use serde::{Deserialize, Serialize};
 use crate::base::id::MemberId;
 use crate::base::time::{Duration, Instant};
 
-/// Refusals that are remembered.
 const MAX_REMEMBERED: usize = 64;
 
-/// Refusals that are logged in one [`WINDOW`].
 const MAX_IN_WINDOW: usize = 16;
 
 const WINDOW: Duration = Duration::from_secs(60);
 
-/// The refusals that were logged.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct RefusalLimiter {
     logged: BTreeSet<(MemberId, String)>,
-    /// When the window began, and how many were logged in it.
+    /// The start of the current window, and the number of refusals logged in it.
     window: (Instant, usize),
 }
 
 impl RefusalLimiter {
-    /// Returns whether to log a refusal now. If it is left out because of too many others, it may
-    /// be logged later.
+    /// Whether to log a refusal now. A refusal that exceeds the rate limit may be logged later.
     pub(super) fn should_log(&mut self, now: Instant, from: MemberId, cause: &str) -> bool {
         let refusal = (from, String::from(cause));
         if self.logged.contains(&refusal) {
@@ -63,11 +59,11 @@ mod tests {
         assert!(logs(0, 1, "a"));
         assert!(!logs(0, 1, "a"));
         assert!(logs(0, 1, "b") && logs(0, 2, "a"));
-        assert!(!logs(1, 1, "a"), "whatever was said in between");
+        assert!(!logs(1, 1, "a"), "other refusals in between do not matter");
         for from in 3..100 {
             assert_eq!(logs(2, from, "a"), from < 3 + 13, "{from}");
         }
-        assert!(logs(61, 99, "a"), "it was not said, and now there is room");
+        assert!(logs(61, 99, "a"), "it was suppressed, and a new window has begun");
         assert!(!logs(61, 2, "a"));
     }
 }

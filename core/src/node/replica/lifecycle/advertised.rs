@@ -2,21 +2,17 @@
 
 use alloc::vec::Vec;
 
-use super::Replica;
 use crate::base::note::Note;
 use crate::base::url::Url;
 use crate::interface::Effects;
+use crate::node::replica::context::Context;
 
-impl Replica {
-    /// Warns if no client on another machine can use what this member advertises, while the cluster
-    /// has members on other machines.
-    pub(super) fn check_advertised(&self, fx: &mut Effects<'_>) {
-        let others = self.state.cluster.iter().filter(|member| member.id != self.owner.member);
-        let peers: Vec<&Url> = others.flat_map(|member| &member.peer_urls).collect();
-        let advertised = &self.config.advertise_client_urls;
-        if is_unreachable(advertised, &peers) {
-            fx.note(Note::AdvertisedLocally { urls: advertised.clone() });
-        }
+/// Warns if the cluster spans several machines, but only local clients can reach this member.
+pub(super) fn check(cx: &Context, fx: &mut Effects<'_>) {
+    let peers: Vec<&Url> = cx.other_members().flat_map(|member| &member.peer_urls).collect();
+    let advertised = &cx.config.advertise_client_urls;
+    if is_unreachable(advertised, &peers) {
+        fx.note(Note::AdvertisedLocally { urls: advertised.clone() });
     }
 }
 

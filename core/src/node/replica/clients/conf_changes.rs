@@ -1,0 +1,313 @@
+//! Membership changes that clients request from this member.
+//!
+//! One change is in flight at a time. Its proposal can be lost on the way to the leader, or when
+//! the leader steps down. Additions and removals are retried, because they take effect only once.
+//! An update is not retried, because it could undo a later one. Neither is a promotion, because the
+//! leader could reject one copy and approve the other.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::base::id::{ClientId, MemberId};
+use crate::base::member::Member;
+use crate::base::time::{Duration, Instant, Now};
+use crate::base::url::Url;
+use crate::interface::{Effects, MembersFailure, MembersRequest, RequestFailure, Response};
+use crate::node::replica::context::Context;
+use crate::node::replica::durable_log::DurableLog;
+use crate::node::replica::peers::KnownPeers;
+use crate::node::replica::promote;
+use crate::raft::{Entry, EntryKind, MemberChange, ProposeResult};
+use crate::state::cluster::change::ConfChangeError;
+use crate::state::cluster::json::{ConfChangeContext, encode_member};
+use crate::state::cluster::learner::mark_manual;
+use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
+
+/// The most queued changes; more are refused.
+const MAX_WAITING: usize = 64;
+
+/// How long an addition waits after an election for the cluster to leave mixed mode, which takes a
+/// message from each member and one entry. After that, the new member joins as a voter, as in etcd.
+const NONCE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The requested changes, in the order in which they are proposed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct ConfChanges {
+    queue: VecDeque<QueuedChange>,
+    check_at: Option<Instant>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct QueuedChange {
+    client: ClientId,
+    change: ConfChange,
+    added: Option<Member>,
+    since: Instant,
+    deadline: Instant,
+    /// The term of the last proposal, and when to retry it.
+    proposed: Option<(u64, Instant)>,
+}
+
+impl QueuedChange {
+    /// When an addition stops waiting for the cluster to leave mixed mode.
+    fn nonce_deadline(&self, leader_since: Instant) -> Instant {
+        self.since.max(leader_since) + NONCE_TIMEOUT
+    }
+
+    fn adds_voter(&self) -> bool {
+        self.added.as_ref().is_some_and(|member| !member.learner)
+    }
+
+    fn is_retryable(&self) -> bool {
+        self.added.is_some() || self.change.kind == ConfChangeKind::RemoveNode
+    }
+
+    fn make_learner(&mut self) {
+        if let Some(member) = &mut self.added {
+            member.learner = true;
+            let context = ConfChangeContext { member: member.clone(), promote: false };
+            self.change.kind = ConfChangeKind::AddLearner;
+            self.change.context = context.encode().into();
+        }
+    }
+}
+
+impl ConfChanges {
+    /// The first change, if it must be proposed now.
+    fn next_due(&mut self, now: Instant, term: u64) -> Option<&mut QueuedChange> {
+        let first = self.queue.front_mut()?;
+        let is_due = match first.proposed {
+            None => true,
+            Some((old_term, retry_at)) => {
+                first.is_retryable() && (old_term != term || retry_at <= now)
+            }
+        };
+        is_due.then_some(first)
+    }
+
+    /// When a change next times out or becomes due.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.queue.iter().map(|queued| queued.deadline).chain(self.check_at).min()
+    }
+
+    /// When the first change may become due, if that is in the future.
+    fn next_check(&self, now: Instant, leader_since: Instant) -> Option<Instant> {
+        let first = self.queue.front()?;
+        let at = match first.proposed {
+            Some((_, retry_at)) if first.is_retryable() => retry_at,
+            None if first.adds_voter() => first.nonce_deadline(leader_since),
+            _ => return None,
+        };
+        (at > now).then_some(at)
+    }
+
+    pub(crate) fn cancel(&mut self, client: ClientId) {
+        self.queue.retain(|queued| queued.client != client);
+    }
+
+    pub(crate) fn take_clients(&mut self) -> impl Iterator<Item = ClientId> {
+        self.queue.drain(..).map(|queued| queued.client)
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        let mut waiting = self.queue.iter().skip(1);
+        debug_assert!(waiting.all(|queued| queued.proposed.is_none()), "one change is in flight");
+    }
+
+    pub(crate) fn add(
+        &mut self,
+        cx: &mut Context,
+        now: Now,
+        client: ClientId,
+        request: MembersRequest,
+    ) {
+        if self.queue.len() >= MAX_WAITING {
+            return cx.fail(client, RequestFailure::TooManyRequests);
+        }
+        let (change, added) = build_change(cx, now, request);
+        let deadline = now.mono + cx.request_timeout();
+        let queued =
+            QueuedChange { client, change, added, since: now.mono, deadline, proposed: None };
+        self.queue.push_back(queued);
+    }
+
+    /// Fails the changes that have timed out, and proposes the first of the others if it is due.
+    pub(crate) fn propose(
+        &mut self,
+        cx: &mut Context,
+        log: &mut DurableLog,
+        peers: &KnownPeers,
+        fx: &mut Effects<'_>,
+    ) {
+        while let Some(at) = self.queue.iter().position(|queued| queued.deadline <= cx.now)
+            && let Some(expired) = self.queue.remove(at)
+        {
+            cx.time_out(expired.client, expired.since);
+        }
+        self.propose_due_change(cx, log, peers, fx);
+        self.check_at = self.next_check(cx.now, cx.leadership.since());
+    }
+
+    fn propose_due_change(
+        &mut self,
+        cx: &mut Context,
+        log: &mut DurableLog,
+        peers: &KnownPeers,
+        fx: &mut Effects<'_>,
+    ) {
+        // A member that is still catching up may not know that the cluster has left mixed mode.
+        if !cx.ready {
+            return;
+        }
+        let term = cx.raft.term();
+        let all_quorate = cx.state.cluster.nonce.is_some();
+        let leader_since = cx.leadership.since();
+        while let Some(first) = self.next_due(cx.now, term) {
+            if first.adds_voter() {
+                if all_quorate {
+                    first.make_learner();
+                } else if !peers.is_mixed(cx) && cx.now < first.nonce_deadline(leader_since) {
+                    return;
+                }
+            }
+            let change = first.change.clone();
+            // Only a running learner is promoted, so a promotion cannot cost the quorum.
+            if first.proposed.is_none()
+                && change.node != promote::UNAPPROVED
+                && cx.config.strict_reconfig_check
+                && !cx.state.cluster.keeps_quorum(&change)
+            {
+                self.reject_first_change(
+                    cx,
+                    Response::Members(Err(MembersFailure::NotEnoughStarted)),
+                );
+                continue;
+            }
+            if transfer_if_removed(cx, &change) {
+                return;
+            }
+            let data = promote::encode_approved(cx, change);
+            let proposed = match log.may_propose(cx, data.len(), fx) {
+                Ok(true) => cx.raft.propose(EntryKind::ConfChange, data),
+                Ok(false) => return,
+                Err(failure) => {
+                    self.reject_first_change(cx, Response::Failed(failure));
+                    continue;
+                }
+            };
+            match proposed {
+                ProposeResult::NoLeader => return,
+                ProposeResult::Full => {
+                    self.reject_first_change(cx, Response::Failed(RequestFailure::TooManyRequests));
+                }
+                ProposeResult::Appended | ProposeResult::Forwarded => {
+                    // A change that the leader itself has appended is lost only with its term.
+                    let timeout = match proposed {
+                        ProposeResult::Appended => cx.request_timeout(),
+                        _ => cx.config.election_timeout * 2,
+                    };
+                    if let Some(first) = self.queue.front_mut() {
+                        first.proposed = Some((term, cx.now + timeout));
+                    }
+                    return;
+                }
+            }
+        }
+    }
+
+    fn reject_first_change(&mut self, cx: &mut Context, response: Response) {
+        if let Some(first) = self.queue.pop_front() {
+            cx.reply(first.client, response);
+        }
+    }
+
+    /// Responds to the client of an applied or rejected change, if it waits at this member.
+    pub(crate) fn complete(
+        &mut self,
+        cx: &mut Context,
+        id: u64,
+        result: Result<(), &ConfChangeError>,
+    ) {
+        let queue = &mut self.queue;
+        let Some(at) = queue.iter().position(|queued| queued.change.id == id) else { return };
+        let Some(QueuedChange { client, added, .. }) = queue.remove(at) else { return };
+        // The member may have been added as a learner, although the client requested a voter.
+        let known = &cx.state.cluster.members;
+        let added_member =
+            |()| added.map(|member| known.get(&member.id).cloned().unwrap_or(member));
+        let result = result.map(added_member).map_err(MembersFailure::from);
+        cx.reply(client, Response::Members(result));
+    }
+}
+
+/// Returns the change to propose, and the member that it adds.
+fn build_change(
+    cx: &mut Context,
+    now: Now,
+    request: MembersRequest,
+) -> (ConfChange, Option<Member>) {
+    let id = cx.next_request_id();
+    let change = |kind, member: Member| {
+        let node = member.id;
+        let context = ConfChangeContext { member, promote: false }.encode().into();
+        ConfChange { id, kind, node, context }
+    };
+    match request {
+        MembersRequest::Add { peer_urls } => {
+            let member = new_member(new_member_id(cx, now, &peer_urls), peer_urls);
+            (change(ConfChangeKind::AddNode, member.clone()), Some(member))
+        }
+        MembersRequest::AddLearner { peer_urls } => {
+            let node = new_member_id(cx, now, &peer_urls);
+            let member = Member { learner: true, ..new_member(node, peer_urls) };
+            let context = mark_manual(encode_member(&member)).into();
+            (ConfChange { id, kind: ConfChangeKind::AddLearner, node, context }, Some(member))
+        }
+        MembersRequest::Promote { id: learner } => (promote::promotion_request(id, learner), None),
+        MembersRequest::Update { id: node, peer_urls } => {
+            (change(ConfChangeKind::UpdateNode, new_member(node, peer_urls)), None)
+        }
+        MembersRequest::Remove { id: node } => {
+            (ConfChange { id, kind: ConfChangeKind::RemoveNode, node, context: Bytes::new() }, None)
+        }
+    }
+}
+
+/// Derives an ID from the URLs and the current second. The IDs of removed members are skipped, so a
+/// member can be removed and added again within a second.
+fn new_member_id(cx: &Context, now: Now, urls: &[Url]) -> MemberId {
+    let seconds = now.wall.unix_nanos().div_euclid(1_000_000_000);
+    let mut ids = (seconds..).map(|seconds| MemberId::derive_added(urls, seconds));
+    ids.find(|id| !cx.state.cluster.removed.contains(id)).expect("the range is unbounded")
+}
+
+/// Transfers leadership first if the change removes the leader. Returns whether a transfer is in
+/// progress; the change is then proposed to the next leader. Peers ignore a removed member, and
+/// would otherwise have to wait for an election timeout.
+fn transfer_if_removed(cx: &mut Context, change: &ConfChange) -> bool {
+    let leader_removes = cx.raft.leads() && change.kind == ConfChangeKind::RemoveNode;
+    if planted!(CountAtAppend) && leader_removes {
+        cx.raft.change_conf(MemberChange::Remove(change.node));
+    }
+    leader_removes
+        && change.node == cx.owner.member
+        && cx.state.cluster.nonce.is_some()
+        && cx.raft.leads()
+        && cx.raft.transfer(cx.now)
+}
+
+/// Like [`transfer_if_removed`], for the entries that a peer has forwarded.
+pub(crate) fn transfer_if_any_removes(cx: &mut Context, entries: &[Entry]) -> bool {
+    let changes = entries.iter().filter(|entry| entry.kind == EntryKind::ConfChange);
+    let mut changes = changes.filter_map(|entry| ConfChange::decode(entry.data.clone()).ok());
+    changes.any(|change| transfer_if_removed(cx, &change))
+}
+
+/// A member that has not published its attributes yet.
+fn new_member(id: MemberId, peer_urls: Vec<Url>) -> Member {
+    let (name, client_urls) = Default::default();
+    Member { id, name, peer_urls, client_urls, learner: false }
+}

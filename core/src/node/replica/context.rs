@@ -1,0 +1,222 @@
+//! The context that all parts of a replica borrow: Raft, the replicated state, and pending output.
+
+mod leadership;
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use prost::Message as _;
+use serde::{Deserialize, Serialize};
+
+use crate::base::disk::DiskError;
+use crate::base::error::Refusal;
+use crate::base::id::{ClientId, LogOwner};
+use crate::base::member::Member;
+use crate::base::time::{Duration, Instant, Now};
+use crate::config::{BoundsReached, Config};
+use crate::interface::{Exit, IndexStamp, Output, RequestFailure, Response};
+use crate::proto::log::{Proposal, RaftRequest, RequestHeader};
+use crate::raft::{EntryKind, ProposeResult, Raft};
+use crate::state::cluster::Cluster;
+use crate::state::machine::State;
+use crate::state::v2::store::{Command, Store};
+use crate::state::v3::auth::{Users, internal_header};
+use crate::state::v3::keyspace::Keyspace;
+use crate::storage::dump::{StateSnapshot, V3State};
+use leadership::Leadership;
+
+/// The state that the parts of a replica share.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Context {
+    pub(crate) config: Arc<Config>,
+    pub(crate) owner: LogOwner,
+    /// The time of the input that is being handled.
+    pub(super) now: Instant,
+    pub(crate) raft: Raft,
+    pub(crate) state: State,
+    pub(super) leadership: Leadership,
+    /// The membership that this member received when it joined.
+    join_members: Arc<Cluster>,
+    /// Whether this member has applied everything that clients may have read before its restart.
+    pub(crate) ready: bool,
+    last_request_id: u64,
+    /// The bounds that were reached, apart from Raft's.
+    pub(super) bounds_reached: BoundsReached,
+    /// Whether readers need a new view.
+    pub(super) view_dirty: bool,
+    /// Responses that are sent after the next view.
+    #[serde(skip)]
+    pub(super) replies: Vec<Output>,
+    #[serde(skip)]
+    pub(crate) exit: Option<Exit>,
+}
+
+/// Whether a replica has just created its data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Start {
+    First,
+    Restart,
+}
+
+/// A v2 or v3 request that a member proposes on its own behalf.
+pub(super) trait InternalRequest {
+    fn into_entry(self, id: u64) -> Bytes;
+}
+
+impl InternalRequest for Command {
+    fn into_entry(self, id: u64) -> Bytes {
+        Self { id, ..self }.encode()
+    }
+}
+
+impl InternalRequest for Proposal {
+    fn into_entry(self, id: u64) -> Bytes {
+        let header = Some(RequestHeader { id, ..internal_header() });
+        RaftRequest { id: 0, proposal: Some(self), header }.encode_to_vec().into()
+    }
+}
+
+impl Context {
+    pub(super) fn new(
+        config: Arc<Config>,
+        owner: LogOwner,
+        now: Now,
+        raft: Raft,
+        state: State,
+        join_members: Cluster,
+    ) -> Self {
+        let start_millis = now.wall.unix_nanos().unsigned_abs() / 1_000_000;
+        let start_millis = if planted!(ReuseRequestIds) { 0 } else { start_millis };
+        Self {
+            config,
+            owner,
+            now: now.mono,
+            raft,
+            state,
+            leadership: Leadership::new(now.mono),
+            join_members: Arc::new(join_members),
+            ready: false,
+            last_request_id: owner.member.0 << 48 | (start_millis & 0xff_ffff_ffff) << 8,
+            bounds_reached: BoundsReached::default(),
+            view_dirty: true,
+            replies: Vec::new(),
+            exit: None,
+        }
+    }
+
+    /// The bounds that this member has reached since its start.
+    pub(crate) const fn bounds_reached(&self) -> BoundsReached {
+        BoundsReached { raft: self.raft.reached(), ..self.bounds_reached }
+    }
+
+    pub(super) fn request_timeout(&self) -> Duration {
+        super::request_timeout(&self.config)
+    }
+
+    /// The applied membership, or the one received at joining until this member's addition applies.
+    pub(super) fn members(&self) -> &Arc<Cluster> {
+        let cluster = &self.state.cluster;
+        let is_listed = cluster.members.contains_key(&self.owner.member) || self.is_removed();
+        if is_listed || self.join_members.members.is_empty() { cluster } else { &self.join_members }
+    }
+
+    pub(super) fn other_members(&self) -> impl Iterator<Item = &Member> {
+        self.state.cluster.iter().filter(|member| member.id != self.owner.member)
+    }
+
+    pub(super) fn is_removed(&self) -> bool {
+        self.state.cluster.removed.contains(&self.owner.member)
+    }
+
+    pub(super) fn is_only_voter(&self) -> bool {
+        self.raft.conf().voters.iter().eq([&self.owner.member])
+    }
+
+    /// Whether this member leads, and has applied all entries of earlier terms.
+    pub(super) fn is_established_leader(&self) -> bool {
+        self.raft.leads() && self.raft.term() == self.state.term
+    }
+
+    /// Records the leader that Raft currently knows.
+    pub(super) fn observe_leader(&mut self) {
+        self.view_dirty |= self.leadership.set_leader(self.now, self.raft.leader());
+    }
+
+    /// Returns an ID that is unique in the cluster. As in etcd, it begins with 16 bits of the
+    /// member ID and 40 bits of the start time in milliseconds.
+    pub(super) const fn next_request_id(&mut self) -> u64 {
+        self.last_request_id = self.last_request_id.wrapping_add(1);
+        self.last_request_id
+    }
+
+    /// Proposes a request that no client waits for. Returns its ID, unless Raft has dropped it.
+    pub(super) fn propose(&mut self, request: impl InternalRequest) -> Option<u64> {
+        let id = self.next_request_id();
+        let proposed = self.raft.propose(EntryKind::Normal, request.into_entry(id));
+        matches!(proposed, ProposeResult::Appended | ProposeResult::Forwarded).then_some(id)
+    }
+
+    /// The indexes in the headers of a v2 response.
+    pub(super) fn stamp(&self) -> IndexStamp {
+        IndexStamp {
+            store_index: self.state.store.as_image().index(),
+            raft_index: self.raft.commit(),
+            raft_term: self.state.term,
+        }
+    }
+
+    /// Queues the final response to a client.
+    pub(super) fn reply(&mut self, id: ClientId, response: Response) {
+        self.replies.push(Output::Reply { id, response: Box::new(response), last: true });
+    }
+
+    pub(super) fn fail(&mut self, client: ClientId, failure: RequestFailure) {
+        self.reply(client, Response::Failed(failure));
+    }
+
+    /// Fails a request that arrived at `since` and has timed out, with the probable cause.
+    pub(super) fn time_out(&mut self, client: ClientId, since: Instant) {
+        self.fail(client, self.leadership.timeout_error(since, self.config.election_timeout));
+    }
+
+    /// Exits the process, because the content of a disk that has failed is unknown.
+    pub(super) fn exit_on_disk_error(&mut self, context: &str, error: &DiskError) {
+        let refusal = Refusal::new(format!("{context}: {}", error.message))
+            .hint("only durable writes were acknowledged; check the disk, then start again");
+        self.exit = Some(Exit::Fault(refusal));
+    }
+
+    /// Exits the process, because a file that clients may be reading is corrupt.
+    pub(super) fn exit_on_corruption(&mut self, path: &str) {
+        let refusal = Refusal::new(format!("{path} is missing or damaged"))
+            .hint("check the disk, then start again: a start verifies every file");
+        self.exit = Some(Exit::Fault(refusal));
+    }
+}
+
+impl StateSnapshot {
+    /// Captures a state in O(1).
+    pub(crate) fn of(state: &State) -> Self {
+        let v3 = state.has_v3_state.then(|| V3State {
+            keys: state.keys.image(),
+            users: state.users.image(),
+            alarms: (*state.alarms).clone(),
+        });
+        Self { store: state.store.image(), v3 }
+    }
+
+    /// Restores the state. `term` is the term of the snapshot's last entry.
+    pub(super) fn into_state(self, term: u64) -> State {
+        let mut state = State::new(Store::from_image(self.store), term);
+        if let Some(V3State { keys, users, alarms }) = self.v3 {
+            state.keys = Keyspace::from_image(keys);
+            state.users = Users::from_image(users);
+            state.alarms = Arc::new(alarms);
+            state.enable_v3();
+        }
+        state
+    }
+}

@@ -1,0 +1,197 @@
+//! Routes each input of a running member to the parts that it concerns.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::clients::conf_changes::transfer_if_any_removes;
+use super::peers::Admission;
+use super::peers::connections::Connections;
+use super::small_files::{FileEvent, SmallFile};
+use super::{Replica, data_loss, promote};
+use crate::base::disk::OpResult;
+use crate::base::id::{CallId, MemberId};
+use crate::base::note::Note;
+use crate::base::time::Now;
+use crate::interface::{Effects, Input, LinkEvent, Output, TaskResult};
+use crate::raft::{Body, Message};
+use crate::state::cluster::identity::Introduction;
+use crate::storage::checkpoint::Completion;
+use crate::storage::wal::WalEvent;
+
+impl Replica {
+    pub(crate) fn handle(&mut self, now: Now, input: Input, fx: &mut Effects<'_>) {
+        let cx = &mut self.cx;
+        cx.now = now.mono;
+        self.expiry.tick(cx, &self.peers, now);
+        match input {
+            Input::Wake => self.wake(now, fx),
+            Input::Peer { message, said: intro } => self.handle_message(message, intro, fx),
+            Input::Met { peer, said: intro } => self.handle_intro(peer, intro, fx),
+            Input::Stranger { from, cause } => self.peers.refuse(cx, from, cause, fx),
+            Input::Link { peer, event } => self.handle_link_event(peer, event),
+            Input::Client { id, request } => self.handle_request(now, id, request),
+            Input::Gone { id } => self.clients.cancel(id),
+            Input::Disk(done) => self.handle_disk(&done, fx),
+            // Each part ignores the calls that it has not made.
+            Input::Http { call, result } => {
+                self.snapshots.handle_report(cx, call, &result, fx);
+                self.snapshots.handle_chunk(cx, &mut self.log, call, &result, fx);
+                self.leases.handle_response(cx, call, &result);
+                self.versions.handle_response(cx, call, result);
+            }
+            Input::Computed { call, result } => self.handle_task_result(call, result, fx),
+            Input::Stop => self.lifecycle.stop.request(cx),
+            // A running member has no DNS query or listener pending, and proxies nothing.
+            Input::Dns { .. } | Input::Listening { .. } | Input::EndpointFailed { .. } => {}
+            // The sender may have been added a moment ago, and will retry.
+            Input::Unlisted { .. } => {}
+        }
+    }
+
+    fn handle_message(&mut self, mut message: Message, intro: Introduction, fx: &mut Effects<'_>) {
+        let from = message.from;
+        self.versions.record_peer(&mut self.cx, from, intro);
+        match self.peers.check_message(&self.cx, &message, intro) {
+            Admission::Accepted => self.check_evidence(from, intro, fx),
+            Admission::Deferred => return self.peers.hold(&mut self.cx, message, intro),
+            Admission::StaleBoot => return self.check_evidence(from, intro, fx),
+            Admission::Refused(cause) => return self.peers.refuse(&self.cx, from, cause, fx),
+        }
+        self.peers.record_peer_ack(&mut self.cx, &message);
+        if !self.log.reserve_for_message(&mut self.cx, &message.body, fx) {
+            return;
+        }
+        self.cx.leadership.record_contact(self.cx.now, from);
+        if let Some(cause) = data_loss::check_heartbeat(&self.cx, &message) {
+            self.handle_data_loss(cause, fx);
+        }
+        let cx = &mut self.cx;
+        match &mut message.body {
+            Body::Propose { entries } => {
+                if transfer_if_any_removes(cx, entries) {
+                    return;
+                }
+                self.expiry.stamp_forwarded(cx, &self.peers, entries);
+                promote::approve_forwarded(cx, entries);
+            }
+            Body::Snapshot(_) => self.snapshots.record_sender(cx, from, message.term),
+            _ => {}
+        }
+        cx.raft.step(cx.now, message);
+    }
+
+    /// Handles the handshake of a peer. Followers exchange nothing else with each other.
+    fn handle_intro(&mut self, peer: MemberId, intro: Introduction, fx: &mut Effects<'_>) {
+        let cx = &mut self.cx;
+        self.versions.record_peer(cx, peer, intro);
+        if peer == cx.owner.member || cx.state.cluster.removed.contains(&peer) {
+            return;
+        }
+        // The peer may have restarted. A new view gives it this member's current record of it.
+        cx.view_dirty = true;
+        match self.peers.check(cx.now, peer, intro, cx.state.cluster.nonce) {
+            Admission::Refused(cause) => self.peers.refuse(cx, peer, cause, fx),
+            _ => self.check_evidence(peer, intro, fx),
+        }
+    }
+
+    fn check_evidence(&mut self, peer: MemberId, intro: Introduction, fx: &mut Effects<'_>) {
+        if let Some(cause) = self.data_loss.check_evidence(&self.cx, peer, intro) {
+            self.handle_data_loss(cause, fx);
+        }
+    }
+
+    fn handle_data_loss(&mut self, cause: String, fx: &mut Effects<'_>) {
+        let cx = &mut self.cx;
+        if self.data_loss.mark_data_lost(cx) {
+            // The held messages may contain votes and acknowledgements that are no longer valid.
+            self.log.durability.drop_held();
+            self.lifecycle.restart_publish(cx);
+            fx.note(Note::Behind { cause });
+            self.peers.exit_if_replaced(cx);
+        }
+    }
+
+    fn handle_link_event(&mut self, peer: MemberId, event: LinkEvent) {
+        let cx = &mut self.cx;
+        // When the peer reconnects, a new view gives it this member's current record of it.
+        cx.view_dirty = true;
+        match event {
+            LinkEvent::Closed => cx.raft.closed(cx.now, peer),
+            LinkEvent::Unreachable => cx.raft.unreachable(peer),
+            LinkEvent::SnapshotDelivered => cx.raft.snapshot_ended(peer, true),
+            LinkEvent::SnapshotFailed => cx.raft.snapshot_ended(peer, false),
+            LinkEvent::Connected => {}
+            LinkEvent::SaysRemoved => self.lifecycle.stop.mark_removed(cx.now),
+            LinkEvent::SaysReplaced => self.peers.handle_replaced(cx, peer),
+        }
+    }
+
+    /// Finds the owner of a disk operation: a small file, the log, or otherwise the snapshots.
+    fn handle_disk(&mut self, done: &OpResult, fx: &mut Effects<'_>) {
+        let cx = &mut self.cx;
+        match self.files.handle(cx, done, fx.ops) {
+            FileEvent::Finished(file) => return self.handle_small_file(file, done, fx),
+            FileEvent::Handled => return,
+            FileEvent::Unrelated => {}
+        }
+        match self.log.handle(cx, done, fx.ops) {
+            WalEvent::Durable(ticket) => {
+                self.snapshots.finish(&mut self.log, ticket, fx);
+                if self.log.has_recovered() {
+                    self.log.check_space(cx.now, fx);
+                }
+            }
+            WalEvent::RoomChanged => self.log.check_space(cx.now, fx),
+            WalEvent::Fault(error) => cx.exit_on_disk_error("writing the log failed", &error),
+            WalEvent::Progress => {}
+            WalEvent::Unrelated => self.advance_snapshots(Completion::Disk(done), fx),
+        }
+    }
+
+    fn handle_small_file(&mut self, file: SmallFile, done: &OpResult, fx: &mut Effects<'_>) {
+        let cx = &mut self.cx;
+        match file {
+            SmallFile::Peers => {
+                for (message, intro) in self.peers.handle_file(cx, done) {
+                    self.handle_message(message, intro, fx);
+                }
+            }
+            SmallFile::Identity => {
+                // Peers learn of new boot IDs only in the handshake, so reopen all connections.
+                if self.data_loss.handle_written(cx, done, fx.ops) {
+                    cx.view_dirty = true;
+                    self.peers.connections = Connections::default();
+                    fx.out.push(Output::Peers(Vec::new()));
+                }
+            }
+            SmallFile::RootReset => self.lifecycle.root_reset.handle_read(cx.now, done, fx),
+            SmallFile::WalLocation => {
+                // If the disk is full, the next start writes the file.
+                if let Err(error) = &done.result
+                    && !error.kind.is_lack()
+                {
+                    cx.exit_on_disk_error("recording the location of the log failed", error);
+                }
+            }
+        }
+    }
+
+    fn handle_task_result(&mut self, call: CallId, result: TaskResult, fx: &mut Effects<'_>) {
+        let cx = &mut self.cx;
+        match result {
+            TaskResult::Largest(largest) => self.space.report_largest(cx, largest, fx),
+            TaskResult::Encoded(data) => self.snapshots.handle_encoded(cx, call, data, fx),
+            TaskResult::Piece(chunk) => self.snapshots.handle_encoded_chunk(call, chunk, fx),
+            TaskResult::Decoded(state) => self.snapshots.handle_decoded(cx, call, state, fx),
+            TaskResult::Checkpoint(outcome) => {
+                self.advance_snapshots(Completion::Work(call, &outcome.0), fx);
+            }
+            // Only the driver's client tasks request these.
+            TaskResult::Hashed(_)
+            | TaskResult::Verified(_)
+            | TaskResult::HashedKeys(_)
+            | TaskResult::LaidOut(_) => {}
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! The two irreversible upgrades of a cluster. Each is a log entry that the leader proposes.
+//!
+//! 1. **Leaving mixed mode.** etcd knows neither the cluster nonce nor that new members start as
+//!    learners. Both are used only once all members run Quorate, and etcd is refused from then on.
+//! 2. **Enabling the v3 API.** Earlier releases cannot apply v3 requests, so every member must
+//!    first have announced its support.
+
+use alloc::format;
+
+use super::Versions;
+use crate::node::replica::context::Context;
+use crate::node::replica::peers::KnownPeers;
+use crate::node::replica::promote;
+use crate::state::cluster::identity::Nonce;
+use crate::state::cluster::record::NONCE_PATH;
+use crate::state::machine::ENABLE_V3_PATH;
+use crate::state::v2::store::{Command, Verb};
+
+impl Versions {
+    /// Proposes a nonce once the leader knows that every member runs Quorate.
+    pub(crate) fn propose_nonce(&mut self, cx: &mut Context, peers: &KnownPeers) {
+        let term = cx.raft.term();
+        if cx.state.cluster.nonce.is_some() || self.nonce_term == Some(term) {
+            return;
+        }
+        let presumed = expects_no_etcd(cx);
+        let all_quorate =
+            cx.other_members().all(|peer| peers.runs_quorate(peer.id).unwrap_or(presumed));
+        if !all_quorate || promote::mark_learner(cx) {
+            return;
+        }
+        let value = format!("{}", Nonce::new(&cx.config.entropy)).into();
+        if cx.propose(Command { value, ..Command::new(Verb::Quorate, NONCE_PATH) }).is_some() {
+            self.nonce_term = Some(term);
+        }
+    }
+
+    /// Proposes to enable the v3 API once the leader knows that every member supports it. The first
+    /// leader of a new cluster does not wait for silent members.
+    pub(crate) fn propose_enable_v3(&mut self, cx: &mut Context) {
+        let term = cx.raft.term();
+        let is_leader = cx.is_established_leader();
+        let is_done = cx.state.allows_v3_entries || self.enable_v3_term == Some(term);
+        self.is_founder |= is_leader && cx.state.cluster.version.is_none();
+        if !is_leader || is_done || cx.state.cluster.nonce.is_none() {
+            return;
+        }
+        let presumed = if planted!(V3WaitsForAll) { false } else { self.is_founder };
+        if cx.other_members().all(|peer| *self.v3_support.get(&peer.id).unwrap_or(&presumed))
+            && cx.propose(Command::new(Verb::Quorate, ENABLE_V3_PATH)).is_some()
+        {
+            self.enable_v3_term = Some(term);
+        }
+    }
+}
+
+/// Whether a member that has never connected is presumed to run Quorate.
+///
+/// A cluster with v3 data from a restore or import has no etcd members. A cluster formed by a
+/// majority cannot wait for absent members, and a running etcd connects during the first election.
+fn expects_no_etcd(cx: &Context) -> bool {
+    if planted!(V3WaitsForAll) {
+        return false;
+    }
+    let by_majority = || cx.config.first_start.text("initial-cluster-form") == Some("majority");
+    cx.state.has_v3_state || cx.state.cluster.version.is_none() && by_majority()
+}

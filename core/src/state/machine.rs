@@ -1,0 +1,224 @@
+//! The replicated state machine: [`State::apply`] turns a committed entry into a change of state.
+//!
+//! The caller reacts to the returned [`Applied`]: it responds to clients, notifies watchers and
+//! starts timers. None of that can affect the state, so all members stay identical.
+
+mod v3;
+
+use alloc::string::String;
+use alloc::sync::Arc;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::cluster::Cluster;
+use super::cluster::change::{AppliedChange, ConfChangeError};
+use super::cluster::record::WriteEffect;
+use super::entry::command::{ClockUpdate, CommandError};
+use super::entry::conf_change::ConfChange;
+use super::entry::error::WireError;
+use super::entry::request::EntryRequest;
+use super::v2::auth::{Auth, is_auth_path};
+use super::v2::store::{Command, CommandResult, Store, StoreChange, Verb};
+use super::v3::alarms::Alarms;
+use super::v3::auth::Users;
+use super::v3::keyspace::{Keyspace, KeyspaceImage};
+use crate::base::id::MemberId;
+use crate::proto::log::Proposal;
+use crate::raft::{Entry, EntryKind};
+pub(crate) use v3::{Rejection, V3Change, has_put, may_grow};
+
+/// The path of the command that enables the v3 API. It is not a key in the store.
+pub(crate) const ENABLE_V3_PATH: &str = "v3";
+
+/// The replicated state as of the last applied entry.
+///
+/// Its serialized form has only the fields that a snapshot cannot restore.
+#[derive(Clone, Debug)]
+pub(crate) struct State {
+    pub(crate) store: Store,
+    /// The membership, as recorded in `store`.
+    pub(crate) cluster: Arc<Cluster>,
+    /// The users and roles of the v2 API, as recorded in `store`.
+    pub(crate) auth: Arc<Auth>,
+    /// Whether `keys`, `users` and `alarms` exist, and belong in snapshots. If not, they are empty.
+    pub(crate) has_v3_state: bool,
+    /// Whether all members run Quorate with the v3 API, so that the log may hold v3 requests and
+    /// Quorate's private v3 entries.
+    pub(crate) allows_v3_entries: bool,
+    pub(crate) keys: Keyspace,
+    pub(crate) users: Users,
+    pub(crate) alarms: Arc<Alarms>,
+    /// The term of the last applied entry.
+    pub(crate) term: u64,
+}
+
+/// The effect of one entry. Each `id` is the ID that the proposing member gave the request.
+#[derive(Debug)]
+pub(crate) enum Applied {
+    /// The entry needs no reaction.
+    Nothing,
+    /// The cluster has left mixed mode: all members run Quorate.
+    NonceAdopted,
+    /// A v2 command has a method that this release does not know.
+    UnknownMethod { id: u64 },
+    /// A v2 command was executed. A `SYNC` command carries the leader's clock.
+    V2 { id: u64, outcome: CommandResult, clock: Option<ClockUpdate>, record: Option<Record> },
+    /// A v3 request was executed or rejected. Without `has_response`, the result lacks its values.
+    V3 { id: u64, result: Result<V3Change, Rejection>, has_response: bool },
+    /// The remaining TTLs of leases were recorded.
+    LeaseCheckpoint { id: u64 },
+    /// A membership change was executed or rejected.
+    ConfChange { id: u64, member: MemberId, result: Result<AppliedChange, ConfChangeError> },
+}
+
+/// A record about the cluster itself that a v2 command has written.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Record {
+    /// The name and client URLs of a member.
+    Attributes(MemberId),
+    ClusterVersion(String),
+}
+
+/// An entry that cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MalformedEntry {
+    #[error(transparent)]
+    Request(#[from] CommandError),
+    #[error(transparent)]
+    ConfChange(#[from] WireError),
+}
+
+#[deny(clippy::wildcard_enum_match_arm)]
+impl State {
+    /// Creates a state without v3 data, whose last applied entry is of `term`.
+    pub(crate) fn new(store: Store, term: u64) -> Self {
+        Self {
+            cluster: Arc::new(Cluster::from_image(store.as_image())),
+            auth: Arc::new(Auth::from_image(store.as_image())),
+            store,
+            has_v3_state: false,
+            allows_v3_entries: false,
+            keys: Keyspace::new(),
+            users: Users::new(),
+            alarms: Arc::default(),
+            term,
+        }
+    }
+
+    /// Enables the v3 API. A cluster has v3 state only once all its members can apply v3 entries.
+    pub(crate) const fn enable_v3(&mut self) {
+        self.has_v3_state = true;
+        self.allows_v3_entries = true;
+    }
+
+    /// Applies the next committed entry.
+    ///
+    /// `wants_response` decides, by request ID, whether the response to a v3 write is built. It has
+    /// no effect on the state.
+    ///
+    /// # Errors
+    /// The entry cannot be decoded. The caller must stop: skipping it would make members diverge.
+    pub(crate) fn apply(
+        &mut self,
+        entry: Entry,
+        wants_response: impl FnOnce(u64, &Proposal, &KeyspaceImage) -> bool,
+    ) -> Result<Applied, MalformedEntry> {
+        debug_assert!(self.has_v3_state || !self.allows_v3_entries, "v3 entries need v3 state");
+        self.term = entry.term;
+        Ok(match entry.kind {
+            // The no-op of a new leader, or a membership change that Raft has dropped.
+            EntryKind::Normal if entry.data.is_empty() => Applied::Nothing,
+            EntryKind::Normal if self.allows_v3_entries => match EntryRequest::decode(&entry.data)?
+            {
+                EntryRequest::V2(command) => self.apply_v2(&command),
+                EntryRequest::V3(request) => self.apply_v3(entry.index, request, wants_response),
+            },
+            // A v3 request here comes from an etcd member, and fails to decode.
+            EntryKind::Normal => self.apply_v2(&Command::decode(&entry.data)?),
+            EntryKind::ConfChange => self.apply_conf_change(&ConfChange::decode(entry.data)?),
+        })
+    }
+
+    /// Records the leader's time, or its offset from the leader's wall clock.
+    pub(crate) fn update_leader_clock(&mut self, update: ClockUpdate) {
+        let mut clock = self.store.as_image().leader_clock();
+        match update {
+            ClockUpdate::Time(time) => clock.time = time,
+            ClockUpdate::Distance(distance) => clock.distance = distance,
+        }
+        self.store.set_leader_clock(clock);
+    }
+
+    fn apply_v2(&mut self, command: &Command) -> Applied {
+        let clock = command.clock_news();
+        if let Some(update) = clock {
+            self.update_leader_clock(update);
+        }
+        let effect = match command.verb {
+            Verb::Quorate if clock.is_some() => return Applied::Nothing,
+            Verb::Quorate => return self.apply_upgrade(command),
+            Verb::Unknown => return Applied::UnknownMethod { id: command.id },
+            Verb::Put => self.cluster.meaning(&command.path),
+            Verb::Get | Verb::Post | Verb::Delete | Verb::Sync => WriteEffect::None,
+        };
+        if effect == WriteEffect::Stale {
+            return Applied::Nothing;
+        }
+        let outcome = self.store.apply(command);
+        self.reload_auth(&outcome.changes);
+        let record = match effect {
+            _ if !matches!(outcome.result, Some(Ok(_))) => None,
+            WriteEffect::Published(member) => {
+                Arc::make_mut(&mut self.cluster).publish(member, &command.value);
+                Some(Record::Attributes(member))
+            }
+            WriteEffect::Version => {
+                let version = String::from_utf8_lossy(&command.value).into_owned();
+                Arc::make_mut(&mut self.cluster).version = Some(version.clone());
+                Some(Record::ClusterVersion(version))
+            }
+            WriteEffect::Stale | WriteEffect::None => None,
+        };
+        Applied::V2 { id: command.id, outcome, clock, record }
+    }
+
+    /// Applies a private command that enables the v3 API or sets the cluster's nonce.
+    fn apply_upgrade(&mut self, command: &Command) -> Applied {
+        if command.path == ENABLE_V3_PATH {
+            self.enable_v3();
+        }
+        let adopted = Arc::make_mut(&mut self.cluster).adopt_nonce(command, &mut self.store);
+        if adopted { Applied::NonceAdopted } else { Applied::Nothing }
+    }
+
+    fn apply_conf_change(&mut self, change: &ConfChange) -> Applied {
+        let result = Arc::make_mut(&mut self.cluster).apply_change(change, &mut self.store);
+        if let Ok(applied) = &result {
+            self.reload_auth(&applied.writes);
+        }
+        Applied::ConfChange { id: change.id, member: change.node, result }
+    }
+
+    fn reload_auth(&mut self, changes: &[StoreChange]) {
+        if changes.iter().any(|change| is_auth_path(&change.event().node.path)) {
+            self.auth = Arc::new(Auth::from_image(self.store.as_image()));
+        }
+    }
+}
+
+impl Serialize for State {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // The store lacks the names of members that have not started yet.
+        (self.term, &self.cluster).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for State {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (term, cluster) = Deserialize::deserialize(deserializer)?;
+        Ok(Self { cluster, ..Self::new(Store::new(), term) })
+    }
+}
+
+#[cfg(test)]
+mod tests;
