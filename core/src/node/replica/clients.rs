@@ -40,12 +40,12 @@ pub(super) struct Clients {
     deferred: VecDeque<(Instant, ClientId, WriteRequest)>,
     /// `MoveLeader` requests that wait for their target to lead, with their deadlines.
     transfers: Vec<(Instant, ClientId, MemberId)>,
-    /// The v3 requests of all members' clients that this member has applied.
+    /// Counts the applied v3 requests, including those that other members have proposed.
     pub(super) counters: ApplyCounters,
 }
 
 impl Clients {
-    /// Whether `request` may join the waiting ones, among them `lease_requests` about leases.
+    /// Whether `request` fits within the bounds. The waiting `lease_requests` count too.
     pub(super) fn has_capacity(
         &self,
         bounds: &Bounds,
@@ -62,6 +62,7 @@ impl Clients {
             }
     }
 
+    /// Queues a v2 write or quorum read.
     pub(super) fn add_v2(
         &mut self,
         cx: &mut Context,
@@ -87,6 +88,7 @@ impl Clients {
         self.proposals.add(cx, id, client, EntryDraft { data, has_ttl: time != 0 }, 0);
     }
 
+    /// Queues a v3 write, unless it exceeds the quota.
     pub(super) fn add_v3(
         &mut self,
         cx: &mut Context,
@@ -137,6 +139,7 @@ impl Clients {
         cx.reply(client, Response::V3(response));
     }
 
+    /// Responds to the `MoveLeader` requests that have succeeded or timed out.
     pub(super) fn finish_transfers(&mut self, cx: &mut Context) {
         self.transfers.retain(|&(deadline, client, to)| {
             if cx.raft.leader() == Some(to) {

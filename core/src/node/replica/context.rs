@@ -28,7 +28,7 @@ use crate::state::v3::keyspace::Keyspace;
 use crate::storage::dump::{StateSnapshot, V3State};
 use leadership::Leadership;
 
-/// The state that the parts of a replica share.
+/// The state that the parts of a replica share. A part that only reads it takes `&Context`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Context {
     pub(crate) config: Arc<Config>,

@@ -232,8 +232,8 @@ impl DataLossDetector {
     }
 
     /// Returns the identity if the caller must write it now.
-    pub(super) fn begin_write(&mut self, at: Instant) -> Option<Identity> {
-        self.deadline().filter(|due| *due <= at)?;
+    pub(super) fn begin_write(&mut self, now: Instant) -> Option<Identity> {
+        self.deadline().filter(|due| *due <= now)?;
         self.file = IdentityFile::Writing(self.identity);
         Some(self.identity)
     }

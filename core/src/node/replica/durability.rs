@@ -78,7 +78,9 @@ impl Durability {
 
     /// Passes the data of each held entry to `visit`, which must preserve its length.
     pub(crate) fn for_each_data(&mut self, visit: &mut dyn FnMut(&mut Bytes)) {
-        self.held.iter_mut().for_each(|(_, message)| message.for_each_data(visit));
+        for (_, message) in &mut self.held {
+            message.for_each_data(visit);
+        }
     }
 
     pub(crate) fn drop_held(&mut self) {

@@ -91,7 +91,8 @@ impl Leases {
         let Some(timers) = &self.timers else { return };
         assert_eq!(timers.by_id.len(), timers.by_expiry.len(), "every timer has one expiry");
         assert!(timers.by_checkpoint.len() <= timers.by_id.len(), "only timers get checkpoints");
-        assert!(timers.in_flight.is_some() || timers.checkpointing.is_empty());
+        let is_checkpointing = !timers.checkpointing.is_empty();
+        assert!(!is_checkpointing || timers.in_flight.is_some(), "checkpoints are in an entry");
     }
 
     /// Restarts the timer of a lease with its full TTL.

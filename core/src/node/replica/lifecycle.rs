@@ -81,6 +81,7 @@ impl Lifecycle {
         }
     }
 
+    /// When to propose the attributes, if that is possible at all.
     pub(super) fn publish_deadline(
         &self,
         cx: &Context,
@@ -133,7 +134,7 @@ impl Lifecycle {
         self.publish_due = Some(cx.now);
     }
 
-    /// Handles a record that the request `id` has written. Its own attributes make a member ready.
+    /// Handles a record that request `id` has written. The latest publication makes a member ready.
     pub(super) fn handle_record(
         &mut self,
         cx: &mut Context,

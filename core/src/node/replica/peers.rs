@@ -25,6 +25,7 @@ use crate::base::error::Refusal;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
+use crate::config::Config;
 use crate::interface::{Effects, Exit};
 use crate::raft::{Body, Integrity, Message};
 use crate::state::cluster::boots::{AckPosition, Boot, BootHistory, KnownPeer, PeerHistory};
@@ -352,7 +353,7 @@ impl KnownPeers {
         if !self.confirms_replacement(others, data_lost) {
             return;
         }
-        let (name, dir) = (&cx.config.name, &cx.config.data_dir);
+        let Config { name, data_dir: dir, .. } = &*cx.config;
         let refusal = Refusal::new(format!("member {local} had another data directory before"))
             .hint(format!(
                 "the other members of cluster {} knew {name} before it was started on {dir}, which \

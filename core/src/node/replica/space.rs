@@ -82,6 +82,7 @@ impl Space {
         }
     }
 
+    /// Whether a v2 request fits within the limits.
     pub(super) fn admits_v2(&mut self, cx: &Context, command: &Command) -> bool {
         let store = cx.state.store.as_image();
         let v3_bytes = cx.state.keys.as_image().bytes();

@@ -180,10 +180,7 @@ impl ConfChanges {
                 && cx.config.strict_reconfig_check
                 && !cx.state.cluster.keeps_quorum(&change)
             {
-                self.reject_first_change(
-                    cx,
-                    Response::Members(Err(MembersFailure::NotEnoughStarted)),
-                );
+                self.reject_first(cx, Response::Members(Err(MembersFailure::NotEnoughStarted)));
                 continue;
             }
             if transfer_if_removed(cx, &change) {
@@ -194,14 +191,14 @@ impl ConfChanges {
                 Ok(true) => cx.raft.propose(EntryKind::ConfChange, data),
                 Ok(false) => return,
                 Err(failure) => {
-                    self.reject_first_change(cx, Response::Failed(failure));
+                    self.reject_first(cx, Response::Failed(failure));
                     continue;
                 }
             };
             match proposed {
                 ProposeResult::NoLeader => return,
                 ProposeResult::Full => {
-                    self.reject_first_change(cx, Response::Failed(RequestFailure::TooManyRequests));
+                    self.reject_first(cx, Response::Failed(RequestFailure::TooManyRequests));
                 }
                 ProposeResult::Appended | ProposeResult::Forwarded => {
                     // A change that the leader itself has appended is lost only with its term.
@@ -218,7 +215,7 @@ impl ConfChanges {
         }
     }
 
-    fn reject_first_change(&mut self, cx: &mut Context, response: Response) {
+    fn reject_first(&mut self, cx: &mut Context, response: Response) {
         if let Some(first) = self.queue.pop_front() {
             cx.reply(first.client, response);
         }

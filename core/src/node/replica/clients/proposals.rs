@@ -22,6 +22,7 @@ use crate::state::v2::store::{Command, Verb};
 /// How long a barrier waits for a quorum. It must be shorter than the client's own timeout.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The requests that wait for their entries to be applied.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct PendingRequests {
     by_id: BTreeMap<u64, PendingRequest>,
@@ -99,6 +100,7 @@ impl PendingRequests {
     }
 
     /// Proposes the waiting requests, as long as there is a leader and room in the log.
+    /// `stamp_ttl` turns a draft into the final data of its entry.
     pub(crate) fn propose(
         &mut self,
         cx: &mut Context,
@@ -186,7 +188,7 @@ impl PendingRequests {
 
     pub(crate) fn check_invariants(&self) {
         assert!(self.deadlines.len() >= self.by_id.len(), "every request has a deadline");
-        assert!(self.unproposed_bytes == 0 || !self.unproposed.is_empty(), "no bytes leak");
-        assert!(self.reused_bytes == 0 || !self.by_id.is_empty(), "no bytes leak");
+        assert!(self.unproposed_bytes == 0 || !self.unproposed.is_empty(), "bytes are released");
+        assert!(self.reused_bytes == 0 || !self.by_id.is_empty(), "bytes are released");
     }
 }

@@ -120,6 +120,7 @@ impl ReadQueue {
     }
 
     /// Starts a round for the new reads, and completes the rounds whose read index is applied.
+    /// Reads of the view complete only if this member `may_publish` one.
     pub(crate) fn serve(
         &mut self,
         cx: &mut Context,

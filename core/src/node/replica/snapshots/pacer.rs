@@ -101,10 +101,13 @@ mod tests {
 
     /// The rate and the last chunk of a download over 60 s. Rates are bytes a second.
     fn download(link_rate: u64, write_rate: u64) -> (u64, u64) {
-        let (start, timeout) = (Instant::default(), Duration::from_secs(7));
-        let (mut pacer, mut received) = (Pacer::new(start, 256 << 10, timeout), 0);
+        let start = Instant::default();
+        let timeout = Duration::from_secs(7);
+        let mut pacer = Pacer::new(start, 256 << 10, timeout);
+        let mut received = 0;
         while pacer.next_at() < start + Duration::from_secs(60) {
-            let (sent_at, len) = (pacer.next_at(), pacer.chunk());
+            let sent_at = pacer.next_at();
+            let len = pacer.chunk();
             let latency = Duration::from_micros(1000 + len * 1_000_000 / link_rate);
             assert!(latency < timeout, "a chunk of {len} bytes times out");
             let applied = (sent_at + latency).since(start).as_millis() as u64 * write_rate / 1000;

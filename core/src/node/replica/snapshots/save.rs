@@ -226,7 +226,7 @@ impl Snapshots {
             && (excess > threshold || obsolete > threshold.max(schedule.segment_bytes / 8))
     }
 
-    /// Bytes of the entries that were applied since the draft began.
+    /// Bytes of the entries that were applied since the current snapshot began.
     fn grown_during_draft(&self) -> u64 {
         self.draft.as_ref().map_or(0, |draft| self.applied_bytes - draft.applied_bytes)
     }

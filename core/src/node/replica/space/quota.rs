@@ -151,8 +151,8 @@ impl Quota {
         command: &Command,
     ) -> bool {
         let growth = growth(store, command);
-        let (v2_bytes, bytes) =
-            (store.bytes().saturating_add(growth), store.bytes().saturating_add(v3_bytes));
+        let v2_bytes = store.bytes().saturating_add(growth);
+        let bytes = store.bytes().saturating_add(v3_bytes);
         growth == 0
             || self.usages(bytes).all(|Usage { bytes, limit }| {
                 v2_bytes <= limit / 2 && bytes.saturating_add(growth) <= limit / 5 * 4
@@ -305,7 +305,8 @@ mod tests {
         assert!(may_grow(&txn("compact_rev_key", 500)));
         assert!(may_grow(&txn("another_key", 5)));
 
-        let (mut quota, write) = (Quota::new(Some(1000)), txn("compact_rev_key", 5));
+        let mut quota = Quota::new(Some(1000));
+        let write = txn("compact_rev_key", 5);
         for compacted in [-1, 7] {
             let admitted =
                 (0..5000).filter(|_| quota.admits_compaction_key(2000, &write, compacted));
@@ -360,7 +361,9 @@ mod tests {
     fn memory_limit_refuses_writes_regardless_of_quota() {
         let put = Proposal::Put(PutRequest { key: "a".into(), ..PutRequest::default() });
         let delete = Proposal::DeleteRange(DeleteRangeRequest::default());
-        let (store, memory, total) = (Store::new().image(), Some(100_000), 5_000_000);
+        let store = Store::new().image();
+        let memory = Some(100_000);
+        let total = 5_000_000;
         for limit in [None, Some(1 << 40)] {
             let mut quota = Quota::new(limit);
             quota.observe_heap(30_000, 0, memory);
