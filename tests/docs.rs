@@ -56,6 +56,14 @@ page_tests! {
     operations_page_commands_work: "docs/operations.md",
     #[ignore = "slow: runs in the gate"]
     security_page_commands_work: "docs/security.md",
+    #[ignore = "slow: runs in the gate"]
+    authentication_page_commands_work: "docs/authentication.md",
+    #[ignore = "slow: runs in the gate"]
+    backups_page_commands_work: "docs/backups.md",
+    #[ignore = "slow: runs in the gate"]
+    membership_page_commands_work: "docs/membership.md",
+    #[ignore = "slow: runs in the gate"]
+    storage_page_commands_work: "docs/storage.md",
 }
 
 fn run_page(test: &str, page: &str) {
@@ -241,7 +249,8 @@ fn links_resolve_and_readme_links_to_every_page() {
         for link in links(&text) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let to = if file.is_empty() { path.clone() } else { path.with_file_name(file) };
-            let target = fs::read_to_string(&to).unwrap_or_else(|e| panic!("{page}: {link}: {e}"));
+            let target = fs::read(&to).unwrap_or_else(|e| panic!("{page}: {link}: {e}"));
+            let target = String::from_utf8_lossy(&target);
             let mut headings = target.lines().filter(|line| line.starts_with('#')).map(anchor_of);
             let resolves = anchor.is_empty() || headings.any(|heading| heading == anchor);
             assert!(resolves, "{page}: {link}: there is no such heading");
@@ -260,6 +269,27 @@ fn links_resolve_and_readme_links_to_every_page() {
 fn links(page: &str) -> impl Iterator<Item = &str> {
     let links = page.split("](").skip(1).filter_map(|rest| rest.split(')').next());
     links.filter(|link| !link.contains("://"))
+}
+
+#[test]
+fn handwritten_pages_are_at_most_10_kb() {
+    for page in pages().iter().filter(|page| !page.contains("/generated/")) {
+        let size = read(page).len();
+        assert!(size <= 10_000, "{page} has {size} bytes: move a topic to a page of its own");
+    }
+}
+
+#[test]
+fn source_paths_in_the_docs_exist() {
+    for page in pages() {
+        let text = read(&page);
+        let is_path = |code: &&str| {
+            ["core/", "shell/", "sim/", "tests/", "fuzz/"].iter().any(|dir| code.starts_with(dir))
+        };
+        for path in text.split('`').filter(is_path).filter(|code| !code.contains(' ')) {
+            assert!(root().join(path).exists(), "{page} names {path}, which does not exist");
+        }
+    }
 }
 
 /// The anchor that GitHub gives to a heading.

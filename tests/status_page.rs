@@ -44,7 +44,7 @@ fn status_page_escapes_names_and_reports_quorum_loss() {
     cluster.await_ready();
     let page = wait_for("the cluster is healthy", || {
         let page = browser.open(&cluster.url(0, "/"));
-        page.contains("<h1>The cluster is well</h1>").then_some(page)
+        page.contains("<h1>The cluster is healthy</h1>").then_some(page)
     });
     for name in [
         "&lt;script&gt;document.body.remove()&lt;/script&gt;",

@@ -1,26 +1,33 @@
 //! The sans-I/O core of Quorate: events in, actions out. The I/O lives in the shell.
 //!
-//! The core makes all decisions: how a member starts, who leads, what is committed, what a key
-//! holds, what a client is told. It cannot name a socket, a file, a clock, a thread, a runtime or a
-//! source of randomness: time, chance and the result of every effect are inputs. So every failure
-//! can be simulated, replayed from a seed and explained.
+//! The core makes all decisions: how a member starts, which member leads, what is committed, and
+//! how to respond to a client. It cannot use a socket, file, clock, thread, runtime or source of
+//! randomness: time, entropy and the result of every operation are inputs. So it is deterministic,
+//! and every failure can be simulated and replayed from a seed.
+//!
+//! # Supported API
+//!
+//! A driver needs [`Node`], [`config`], [`interface`], the types of [`base`] that these mention, and
+//! [`api`] to serve clients. That is the supported API. The other modules are public for the daemon,
+//! the simulator and the fuzz targets. Their released items keep working, but are not designed for
+//! other users.
 //!
 //! # Driving a node
 //!
-//! A driver passes all new inputs to a [`Node`], then an [`Input::Wake`], and carries out the
+//! A driver passes all new inputs to a [`Node`], then an [`Input::Wake`], and executes the
 //! [`Output`]s in order. Without new inputs, it wakes the node at its [`deadline`](Node::deadline).
 //! This is the whole loop:
 //!
 //! ```
 //! use quorate_core::config::{Config, Settings};
-//! use quorate_core::base::disk::{DiskError, DiskErrorKind, Done, Found, Op};
-//! use quorate_core::base::time::{Instant, Now, Wall};
+//! use quorate_core::base::disk::{DiskError, DiskErrorKind, Op, OpOutput, OpResult};
+//! use quorate_core::base::time::{Instant, Now, WallTime};
 //! use quorate_core::{Input, Node, Output};
 //!
-//! /// Answers a disk operation as an empty disk that never fails would.
-//! fn carry_out(op: Op) -> Option<Done> {
-//!     let (ticket, found) = match op {
-//!         Op::List { ticket, .. } => (ticket, Ok(Found::Entries(Vec::new()))),
+//! /// Completes a disk operation on an empty disk that never fails.
+//! fn execute(op: Op) -> Option<OpResult> {
+//!     let (ticket, result) = match op {
+//!         Op::List { ticket, .. } => (ticket, Ok(OpOutput::Entries(Vec::new()))),
 //!         Op::Read { ticket, .. } => {
 //!             let message = "no such file".to_string();
 //!             (ticket, Err(DiskError { kind: DiskErrorKind::NotFound, message }))
@@ -28,15 +35,15 @@
 //!         Op::Lock { ticket }
 //!         | Op::Preallocate { ticket, .. }
 //!         | Op::Sync { ticket, .. }
-//!         | Op::SyncDir { ticket, .. } => (ticket, Ok(Found::Nothing)),
+//!         | Op::SyncDir { ticket, .. } => (ticket, Ok(OpOutput::Nothing)),
 //!         _ => return None,
 //!     };
-//!     Some(Done { ticket, result: found })
+//!     Some(OpResult { ticket, result })
 //! }
 //!
 //! let settings = Settings::default().flag("name", "infra0");
 //! let config = Config::validate(settings, [7; 32]).unwrap();
-//! let mut now = Now { mono: Instant::default(), wall: Wall::from_unix_nanos(1_000_000_000) };
+//! let mut now = Now { mono: Instant::default(), wall: WallTime::from_unix_nanos(1_000_000_000) };
 //! let mut node = Node::new(config, [1; 32], now);
 //! let mut inputs = Vec::new();
 //! let mut leader = None;
@@ -48,7 +55,7 @@
 //!     }
 //!     for output in outputs {
 //!         match output {
-//!             Output::Disk(op) => inputs.extend(carry_out(op).map(Input::Disk)),
+//!             Output::Disk(op) => inputs.extend(execute(op).map(Input::Disk)),
 //!             Output::Listen { .. } => inputs.push(Input::Listening { result: Ok(()) }),
 //!             Output::Publish(view) => leader = view.leader,
 //!             _ => {}
@@ -59,7 +66,7 @@
 //!         now.mono = now.mono.max(due);
 //!     }
 //! }
-//! assert_eq!(leader, node.inspect().map(|inside| inside.raft.id()));
+//! assert_eq!(leader, node.inspect().map(|member| member.raft.id()));
 //! ```
 #![no_std]
 #![forbid(unsafe_code)]

@@ -20,7 +20,7 @@ groups:
           severity: critical
         annotations:
           summary: "Only {{ $value }} members of {{ $labels.job }} answer. It takes no writes."
-          description: "Start the members that are down. If their data is lost for good, see docs/operations.md: When the quorum is lost for good."
+          description: "Start the members that are down. If their data is lost for good, see docs/membership.md: Recover from a lost quorum."
 
       - alert: QuorateNoLeader
         expr: etcd_server_has_leader{job=~".*quorate.*"} == 0

@@ -36,7 +36,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Only 1 members of quorate answer. It takes no writes."
-              description: "Start the members that are down. If their data is lost for good, see docs/operations.md: When the quorum is lost for good."
+              description: "Start the members that are down. If their data is lost for good, see docs/membership.md: Recover from a lost quorum."
       - {alertname: QuorateNoLeader, eval_time: 30m}
       - alertname: QuorateNoLeader
         eval_time: 40m

@@ -14,8 +14,7 @@ use super::{SkipReason, report_skipped};
 const ETCD_2_3_VAR: &str = "QUORATE_ETCD_2_3";
 
 /// Why etcd 2.3 is missing.
-const ETCD_2_3_HINT: &str =
-    "QUORATE_ETCD_2_3 does not name its server; docs/testing.md says how to build one";
+const ETCD_2_3_HINT: &str = "QUORATE_ETCD_2_3 does not name its server";
 
 /// The server of etcd 3.4, if it is installed.
 pub(crate) fn server() -> Option<PathBuf> {

@@ -116,7 +116,7 @@ const fn group(name: &'static str, usage: &'static str, commands: &'static [Comm
 pub(crate) static COMMANDS: [Command; 23] = [
     command(
         "status",
-        "tell whether the cluster is well, and if not, why",
+        "tell whether the cluster is healthy, and if not, why",
         " ",
         &[],
         &[

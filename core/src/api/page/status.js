@@ -16,7 +16,7 @@ function summarize({ report, at }) {
   const leader = plain(memberName(report, report.leader));
   const since = report.election && duration(new Date(at) - new Date(report.election.at));
   const leads = since ? `${leader} has led for ${since}.` : `${leader} leads.`;
-  if (report.well) return ["good", "The cluster is well", reached + leads];
+  if (report.well) return ["good", "The cluster is healthy", reached + leads];
   return ["warning", "The cluster works, but needs attention", reached + leads];
 }
 

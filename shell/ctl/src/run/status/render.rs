@@ -15,7 +15,7 @@ pub(super) fn report(report: &ClusterReport, now: WallTime) -> String {
     let responding = report.members.iter().filter(|member| member.answers()).count();
     let count = report.members.len();
     let state = match report.findings.first().map(|finding| finding.severity) {
-        None | Some(Severity::Advice) => "The cluster is well",
+        None | Some(Severity::Advice) => "The cluster is healthy",
         Some(Severity::Warning) => "The cluster works, but needs attention",
         Some(Severity::Error) => "The cluster does not work",
     };
@@ -139,7 +139,7 @@ mod tests {
             at("2026-01-01T01:30:00Z"),
         );
         let expected = "\
-The cluster is well: 2 of 2 members answer.
+The cluster is healthy: 2 of 2 members answer.
 b was elected 90 minutes ago, in term 3: the leader did not answer.
 
 MEMBER  ROLE      RELEASE  BEHIND  DISK    NETWORK  FREE SPACE  CERTIFICATE
