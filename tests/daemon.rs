@@ -47,6 +47,7 @@ mod planted;
 mod proxy;
 mod recording;
 mod released_api;
+mod released_example;
 mod restart_messages;
 mod restrictions;
 mod stale_data_dir;

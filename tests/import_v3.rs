@@ -116,7 +116,12 @@ fn check_v3_import(members: usize, shutdown: Shutdown) {
         post(&cluster, 0, ("kv/put", &format!(r#"{{"key":"{key}","value":"dg=="}}"#)));
     }
     cluster.put(0, "/two", "2");
-    for write in WRITES.iter().chain(LATE_WRITES) {
+    for write in WRITES {
+        post(&cluster, 0, *write);
+    }
+    // On a busy machine, a follower could otherwise be killed before it has any v3 data.
+    cluster.await_ready();
+    for write in LATE_WRITES {
         post(&cluster, 0, *write);
     }
     if shutdown == Shutdown::Killed {

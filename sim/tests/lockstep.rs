@@ -9,7 +9,8 @@ use sim::stats::Stats;
 use sim::worlds::WorldKind;
 
 const RUNS: u64 = 1000;
-const FEW_RUNS: u64 = 200;
+/// The quick test runs a prefix of the seeds that the gate runs.
+const FEW_RUNS: u64 = 60;
 
 /// A percentage of the runs.
 const fn percent(share: u64) -> u64 {

@@ -214,5 +214,5 @@ fn failed_assertion_is_detected() {
     });
     let (invariant, message) = violation.expect("a message is delivered in three steps");
     assert_eq!(invariant, NO_PANIC);
-    assert!(message.contains("addressee"), "{message}");
+    assert!(message.contains("addressed to this member"), "{message}");
 }
