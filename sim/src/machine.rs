@@ -95,6 +95,11 @@ pub trait Machine: Sized {
     /// The Raft status; `None` without a log to inspect.
     fn raft_status(&self) -> Option<RaftStatus>;
 
+    /// An independent copy of the running member, if one can be made now.
+    fn fork(&self) -> Option<Self> {
+        None
+    }
+
     /// The limits that the member has reached since its start.
     fn limits_reached(&self) -> BoundsReached {
         BoundsReached::default()

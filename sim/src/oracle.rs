@@ -8,6 +8,7 @@ pub mod bootstrap;
 pub mod configurations;
 pub mod durability;
 pub mod election_safety;
+mod etcd_snapshots;
 pub mod event_history;
 mod full_disk;
 mod incarnations;
@@ -23,6 +24,8 @@ pub mod plain_reads;
 mod publications;
 mod quorum_check;
 pub mod repetition;
+mod restarts;
+mod restores;
 mod snapshots;
 pub mod state_equality;
 mod swapped_directories;
@@ -41,6 +44,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::base::id::{CallId, LogId, MemberId};
 use quorate_core::base::note::Note;
+use quorate_core::base::time::Now;
 use quorate_core::base::transfer::TransferStatus;
 use quorate_core::interface::{Exit, IndexStamp, Task, View};
 use quorate_core::peer::transfer::FILE_PREFIX;
@@ -78,6 +82,9 @@ pub struct Oracles {
     repetition: repetition::Repetition,
     transfers: transfers::Transfers,
     full_disk: full_disk::FullDisk,
+    restarts: restarts::Restarts,
+    restores: restores::Restores,
+    etcd_snapshots: etcd_snapshots::EtcdSnapshots,
     v3: v3::V3Oracles,
     /// Whether a restored member has violated safety because of a data loss that it could not
     /// detect.
@@ -111,6 +118,9 @@ impl Oracles {
             repetition: repetition::Repetition::new(members),
             transfers: transfers::Transfers::default(),
             full_disk: full_disk::FullDisk::new(members),
+            restarts: restarts::Restarts::default(),
+            restores: restores::Restores::default(),
+            etcd_snapshots: etcd_snapshots::EtcdSnapshots::default(),
             v3: v3::V3Oracles::new(members),
             undetected_loss: false,
             time: 0,
@@ -142,6 +152,7 @@ impl Oracles {
     ) -> Result<(), Violation> {
         self.completeness.on_note(node, note);
         self.full_disk.on_note(node, note);
+        self.restarts.on_note(node, note)?;
         self.publications.on_note(node, note, self.ledger.last_index());
         self.copies.on_note(node, machine, note)?;
         match note {
@@ -249,6 +260,21 @@ impl Oracles {
         self.transfers.on_offer(node, term);
     }
 
+    /// Checks how a member would handle a snapshot message if it came from etcd.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_snapshot_message<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+        now: Now,
+        message: &Message,
+        intro: Introduction,
+    ) -> Result<(), Violation> {
+        self.etcd_snapshots.on_snapshot(node, machine, now, message, intro)
+    }
+
     /// Checks a member's call to another server.
     ///
     /// # Errors
@@ -340,6 +366,7 @@ impl Oracles {
         self.swapped_directories.on_start(node);
         self.repetition.on_start(node);
         self.full_disk.on_start(node);
+        self.restarts.on_start(node);
         self.v3.on_start(node);
     }
 
@@ -431,6 +458,8 @@ impl Oracles {
     /// The violation that an oracle detected.
     pub fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
         self.quorum_check.on_publish(node, view, self.time);
+        self.restarts.on_publish(node, view);
+        self.restores.on_publish(view);
         self.v3.renewals.on_publish(node, view, self.time)?;
         self.swapped_directories.on_publish(node, view)?;
         self.incarnations.on_publish(node, &view.peers, self.ledger.configurations())
@@ -651,6 +680,7 @@ impl Oracles {
         }
         let index = self.ledger.applied_index(node);
         self.v3.on_converged(node, index, machine)?;
+        self.restores.on_converged()?;
         self.state.compare(node, index, machine)
     }
 

@@ -102,6 +102,10 @@ impl EarlyRequests {
 /// The view of a member that is still booting.
 fn view_before_start(boot: &Boot) -> View {
     let owner = boot.owner();
+    let mut is_provisional = !boot.is_founding();
+    if planted!(ServeBeforeLoading) {
+        is_provisional = false;
+    }
     View {
         member: owner.map(|owner| owner.member),
         cluster_id: owner.map(|owner| owner.cluster),
@@ -113,7 +117,7 @@ fn view_before_start(boot: &Boot) -> View {
         },
         formed: boot.has_cluster(),
         unlisted: boot.unlisted(),
-        users: Users::new().image().with_provisional(!boot.is_founding()),
+        users: Users::new().image().with_provisional(is_provisional),
         ..View::new(boot.members())
     }
 }

@@ -257,6 +257,12 @@ bugs! {
     OfferDamagedFileAgain,
     /// A follower keeps fetching a checkpoint from a leader that was replaced.
     FetchFromFormerLeader,
+    /// A restarted member serves `MemberList` and `Status` before it has loaded its data.
+    ServeBeforeLoading,
+    /// A restore ignores `-bump-revision`, so revisions go back.
+    IgnoreRevisionBump,
+    /// A member installs a snapshot from etcd and drops its v3 data.
+    DropEtcdV3Data,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug::ALL`].

@@ -128,6 +128,18 @@ impl<M: Machine> World<M> {
         let host = &mut self.hosts[process.host];
         let now = host.clock.now(self.time);
         let Some(running) = host.process(process) else { return };
+        if let Input::Peer { message, said: intro } = &input
+            && matches!(message.body, Body::Snapshot(_))
+            && let Err(violation) = self.oracles.on_snapshot_message(
+                process.host,
+                &running.machine,
+                now,
+                message,
+                *intro,
+            )
+        {
+            return self.fail(violation);
+        }
         let mut outputs = std::mem::take(&mut self.outputs);
         running.machine.handle(now, input, &mut outputs);
         self.check_outputs(process.host, &outputs);

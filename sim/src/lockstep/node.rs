@@ -112,6 +112,10 @@ impl Machine for Node {
         })
     }
 
+    fn fork(&self) -> Option<Self> {
+        self.copy().map(Self::from)
+    }
+
     fn limits_reached(&self) -> BoundsReached {
         self.inspect().map(|inspection| inspection.reached).unwrap_or_default()
     }
