@@ -17,7 +17,7 @@ use crate::interface::{Effects, Exit, RequestFailure, Response};
 use crate::proto::log::Proposal;
 use crate::raft::Entry;
 use crate::state::entry::command::ClockUpdate;
-use crate::state::machine::{Applied, MalformedEntry, Rejection, V3Change};
+use crate::state::machine::{Applied, MalformedEntry, Rejection, State, V3Change};
 use crate::state::v3::keyspace::KeyspaceImage;
 use crate::storage::checkpoint::Completion;
 
@@ -55,7 +55,7 @@ impl Replica {
             };
             match state.apply(entry, wants_response) {
                 Ok(applied) => self.handle_applied(applied, fx),
-                Err(error) => self.cx.exit = Some(cannot_apply(index, &error)),
+                Err(error) => self.cx.exit = Some(cannot_apply(&self.cx.state, index, &error)),
             }
             if self.cx.exit.is_some() {
                 return true;
@@ -183,9 +183,13 @@ impl Replica {
     }
 }
 
-fn cannot_apply(index: u64, cause: &MalformedEntry) -> Exit {
-    let refusal = Refusal::new(format!("cannot apply entry {index} of the log: {cause}"))
-        .hint("only requests of the v2 API can be applied; no later entry was applied")
-        .hint("check whether a client has written with the v3 API");
-    Exit::Fault(refusal)
+fn cannot_apply(state: &State, index: u64, cause: &MalformedEntry) -> Exit {
+    let refusal = Refusal::new(format!("cannot apply entry {index} of the log: {cause}"));
+    Exit::Fault(if state.allows_v3_entries {
+        refusal.hint("a later release may have written it: upgrade this member")
+    } else {
+        refusal
+            .hint("only requests of the v2 API can be applied; no later entry was applied")
+            .hint("check whether a client has written with the v3 API")
+    })
 }
