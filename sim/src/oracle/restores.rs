@@ -40,7 +40,7 @@ impl Restores {
         let config = Config::validate(settings, [0; 32]).expect("the flags are valid");
         let bump = RevisionBump::parse("1000000000", true).ok().flatten().expect("a valid bump");
         let detail = match backup::restore_bumped(&header, state, &config, bump) {
-            Err(refusal) => format!("the backup cannot be restored: {refusal}"),
+            Err(refusal) => format!("the backup cannot be restored: {refusal:?}"),
             Ok((_, restored)) => match restored.v3.map(|v3| v3.keys) {
                 Some(keys) if Some(keys.len()) != key_count => {
                     format!("{} keys are restored, of {key_count:?}", keys.len())
