@@ -20,7 +20,7 @@ fn keys_cannot_forge_or_flood_log_lines() {
         cluster.start_all();
         cluster.await_ready();
         let put = json!({"key": STANDARD.encode(prefix + "k"), "value": "eHh4".repeat(20_000)});
-        wait_until("the store is reported", || {
+        wait_until("the log names the largest key prefix", || {
             v3_post(&cluster, 0, "", "kv/put", &put);
             cluster.process(0).log().contains("most space is taken by")
         });
@@ -34,7 +34,7 @@ fn keys_cannot_forge_or_flood_log_lines() {
 fn restarted_member_responds_only_after_loading_users_and_members() {
     let mut cluster = Cluster::started(3);
     enable_auth(&cluster);
-    // The next entry persists the commit index.
+    // A later log entry persists the commit index that covers enabling auth, so log in twice.
     log_in(&cluster, 1, "root");
     log_in(&cluster, 1, "root");
     cluster.kill_all();

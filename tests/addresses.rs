@@ -153,7 +153,7 @@ fn unresponsive_name_server_does_not_delay_shutdown() {
 /// The system resolver falls back to the second name server only after a delay that exceeds the
 /// connect timeout.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn cluster_forms_when_first_name_server_is_dead() {
     let test = "cluster_forms_when_first_name_server_is_dead";
     let resolv_conf = "nameserver 127.0.0.2\nnameserver 127.0.0.1\noptions timeout:3\n";
@@ -174,7 +174,7 @@ fn cluster_forms_when_first_name_server_is_dead() {
     cluster.await_ready();
 }
 
-/// This depends neither on `bindv6only` nor on the family of the address in the flag.
+/// The behavior depends neither on `bindv6only` nor on the family of the address in the flag.
 #[test]
 fn wildcard_address_listens_on_ipv4_and_ipv6() {
     let test = "wildcard_address_listens_on_ipv4_and_ipv6";
@@ -278,7 +278,7 @@ fn equivalent_listen_urls_bind_once_and_conflict_across_ports() {
     let log = cluster.process(0).log();
     let loopback_warning =
         format!("{} resolves to {}", with_hostname(&cluster, &cluster.url(0, "")), cluster.host());
-    assert!(!log.contains(&loopback_warning), "the address was written as well: {log}");
+    assert!(!log.contains(&loopback_warning), "the flag also names the IP address: {log}");
     cluster.kill_all();
 
     // One URL is for peers, the other for clients.
@@ -309,5 +309,5 @@ fn member_warns_when_its_hostname_resolves_to_loopback() {
     cluster.start_with(0, command);
     let line =
         format!("{url} resolves to {}, so no other machine can connect to it", cluster.host());
-    wait_until("the log reports it", || cluster.process(0).log().contains(&line));
+    wait_until("the warning is logged", || cluster.process(0).log().contains(&line));
 }

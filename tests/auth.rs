@@ -100,7 +100,7 @@ fn old_password_is_refused_by_every_member_after_a_change() {
     assert_eq!(
         v2_request(&cluster, 0, Some(ROOT), users).status,
         401,
-        "the member that changed it refuses it immediately"
+        "the member that changed the password refuses the old one immediately"
     );
     for member in 0..3 {
         wait_until("every member accepts the new password", || {
@@ -117,7 +117,7 @@ fn old_password_is_refused_by_every_member_after_a_change() {
 
 /// No request may slip through while a restarted member loads its users.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn restarted_member_requires_auth_from_its_first_response() {
     let mut cluster = auth_cluster();
     cluster.kill_all();
@@ -141,7 +141,7 @@ fn wrong_credentials(number: u8) -> String {
 /// Each wrong password costs a bcrypt hash, and only a few hashes per user may queue. So the
 /// correct password is checked soon, and another user's password immediately.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn password_guessing_does_not_lock_out_valid_users() {
     let mut cluster = auth_cluster();
     // A restart clears the cache of verified passwords.
@@ -167,7 +167,7 @@ fn password_guessing_does_not_lock_out_valid_users() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn concurrent_valid_logins_succeed_after_a_restart() {
     let mut cluster = auth_cluster();
     cluster.kill_all();
@@ -202,7 +202,7 @@ pub(crate) fn reset_root(cluster: &Cluster, member: usize) -> Output {
 
 /// The reset needs only access to the data directory of one member.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn reset_root_replaces_the_root_password_at_the_next_start() {
     let mut cluster = auth_cluster();
     let users = ("GET", "/v2/auth/users", "");
@@ -215,7 +215,7 @@ fn reset_root_replaces_the_root_password_at_the_next_start() {
     assert!(!can_back_up(&cluster, 1, password));
     cluster.kill(1);
     cluster.start(1);
-    wait_until("the log reports it", || {
+    wait_until("the password reset is logged", || {
         cluster.process(1).log().contains("root now has the password")
     });
     for member in 0..3 {
@@ -246,7 +246,7 @@ fn reset_root_replaces_the_root_password_at_the_next_start() {
 
 /// A backup contains the password hashes, and whether auth is enabled.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn backup_requires_root_and_restore_keeps_users() {
     let cluster = auth_cluster();
     let file = cluster.dir().join("backup");

@@ -120,7 +120,7 @@ fn backup_under_writes_restores_the_same_keys_and_indexes() {
         assert_eq!(node["modifiedIndex"].as_u64(), Some(indexes[number]));
     }
     let retained = indexes.iter().filter(|index| **index <= backup_index).count();
-    assert_eq!(listing.len(), retained, "all up to the index of the backup, and nothing else");
+    assert_eq!(listing.len(), retained, "exactly the writes up to the backup's index");
     assert!(retained >= before, "the backup has all earlier writes");
     assert_eq!(new.get_quorum(0, "/expires").at("/node/expiration"), expires);
     // Indexes continue, and watches find events from before the backup.
@@ -156,7 +156,7 @@ fn backup_works_over_tls() {
 
 /// The restored cluster has the member list, token and addresses of the old one, but a new ID.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn old_and_restored_members_do_not_mix() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "before");
@@ -191,14 +191,14 @@ fn old_and_restored_members_do_not_mix() {
         let rest = log.split(" in cluster ").nth(1).expect("the log names the cluster");
         rest.split_whitespace().next().expect("an ID").to_owned()
     };
-    let own = id(&cluster.process(2).log());
-    let other = id(&cluster.process(0).log());
-    assert_ne!(own, other);
+    let restored_id = id(&cluster.process(2).log());
+    let old_id = id(&cluster.process(0).log());
+    assert_ne!(restored_id, old_id);
     for (member, line) in [
-        (0, format!("it belongs to cluster {own} at {}", cluster.peer_url(2))),
-        (2, format!("it belongs to cluster {other} at {}", cluster.peer_url(0))),
-        (0, format!("it belongs to cluster {own} with the members ")),
-        (2, format!("it belongs to cluster {other} with the members ")),
+        (0, format!("it belongs to cluster {restored_id} at {}", cluster.peer_url(2))),
+        (2, format!("it belongs to cluster {old_id} at {}", cluster.peer_url(0))),
+        (0, format!("it belongs to cluster {restored_id} with the members ")),
+        (2, format!("it belongs to cluster {old_id} with the members ")),
     ] {
         wait_until("the log names the other cluster", || {
             cluster.process(member).log().lines().any(|entry| {
@@ -318,8 +318,8 @@ fn refused_restore_leaves_no_files() {
     };
     let mut damaged = intact.clone();
     damaged[70_000] ^= 1;
-    let second = 92 + (64 << 10) + 4;
-    refused(&damaged, &format!("bytes at offset {second} have a wrong checksum"));
+    let second_chunk = 92 + (64 << 10) + 4;
+    refused(&damaged, &format!("bytes at offset {second_chunk} have a wrong checksum"));
     let cut = &intact[..80_000];
     let missing = intact.len() - cut.len();
     refused(cut, &format!("it ends at offset 80000, and {missing} bytes are missing"));
@@ -349,7 +349,7 @@ fn refused_restore_leaves_no_files() {
 
 /// An interrupted restore leaves no data directory from which a member could start.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn killed_restore_can_be_retried() {
     let (_old, file) = cluster_with_backup();
     let mut new = Cluster::new(1);
@@ -389,15 +389,18 @@ fn restore_with_a_bump_cancels_watches_of_earlier_revisions() {
         assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
         assert!(!output.status.success() && is_absent(&new.data_dir(0)));
     }
-    let plain = restore_ok(&new, 2, &file);
-    assert!(plain.contains("revision is 2, as in the backup: a client that has seen"), "{plain}");
+    let unbumped = restore_ok(&new, 2, &file);
+    assert!(
+        unbumped.contains("revision is 2, as in the backup: a client that has seen"),
+        "{unbumped}"
+    );
     for member in [0, 1] {
         let output = restore(&new, member, &["-bump-revision", "100", "-mark-compacted"]);
         let stdout = String::from_utf8_lossy(&output.stdout);
         assert!(stdout.contains("revision is 102, raised by 100"), "{output:?}");
         let cluster_id =
             |text: &str| text.split("new cluster ").nth(1).map(|id| id[..8].to_owned());
-        assert_ne!(cluster_id(&stdout), cluster_id(&plain));
+        assert_ne!(cluster_id(&stdout), cluster_id(&unbumped));
         new.start(member);
     }
     new.await_ready();

@@ -29,7 +29,8 @@ fn run_refused(args: &[&str]) -> ProcessExit {
     exit
 }
 
-/// Runs the guide's command for `infra0` with some flags changed, and expects a refusal.
+/// Runs the command for `infra0` from etcd's Clustering Guide with some flags changed, and expects
+/// a refusal.
 fn run_infra0(changed: &[(&str, &str)]) -> ProcessExit {
     let mut flags = vec![
         ("-name", "infra0"),
@@ -161,20 +162,20 @@ fn start_is_refused_when_a_port_is_in_use() {
     for url in [cluster.peer_url(0), cluster.url(0, "")] {
         let address = url.trim_start_matches("http://");
         let _taken = std::net::TcpListener::bind(address).expect("the address is free");
-        let exit = run(first_start(&cluster));
+        let exit = run(first_start_command(&cluster));
         exit.assert_refused(1, &format!("listen tcp {address}: bind: address already in use"));
         assert!(is_absent(&cluster.data_dir(0)), "made {:?}", dir_contents(&cluster.data_dir(0)));
     }
 }
 
-fn first_start(cluster: &Cluster) -> Command {
+fn first_start_command(cluster: &Cluster) -> Command {
     let mut command = cluster.command(0);
     command.args(["-initial-cluster", &cluster.initial_cluster(), "-initial-cluster-state", "new"]);
     command
 }
 
 /// The message of a refusal. Fails if the process was not refused.
-fn message(exit: &ProcessExit) -> &str {
+fn refusal_message(exit: &ProcessExit) -> &str {
     assert_eq!(exit.status, Some(1), "{exit:?}");
     let line = exit.output.lines().find_map(|line| line.strip_prefix("quorate: "));
     let line = line.unwrap_or_else(|| panic!("no refusal in {exit:?}"));
@@ -188,12 +189,12 @@ fn data_dir_below_a_file_is_refused() {
     let cluster = Cluster::new(1);
     fs::write(cluster.dir().join("file"), "kept").expect("a file is written");
     let below = cluster.dir().join("file/data");
-    let mut command = first_start(&cluster);
+    let mut command = first_start_command(&cluster);
     command.arg("-data-dir").arg(&below);
     let exit = run(command);
     let start = format!("cannot use the data directory {}: ", below.display());
-    assert!(message(&exit).starts_with(&start), "{exit:?}");
-    assert_eq!(fs::read(cluster.dir().join("file")).expect("it exists"), b"kept");
+    assert!(refusal_message(&exit).starts_with(&start), "{exit:?}");
+    assert_eq!(fs::read(cluster.dir().join("file")).expect("the file exists"), b"kept");
 }
 
 #[test]
@@ -202,7 +203,7 @@ fn unwritable_data_dir_is_refused() {
     let dir = cluster.data_dir(0);
     fs::create_dir(&dir).expect("a directory is created");
     fs::set_permissions(&dir, Permissions::from_mode(0o555)).expect("the permissions are set");
-    let mut command = first_start(&cluster);
+    let mut command = first_start_command(&cluster);
     if rustix::process::geteuid().is_root() {
         // Permissions do not apply to root, so the member runs as another user.
         let Some(nobody) = unprivileged_start(&cluster) else { return };
@@ -210,7 +211,7 @@ fn unwritable_data_dir_is_refused() {
     }
     let exit = run(command);
     let start = format!("cannot use the data directory {}: ", dir.display());
-    assert!(message(&exit).starts_with(&start), "{exit:?}");
+    assert!(refusal_message(&exit).starts_with(&start), "{exit:?}");
     assert!(exit.output.contains("Permission denied"), "{exit:?}");
     assert!(exit.hints()[0].contains("writable"), "{exit:?}");
     assert_eq!(dir_contents(&dir), []);
@@ -238,7 +239,7 @@ fn unprivileged_start(cluster: &Cluster) -> Option<Command> {
         return None;
     }
     let mut command = nobody();
-    command.args(first_start(cluster).get_args());
+    command.args(first_start_command(cluster).get_args());
     Some(command)
 }
 
@@ -259,11 +260,11 @@ fn foreign_data_dir_is_refused_and_left_unchanged() {
             .expect("a directory is created");
         fs::write(&path, "precious").expect("a file is written");
         let before = dir_contents(&dir);
-        let exit = run(first_start(&cluster));
+        let exit = run(first_start_command(&cluster));
         exit.assert_refused(1, &format!("the data directory {} {line}", dir.display()));
         let first = file.split('/').next().expect("a name");
         assert!(exit.hints()[0].contains(first), "{exit:?}");
-        assert_eq!(dir_contents(&dir), before, "touched by a refused start");
+        assert_eq!(dir_contents(&dir), before, "a refused start has changed the files");
     }
 }
 
@@ -272,13 +273,13 @@ fn data_dir_locked_by_another_process_is_refused() {
     let mut first = Cluster::started(1);
     first.put(0, "/a", "1");
     let second = Cluster::new(1);
-    let mut command = first_start(&second);
+    let mut command = first_start_command(&second);
     command.arg("-data-dir").arg(first.data_dir(0));
     let exit = run(command);
     let start = format!("cannot use the data directory {}: lock ", first.data_dir(0).display());
-    assert!(message(&exit).starts_with(&start), "{exit:?}");
+    assert!(refusal_message(&exit).starts_with(&start), "{exit:?}");
     assert!(exit.hints()[0].contains("another process"), "{exit:?}");
-    assert_eq!(first.put(0, "/a", "2").at("/prevNode/value"), "1", "the first keeps serving");
+    assert_eq!(first.put(0, "/a", "2").at("/prevNode/value"), "1", "the first process serves");
     // The lock is released when its process exits, even after SIGKILL.
     first.kill(0);
     first.start(0);
@@ -336,16 +337,16 @@ fn incomplete_last_wal_batch_is_truncated_and_reported() {
     cluster.await_ready();
     truncation_warning(&mut cluster, &log).expect("the truncation is logged");
     let value = cluster.get_quorum(0, "/key").ok().at("/node/value");
-    assert!(value == "18" || value == "19", "all before it is there: {value}");
+    assert!(value == "18" || value == "19", "earlier writes are retained: {value}");
     cluster.put(0, "/key", "20");
 }
 
 /// Checks that a start on changed files is refused, and changes nothing.
-fn assert_start_refused(cluster: &Cluster, start: &str) -> ProcessExit {
+fn assert_start_refused(cluster: &Cluster, prefix: &str) -> ProcessExit {
     let dir = cluster.data_dir(0);
     let before = dir_contents(&dir);
     let exit = run(cluster.command(0));
-    assert!(message(&exit).starts_with(start), "{start} in {exit:?}");
+    assert!(refusal_message(&exit).starts_with(prefix), "{prefix} in {exit:?}");
     assert!(dir_contents(&dir) == before, "a refused start has changed the files: {exit:?}");
     exit
 }
@@ -407,9 +408,9 @@ fn wal_without_an_identity_file_is_refused() {
     let (cluster, _) = killed_member();
     let identity = cluster.data_dir(0).join("quorate/identity");
     let aside: TempDir = tempfile::tempdir().expect("a directory for the test");
-    fs::copy(&identity, aside.path().join("identity")).expect("it is copied");
-    fs::remove_file(&identity).expect("it is removed");
+    fs::copy(&identity, aside.path().join("identity")).expect("the file is copied");
+    fs::remove_file(&identity).expect("the file is removed");
     assert_start_refused(&cluster, "the file quorate/identity in the data directory ");
-    fs::copy(aside.path().join("identity"), &identity).expect("it is copied back");
+    fs::copy(aside.path().join("identity"), &identity).expect("the file is copied back");
     assert_restarts(cluster);
 }

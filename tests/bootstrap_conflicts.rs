@@ -10,7 +10,8 @@ use crate::support::refusal::{ProcessExit, run};
 use crate::support::wait::wait_until;
 use crate::support::{QUORATE, report_skipped};
 
-/// A running cluster of three, with room for a fourth member that is not in its list.
+/// A running cluster of three, with addresses for a fourth member that is not in
+/// `-initial-cluster`.
 fn three_of_four() -> Cluster {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     for member in 0..3 {
@@ -27,8 +28,8 @@ fn unlisted_command(cluster: &Cluster, list: &str) -> Command {
     command
 }
 
-/// Checks that this is the guide's refusal, with the ID of the cluster on the left and another one
-/// on the right.
+/// Checks that `exit` is the cluster ID mismatch error from etcd's Clustering Guide, with the ID of
+/// the running cluster on the left and another ID on the right.
 fn assert_conflict(cluster: &Cluster, exit: &ProcessExit) {
     let target = cluster.get_local(0, "/");
     let target = target.header("X-Etcd-Cluster-ID").expect("a formed cluster has an ID");
@@ -83,7 +84,7 @@ fn refused_member_joins_with_the_same_data_dir_once_added() {
         assert_conflict(&cluster, &run(unlisted_command(&cluster, &list)));
         assert_eq!(state(&cluster), before);
     }
-    assert!(cluster.data_dir(3).exists(), "the directory is the same");
+    assert!(cluster.data_dir(3).exists(), "the refused starts left the directory");
     for member in 0..3 {
         assert_eq!(cluster.get_quorum(member, "/kept").ok().at("/node/value"), "yes");
         cluster.put(member, &format!("/after{member}"), "1");
@@ -141,7 +142,7 @@ fn cluster_id_mismatch_reports_the_ids_of_the_guide() {
     );
 }
 
-/// A listed member that starts for the first time can join.
+/// A member of the initial cluster can make its first start after the others have formed it.
 #[test]
 fn listed_member_can_start_after_the_cluster_formed() {
     let mut cluster = Cluster::new(3).with_flags(&["-initial-cluster-form", "majority"]);
@@ -175,7 +176,7 @@ fn cluster_formed_with_an_absent_member_enables_v3_immediately() {
     assert_eq!(call(&cluster, 2, "range").expect("the member responds").ok().at("/count"), "1");
 }
 
-/// Until the cluster has formed, a wrong list can be corrected.
+/// Until the cluster has formed, a wrong `-initial-cluster` can be corrected.
 #[test]
 fn bootstrap_waits_until_a_differing_list_is_fixed() {
     let mut cluster = Cluster::new(3);
@@ -191,7 +192,7 @@ fn bootstrap_waits_until_a_differing_list_is_fixed() {
             cluster.process(member).log().contains("waiting to form the cluster: ")
         });
     }
-    wait_until("both lists are named", || {
+    wait_until("the log shows the differing -initial-cluster", || {
         let log = cluster.process(0).log();
         log.lines().any(|line| line.contains("infra2") && line.contains("typo="))
     });

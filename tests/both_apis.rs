@@ -141,7 +141,7 @@ fn backup_requires_root_of_both_apis_and_contains_no_token() {
     let endpoint = cluster.url(0, "").replace("://", "://root:pw@");
     let output = backup.args(["backup", "-endpoints", &endpoint, "-to"]).arg(&file).output();
     assert!(output.as_ref().expect("the command runs").status.success(), "{output:?}");
-    let file = fs::read(file).expect("it was written");
+    let file = fs::read(file).expect("the backup was written");
     assert!(!String::from_utf8_lossy(&file).contains(live.as_str().expect("a token")));
 }
 
@@ -155,7 +155,7 @@ fn reset_root_replaces_the_password_in_both_apis() {
     let password = password.expect("a password");
     cluster.kill(0);
     cluster.start(0);
-    wait_until("the log reports it", || {
+    wait_until("the password reset is logged", || {
         cluster.process(0).log().contains("root now has the password")
     });
     log_in(&cluster, password).ok();

@@ -27,7 +27,9 @@ struct Recipe {
     script: &'static str,
     /// Whether a member starts with the certificate.
     startup: Expected,
+    /// Whether members accept the certificate from each other.
     members: Expected,
+    /// Whether the client port accepts the certificate from a client.
     clients: Expected,
 }
 
@@ -45,7 +47,8 @@ const fn clients_only(name: &'static str, script: &'static str, option: &'static
 }
 
 /// Shell functions for the scripts: `authority` creates a CA, `request` creates the signing request
-/// `own.csr`, and `sign` signs it with `ca.pem`.
+/// `own.csr`, and `sign` signs it with `ca.pem`. `extended` signs it with extensions, and `itself`
+/// creates a self-signed certificate.
 const SCRIPT_PRELUDE: &str = r#"
     authority() { openssl req -x509 -newkey rsa:2048 -nodes -days 365 -subj "/CN=$1 authority" \
         -keyout "$1.key" -out "$1.pem"; }
@@ -56,7 +59,7 @@ const SCRIPT_PRELUDE: &str = r#"
     itself() { openssl req -x509 -nodes -days 365 -subj "/CN=$HOST" -keyout own.key -out own.pem "$@"
         cp own.pem ca.pem; }
     names="-addext subjectAltName=IP:$HOST"
-    # What follows is the member's alone: openssl itself would not take it for a client.
+    # Saves a copy for the client: openssl would not accept the files after the next changes.
     only_here() { mkdir client; cp own.pem own.key ca.pem client; }
 "#;
 
@@ -186,7 +189,7 @@ const RECIPES: &[Recipe] = &[
 ];
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn common_certificate_recipes_work_or_are_refused_with_a_fix() {
     if Command::new("openssl").arg("version").output().is_err() {
         report_skipped("certificates made by openssl", SkipReason::Program("openssl".to_owned()));
@@ -225,11 +228,11 @@ fn check_recipe(recipe: &Recipe) {
         let mut command = Command::new(QUORATE);
         command.arg("-data-dir").arg(&data).args(["-listen-client-urls", "https://127.0.0.1:0"]);
         command.args(["-advertise-client-urls", "https://127.0.0.1:2379"]);
-        command.args(flags(cluster.dir(), ""));
+        command.args(tls_flags(cluster.dir(), ""));
         let exit = run(command);
         assert_eq!(exit.status, Some(1), "{name}: {exit:?}");
         assert_suggests(name, &exit.output, option);
-        assert!(is_absent(&data), "{name}: something was made");
+        assert!(is_absent(&data), "{name}: the data directory was created");
         return;
     }
     let secure = cluster.url(0, "").replace("http:", "https:").replace("2379", "4001");
@@ -238,7 +241,7 @@ fn check_recipe(recipe: &Recipe) {
         let peer_url = cluster.peer_url(member).replace("http:", "https:");
         let mut command = cluster.command(member);
         command.args(["-listen-peer-urls", &peer_url, "-initial-advertise-peer-urls", &peer_url]);
-        command.args(flags(cluster.dir(), "peer-")).args(flags(cluster.dir(), ""));
+        command.args(tls_flags(cluster.dir(), "peer-")).args(tls_flags(cluster.dir(), ""));
         command.args(["-initial-cluster", &list]);
         if member == 0 {
             let urls = format!("{},{secure}", cluster.url(0, ""));
@@ -284,7 +287,7 @@ fn run_recipe(recipe: &Recipe, dir: &Path, host: &str) {
 }
 
 /// The flags of one port that requires client certificates.
-fn flags(dir: &Path, side: &str) -> [String; 4] {
+fn tls_flags(dir: &Path, side: &str) -> [String; 4] {
     let file = |name: &str| dir.join(name).to_string_lossy().into_owned();
     [
         format!("-{side}cert-file={}", file("own.pem")),
@@ -305,7 +308,7 @@ fn get_version(dir: &Path, addr: &str) -> String {
     let mut client = client.spawn().expect("openssl runs");
     let request = b"GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     // After a refusal, openssl may have exited already.
-    let _ = client.stdin.take().expect("it reads").write_all(request);
+    let _ = client.stdin.take().expect("stdin is piped").write_all(request);
     let output = client.wait_with_output().expect("openssl exits");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
@@ -314,6 +317,6 @@ fn get_version(dir: &Path, addr: &str) -> String {
 fn assert_suggests(name: &str, text: &str, option: &str) {
     assert!(text.contains(option), "{name}: {text:?} does not say {option:?}");
     for word in ["UnsupportedCert", "DnsName(", "BadEncoding", "InvalidCert", "UnknownIssuer"] {
-        assert!(!text.contains(word), "{name}: {text:?} has the library's word {word}");
+        assert!(!text.contains(word), "{name}: {text:?} leaks the TLS library's error name {word}");
     }
 }

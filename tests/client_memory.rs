@@ -38,7 +38,7 @@ fn start_with_1_gib(cluster: &mut Cluster) {
     cluster.await_ready();
 }
 
-fn small_member(flags: &[&str]) -> Cluster {
+fn member_with_1_gib(flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::new(1).with_flags(flags);
     start_with_1_gib(&mut cluster);
     cluster
@@ -55,7 +55,7 @@ fn put(key: impl Into<Bytes>, len: usize) -> PutRequest {
 }
 
 /// All keys that begin with this letter.
-fn prefix(letter: u8) -> RangeRequest {
+fn prefix_range(letter: u8) -> RangeRequest {
     let key = vec![letter].into();
     let range_end = vec![letter + 1].into();
     RangeRequest { key, range_end, ..RangeRequest::default() }
@@ -115,19 +115,19 @@ async fn overwrite_large_values(client: &GrpcClient) -> i64 {
 /// Runs one kind of misbehaving client. Returns the calls that it leaves open.
 async fn misbehave(kind: usize, client: GrpcClient) -> Result<Vec<GrpcCall>, String> {
     let mut open = Vec::new();
-    let read = |letter| Operation::Range(prefix(letter));
+    let read = |letter| Operation::Range(prefix_range(letter));
     match kind {
         // Huge transactions, and readers that stall.
         0 => {
-            let sorted = RangeRequest { sort_order: 2, ..prefix(b's') };
+            let sorted = RangeRequest { sort_order: 2, ..prefix_range(b's') };
             for request in [
                 txn([Operation::Put(put("x", 1))].into_iter().chain(vec![read(b's'); 127])),
                 txn(vec![read(b's'); 128]),
                 txn([Operation::Put(put("x", 1)), read(b'b')]),
                 txn([read(b'b')]),
                 RpcRequest::Range(sorted),
-                RpcRequest::Range(prefix(b'b')),
-                RpcRequest::RangeStream(prefix(b'b')),
+                RpcRequest::Range(prefix_range(b'b')),
+                RpcRequest::RangeStream(prefix_range(b'b')),
             ] {
                 for _ in 0..3 {
                     let mut call = client.start(&request).await?;
@@ -141,7 +141,10 @@ async fn misbehave(kind: usize, client: GrpcClient) -> Result<Vec<GrpcCall>, Str
             let unfinished = frame(&vec![0; 2 * MB]).slice(..2 * MB - 1000);
             for _ in 0..200 {
                 open.push(client.open(RpcMethod::Put).await?);
-                open.last_mut().expect("it was added").send_bytes(unfinished.clone(), false);
+                let end_of_stream = false;
+                open.last_mut()
+                    .expect("it was added")
+                    .send_bytes(unfinished.clone(), end_of_stream);
             }
         }
         // A million empty operations.
@@ -149,7 +152,8 @@ async fn misbehave(kind: usize, client: GrpcClient) -> Result<Vec<GrpcCall>, Str
             let empty = frame(&[0x12, 0].repeat(MB));
             for _ in 0..5 {
                 let mut call = client.open(RpcMethod::Txn).await?;
-                call.send_bytes(empty.clone(), true);
+                let end_of_stream = true;
+                call.send_bytes(empty.clone(), end_of_stream);
                 call.next().await.expect_err("the transaction has too many operations");
             }
         }
@@ -165,10 +169,11 @@ async fn misbehave(kind: usize, client: GrpcClient) -> Result<Vec<GrpcCall>, Str
             let create = WatchCreateRequest { key: vec![b'k'; MB].into(), ..Default::default() };
             let create = frame(&watch(create).encode());
             for _ in 0..200 {
-                long.send_bytes(create.clone(), false);
+                let end_of_stream = false;
+                long.send_bytes(create.clone(), end_of_stream);
             }
             open.push(long);
-            let RangeRequest { key, range_end, .. } = prefix(b'b');
+            let RangeRequest { key, range_end, .. } = prefix_range(b'b');
             let events =
                 watch(WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() });
             for _ in 0..200 {
@@ -204,10 +209,10 @@ async fn run_healthy_client(client: GrpcClient, done: Arc<AtomicBool>) -> usize 
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_with_1_gib_serves_a_healthy_client_among_misbehaving_ones() {
     // The client shares its CPUs with the member, and must not time out.
-    let mut cluster = small_member(&["-bcrypt-cost", "4", "-election-timeout", "20000"]);
+    let mut cluster = member_with_1_gib(&["-bcrypt-cost", "4", "-election-timeout", "20000"]);
     let url = cluster.url(0, "");
     block_on(async { fill(&GrpcClient::connect(&url, "").await.unwrap()).await });
     enable_auth(&cluster);
@@ -270,9 +275,9 @@ fn member_with_1_gib_serves_a_healthy_client_among_misbehaving_ones() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_with_1_gib_holds_200_000_watches_and_renews_100_000_leases() {
-    let cluster = small_member(&[]);
+    let cluster = member_with_1_gib(&[]);
     block_on(async {
         let url = cluster.url(0, "");
         let mut streams = Vec::new();
@@ -314,15 +319,15 @@ fn member_with_1_gib_holds_200_000_watches_and_renews_100_000_leases() {
 
 #[test]
 fn write_with_an_oversized_response_is_refused_before_apply() {
-    let cluster = small_member(&["-max-client-memory-bytes", "20000000"]);
+    let cluster = member_with_1_gib(&["-max-client-memory-bytes", "20000000"]);
     block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
         overwrite_large_values(&client).await;
-        let RangeRequest { key, range_end, .. } = prefix(b'b');
+        let RangeRequest { key, range_end, .. } = prefix_range(b'b');
         for request in [
-            txn([Operation::Put(put("b/new", 1)), Operation::Range(prefix(b'b'))]),
+            txn([Operation::Put(put("b/new", 1)), Operation::Range(prefix_range(b'b'))]),
             RpcRequest::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: true }),
-            RpcRequest::Range(RangeRequest { sort_order: 2, ..prefix(b'b') }),
+            RpcRequest::Range(RangeRequest { sort_order: 2, ..prefix_range(b'b') }),
         ] {
             let refused = client.call(&request).await.unwrap_err();
             assert!(
@@ -330,25 +335,26 @@ fn write_with_an_oversized_response_is_refused_before_apply() {
                 "{refused}"
             );
         }
-        // A range in key order needs no more than a chunk.
-        let all = client.call(&RpcRequest::Range(prefix(b'b'))).await.unwrap();
+        // A range in key order is streamed, so it needs memory for only one chunk at a time.
+        let all = client.call(&RpcRequest::Range(prefix_range(b'b'))).await.unwrap();
         assert!(matches!(all, RpcResponse::Range(all) if all.kvs.len() == 40));
     });
 }
 
 #[test]
 fn stalled_reader_is_dropped_when_its_version_is_compacted() {
-    let cluster = small_member(&["-max-client-memory-bytes", "20000000", "-send-timeout", "0"]);
+    let cluster =
+        member_with_1_gib(&["-max-client-memory-bytes", "20000000", "-send-timeout", "0"]);
     block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
-        // Keys stay on the heap.
+        // Long keys stay on the heap, whereas long values move to segment files.
         let long_key = |key| RpcRequest::Put(put(format!("b/{key}{}", "x".repeat(MB)), 0));
         for key in 0..20 {
             client.call(&long_key(key)).await.unwrap();
         }
-        let mut stalled = client.start(&RpcRequest::Range(prefix(b'b'))).await.unwrap();
+        let mut stalled = client.start(&RpcRequest::Range(prefix_range(b'b'))).await.unwrap();
         stalled.head().await.unwrap();
-        let RangeRequest { key, range_end, .. } = prefix(b'b');
+        let RangeRequest { key, range_end, .. } = prefix_range(b'b');
         let delete = DeleteRangeRequest { key, range_end, prev_kv: false };
         client.call(&RpcRequest::DeleteRange(delete)).await.unwrap();
         let Ok(RpcResponse::Put(last)) = client.call(&RpcRequest::Put(put("a", 1))).await else {
@@ -360,7 +366,7 @@ fn stalled_reader_is_dropped_when_its_version_is_compacted() {
             .await
             .unwrap();
         wait_until("the reader is dropped", || {
-            // Readers learn of the sweep with the next change.
+            // Readers learn that the compaction has freed their version only at the next write.
             cluster.put(0, "/tick", "");
             metric(&cluster, "quorate_client_memory_bytes") < MB / 2
         });
@@ -370,7 +376,7 @@ fn stalled_reader_is_dropped_when_its_version_is_compacted() {
 
 #[test]
 fn leases_count_towards_the_quota() {
-    let cluster = small_member(&["-quota-backend-bytes", "300000"]);
+    let cluster = member_with_1_gib(&["-quota-backend-bytes", "300000"]);
     let errors = block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
         call_all(&client, (1..=3000).map(|id| grant(id, 600))).await
@@ -380,7 +386,7 @@ fn leases_count_towards_the_quota() {
 
 #[test]
 fn in_flight_ignore_value_puts_count_towards_the_quota() {
-    let cluster = small_member(&["-quota-backend-bytes", "10000000"]);
+    let cluster = member_with_1_gib(&["-quota-backend-bytes", "10000000"]);
     let errors = block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
         client.call(&RpcRequest::Put(put("a", MB))).await.unwrap();
@@ -392,7 +398,7 @@ fn in_flight_ignore_value_puts_count_towards_the_quota() {
 
 #[test]
 fn v2_listing_over_the_memory_budget_is_refused() {
-    let cluster = small_member(&["-max-client-memory-bytes", "20000000"]);
+    let cluster = member_with_1_gib(&["-max-client-memory-bytes", "20000000"]);
     for key in 0..6 {
         cluster.put(0, &format!("/dir/{key}"), &"x".repeat(MB)).ok();
     }
@@ -406,7 +412,7 @@ fn v2_listing_over_the_memory_budget_is_refused() {
 #[test]
 fn v2_history_and_stalled_v2_watches_keep_few_large_values() {
     let flags = ["-max-client-memory-bytes", "40000000", "-send-timeout", "0"];
-    let mut cluster = small_member(&flags);
+    let mut cluster = member_with_1_gib(&flags);
     let mut stalled = raw::connect(&cluster.url(0, ""));
     stalled.write_all(b"GET /v2/keys/a?wait=true&stream=true HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
     let watchers = |cluster: &Cluster| {
@@ -426,9 +432,10 @@ fn v2_history_and_stalled_v2_watches_keep_few_large_values() {
     }
 }
 
-/// Earlier releases built the response at each replay, and so could never start again.
+/// Earlier releases built the transaction's response at each WAL replay. They ran out of memory,
+/// and so could never start again.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn log_with_a_huge_transaction_is_replayed_in_little_memory() {
     let mut cluster = Cluster::new(1).with_flags(&["-snapshot-count", "1000000"]);
     let command = |cluster: &Cluster| {
@@ -445,7 +452,7 @@ fn log_with_a_huge_transaction_is_replayed_in_little_memory() {
         let batch =
             |batch| txn((0..100).map(|key| Operation::Put(put(format!("s/{batch}/{key}"), 1))));
         assert_eq!(call_all(&client, (0..250).map(batch)).await, [""; 0]);
-        let reads = vec![Operation::Range(prefix(b's')); 127];
+        let reads = vec![Operation::Range(prefix_range(b's')); 127];
         let mut huge = client
             .start(&txn(reads.into_iter().chain([Operation::Put(put("x", 1))])))
             .await
@@ -459,7 +466,7 @@ fn log_with_a_huge_transaction_is_replayed_in_little_memory() {
     let read = block_on(async {
         GrpcClient::connect(&cluster.url(0, ""), "")
             .await?
-            .call(&RpcRequest::Range(prefix(b'x')))
+            .call(&RpcRequest::Range(prefix_range(b'x')))
             .await
     });
     assert!(matches!(read, Ok(RpcResponse::Range(read)) if read.count == 1));

@@ -27,12 +27,12 @@ fn run_refused(args: &[&str], environment: &[(&str, &str)]) -> ProcessExit {
     let mut process = crate::support::process::Process::start(command, &log.path().join("output"));
     let exit = ProcessExit { status: process.wait().code(), output: process.log() };
     let leftovers = fs::read_dir(dir.path()).expect("a directory can be listed").count();
-    assert_eq!(leftovers, 0, "{args:?} left something");
+    assert_eq!(leftovers, 0, "{args:?} left files");
     assert!(!exit.hints().is_empty(), "{args:?}: {exit:?}");
     exit
 }
 
-const LIST: &str = "infra0=http://10.0.1.10:2380";
+const INITIAL_CLUSTER: &str = "infra0=http://10.0.1.10:2380";
 const ADVERTISED: [&str; 4] =
     ["-name", "infra0", "-initial-advertise-peer-urls", "http://10.0.1.10:2380"];
 
@@ -78,7 +78,7 @@ fn invalid_flags_are_refused_without_creating_files() {
              -peer-addr.",
         ),
         (
-            &["-discovery", "http://127.0.0.1:1/token", "-initial-cluster", LIST],
+            &["-discovery", "http://127.0.0.1:1/token", "-initial-cluster", INITIAL_CLUSTER],
             1,
             "error verifying flags, multiple discovery or bootstrap flags are set. Choose one of \
              \"initial-cluster\", \"discovery\" or \"discovery-srv\"",
@@ -147,7 +147,7 @@ fn invalid_environment_variables_are_refused() {
         run_refused(&[], environment).assert_refused(1, line);
     }
     let args = [&ADVERTISED[..], &["-discovery", "http://127.0.0.1:1/token"]].concat();
-    let exit = run_refused(&args, &[("ETCD_INITIAL_CLUSTER", LIST)]);
+    let exit = run_refused(&args, &[("ETCD_INITIAL_CLUSTER", INITIAL_CLUSTER)]);
     assert!(exit.hints()[0].contains("ETCD_INITIAL_CLUSTER is infra0="), "{exit:?}");
 }
 
@@ -311,8 +311,8 @@ fn member_with_data_ignores_the_proxy_flag() {
     assert_eq!(cluster.process(0).log().matches("-proxy is ignored: ").count(), 1);
 }
 
-/// Settings can also come from the environment. The guide's variables are still set at later
-/// starts.
+/// Settings can also come from the environment. As in etcd's Clustering Guide, the bootstrap
+/// variables are still set at later starts.
 #[test]
 fn environment_variables_apply_unless_a_flag_overrides_them() {
     let mut cluster = Cluster::new(1);
@@ -359,7 +359,7 @@ fn etcd_0_4_flags_create_the_same_member() {
     let member = first_member(&cluster);
     assert_eq!(member["peerURLs"][0], cluster.peer_url(0));
     assert_eq!(member["clientURLs"][0], cluster.url(0, ""));
-    // With the flags of 2.0 it is the same member.
+    // The flags of etcd 2.0 create the same member.
     cluster.kill(0);
     fs::remove_dir_all(cluster.data_dir(0)).expect("the directory is removed");
     cluster.start(0);
@@ -398,7 +398,7 @@ fn default_data_dir_is_refused_next_to_etcd_data() {
          infra0.etcd",
     );
     assert!(exit.hints()[0].contains("-data-dir infra0.quorate"), "{exit:?}");
-    assert!(dir_contents(&cwd) == before, "a refused start left something");
+    assert!(dir_contents(&cwd) == before, "a refused start changed the files");
     let _chosen = start(Some(Path::new("infra0.quorate")));
     crate::support::wait::wait_until("the member responds", || {
         cluster

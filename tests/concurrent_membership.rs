@@ -90,7 +90,7 @@ impl ExpectedMembers {
                 MemberChange::Add(_) => (count(201), count(409)),
                 MemberChange::Remove(_) => (count(204), count(410)),
             };
-            assert!(applied <= 1, "it was done twice: {change:?}");
+            assert!(applied <= 1, "the change was applied twice: {change:?}");
             assert!(too_late == 0 || applied + count(500) > 0, "no request applied it: {change:?}");
             match change {
                 MemberChange::Add(url) => match same().find(|(_, response)| response.status == 201)

@@ -9,7 +9,7 @@ use crate::support::wait::{wait_for, wait_until};
 use crate::support::writer::{ACKED_DIR, BackgroundWriter};
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn writes_continue_while_a_minority_is_killed() {
     let mut cluster = Cluster::started(5);
     let writer = BackgroundWriter::start(&cluster.client_urls());
@@ -62,7 +62,7 @@ fn acknowledged_writes_survive_killing_the_whole_cluster() {
 
 /// The same command must work again after the kill.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn bootstrap_recovers_from_a_kill_at_any_point() {
     for delay in (0..90).step_by(7).map(Duration::from_millis) {
         let mut cluster = Cluster::new(3);
@@ -115,7 +115,7 @@ fn leader_transfers_leadership_on_sigterm() {
     assert_eq!(cluster.await_converged("/a").at("/node/value"), "2");
 }
 
-/// Later starts ignore the flags of the first start, even a malformed list.
+/// Later starts ignore the bootstrap flags, even a malformed `-initial-cluster`.
 #[test]
 fn restart_ignores_the_initial_cluster_flags() {
     let mut cluster = Cluster::started(3);
@@ -146,7 +146,7 @@ fn restart_ignores_the_initial_cluster_flags() {
 /// The leader retains a few thousand entries for slow followers. A member that lags further gets a
 /// snapshot.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_behind_the_compaction_point_gets_a_snapshot() {
     let mut cluster = Cluster::new(3).with_flags(&["-snapshot-count", "100"]);
     cluster.start_all();

@@ -57,7 +57,7 @@ impl CtlOutcome {
     fn without_differences(mut self) -> Self {
         let rename = |text: &str| text.replace("etcdctl", "quorate ctl");
         if self.stdout.contains("GLOBAL OPTIONS:") {
-            // There are more commands and flags.
+            // The help differs, because `quorate ctl` has more commands and flags.
             self.stdout = self.stdout.lines().next().unwrap_or_default().to_owned();
         }
         self.stdout = mask_expirations(&rename(&self.stdout));

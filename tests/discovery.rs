@@ -1,4 +1,5 @@
-//! Tests bootstrap through a discovery service, with the guide's commands on loopback addresses.
+//! Tests bootstrap through a discovery service, with the commands of etcd's Clustering Guide on
+//! loopback addresses.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
@@ -13,7 +14,7 @@ use crate::support::wait::wait_until;
 
 /// Waits until a member has logged `message`.
 fn await_log(cluster: &mut Cluster, member: usize, message: &str) {
-    wait_until(&format!("{member} says {message}"), || {
+    wait_until(&format!("member {member} logs {message:?}"), || {
         assert!(cluster.process(member).is_running(), "member {member} exited");
         cluster.process(member).log().contains(message)
     });
@@ -73,7 +74,7 @@ fn cluster_forms_through_a_discovery_token() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn different_discovery_urls_give_different_cluster_ids() {
     let service = start_service();
     let ids: Vec<String> = ["/", ""]
@@ -89,7 +90,7 @@ fn different_discovery_urls_give_different_cluster_ids() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_killed_while_waiting_resumes_discovery() {
     let service = start_service();
     let url = create_token(&service, "again", "2");
@@ -118,7 +119,7 @@ fn member_waits_for_an_unavailable_discovery_service() {
     let command = discovery_command(&cluster, 0, &url);
     cluster.start_with(0, command);
     await_log(&mut cluster, 0, "discovery: waiting for the service");
-    assert_eq!(dir_contents(&cluster.data_dir(0)), [], "nothing is touched before");
+    assert_eq!(dir_contents(&cluster.data_dir(0)), [], "no file is written while waiting");
     service.start(0);
     cluster.await_ready();
 }
@@ -201,7 +202,7 @@ fn conflicting_or_invalid_registrations_are_refused() {
     let url = create_token(&service, "junk", "3");
     register(&url, "1234", "foo");
     run_refused(&cluster, 0, &url).assert_refused(1, "discovery: invalid URL");
-    assert_eq!(dir_contents(&cluster.data_dir(0)), [], "none of them has touched anything");
+    assert_eq!(dir_contents(&cluster.data_dir(0)), [], "a refused start writes no file");
     for url in ["dupname", "dupurl", "junk"] {
         let url = service.url(0, &format!("/v2/keys/discovery/{url}"));
         assert_eq!(registrations(&service, &url).len(), 1, "nothing was registered");
@@ -224,7 +225,7 @@ fn registered_member_is_refused_after_losing_its_data_dir() {
     for _ in 0..2 {
         run_refused(&cluster, 0, &url).assert_refused(1, &line);
     }
-    // Under another name the ID is taken.
+    // Under another name, the member gets the same ID, which its old registration still holds.
     let mut command = discovery_command(&cluster, 0, &url);
     command.args(["-name", "renamed"]);
     let exit = run(command);
@@ -234,7 +235,7 @@ fn registered_member_is_refused_after_losing_its_data_dir() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_cannot_change_its_peer_urls_after_registering() {
     let service = start_service();
     let url = create_token(&service, "changed", "2");
@@ -332,7 +333,7 @@ fn etcd_cluster_forms_through_a_token_stored_in_quorate() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn cluster_forms_through_a_token_stored_in_etcd() {
     let Some(etcd) = etcd::server_or_skip("members through a token of etcd") else { return };
     let mut service = Cluster::new(1).with_etcd(&etcd, &[0]);

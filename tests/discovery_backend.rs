@@ -43,10 +43,10 @@ fn discovery_backend_tolerates_the_loss_of_one_member() {
     let put = |url: &str| {
         service.client.put(url, "value=a%3Dhttp%3A%2F%2Fa%3A1").expect("the server responds").status
     };
-    wait_until("it is registered", || matches!(put(&member), 201 | 412));
+    wait_until("the member is registered", || matches!(put(&member), 201 | 412));
     let event = poll.join().expect("the poll").expect("the server responds").ok();
     assert_eq!(event.at("/node/value"), "a=http://a:1");
-    assert_eq!(put(&member), 412, "once");
+    assert_eq!(put(&member), 412, "a member registers only once");
     for (path, status) in [("/1", 405), ("/_config/size?prevExist=false", 405)] {
         assert_eq!(put(&format!("{url}{path}")), status, "{path}");
     }
@@ -62,7 +62,7 @@ fn discovery_backend_tolerates_the_loss_of_one_member() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn discovery_service_stores_tokens_in_etcd() {
     let Some(etcd) = etcd::server_or_skip("tokens in etcd") else { return };
     let mut store = Cluster::new(1).with_etcd(&etcd, &[0]);
@@ -72,7 +72,7 @@ fn discovery_service_stores_tokens_in_etcd() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn discovery_service_authenticates_to_its_backend() {
     let store = Cluster::started(1);
     let user = store.url(0, "/v2/auth/users/root");
@@ -102,7 +102,7 @@ fn discovery_service_authenticates_to_its_backend() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn token_expiry_in_the_backend_fails_long_polls() {
     let store = Cluster::started(1);
     let service = DiscoveryProcess::with_backend(&store.url(0, ""), &["-token-ttl", "3"]);
@@ -122,7 +122,7 @@ fn token_expiry_in_the_backend_fails_long_polls() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn discovery_service_reaches_its_backend_over_https() {
     let authority = TestCa::new("store");
     let mut store = Cluster::new(1).with_https(Client::with_tls(&authority, None));

@@ -27,7 +27,7 @@ fn with_ca_file(cluster: &Cluster, member: usize, url: &str, file: &Path) -> Com
 
 /// Waits until the only member has logged `message`.
 fn await_log(cluster: &mut Cluster, message: &str) {
-    wait_until(&format!("it says {message}"), || {
+    wait_until(&format!("the member logs {message:?}"), || {
         assert!(cluster.process(0).is_running(), "the process exited");
         cluster.process(0).log().contains(message)
     });
@@ -50,8 +50,8 @@ fn cluster_forms_through_https_discovery() {
     cluster.await_ready();
     assert_eq!(registrations_at(&service.client, &url).len(), 3);
 
-    // With data, the file is ignored, even if it is gone.
-    std::fs::remove_file(&file).expect("it exists");
+    // A member with data ignores `-discovery-ca-file`, even if the file is gone.
+    std::fs::remove_file(&file).expect("the CA file exists");
     cluster.kill(0);
     let command = with_ca_file(&cluster, 0, &url, &file);
     cluster.start_with(0, command);
@@ -59,7 +59,7 @@ fn cluster_forms_through_https_discovery() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_does_not_register_with_an_untrusted_service() {
     let (service, file) = service();
     let url = service.new_token("?size=1");
@@ -78,12 +78,12 @@ fn member_does_not_register_with_an_untrusted_service() {
     let command = with_ca_file(&cluster, 0, &url, &late);
     cluster.start_with(0, command);
     await_log(&mut cluster, &format!("cannot read {}", late.display()));
-    std::fs::copy(&file, &late).expect("it exists");
+    std::fs::copy(&file, &late).expect("the CA file exists");
     cluster.await_ready();
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn https_discovery_tunnels_through_an_http_proxy() {
     let (service, file) = service();
     let url = service.new_token("?size=1");

@@ -41,7 +41,7 @@ fn cluster_forms_with_a_url_from_the_new_endpoint() {
     let default = service.new_token("");
     let size =
         service.client.get(&format!("{default}/_config/size")).expect("the server responds").ok();
-    assert_eq!(size.at("/node/value"), "3", "the default of the guide");
+    assert_eq!(size.at("/node/value"), "3", "the default in etcd's Clustering Guide");
     for bad in ["0", "-1", "abc", ""] {
         assert_eq!(service.get(&format!("/new?size={bad}")).status, 400, "{bad}");
     }
@@ -51,7 +51,7 @@ fn cluster_forms_with_a_url_from_the_new_endpoint() {
         let command = discovery_command(&cluster, member, &url);
         cluster.start_with(member, command);
     }
-    wait_until("two have registered", || registrations_at(&service.client, &url).len() == 2);
+    wait_until("two members register", || registrations_at(&service.client, &url).len() == 2);
     // The registrations survive a restart of the service.
     service.kill();
     service.start();
@@ -71,7 +71,7 @@ fn cluster_forms_with_a_url_from_the_new_endpoint() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn etcd_cluster_forms_through_the_discovery_service() {
     let Some(etcd) = etcd::server_or_skip("etcd's members through the service") else { return };
     let service = DiscoveryProcess::started(&[]);
@@ -96,7 +96,7 @@ fn requests_outside_the_discovery_protocol_are_refused() {
         service.client.put(&format!("{url}{rest}"), form).expect("the server responds").status
     };
     assert_eq!(put("/1?prevExist=false", good), 201);
-    assert_eq!(put("/1?prevExist=false", good), 412, "once");
+    assert_eq!(put("/1?prevExist=false", good), 412, "a member registers only once");
     for rest in ["/1", "/1?prevExist=true", "/_config/size?prevExist=false", "?prevExist=false", ""]
     {
         assert_eq!(put(rest, "value=5"), 405, "{rest}");
@@ -159,12 +159,12 @@ fn token_page_counts_missing_members_and_escapes_html() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn tokens_and_long_polls_are_limited_per_address() {
     let service = DiscoveryProcess::started(&[]);
     let url = service.new_token("");
     let created = (0..120).filter(|_| service.get("/new").status == 200).count();
-    assert_eq!(created, 99, "a hundred an hour");
+    assert_eq!(created, 99, "the limit is 100 tokens an hour");
     assert_eq!(service.get("/new").status, 429);
     let address = service.base.trim_start_matches("http://").to_owned();
     let path = url.strip_prefix(&service.base).expect("a path").to_owned();
@@ -179,7 +179,7 @@ fn tokens_and_long_polls_are_limited_per_address() {
         })
         .collect();
     let mut refused = 0;
-    wait_until("those beyond the limit are refused", || {
+    wait_until("long polls beyond the limit are refused", || {
         polls.retain_mut(|stream| {
             let mut response = [0; 12];
             let is_refused = stream.read(&mut response).is_ok() && response == *b"HTTP/1.1 429";
@@ -190,7 +190,7 @@ fn tokens_and_long_polls_are_limited_per_address() {
     });
     assert_eq!(polls.len(), 200);
     let read = service.client.get(&url).expect("the server responds");
-    assert_eq!(read.status, 200, "plain reads are served");
+    assert_eq!(read.status, 200, "reads without wait=true are served");
     let refused = service.client.get(&format!("{url}?wait=true")).expect("the server responds");
     assert_eq!(refused.status, 429);
     drop(polls);
@@ -201,7 +201,7 @@ fn tokens_and_long_polls_are_limited_per_address() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn token_expiry_fails_long_polls_without_an_event() {
     let service = DiscoveryProcess::started(&["-token-ttl", "3"]);
     let url = service.new_token("?size=2");
@@ -214,7 +214,7 @@ fn token_expiry_fails_long_polls_without_an_event() {
     };
     let expired = poll.join().expect("the poll");
     assert_eq!((expired.status, expired.at("/errorCode")), (400, 401.into()));
-    let gone = wait_for("it is gone", || {
+    let gone = wait_for("the token is deleted", || {
         service.client.get(&url).ok().filter(|response| response.status == 404)
     });
     assert_eq!(gone.at("/errorCode"), 100);

@@ -1,5 +1,5 @@
-//! Tests the guide's *DNS Discovery* section, and SRV records that are late, partial, wrong or
-//! missing.
+//! Tests the *DNS Discovery* section of etcd's Clustering Guide, and SRV records that are late,
+//! partial, wrong or missing.
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -59,7 +59,7 @@ fn start(cluster: &mut Cluster, server: &MockDnsServer, member: usize) {
 
 fn await_log(cluster: &mut Cluster, member: usize, message: &str) {
     let process = cluster.process(member);
-    wait_until(&format!("member {member} says {message:?}"), || {
+    wait_until(&format!("member {member} logs {message:?}"), || {
         assert!(process.is_running(), "member {member} exited");
         process.log().contains(message)
     });
@@ -76,7 +76,7 @@ fn assert_serves(cluster: &mut Cluster) {
     }
     let url = cluster.url(0, "/v2/members");
     let size = cluster.size();
-    wait_for("all members are known by the names they have", || {
+    wait_for("all members have published their names", || {
         let response = cluster.client.get(&url).ok()?;
         let mut names: Vec<String> = (0..size)
             .filter_map(|at| Some(response.at(&format!("/members/{at}/name")).as_str()?.to_owned()))
@@ -87,7 +87,7 @@ fn assert_serves(cluster: &mut Cluster) {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn members_that_advertise_addresses_and_names_form_one_cluster() {
     let mut cluster = Cluster::new(SIZE);
     let server = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
@@ -111,7 +111,7 @@ fn members_that_advertise_addresses_and_names_form_one_cluster() {
     assert_serves(&mut cluster);
     await_log(&mut cluster, 0, "-discovery-srv is ignored: the data directory");
     let after = server.queries().iter().filter(|query| query.starts_with('_')).count();
-    assert_eq!(before, after, "SRV records were asked for again");
+    assert_eq!(before, after, "a member with data looked up SRV records");
 }
 
 /// The same flags serve the initial members, a member that is added later, and every restart.
@@ -150,7 +150,7 @@ fn auto_state_forms_and_joins_a_cluster_from_srv_records() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_waits_for_late_srv_records() {
     let mut cluster = Cluster::new(SIZE);
     let server = MockDnsServer::start();
@@ -170,30 +170,30 @@ fn member_waits_for_late_srv_records() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn cluster_forms_only_after_all_resolvers_agree() {
     let mut cluster = Cluster::new(SIZE);
-    let late = zone(&cluster, PLAIN_SRV, &[0, 1]);
-    let full = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
-    start(&mut cluster, &late, 0);
-    start(&mut cluster, &full, 1);
+    let stale_zone = zone(&cluster, PLAIN_SRV, &[0, 1]);
+    let full_zone = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
+    start(&mut cluster, &stale_zone, 0);
+    start(&mut cluster, &full_zone, 1);
     await_log(&mut cluster, 0, "its member list or token differs");
-    publish(&late, &cluster, PLAIN_SRV, &[0, 1, 2]);
-    start(&mut cluster, &full, 2);
+    publish(&stale_zone, &cluster, PLAIN_SRV, &[0, 1, 2]);
+    start(&mut cluster, &full_zone, 2);
     assert_serves(&mut cluster);
 }
 
 #[test]
 fn differing_resolvers_are_reported_after_the_timeout() {
     let mut cluster = Cluster::new(SIZE);
-    let late = zone(&cluster, PLAIN_SRV, &[0, 1]);
-    let full = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
-    start(&mut cluster, &full, 1);
+    let stale_zone = zone(&cluster, PLAIN_SRV, &[0, 1]);
+    let full_zone = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
+    start(&mut cluster, &full_zone, 1);
     let peer_url = cluster.peer_url(1);
     wait_until("the other member listens", || {
         TcpStream::connect(peer_url.trim_start_matches("http://")).is_ok()
     });
-    let mut command = command(&cluster, &late, 0);
+    let mut command = command(&cluster, &stale_zone, 0);
     command.args(["-discovery-srv-timeout", "3000"]);
     let exit = run(command);
     exit.assert_refused(
@@ -310,7 +310,7 @@ fn tls_cluster_forms_from_tls_srv_records_only() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn static_srv_and_token_bootstrap_work_with_ipv6_only() {
     let name = "static_srv_and_token_bootstrap_work_with_ipv6_only";
     if !sandbox::enter(module_path!(), name, &["--net"], &["ip"]) {
@@ -357,7 +357,7 @@ fn static_srv_and_token_bootstrap_work_with_ipv6_only() {
 /// The guide's records, with the guide's commands in both variants, on three machines with a real
 /// name server.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
     let test = "guide_dns_commands_form_a_cluster_with_dnsmasq";
     let tools = ["ip", "nsenter", "mount", "dnsmasq"];
@@ -394,14 +394,14 @@ fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
     let list: Vec<String> =
         (0..SIZE).map(|member| format!("{}=http://{}:2380", name(member), host(member))).collect();
     let expected = recorded(&list.join(","), "etcd-cluster-1");
-    for at in [host, |member| format!("10.0.1.1{member}")] {
+    for host_of in [host, |member| format!("10.0.1.1{member}")] {
         let dir = tempfile::tempdir().expect("a directory for the test");
         let _members: Vec<Process> = (0..SIZE)
             .map(|member| {
                 let mut command = Command::new("nsenter");
                 command.arg(format!("--net=/run/netns/{}", name(member))).arg(QUORATE);
-                let peer = format!("http://{}:2380", at(member));
-                let client = format!("http://{}:2379", at(member));
+                let peer = format!("http://{}:2380", host_of(member));
+                let client = format!("http://{}:2379", host_of(member));
                 command.args(["-name", &name(member), "-discovery-srv", "example.com"]);
                 command.args(["-initial-advertise-peer-urls", &peer]);
                 command.args(["-initial-cluster-token", "etcd-cluster-1"]);
@@ -420,7 +420,7 @@ fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
             (response.status < 300).then_some(response)
         });
         let cluster = written.header("X-Etcd-Cluster-ID");
-        assert_eq!(cluster, Some(expected.cluster.as_str()), "whichever way they advertise");
+        assert_eq!(cluster, Some(expected.cluster.as_str()), "names and IPs give the same ID");
         for member in 0..SIZE {
             let read =
                 client.get(&format!("{}?quorum=true", keys(member))).expect("the server responds");

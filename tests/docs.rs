@@ -48,21 +48,21 @@ page_tests! {
     bootstrap_page_commands_work: "docs/bootstrap.md",
     client_page_commands_work: "docs/client.md",
     keys_page_commands_work: "docs/keys.md",
-    #[ignore = "slow: runs in the gate"]
+    #[ignore = "slow: runs in CI"]
     discovery_page_commands_work: "docs/discovery.md",
-    #[ignore = "slow: runs in the gate"]
+    #[ignore = "slow: runs in CI"]
     migration_page_commands_work: "docs/migration.md",
-    #[ignore = "slow: runs in the gate"]
+    #[ignore = "slow: runs in CI"]
     operations_page_commands_work: "docs/operations.md",
-    #[ignore = "slow: runs in the gate"]
+    #[ignore = "slow: runs in CI"]
     security_page_commands_work: "docs/security.md",
-    #[ignore = "slow: runs in the gate"]
+    #[ignore = "slow: runs in CI"]
     authentication_page_commands_work: "docs/authentication.md",
-    #[ignore = "slow: runs in the gate"]
+    #[ignore = "slow: runs in CI"]
     backups_page_commands_work: "docs/backups.md",
-    #[ignore = "slow: runs in the gate"]
+    #[ignore = "slow: runs in CI"]
     membership_page_commands_work: "docs/membership.md",
-    #[ignore = "slow: runs in the gate"]
+    #[ignore = "slow: runs in CI"]
     storage_page_commands_work: "docs/storage.md",
 }
 
@@ -217,7 +217,7 @@ impl PageRunner {
         assert_ne!(
             output.status.code(),
             Some(124),
-            "no end after {TIMEOUT_SECS} s: {text}\n{stderr}"
+            "timed out after {TIMEOUT_SECS} s: {text}\n{stderr}"
         );
         assert!(output.status.success(), "{text}\n{printed}{stderr}");
         // The leading `…` skips the errors that curl printed before a retry succeeded.
@@ -261,7 +261,7 @@ fn links_resolve_and_readme_links_to_every_page() {
         };
         assert!(is_linked, "README.md has no link to {page}");
         let is_tested = steps(&text).is_empty() || TESTED_PAGES.contains(&page.as_str());
-        assert!(is_tested, "{page} shows commands, and no test follows it");
+        assert!(is_tested, "{page} shows commands, and no test runs them");
     }
 }
 

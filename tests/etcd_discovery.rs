@@ -22,7 +22,7 @@ fn program() -> Option<PathBuf> {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn debian_discovery_service_works_with_quorate_as_its_store() {
     let Some(program) = program() else {
         return report_skipped(

@@ -192,7 +192,7 @@ fn etcd_3_4_command_line_starts_a_member() {
     }
     sh("ip link set lo up");
     let excluded = ["config-file", "version", "data-dir", "initial-cluster"];
-    // A test of the core checks that all flags are known.
+    // A test in quorate-core checks that every flag of etcd is known.
     let is_used = |name: &str| find(name).is_some() && !excluded.contains(&name);
     let all = etcd_flags().into_iter().filter(|(name, _)| is_used(name));
     let defaults = all.filter_map(|(name, [_, new])| Some(format!("--{name}={}", new?)));

@@ -32,7 +32,7 @@ fn elect(cluster: &mut Cluster, target: usize) {
         if leader == target {
             break;
         }
-        assert!(round < 30, "it never leads");
+        assert!(round < 30, "member {target} is never elected");
         cluster.kill(leader);
         wait_until("another member leads", || {
             cluster.running().iter().all(|member| {
@@ -85,14 +85,14 @@ fn assert_follows_and_leads(etcd: &Path, version: &str) {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_follows_and_leads_etcd_3_4_with_the_same_indexes() {
     let Some(etcd) = etcd::server_or_skip("a member among etcd's") else { return };
     assert_follows_and_leads(&etcd, "3.4.0");
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_follows_and_leads_etcd_2_3() {
     let Some(etcd) = etcd::server_2_3_or_skip("a member among etcd's") else { return };
     assert_follows_and_leads(&etcd, "2.3.0");
@@ -146,14 +146,14 @@ fn assert_sends_snapshot(etcd: &Path) {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn lagging_etcd_3_4_member_gets_a_snapshot_and_restarts() {
     let Some(etcd) = etcd::server_or_skip("sending a snapshot to etcd") else { return };
     assert_sends_snapshot(&etcd);
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn lagging_etcd_2_3_member_gets_a_snapshot_and_restarts() {
     let Some(etcd) = etcd::server_2_3_or_skip("sending a snapshot to etcd") else {
         return;
@@ -178,14 +178,14 @@ fn assert_installs_snapshot(etcd: &Path) {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn lagging_member_installs_a_snapshot_from_etcd_3_4() {
     let Some(etcd) = etcd::server_or_skip("installing a snapshot from etcd") else { return };
     assert_installs_snapshot(&etcd);
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn lagging_member_installs_a_snapshot_from_etcd_2_3() {
     let Some(etcd) = etcd::server_2_3_or_skip("installing a snapshot from etcd") else { return };
     assert_installs_snapshot(&etcd);
@@ -205,7 +205,7 @@ fn run_v3(etcdctl: &Path, cluster: &Cluster, member: usize, args: &[&str]) -> (b
 /// An etcd member sends a ReadIndex request to the leader before it serves a v3 read, and before it
 /// reports itself as healthy.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn leader_serves_read_index_requests_from_etcd() {
     let Some(etcd) = etcd::server_or_skip("reads of the v3 API at members of etcd") else { return };
     let Some(etcdctl) = etcd::client_or_skip("reads of the v3 API at members of etcd") else {
@@ -276,7 +276,7 @@ fn learners(cluster: &Cluster, via: usize) -> usize {
 
 /// The v3 API can add learners. They are in the log like other members.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_tracks_learners_added_and_promoted_by_etcd() {
     let label = "learners of etcd";
     let Some(etcd) = etcd::server_or_skip(label) else { return };
@@ -291,23 +291,25 @@ fn member_tracks_learners_added_and_promoted_by_etcd() {
     // Members of etcd forward a promotion to the leader through an API that only etcd has.
     elect(&mut cluster, 0);
     let urls = format!("--peer-urls={}", cluster.peer_url(new));
-    wait_until("it is added", || {
+    wait_until("the learner is added", || {
         run_v3(&etcdctl, &cluster, 0, &["member", "add", "infra3", "--learner", &urls]).0
     });
-    wait_until("it is known as a learner", || learners(&cluster, QUORATE_MEMBER) == 1);
+    wait_until("the learner is known to Quorate", || learners(&cluster, QUORATE_MEMBER) == 1);
     let mut command = cluster.command_for(&etcd, new);
     command.args(["-enable-v2", "-initial-cluster-state", "existing"]);
     command.args(["-initial-cluster", &cluster.peer_list(&[0, 1, QUORATE_MEMBER, new])]);
     cluster.start_with(new, command);
-    let id = wait_for("it is listed", || {
+    let id = wait_for("the learner is listed", || {
         let listed =
             cluster.client.get(&cluster.url(QUORATE_MEMBER, "/v2/members")).ok()?.at("/members");
         let url = cluster.peer_url(new);
         let found = listed.as_array()?.iter().find(|other| other["peerURLs"][0] == url.as_str())?;
         Some(found["id"].as_str()?.to_owned())
     });
-    wait_until("it is promoted", || run_v3(&etcdctl, &cluster, 0, &["member", "promote", &id]).0);
-    wait_until("it is known as a voter", || learners(&cluster, QUORATE_MEMBER) == 0);
+    wait_until("the learner is promoted", || {
+        run_v3(&etcdctl, &cluster, 0, &["member", "promote", &id]).0
+    });
+    wait_until("the promotion reaches Quorate", || learners(&cluster, QUORATE_MEMBER) == 0);
     cluster.await_member(new);
     cluster.put(QUORATE_MEMBER, "/after", "1");
     cluster.await_converged("/");
@@ -320,7 +322,7 @@ fn member_tracks_learners_added_and_promoted_by_etcd() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn learner_that_etcd_added_is_not_promoted_after_an_import() {
     let label = "an imported learner";
     let Some(etcd) = etcd::server_or_skip(label) else { return };
@@ -329,7 +331,7 @@ fn learner_that_etcd_added_is_not_promoted_after_an_import() {
     cluster.start(0);
     cluster.await_ready();
     let urls = format!("--peer-urls={}", cluster.peer_url(1));
-    wait_until("it is added", || {
+    wait_until("the learner is added", || {
         run_v3(&etcdctl, &cluster, 0, &["member", "add", "infra1", "--learner", &urls]).0
     });
     cluster.terminate(0);
@@ -340,11 +342,13 @@ fn learner_that_etcd_added_is_not_promoted_after_an_import() {
     crate::support::membership::join(&mut cluster, 1, &[0, 1]);
     crate::learners::await_learner(&cluster, "a client must promote it");
     let id = crate::support::membership::id_of(&cluster, 0, 1);
-    wait_until("it is promoted", || run_v3(&etcdctl, &cluster, 0, &["member", "promote", &id]).0);
+    wait_until("the learner is promoted", || {
+        run_v3(&etcdctl, &cluster, 0, &["member", "promote", &id]).0
+    });
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_exits_when_a_snapshot_of_etcd_has_v3_data() {
     let label = "a snapshot of etcd with v3 data";
     let Some(etcd) = etcd::server_or_skip(label) else { return };

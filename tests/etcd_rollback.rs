@@ -21,10 +21,12 @@ fn started(etcd: &Path) -> Cluster {
     cluster
 }
 
-/// Proposes a request with the method `QUORATE` to the etcd member, and waits until it is logged.
+/// Proposes a request with the method `QUORATE` to the etcd member, and waits until it is in the
+/// Raft log. `version` has the sender's server version and its minimum cluster version.
 fn propose_unknown_method(cluster: &Cluster, version: [&str; 2]) {
     let members = cluster.client.get(&format!("{}/members", cluster.peer_url(0))).expect("members");
     let id = members.at("/0/id").as_u64().expect("an ID");
+    // A Quorate cluster writes such an entry, with a random nonce, when it leaves mixed mode.
     let nonce = "0123456789abcdef0123456789abcdef";
     let message = proposal(SENDER_ID, id, &request(77, "QUORATE", "nonce", nonce));
     let headers = [
@@ -40,8 +42,8 @@ fn propose_unknown_method(cluster: &Cluster, version: [&str; 2]) {
     let url = format!("{}/raft", cluster.peer_url(0));
     let response = Client::new().post_bytes(&url, &headers, &message).expect("the server responds");
     assert_eq!(response.status, 204, "{response:?}");
-    // 2.3 also writes entries by itself, so the exact index is unknown. It must have grown.
-    wait_until("it is in the log", || raft_index(cluster) > before);
+    // etcd 2.3 also appends entries by itself, so check only that the index has grown.
+    wait_until("the entry is in the Raft log", || raft_index(cluster) > before);
 }
 
 fn raft_index(cluster: &Cluster) -> u64 {
@@ -58,7 +60,7 @@ fn assert_etcd_ignores_entry(etcd: &Path, version: [&str; 2]) {
         propose_unknown_method(&cluster, version);
         next += 1;
         let created = cluster.put(0, &format!("/key{next}"), "1").at("/node/createdIndex");
-        assert_eq!(created, next, "it took no index of the store");
+        assert_eq!(created, next, "the unknown entry does not advance the store index");
     }
     // A restart replays the entry. Later, a snapshot covers it.
     for _ in 0..2 {
@@ -70,7 +72,7 @@ fn assert_etcd_ignores_entry(etcd: &Path, version: [&str; 2]) {
         for _ in 0..30 {
             next += 1;
             let created = cluster.put(0, &format!("/key{next}"), "1").at("/node/createdIndex");
-            // The name that a member publishes at its start counts too.
+            // A restarted member publishes its name, which may advance the store index too.
             let created = created.as_u64().expect("an index");
             assert!((next..=next + 1).contains(&created), "{created} {next}");
             next = created;
@@ -87,14 +89,14 @@ fn assert_etcd_ignores_entry(etcd: &Path, version: [&str; 2]) {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn etcd_3_4_ignores_entries_with_an_unknown_method() {
     let Some(etcd) = etcd::server_or_skip("what Quorate writes in a log of etcd") else { return };
     assert_etcd_ignores_entry(&etcd, ["3.4.23", "3.0.0"]);
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn etcd_2_3_ignores_entries_with_an_unknown_method() {
     let Some(etcd) = etcd::server_2_3_or_skip("what Quorate writes in a log of etcd") else {
         return;

@@ -65,7 +65,8 @@ impl StartCase {
         all
     }
 
-    /// Explains the start, and then does it. `member` is a data directory to copy.
+    /// Runs `quorate explain`, then the real start, and compares them. `member` is a data directory
+    /// to copy.
     fn check(&self, member: &Path) {
         let label = format!("{} with {:?}", self.directory, self.flags);
         let dir = tempfile::tempdir().expect("a directory for the test");
@@ -94,7 +95,7 @@ impl StartCase {
 
         let before = dir_contents(dir.path());
         let report = run_explain(&command).expect("explain prints a report");
-        assert_eq!(dir_contents(dir.path()), before, "{label} left a trace");
+        assert_eq!(dir_contents(dir.path()), before, "{label}: explain changed the files");
 
         let mut start = Process::start(command, &dir.path().join("log"));
         let decision = report["decision"].as_str().expect("a word").to_owned();
@@ -141,7 +142,7 @@ impl StartCase {
 
 fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory is created");
-    for entry in fs::read_dir(from).expect("it exists") {
+    for entry in fs::read_dir(from).expect("the directory exists") {
         let path = entry.expect("an entry").path();
         let target = to.join(path.file_name().expect("a name"));
         if path.is_dir() {

@@ -34,7 +34,7 @@ fn start(cluster: &mut Cluster, member: usize, soft: u64, hard: u64) {
     cluster.start_with(member, with_fd_limit(&command, soft, hard));
 }
 
-/// Makes sure that this process may open `files` files.
+/// Raises this process's limit on open files to at least `files`. Returns whether that worked.
 fn raise_fd_limit(files: u64) -> bool {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let enough = |limit: Option<u64>| limit.is_none_or(|limit| limit >= files);
@@ -71,7 +71,7 @@ fn put(client: &Client, cluster: &Cluster, number: usize) -> TestResponse {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_serves_writes_with_ten_thousand_idle_clients() {
     const CLIENTS: usize = 10_000;
     if !raise_fd_limit(CLIENTS as u64 + 1000) {
@@ -132,7 +132,7 @@ fn peers_connect_when_clients_exhaust_the_connection_limit() {
 
 /// Lowering the limit of the running process leaves it no free descriptor.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_refuses_writes_while_out_of_file_descriptors() {
     let mut cluster = started(1, 1024, 1024);
     let client = Client::pooled();

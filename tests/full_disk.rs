@@ -26,8 +26,10 @@ fn write_until_refused(cluster: &Cluster) -> (TestResponse, usize) {
     let mut last = 0;
     let refused = wait_for("a write is refused", || {
         let number = last + 1;
-        let response =
-            cluster.client.put(&url, &form(number)).expect("every write gets a response");
+        let response = cluster
+            .client
+            .put(&url, &large_value_form(number))
+            .expect("every write gets a response");
         if matches!(response.status, 200 | 201) {
             last = number;
             None
@@ -38,7 +40,7 @@ fn write_until_refused(cluster: &Cluster) -> (TestResponse, usize) {
     (refused, last)
 }
 
-fn form(number: usize) -> String {
+fn large_value_form(number: usize) -> String {
     format!("value={number:08}{}", "x".repeat(VALUE_SIZE))
 }
 
@@ -67,7 +69,7 @@ fn full_disk_refuses_writes_until_it_has_space() {
     assert!(last > 0, "no write was accepted: {refused:?}");
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("no space"), "{refused:?}");
-    assert!(cluster.process(0).log().contains("the disk is full"), "the log reports it");
+    assert!(cluster.process(0).log().contains("the disk is full"), "the full disk is logged");
     assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last, "reads continue");
 
     // A member can start even on a full disk: there is room for what a start has to write.
@@ -79,14 +81,14 @@ fn full_disk_refuses_writes_until_it_has_space() {
     assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last);
     let (refused, more) = write_until_refused(&cluster);
     assert_eq!((refused.status, more), (500, 0), "{refused:?}");
-    fs::remove_file(&filler).expect("it is removed");
+    fs::remove_file(&filler).expect("the filler is removed");
 
     sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
     wait_until("writes are accepted again", || {
         let url = cluster.url(0, "/v2/keys/after");
         cluster.client.put(&url, "value=1").is_ok_and(|response| response.status == 201)
     });
-    wait_until("the log reports it", || cluster.process(0).log().contains("has space again"));
+    wait_until("the recovery is logged", || cluster.process(0).log().contains("has space again"));
     assert_eq!(value_number(&cluster.get_quorum(0, "/big").ok()), last);
 
     cluster.kill(0);
@@ -98,13 +100,13 @@ fn full_disk_refuses_writes_until_it_has_space() {
 
 /// ext3 cannot preallocate, and btrfs does not write into the space that it has preallocated.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn full_ext3_disk_refuses_writes_until_it_has_space() {
     check_full_filesystem("full_ext3_disk_refuses_writes_until_it_has_space", "mkfs.ext3");
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn full_btrfs_disk_refuses_writes_until_it_has_space() {
     check_full_filesystem("full_btrfs_disk_refuses_writes_until_it_has_space", "mkfs.btrfs");
 }
@@ -170,15 +172,15 @@ fn check_full_filesystem(name: &str, mkfs: &str) {
 
 /// One full disk does not stop a cluster, not even if it is the leader's.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn leader_with_a_full_disk_transfers_leadership() {
     let name = "leader_with_a_full_disk_transfers_leadership";
     if !sandbox::enter(module_path!(), name, &["--mount"], &["mount"]) {
         return;
     }
     let mut cluster = Cluster::started(3);
-    // The member with the lowest ID leads a new cluster first. So the next cluster with this list
-    // has the same leader, which then has the small disk.
+    // The member with the lowest ID leads a new cluster first. So a second cluster with the same
+    // `-initial-cluster` has the same leader, which then has the small disk.
     let full = cluster.leader();
     cluster.kill_all();
     for member in 0..3 {
@@ -194,17 +196,19 @@ fn leader_with_a_full_disk_transfers_leadership() {
     for number in 1..=90 {
         wait_until("a write is accepted", || {
             let url = cluster.url(other, "/v2/keys/big");
-            let response =
-                cluster.client.put(&url, &form(number)).expect("every write gets a response");
+            let response = cluster
+                .client
+                .put(&url, &large_value_form(number))
+                .expect("every write gets a response");
             matches!(response.status, 200 | 201)
         });
     }
-    assert_ne!(cluster.leader(), full, "it has no room for entries");
+    assert_ne!(cluster.leader(), full, "a member with a full disk does not lead");
     assert_eq!(value_number(&cluster.get_quorum(other, "/big").ok()), 90);
-    assert!(value_number(&cluster.get_local(full, "/big").ok()) < 90, "its reads continue");
+    assert!(value_number(&cluster.get_local(full, "/big").ok()) < 90, "local reads continue");
 
     sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
-    assert_eq!(value_number(&cluster.await_converged("/big")), 90, "it catches up");
+    assert_eq!(value_number(&cluster.await_converged("/big")), 90, "the former leader catches up");
 }
 
 #[test]
@@ -228,12 +232,12 @@ fn follower_with_a_full_disk_refuses_writes_and_linearizable_reads() {
     for number in 1..=70 {
         cluster
             .client
-            .put(&cluster.url(0, "/v2/keys/big"), &form(number))
+            .put(&cluster.url(0, "/v2/keys/big"), &large_value_form(number))
             .expect("the server responds")
             .ok();
     }
 
-    // Its log still has room for small entries, but not for the next one of the leader.
+    // The follower's log still has room for small entries, but not for the leader's next one.
     let call = |method: &str| {
         let url = cluster.url(full, &format!("/v3/kv/{method}"));
         cluster.client.post_json(&url, r#"{"key":"aw=="}"#).expect("the member responds")
@@ -248,10 +252,10 @@ fn follower_with_a_full_disk_refuses_writes_and_linearizable_reads() {
         assert!(refused.body.contains("the disk of this member is full"), "{refused:?}");
     }
     assert_eq!(cluster.get_quorum(0, "/small").status, 404, "a refused write is not applied");
-    assert!(value_number(&cluster.get_local(full, "/big").ok()) < 70, "plain reads continue");
+    assert!(value_number(&cluster.get_local(full, "/big").ok()) < 70, "non-quorum reads continue");
 
     sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
-    wait_until("it serves reads again", || call("range").status == 200);
+    wait_until("the follower serves reads again", || call("range").status == 200);
     assert!(call("range").at("/kvs").is_null(), "a refused write is not applied");
     call("put").ok();
 }
@@ -283,7 +287,7 @@ fn first_start_is_refused_until_the_disk_has_space() {
 /// The member's disk is an image in a file. If there is no room for that file to grow, writing back
 /// fails, and the member's fdatasync returns the error.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_exits_when_fsync_fails() {
     let name = "member_exits_when_fsync_fails";
     if !sandbox::enter(
@@ -356,7 +360,7 @@ fn write_until_exit(cluster: &Cluster) -> usize {
     let url = cluster.url(0, "/v2/keys/big");
     let mut last = 0;
     wait_for("the member is gone", || {
-        let response = cluster.client.put(&url, &form(last + 1));
+        let response = cluster.client.put(&url, &large_value_form(last + 1));
         match response {
             Ok(response) if matches!(response.status, 200 | 201) => {
                 last += 1;

@@ -22,22 +22,22 @@ fn every_guide_sentence_has_a_test_or_an_open_feature() {
     }
     assert_eq!(coverage.len(), items.len(), "there are entries beyond the end of the guide");
     let tests = defined_tests();
-    for (item, by) in &coverage {
-        assert_tests_exist(item, by, &tests);
+    for (item, covered_by) in &coverage {
+        assert_tests_exist(item, covered_by, &tests);
     }
     assert_generated("generated/guide.md", "guide", &render(&coverage));
 }
 
 /// Checks that the tests that cover an item exist.
-pub(crate) fn assert_tests_exist(item: &str, by: &str, tests: &BTreeSet<String>) {
-    if by.strip_prefix("open: ").is_some_and(|feature| !feature.is_empty()) {
+pub(crate) fn assert_tests_exist(item: &str, covered_by: &str, tests: &BTreeSet<String>) {
+    if covered_by.strip_prefix("open: ").is_some_and(|feature| !feature.is_empty()) {
         return;
     }
-    if by == "heading" {
+    if covered_by == "heading" {
         assert!(!item.starts_with("$ ") && !item.ends_with('.'), "{item:?} is not a heading");
         return;
     }
-    for test in by.split(", ") {
+    for test in covered_by.split(", ") {
         assert!(tests.contains(test), "{item:?} names the unknown test {test}");
     }
 }
@@ -48,8 +48,8 @@ pub(crate) fn parse_coverage(text: &str) -> Vec<(&str, &str)> {
     let mut pairs = Vec::new();
     while let Some(item) = lines.next() {
         let item = item.strip_prefix("> ").unwrap_or_else(|| panic!("{item:?} is no item"));
-        let by = lines.next().and_then(|line| line.strip_prefix("= "));
-        pairs.push((item, by.unwrap_or_else(|| panic!("no test covers {item:?}"))));
+        let covered_by = lines.next().and_then(|line| line.strip_prefix("= "));
+        pairs.push((item, covered_by.unwrap_or_else(|| panic!("no test covers {item:?}"))));
     }
     pairs
 }
@@ -108,27 +108,31 @@ fn collapse_spaces(text: &str) -> String {
 }
 
 fn render(coverage: &[(&str, &str)]) -> String {
-    let open = coverage.iter().filter(|(_, by)| by.starts_with("open: ")).count();
-    let headings = coverage.iter().filter(|(_, by)| *by == "heading").count();
+    let open = coverage.iter().filter(|(_, covered_by)| covered_by.starts_with("open: ")).count();
+    let headings = coverage.iter().filter(|(_, covered_by)| *covered_by == "heading").count();
     let mut text = format!(
         "Of {} sentences, commands and outputs {} are covered by tests, and {open} wait for a \
          feature.\n\n| the guide | covered by |\n|---|---|\n",
         coverage.len() - headings,
         coverage.len() - headings - open,
     );
-    for (item, by) in coverage {
-        let by = match *by {
+    for (item, covered_by) in coverage {
+        let covered_by = match *covered_by {
             "heading" => String::new(),
-            by if by.starts_with("open: ") => format!("*{by}*"),
-            by => by.split(", ").map(|test| format!("`{test}`")).collect::<Vec<_>>().join(", "),
+            covered_by if covered_by.starts_with("open: ") => format!("*{covered_by}*"),
+            covered_by => covered_by
+                .split(", ")
+                .map(|test| format!("`{test}`"))
+                .collect::<Vec<_>>()
+                .join(", "),
         };
         let item = item.trim_matches(['|', ' ']).replace('|', "\\|");
-        let item = match (by.as_str(), is_code(&item)) {
+        let item = match (covered_by.as_str(), is_code(&item)) {
             ("", _) => format!("**{item}**"),
             (_, true) => format!("`{item}`"),
             (_, false) => item,
         };
-        let _ = writeln!(text, "| {item} | {by} |");
+        let _ = writeln!(text, "| {item} | {covered_by} |");
     }
     text
 }

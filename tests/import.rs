@@ -64,12 +64,10 @@ pub(crate) fn start_on_dir(cluster: &mut Cluster, member: usize, dir: &Path) {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn imported_fixture_resumes_at_the_last_etcd_index() {
-    let (new, old) = (
-        "26a80a9d98cd784b of cluster e267452e28e7a40e",
-        "667880157b8812c8 of cluster dc50b8daae93b3e0",
-    );
+    let new = "26a80a9d98cd784b of cluster e267452e28e7a40e";
+    let old = "667880157b8812c8 of cluster dc50b8daae93b3e0";
     let nested = ["member/wal", "member/snap"];
     let flat = ["wal", "snap"];
     // etcd 2.0 stored no version of the cluster, so all indexes are one lower. Its in-order keys
@@ -88,7 +86,7 @@ fn imported_fixture_resumes_at_the_last_etcd_index() {
         let to = cluster.dir().join("quorate");
         let stdout = import_ok(&from, &to);
         assert!(stdout.contains(&format!("member {owner}")), "{stdout}");
-        assert_eq!(dir_contents(&from), before, "nothing of etcd's is touched");
+        assert_eq!(dir_contents(&from), before, "the import does not change etcd's files");
 
         start_on_dir(&mut cluster, 0, &to);
         cluster.await_ready();
@@ -123,6 +121,7 @@ fn imported_fixture_resumes_at_the_last_etcd_index() {
         );
 
         cluster.terminate(0);
+        // `-check` still passes, and reports that the member has appended entries after the import.
         let checked = import(&from, &to, &["-check"]);
         let stdout = String::from_utf8_lossy(&checked.stdout).into_owned();
         assert!(stdout.contains("its member has run since"), "{checked:?}");

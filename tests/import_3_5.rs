@@ -44,9 +44,9 @@ fn put(cluster: &Cluster) {
 /// Sets the cluster version in a backup, as an import from etcd 3.5 leaves it.
 fn set_version(file: &Path) {
     let mut reader = BackupReader::keeping();
-    reader.push(&fs::read(file).expect("the backup is read")).expect("it is intact");
-    let (head, dump) = reader.finish().expect("it is complete");
-    let StateSnapshot { store, v3 } = backup::decode(&head, &dump).expect("it is a dump");
+    reader.push(&fs::read(file).expect("the backup is read")).expect("the backup is intact");
+    let (head, dump) = reader.finish().expect("the backup is complete");
+    let StateSnapshot { store, v3 } = backup::decode(&head, &dump).expect("the state decodes");
     let mut store = Store::from_image(store);
     store.set(VERSION_KEY, Some(b"3.5.0"), Ttl::default()).expect("the version is written");
     let head = backup::BackupHeader { store_index: store.as_image().index(), ..head };

@@ -136,7 +136,8 @@ fn check_v3_import(members: usize, shutdown: Shutdown) {
     for (member, to) in all.iter().zip(&dirs) {
         let stdout = import_ok(&cluster.data_dir(*member), to);
         assert!(stdout.contains("for the v3 API, it has"), "{stdout}");
-        assert!(to.join("quorate/from-etcd3").exists(), "a trusted CA must demand certificates");
+        // The marker selects etcd 3's default: a trusted CA makes client certificates mandatory.
+        assert!(to.join("quorate/from-etcd3").exists(), "the import writes the etcd 3 marker");
     }
 
     cluster.start_all();

@@ -26,7 +26,7 @@ fn start_first(cluster: Cluster, running: usize) -> Cluster {
 
 fn join_refused(cluster: &Cluster, member: usize, list: &str) -> ProcessExit {
     let exit = run(join_command(cluster, member, list));
-    assert!(!cluster.data_dir(member).join("quorate").exists(), "nothing is left: {exit:?}");
+    assert!(!cluster.data_dir(member).join("quorate").exists(), "no files are left: {exit:?}");
     exit
 }
 
@@ -36,7 +36,7 @@ fn cluster_grows_from_one_to_three() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn tls_cluster_grows_from_one_to_three() {
     grow_to_three(Cluster::new(3).with_tls());
 }
@@ -48,7 +48,7 @@ fn grow_to_three(cluster: Cluster) {
         let id = add(&cluster, 0, member);
         join(&mut cluster, member, &(0..=member).collect::<Vec<_>>());
         cluster.await_ready();
-        wait_until("it is listed by its name", || {
+        wait_until("the new member is listed by its name", || {
             let listed = cluster
                 .client
                 .get(&cluster.url(member, "/v2/members"))
@@ -74,7 +74,7 @@ fn grow_to_three(cluster: Cluster) {
 /// In etcd, adding the second member with a wrong URL costs the quorum at once, and nothing can
 /// repair that (etcd's issue 3505).
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_added_with_a_wrong_url_does_not_cost_the_quorum() {
     let mut cluster = partial_cluster(1, 2);
     let url = cluster.url(0, "/v2/members");
@@ -110,7 +110,7 @@ fn member_added_with_a_wrong_url_does_not_cost_the_quorum() {
 
 /// The API says why a new member does not vote yet.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn learner_reports_what_it_waits_for() {
     let mut cluster = partial_cluster(2, 3);
     let leader = cluster.leader();
@@ -119,7 +119,7 @@ fn learner_reports_what_it_waits_for() {
         let progress = cluster.client.get(&url).expect("the server responds").ok();
         let members = progress.at("/members");
         let mut members = members.as_array().expect("a list").iter();
-        members.find(|member| member["id"] == id).expect("it is listed").clone()
+        members.find(|member| member["id"] == id).expect("the member is listed").clone()
     };
     let id = add(&cluster, 0, 2);
     wait_until("the leader lists the learner", || {
@@ -172,7 +172,7 @@ fn unstarted_members_do_not_count_towards_the_quorum() {
 
 /// The snapshot supplies the entries that were compacted from the log.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn new_member_catches_up_by_snapshot() {
     let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&["-snapshot-count", "20"]);
     cluster.start(0);
@@ -189,8 +189,8 @@ fn new_member_catches_up_by_snapshot() {
     assert_eq!(cluster.await_converged("/key9").at("/node/value"), "99");
 }
 
-/// As in the guide for reconfiguration: the member is removed, added again, and started with a new
-/// directory.
+/// As in etcd's documentation on reconfiguration: the member is removed, added again, and started
+/// with a new directory.
 #[test]
 fn member_that_lost_its_data_is_replaced() {
     let mut cluster = Cluster::started(3);
@@ -213,7 +213,7 @@ fn member_that_lost_its_data_is_replaced() {
 /// In etcd, a lagging member admits a member that has lost its data, because it does not know that
 /// this member ran before. The two then accept writes without the up-to-date members.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn lagging_member_alone_cannot_admit_a_joining_member() {
     let mut cluster = partial_cluster(3, 4);
     let id = add(&cluster, 0, 3);
@@ -237,7 +237,7 @@ fn lagging_member_alone_cannot_admit_a_joining_member() {
         cluster.process(3).log().contains(waiting)
     });
     let log = cluster.process(3).log();
-    let line = log.lines().find(|line| line.contains(waiting)).expect("it exists");
+    let line = log.lines().find(|line| line.contains(waiting)).expect("the line is logged");
     assert!(line.contains("infra2 (no quorum has confirmed its answer"), "{line}");
     assert!(line.contains("infra0 (") && line.contains("infra1 ("), "{line}");
     assert!(!cluster.data_dir(3).join("quorate").exists(), "no data is written while waiting");
@@ -291,7 +291,7 @@ fn join_is_refused_when_no_peer_is_reachable() {
     assert!(exit.output.contains("-initial-cluster-state new"), "{exit:?}");
 }
 
-/// The list and the cluster may write the same address in different ways.
+/// `-initial-cluster` and the running cluster may spell the same address differently.
 #[test]
 fn join_compares_peer_urls_by_address() {
     let mut cluster = partial_cluster(1, 2);
@@ -305,7 +305,7 @@ fn join_compares_peer_urls_by_address() {
     assert_eq!(added.status, 201, "{added:?}");
     join(&mut cluster, 1, &[1, 0]);
     cluster.await_ready();
-    wait_until("both have started", || {
+    wait_until("both members have started", || {
         let listed = cluster.client.get(&url).expect("the server responds").at("/members");
         listed.as_array().expect("a list").iter().all(|member| member["name"] != "")
     });
@@ -314,7 +314,7 @@ fn join_compares_peer_urls_by_address() {
 /// One command line works for every machine and every start: bootstrap, restart, join and
 /// replacement.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn auto_state_forms_joins_and_replaces_members() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     let auto = |cluster: &mut Cluster, member: usize, list: &[usize]| {
@@ -342,7 +342,7 @@ fn auto_state_forms_joins_and_replaces_members() {
     add(&cluster, 1, 2);
     auto(&mut cluster, 2, &[0, 1, 2]);
     cluster.await_member(2);
-    // A fourth member lists all four. The initial members keep their original list.
+    // A fourth member lists all four. The initial members keep their original `-initial-cluster`.
     add(&cluster, 0, 3);
     auto(&mut cluster, 3, &[0, 1, 2, 3]);
     cluster.await_member(3);

@@ -32,7 +32,7 @@ fn is_full_size() -> bool {
     env_number("QUORATE_LARGE_FULL").is_some_and(|full| full > 0)
 }
 
-fn sized(default: u64, full: u64) -> u64 {
+fn default_or_full(default: u64, full: u64) -> u64 {
     if is_full_size() { full } else { default }
 }
 
@@ -69,7 +69,7 @@ impl Transfer {
         self.link.stall_at(bytes);
         self.cluster.start(self.follower);
         wait_until("the link delivers a part of the store", || self.link.delivered() >= bytes);
-        assert_eq!(self.cluster.installed_snapshots(self.follower), 0, "the transfer has ended");
+        assert_eq!(self.cluster.installed_snapshots(self.follower), 0, "the transfer ended early");
     }
 
     /// Resumes the link, and waits until the follower has caught up with exactly one snapshot.
@@ -88,28 +88,28 @@ impl Transfer {
 
 #[test]
 fn follower_catches_up_with_one_snapshot_over_a_slow_link_under_writes() {
-    let speedup = sized(4, 1);
+    let speedup = default_or_full(4, 1);
     let mut transfer = Transfer::prepare(speedup * 40 * MB / 8);
     let leader = transfer.cluster.url(transfer.cluster.leader(), "");
     let writer = PacedWriter::start(vec![leader], speedup * 17 * MB / 10);
-    // The link only stalls there if the machine is too slow for the rate of writes.
+    // The link only stalls at 70% if the machine is too slow for the rate of writes.
     transfer.run_to_percent(70);
-    wait_until("more is written than a leader keeps in memory", || writer.bytes() > 33 * MIB);
+    wait_until("more is written than a leader keeps in memory", || writer.acked_bytes() > 33 * MIB);
     transfer.finish();
     writer.stop().assert_stored(&transfer.cluster.url(transfer.follower, ""));
     dataset::assert_equal_hashes(&transfer.cluster);
 }
 
 fn assert_transfer_resumes(interrupt: impl FnOnce(&mut Transfer)) {
-    let mut transfer = Transfer::prepare(sized(40 * MB, 5 * MB));
+    let mut transfer = Transfer::prepare(default_or_full(40 * MB, 5 * MB));
     transfer.run_to_percent(60);
     interrupt(&mut transfer);
     transfer.finish();
     dataset::assert_equal_hashes(&transfer.cluster);
-    // A transfer that starts again needs 1.6 times the store.
+    // A transfer that restarted from the beginning would deliver 1.6 times the store.
     let ratio = transfer.link.delivered() as f64 / TRANSFER_BYTES as f64;
     println!("the link delivered {ratio:.2} times the store");
-    assert!(ratio < 1.3, "the transfer started again");
+    assert!(ratio < 1.3, "the transfer restarted from the beginning");
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn transfer_resumes_after_the_follower_is_killed() {
 /// The allocator maps memory in steps of 128 MiB, and `ulimit -d` counts mapped memory. So the
 /// small limit has room for two steps.
 fn heap_limit() -> u64 {
-    sized(320 * MIB, 1024 * MIB)
+    default_or_full(320 * MIB, 1024 * MIB)
 }
 
 fn with_heap_limit(command: &Command) -> Command {
@@ -171,7 +171,11 @@ fn store_of_four_times_the_heap_limit_is_served_backed_up_and_restarted() {
 
     let file = cluster.dir().join("backup");
     run_with_heap_limit(&backup_command(&binary(), &url, &file));
-    assert_eq!(dataset::hash(&restore_with_heap_limit(&file).url(0, ""), 0), hash, "of the backup");
+    assert_eq!(
+        dataset::hash(&restore_with_heap_limit(&file).url(0, ""), 0),
+        hash,
+        "after the restore"
+    );
 
     if let Some(program) = etcd::client_or_skip("etcdctl snapshot save of a large store") {
         let line = ["snapshot", "save", &file.to_string_lossy()];
@@ -202,11 +206,11 @@ fn anonymous_memory(id: u32) -> u64 {
 fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     const ROUNDS: usize = 10;
     const COMPACTIONS_PER_ROUND: usize = 10;
-    /// The log has a fixed size, which would dominate a small store.
+    /// The WAL has a fixed size, which would dominate a small store, so a small run subtracts it.
     const WAL_LIMIT: u64 = 320 * MIB;
-    /// So do the segments that the last two checkpoints have replaced: twice 32 MiB each.
+    /// It also subtracts the segments that the last two checkpoints replaced: twice 32 MiB each.
     const REPLACED_BYTES: u64 = 128 * MIB;
-    let live = sized(100 * MB, 1000 * MB);
+    let live = default_or_full(100 * MB, 1000 * MB);
     let mut cluster = Cluster::started(1);
     let url = cluster.url(0, "");
     let dir = cluster.data_dir(0);
@@ -229,7 +233,8 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
             }
             let log = disk_use(&dir.join("quorate/wal"));
             wal = wal.max(log);
-            disk = disk.max(disk_use(&dir).saturating_sub(sized(log + REPLACED_BYTES, 0)));
+            disk =
+                disk.max(disk_use(&dir).saturating_sub(default_or_full(log + REPLACED_BYTES, 0)));
             dataset::compact(&url, revision);
         }
     }
@@ -269,7 +274,7 @@ fn flip_middle_byte(segment: &Path) -> String {
 #[test]
 fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
     let mut cluster = Cluster::started(1);
-    // So much that the log no longer begins with the first entry.
+    // Write so much that the WAL loses its first entries, and cannot rebuild the segment.
     Dataset::new("data", 200 * MB).write_all(&cluster.url(0, ""));
     assert_eq!(cluster.terminate(0).code(), Some(0));
     let name = flip_middle_byte(&oldest_segment(&cluster));

@@ -32,7 +32,7 @@ pub(crate) fn await_learner(cluster: &Cluster, reason: &str) {
 #[test]
 fn learner_is_not_promoted_until_asked() {
     let learner = 3;
-    let plain = 4;
+    let auto_promoted = 4;
     let mut cluster =
         Cluster::new(5).with_initial(&[0, 1, 2]).with_flags(&["-snapshot-count", "10"]);
     for member in 0..3 {
@@ -56,10 +56,10 @@ fn learner_is_not_promoted_until_asked() {
         cluster.start(member);
     }
     cluster.await_ready();
-    add(&cluster, 0, plain);
-    join(&mut cluster, plain, &[0, 1, 2, learner, plain]);
-    cluster.await_member(plain);
-    wait_until("the plain member has a vote", || learner_count(&cluster, plain) == 1);
+    add(&cluster, 0, auto_promoted);
+    join(&mut cluster, auto_promoted, &[0, 1, 2, learner, auto_promoted]);
+    cluster.await_member(auto_promoted);
+    wait_until("the other new member is promoted", || learner_count(&cluster, auto_promoted) == 1);
     await_learner(&cluster, "a client must promote it");
 
     // Only the leader knows that the learner is down.

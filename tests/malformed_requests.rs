@@ -176,7 +176,7 @@ fn request_with_a_truncated_body_is_not_applied() {
 /// Client libraries mistake a complete but empty watch response for an event, and fail. If the
 /// response is aborted, they retry at the next member.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn watch_is_aborted_when_its_member_stops() {
     let mut cluster = Cluster::started(3);
     let proxy = Proxy::started(&["-proxy", "on", "-initial-cluster", &cluster.initial_cluster()]);
@@ -215,7 +215,7 @@ fn watch_is_aborted_when_its_member_stops() {
     let members = cluster.client.get(&cluster.url(2, "/v2/members")).expect("the server responds");
     let members = members.at("/members");
     let id = members.as_array().expect("a list").iter().find(|member| member["name"] == "infra1");
-    let id = id.and_then(|member| member["id"].as_str()).expect("it has an ID");
+    let id = id.and_then(|member| member["id"].as_str()).expect("the member has an ID");
     let url = cluster.url(2, &format!("/v2/members/{id}"));
     assert_eq!(cluster.client.delete(&url).expect("the server responds").status, 204);
     let response = read_to_end(removed);

@@ -40,7 +40,7 @@ fn removed_member_exits_and_cannot_restart() {
     assert_eq!(update.expect("the server responds").status, 410);
     cluster.put(others[0], "/kept", "2");
     assert_eq!(cluster.get_quorum(others[1], "/kept").at("/node/value"), "2");
-    wait_until("both list two members", || {
+    wait_until("both remaining members list two members", || {
         others.iter().all(|via| list_members(&cluster, *via).len() == 2)
     });
 }
@@ -93,7 +93,7 @@ fn peer_urls_can_be_updated() {
         (409, json!("membership: peerURL exists"))
     );
     assert_eq!(put(&format!("\"{current}\",\"http://127.0.0.1:9\"")).status, 204);
-    wait_until("all list both URLs", || {
+    wait_until("all members list both URLs", || {
         (0..3).all(|via| {
             let listed =
                 cluster.client.get(&cluster.url(via, "/v2/members")).expect("the server responds");
@@ -106,7 +106,7 @@ fn peer_urls_can_be_updated() {
 /// If all other members are lost, the survivor can continue alone with every write that it has
 /// acknowledged. etcd drops the entries that it does not know to be committed.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn force_new_cluster_keeps_acknowledged_writes() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     for member in 0..3 {

@@ -218,7 +218,7 @@ fn log_level_can_be_changed_at_runtime() {
     assert_eq!(traces(&mut cluster), 0);
     set(&cluster, "TRACE");
     cluster.put(0, "/logged", "1");
-    wait_until("it traces", || traces(&mut cluster) > 0);
+    wait_until("the member logs at TRACE level", || traces(&mut cluster) > 0);
     set(&cluster, "INFO");
     let before = traces(&mut cluster);
     cluster.put(0, "/logged", "2");

@@ -59,7 +59,7 @@ fn strip_ttl(node: &mut Value) {
 
 /// Waits until these members list the same keys.
 fn await_same(cluster: &Cluster, members: &[usize]) {
-    wait_until("all of them list the same", || {
+    wait_until("all members list the same keys", || {
         let first = listing(cluster, members[0]);
         members[1..].iter().all(|member| listing(cluster, *member) == first)
     });
@@ -94,7 +94,7 @@ fn id_of(cluster: &Cluster, via: usize, member: usize) -> String {
 fn remove(cluster: &mut Cluster, via: usize, member: usize) {
     let id = id_of(cluster, via, member);
     let url = cluster.url(via, &format!("/v2/members/{id}"));
-    wait_until("it is removed", || {
+    wait_until("the member is removed", || {
         let response = cluster.client.delete(&url);
         response.is_ok_and(|response| [204, 410].contains(&response.status))
     });
@@ -124,7 +124,7 @@ fn next_event(watch: &mut WatchStream) -> Value {
             fields.remove("ttl");
         }
     }
-    // Among members of 2.3, the event of an expired directory lacks `dir`.
+    // In a cluster with etcd 2.3 members, the event of an expired directory lacks `dir`.
     if event["action"] == "expire" {
         event["node"].as_object_mut().expect("a node").remove("dir");
     }
@@ -162,7 +162,7 @@ fn emit_all_event_kinds(cluster: &Cluster, members: &[usize]) -> usize {
     for (method, path, form) in changes {
         send(method, path, form);
     }
-    // Two of them expire.
+    // The two nodes with a TTL also cause an expire event each.
     changes.len() + 2
 }
 
@@ -196,7 +196,7 @@ fn member_joins_etcd_3_4_with_the_same_keys_and_events() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_joins_etcd_2_3_with_the_same_keys_and_events() {
     let Some(etcd) = etcd::server_2_3_or_skip("joining a cluster of etcd") else { return };
     check_join(&etcd);
@@ -261,7 +261,7 @@ fn migrate(etcd: &Path, mode: RemovalMode) {
 
 /// Checks that the cluster has Quorate's version, and keeps its keys across a restart.
 fn assert_migrated(cluster: &mut Cluster, members: &[usize]) {
-    wait_until("the cluster is of Quorate's version", || {
+    wait_until("the cluster reports Quorate's version", || {
         members.iter().all(|member| {
             let response = cluster.client.get(&cluster.url(*member, "/version"));
             response.is_ok_and(|response| {
@@ -282,21 +282,21 @@ fn assert_migrated(cluster: &mut Cluster, members: &[usize]) {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn rolling_migration_from_etcd_3_4_loses_no_writes() {
     let Some(etcd) = etcd::server_or_skip("moving over one by one") else { return };
     migrate(&etcd, RemovalMode::Planned);
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn rolling_migration_of_killed_members_loses_no_writes() {
     let Some(etcd) = etcd::server_or_skip("moving over killed members") else { return };
     migrate(&etcd, RemovalMode::Killed);
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn rolling_migration_from_etcd_2_3_loses_no_writes() {
     let Some(etcd) = etcd::server_2_3_or_skip("moving over one by one") else { return };
     migrate(&etcd, RemovalMode::Unprepared);

@@ -49,7 +49,7 @@ fn alerts() -> Vec<PromQuery> {
 }
 
 fn dashboard() -> Vec<PromQuery> {
-    let board: Value = serde_json::from_str(&read("dashboard.json")).expect("it is JSON");
+    let board: Value = serde_json::from_str(&read("dashboard.json")).expect("the file is JSON");
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let panels = board["panels"].as_array().expect("there are panels");
     let targets = panels.iter().filter_map(|panel| panel["targets"].as_array()).flatten();
@@ -185,9 +185,9 @@ fn alerts_and_dashboard_use_only_exported_metrics_and_labels() {
             assert!(compared.is_subset(&found[name]), "{name} has no {compared:?}: {query:?}");
             known.extend(found[name].iter().cloned());
         }
-        assert!(groups.is_subset(&known), "{groups:?} are no labels: {query:?}");
+        assert!(groups.is_subset(&known), "{groups:?} are not exported labels: {query:?}");
         for label in template_labels(&query.template) {
-            assert!(known.contains(label), "{label} is no label: {query:?}");
+            assert!(known.contains(label), "{label} is not an exported label: {query:?}");
         }
     }
 }
@@ -228,7 +228,7 @@ fn full_store_shows_in_the_metrics() {
         || cluster.client.get(&cluster.url(0, "/metrics")).expect("the server responds").body;
     assert!(metrics().contains("\nquorate_alarm_nospace 0\n"));
     let put = serde_json::json!({"key": "aw==", "value": "eHh4".repeat(1000)});
-    wait_until("the alarm shows", || {
+    wait_until("the alarm appears in the metrics", || {
         crate::v3_users::v3_post(&cluster, 0, "", "kv/put", &put);
         metrics().contains("\nquorate_alarm_nospace 1\n")
     });

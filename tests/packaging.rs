@@ -50,7 +50,8 @@ fn reload_needs_no_other_package() {
     assert_eq!(member.wait().expect("the process exits").signal(), Some(Signal::HUP.as_raw()));
 }
 
-/// Tests and `cargo run` must see the daemon use memory as its users do.
+/// Cargo's `[env]` table applies to tests and `cargo run`. With mimalloc options there, they would
+/// measure a different memory use than the installed binary has.
 #[test]
 fn cargo_does_not_configure_the_allocator() {
     assert!(!read(&root().join(".cargo/config.toml")).contains("MIMALLOC_"));
@@ -262,7 +263,7 @@ fn enter_overlay_root() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn package_keeps_data_until_it_is_purged() {
     let test = "package_keeps_data_until_it_is_purged";
     if sandbox::run(Command::new("cargo").args(["deb", "--version"])).is_err() {

@@ -1,5 +1,5 @@
-//! Checks that the `quorate` binary has no planted bugs. Only a simulator package is built with
-//! them.
+//! Checks that the `quorate` binary has no planted bugs. Those are deliberate bugs that the
+//! simulator must find, and only a simulator package is built with them.
 
 use std::fs;
 
@@ -11,14 +11,17 @@ fn binary_contains_no_planted_bug() {
     let daemon = fs::read(env!("CARGO_BIN_EXE_quorate")).expect("the daemon was built");
     let daemon = String::from_utf8_lossy(&daemon);
     let has = |text: &str| daemon.contains(text);
-    assert!(has("already been bootstrapped"), "texts of the core are found in the binary");
+    assert!(has("already been bootstrapped"), "the search finds a known message in the binary");
     assert!(!has("the planted bugs are"));
     let bugs: Vec<&str> = BUGS_SOURCE
         .lines()
         .filter_map(|line| line.strip_prefix("    ")?.strip_suffix(','))
         .filter(|name| name.starts_with(char::is_uppercase) && !name.contains(' '))
         .collect();
-    assert!(bugs.len() >= 15 && bugs.contains(&"IgnorePrevIndex"), "{bugs:?} are in the list");
+    assert!(
+        bugs.len() >= 15 && bugs.contains(&"IgnorePrevIndex"),
+        "bugs.rs was not parsed: {bugs:?}"
+    );
     for bug in bugs {
         assert!(!has(bug), "the daemon was built with the planted bug {bug}");
     }

@@ -49,7 +49,7 @@ fn proxy_forwards_reads_writes_and_watches() {
 
     let mut watch =
         Client::new().watch(&proxy.url("/v2/keys/w?wait=true&stream=true")).expect("a watch");
-    assert_eq!(watch.head.status, 200, "its head comes before any event");
+    assert_eq!(watch.head.status, 200, "the headers arrive before any event");
     for value in ["1", "2"] {
         cluster.put(1, "/w", value);
         let event = watch.next_event().expect("an event");
@@ -75,7 +75,7 @@ fn readonly_proxy_refuses_writes_with_501() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn proxy_skips_failed_members_until_they_recover() {
     let mut cluster = Cluster::started(3);
     let mut proxy = start_proxy(&cluster);
@@ -119,12 +119,12 @@ fn proxy_without_endpoints_returns_503_and_retries() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn proxy_data_dir_overrides_the_bootstrap_flags() {
     let cluster = Cluster::started(1);
     let mut proxy = start_proxy(&cluster);
     let record = proxy.data_dir().join("quorate.proxy");
-    wait_until("the directory is a proxy's", || record.exists());
+    wait_until("the proxy has marked its data directory", || record.exists());
     proxy.kill();
     // The directory says where the cluster is, not the flags.
     let peer = "http://127.0.0.1:1";
@@ -146,8 +146,8 @@ fn proxy_data_dir_overrides_the_bootstrap_flags() {
     command.args(["-force-new-cluster", "-advertise-client-urls", &proxy.url("")]);
     let exit = run(command);
     exit.assert_refused(1, "-force-new-cluster needs the data of a member, but none was found");
-    let files: Vec<_> = fs::read_dir(proxy.data_dir()).expect("it exists").collect();
-    assert_eq!(files.len(), 2, "one lock and one role: {files:?}");
+    let files: Vec<_> = fs::read_dir(proxy.data_dir()).expect("the directory exists").collect();
+    assert_eq!(files.len(), 2, "only the lock file and quorate.proxy: {files:?}");
 }
 
 #[test]
@@ -214,19 +214,19 @@ fn extra_discovery_member_falls_back_to_proxy_permanently() {
         let command = discovery_command(&cluster, 1, &url);
         cluster.start_with(1, command);
         let path = format!("/v2/keys/a{start}");
-        wait_until("it forwards", || {
+        wait_until("the proxy forwards", || {
             assert!(cluster.process(1).is_running(), "the process exited");
             let put = cluster.client.put(&cluster.url(1, &path), "value=1");
             put.is_ok_and(|response| response.status == 201 || response.status == 200)
         });
         let fell_back =
             cluster.process(1).log().contains("discovery cluster full, falling back to proxy");
-        assert_eq!(fell_back, start == 0, "it falls back once");
+        assert_eq!(fell_back, start == 0, "only the first start logs the fallback");
         assert!(TcpStream::connect(cluster.peer_url(1).trim_start_matches("http://")).is_err());
         cluster.kill(1);
     }
-    let roles: Vec<_> = fs::read_dir(cluster.data_dir(1)).expect("it exists").collect();
-    assert_eq!(roles.len(), 2, "one lock and one role: {roles:?}");
+    let roles: Vec<_> = fs::read_dir(cluster.data_dir(1)).expect("the directory exists").collect();
+    assert_eq!(roles.len(), 2, "only the lock file and quorate.proxy: {roles:?}");
     assert_eq!(registrations(&service, &url).len(), 1);
 }
 
@@ -278,13 +278,13 @@ fn member_that_loses_the_registration_race_releases_its_peer_port() {
     let url = racing_discovery_service(format!("infra0={}", cluster.peer_url(0)));
     let command = discovery_command(&cluster, 1, &url);
     cluster.start_with(1, command);
-    wait_until("it falls back", || {
-        assert!(cluster.process(1).is_running(), "it ended: {}", cluster.process(1).log());
+    wait_until("the member falls back to proxy mode", || {
+        assert!(cluster.process(1).is_running(), "infra1 exited: {}", cluster.process(1).log());
         cluster.process(1).log().contains("discovery cluster full, falling back to proxy")
     });
     let port = cluster.peer_url(1);
     let port = port.trim_start_matches("http://");
-    wait_until("its peer port is free", || TcpListener::bind(port).is_ok());
+    wait_until("the peer port is free", || TcpListener::bind(port).is_ok());
     assert!(TcpStream::connect(cluster.url(1, "").trim_start_matches("http://")).is_ok());
 }
 
@@ -310,7 +310,7 @@ fn read_request(stream: &TcpStream) -> String {
 
 /// Starts a fake peer that only serves a member list, with `endpoints` as the client URLs.
 fn fake_member(peers: TcpListener, endpoints: &[String]) {
-    let peer = peers.local_addr().expect("it is bound");
+    let peer = peers.local_addr().expect("the listener is bound");
     let urls: Vec<String> = endpoints.iter().map(|url| format!("{url:?}")).collect();
     let body = format!(
         r#"[{{"id":1,"name":"a","peerURLs":["http://{peer}"],"clientURLs":[{}]}}]"#,
@@ -362,7 +362,8 @@ fn proxy_reports_members_that_advertise_its_own_url() {
 
 #[test]
 fn proxy_forwards_bodies_and_end_to_end_headers_unchanged() {
-    let ((peers, peer_url), (server, url)) = (listener(), listener());
+    let (peers, peer_url) = listener();
+    let (server, url) = listener();
     fake_member(peers, &[url]);
     let seen = thread::spawn(move || {
         let (mut stream, _) = server.accept().expect("a connection");
@@ -401,7 +402,9 @@ fn proxy_forwards_bodies_and_end_to_end_headers_unchanged() {
 
 #[test]
 fn proxy_retries_reads_but_never_a_sent_write() {
-    let ((peers, peer_url), (first, one), (second, two)) = (listener(), listener(), listener());
+    let (peers, peer_url) = listener();
+    let (first, one) = listener();
+    let (second, two) = listener();
     fake_member(peers, &[one, two]);
     // Each server reads requests, and closes the connection without a response.
     let counts = [first, second].map(|server| {
@@ -431,7 +434,8 @@ fn proxy_retries_reads_but_never_a_sent_write() {
 
 #[test]
 fn proxy_does_not_complete_a_truncated_response() {
-    let ((peers, peer_url), (server, url)) = (listener(), listener());
+    let (peers, peer_url) = listener();
+    let (server, url) = listener();
     fake_member(peers, &[url]);
     let (abort, aborted) = mpsc::channel::<()>();
     thread::spawn(move || {
@@ -458,7 +462,7 @@ fn proxy_does_not_complete_a_truncated_response() {
     let mut rest = Vec::new();
     let _ = stream.read_to_end(&mut rest);
     let rest = String::from_utf8_lossy(&rest);
-    assert!(!rest.ends_with("0\r\n\r\n"), "the proxy ended it: {rest:?}");
+    assert!(!rest.ends_with("0\r\n\r\n"), "the proxy completed the truncated response: {rest:?}");
 }
 
 #[test]

@@ -201,7 +201,7 @@ fn poll(soak: &Soak) {
                     "the watch was aborted without an outage"
                 );
             }
-            // The member no longer has events that old, so the current value counts.
+            // The member no longer has events that old, so read the current value again.
             (400, Some(error)) => {
                 assert_eq!(error["errorCode"], 401, "{error}");
                 since = None;

@@ -1,4 +1,5 @@
-//! Tests that a replay reproduces what recorded members did, and that recordings hold no secrets.
+//! Tests that `quorate replay` reproduces what members did from their recorded inputs (`-record`),
+//! and that recordings hold no secrets.
 //!
 //! `QUORATE_RECORDINGS` sets how many clusters are recorded, and `QUORATE_REPLAY` names another
 //! binary for the replays.
@@ -157,7 +158,7 @@ fn recording_contains_no_secrets() {
         let mut cluster = Cluster::new(1).with_flags(&[values, "-bcrypt-cost", "4"]);
         start(&mut cluster, 0, &[0], "new");
         cluster.await_ready();
-        wait_until("it serves the v3 API", || {
+        wait_until("the member serves the v3 API", || {
             let url = cluster.url(0, "/v3/kv/put");
             cluster.client.post_json(&url, r#"{"key":"eA=="}"#).is_ok_and(|put| put.status == 200)
         });
@@ -174,7 +175,7 @@ fn recording_contains_no_secrets() {
         let key = "Y29uZmlkZW50aWFsLXByb2plY3Q="; // NAME
         let value = "YS12YWx1ZS10aGF0LW5vYm9keS1lbHNlLW1heS1zZWU="; // VALUE
         post(&cluster, &token, "kv/put", &json!({"key": key, "value": value}));
-        // The state of the member at the next start has the same secrets.
+        // Restart, because a new recording begins with the member's state, which has the secrets.
         cluster.terminate(0);
         start(&mut cluster, 0, &[0], "new");
         cluster.await_ready();
@@ -201,7 +202,7 @@ fn hashes(dir: &Path) -> Vec<String> {
     let mut found = Vec::new();
     for (_, bytes) in dir_contents(dir) {
         let text = String::from_utf8_lossy(&bytes).into_owned();
-        // The log has those of the v3 API in Base64.
+        // The WAL has the password hashes of the v3 API in Base64.
         for prefix in ["$2a$", "JDJhJ"] {
             let hashes = text.match_indices(prefix);
             let hashes = hashes.filter_map(|(at, _)| text.get(at + 12..at + 60));
@@ -216,7 +217,9 @@ fn sigusr1_starts_and_stops_a_recording() {
     let mut cluster = Cluster::started(1);
     let recorded = cluster.data_dir(0).join("quorate/recording");
     cluster.process(0).signal(Signal::USR1);
-    wait_until("it records", || cluster.process(0).log().contains("recording this member in"));
+    wait_until("the recording starts", || {
+        cluster.process(0).log().contains("recording this member in")
+    });
     cluster.put(0, "/seen", "1");
     cluster.process(0).signal(Signal::USR1);
     wait_until("the recording stops", || cluster.process(0).log().contains("has ended"));

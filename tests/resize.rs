@@ -35,7 +35,7 @@ fn learners(cluster: &Cluster, via: usize) -> Option<usize> {
 fn grow(cluster: &mut Cluster, members: &mut Vec<usize>) {
     let new = (0..MAX_MEMBERS).find(|member| !members.contains(member)).expect("there is room");
     let body = format!("{{\"peerURLs\":[\"{}\"]}}", cluster.peer_url(new));
-    wait_for("it is added", || {
+    wait_for("the member is added", || {
         let via = members[0];
         let response = cluster.client.post_json(&cluster.url(via, "/v2/members"), &body).ok()?;
         matches!(response.status, 201 | 409).then_some(())
@@ -72,8 +72,8 @@ fn pick(cluster: &Cluster, members: &[usize], role: Role) -> usize {
 fn shrink(cluster: &mut Cluster, members: &mut Vec<usize>, role: Role) {
     let old = pick(cluster, members, role);
     members.retain(|member| *member != old);
-    let id = wait_for("it is listed", || member_id(cluster, members[0], old));
-    wait_for("it is removed", || {
+    let id = wait_for("the member is listed", || member_id(cluster, members[0], old));
+    wait_for("the member is removed", || {
         let url = cluster.url(members[0], &format!("/v2/members/{id}"));
         let response = cluster.client.delete(&url).ok()?;
         matches!(response.status, 204 | 410).then_some(())

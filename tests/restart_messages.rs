@@ -43,7 +43,7 @@ fn member_sends_ready_watchdog_reload_and_stop_notifications() {
 
 /// `systemctl start` returns once the member is ready. Only then are the others started.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_notifies_ready_before_its_peers_start() {
     let mut cluster = Cluster::new(3);
     let managers: Vec<MockSystemd> = (0..3)
@@ -114,7 +114,7 @@ fn restart_does_not_log_replayed_events() {
     await_log(&mut cluster, 0, "ready to serve client requests");
     let log = cluster.process(0).log();
     assert!(log.contains("restarting member infra0 ("), "{log}");
-    assert_eq!(log.matches(" has started").count(), 1, "its own start: {log}");
+    assert_eq!(log.matches(" has started").count(), 1, "only this start is logged: {log}");
     for old in ["the cluster version is", "all members are Quorate"] {
         assert!(!log.contains(old), "{log}");
     }
@@ -153,7 +153,7 @@ fn moved_member_logs_the_command_that_updates_its_peer_url() {
     assert!(!cluster.process(0).log().contains("other members connect to"));
 }
 
-/// A package started each machine once, before there was a configuration.
+/// A package installation started the member on each machine once, before it was configured.
 #[test]
 fn single_member_cluster_warns_about_other_listed_members() {
     let mut cluster = Cluster::new(3);

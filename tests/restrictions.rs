@@ -47,7 +47,8 @@ fn with_certificates() -> (Cluster, Client) {
     (cluster, Client::with_tls(&ca, None))
 }
 
-fn openings(cluster: &Cluster) -> String {
+/// The settings that admit more clients than the operator may expect, as the member lists them.
+fn open_access_warnings(cluster: &Cluster) -> String {
     let variables =
         cluster.client.get(&cluster.url(0, "/debug/vars")).expect("the server responds");
     variables.json()["quorate.openings"].to_string()
@@ -62,18 +63,19 @@ fn trusted_ca_requires_client_certificates_unless_the_data_dir_is_older() {
 
     start_with_ca(&mut cluster, &[]);
     assert_eq!(can_connect(), [true; 2], "as in etcd 2.3");
-    assert!(openings(&cluster).contains("set -peer-client-cert-auth"));
+    assert!(open_access_warnings(&cluster).contains("set -peer-client-cert-auth"));
     cluster.kill(0);
     start_with_ca(&mut cluster, &ETCD_3_FLAGS);
     assert_eq!(can_connect(), [false; 2]);
-    assert_eq!(openings(&cluster), "null");
+    assert_eq!(open_access_warnings(&cluster), "null");
 
     cluster.kill(0);
-    fs::remove_file(cluster.data_dir(0).join("quorate/strict-defaults")).expect("it was written");
+    // Without this marker file, the directory looks as if an earlier release had created it.
+    fs::remove_file(cluster.data_dir(0).join("quorate/strict-defaults")).expect("the file exists");
     for _ in 0..2 {
         start_with_ca(&mut cluster, &ETCD_3_FLAGS);
         assert_eq!(can_connect(), [true; 2], "an upgrade locks no client out");
-        assert!(openings(&cluster).contains("set -client-cert-auth"));
+        assert!(open_access_warnings(&cluster).contains("set -client-cert-auth"));
         cluster.kill(0);
     }
 }
@@ -141,7 +143,7 @@ fn v3_auth_closes_the_v2_keys_until_root_uses_them() {
 fn anonymous_v2_clients_leave_quota_for_v3() {
     let cluster = started(&["-enable-v2", "-quota-backend-bytes=1000000"]);
     enable_auth(&cluster);
-    assert_eq!(openings(&cluster), "null", "the operator has asked for it");
+    assert_eq!(open_access_warnings(&cluster), "null", "no warning with an explicit -enable-v2");
     let mut written = 0;
     for len in [50_000, 1000, 10] {
         let form = format!("value={}", "x".repeat(len));

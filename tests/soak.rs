@@ -1,9 +1,9 @@
 //! Soak test that kills members repeatedly while clients write, and checks that no write is lost.
 //!
 //! `QUORATE_SOAK_KILLS` sets the number of single kills. All members are killed at once a tenth as
-//! often. `QUORATE_SOAK_SEED` reproduces a run. `QUORATE_SOAK_ETCD` of the five members
-//! run real etcd, 2.3 with `QUORATE_SOAK_OLD=1`. With `QUORATE_SOAK_SECONDS`, the kills continue for
-//! that long.
+//! often. `QUORATE_SOAK_SEED` reproduces a run. `QUORATE_SOAK_ETCD` sets how many of the five
+//! members run real etcd: 3.4, or 2.3 with `QUORATE_SOAK_OLD=1`. With `QUORATE_SOAK_SECONDS`, the
+//! kills continue for that long.
 
 mod support;
 

@@ -45,8 +45,9 @@ fn fill(cluster: &Cluster, member: usize, keys: usize) {
     }
 }
 
-/// Waits until `observer` has recorded the second start of `member`. In the peers file, the number
-/// of the last start follows the ID and the incarnation.
+/// Waits until `observer` has recorded the second start of `member`. A record in the peers file has
+/// the member's ID, its incarnation (the random ID of its data directory), and the number of its
+/// last start.
 fn await_second_start(cluster: &Cluster, observer: usize, member: usize) {
     let response = cluster
         .client
@@ -75,7 +76,7 @@ fn cluster_with_stale_copy() -> (Cluster, PathBuf) {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_recovers_from_a_stale_copy_of_an_earlier_boot() {
     let (mut cluster, saved) = cluster_with_stale_copy();
     fill(&cluster, 0, 10);
@@ -120,7 +121,7 @@ fn member_recovers_from_a_stale_copy_of_the_same_boot() {
 /// In etcd, two members that lack a write form a quorum and overwrite it, although it was
 /// acknowledged.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn stale_copy_and_lagging_member_do_not_form_a_quorum() {
     let (mut cluster, saved) = cluster_with_stale_copy();
     await_second_start(&cluster, 1, 2);
@@ -140,7 +141,7 @@ fn stale_copy_and_lagging_member_do_not_form_a_quorum() {
     cluster.start(0);
     wait_until("the member's data is restored", || cluster.process(2).log().contains(RECOVERED));
     cluster.await_ready();
-    let stored = wait_for("it is there", || {
+    let stored = wait_for("the acknowledged write is readable", || {
         Some(cluster.get_quorum(2, "/acknowledged")).filter(|response| response.status == 200)
     });
     assert_eq!(stored.at("/node/value"), "yes");
@@ -152,37 +153,37 @@ fn stale_copy_and_lagging_member_do_not_form_a_quorum() {
 /// Here the peers detect the loss, and the member is excluded from quorums until its data is
 /// restored.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
     const WRITES: usize = 20;
     for batches in [1, WRITES / 2] {
         let mut cluster = Cluster::started(3);
         let leader = cluster.leader();
-        let short = (leader + 1) % 3;
+        let truncated = (leader + 1) % 3;
         let down = (leader + 2) % 3;
         fill(&cluster, leader, 3);
-        let log = last_segment(&cluster.data_dir(short));
+        let log = last_segment(&cluster.data_dir(truncated));
         // Each write needs the member whose log will be cut.
         cluster.kill(down);
         let start = written_len(&log);
         for number in 0..WRITES {
             cluster.put(leader, &format!("/acknowledged{number}"), "yes");
         }
-        cluster.kill(short);
+        cluster.kill(truncated);
         let end = written_len(&log);
-        // In the middle of a batch: all have about the same length.
+        // Cut in the middle of the `batches`-th batch from the end. All have about the same length.
         truncate(&log, end - (end - start) * (2 * batches - 1) / (2 * WRITES));
-        cluster.start(short);
+        cluster.start(truncated);
         wait_until("the member detects its data loss", || {
-            cluster.process(short).log().contains(DATA_LOST)
+            cluster.process(truncated).log().contains(DATA_LOST)
         });
         let other = cluster.client.put(&cluster.url(leader, "/v2/keys/other"), "value=x");
         assert!(other.is_ok_and(|response| response.status >= 500), "there is no quorum");
-        assert!(!cluster.process(short).log().contains(RECOVERED));
+        assert!(!cluster.process(truncated).log().contains(RECOVERED));
 
         cluster.start(down);
         wait_until("the member's data is restored", || {
-            cluster.process(short).log().contains(RECOVERED)
+            cluster.process(truncated).log().contains(RECOVERED)
         });
         cluster.await_ready();
         for member in 0..3 {
@@ -194,14 +195,14 @@ fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
         }
         // The member counts towards the quorum again.
         cluster.kill(down);
-        cluster.put(short, "/after", "it");
+        cluster.put(truncated, "/after", "it");
     }
 }
 
 /// No crash corrupts the middle of a WAL, so the start is refused with the offset and a remedy. The
 /// other members keep serving, and the remedy works.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn member_with_a_corrupt_wal_is_refused_and_replaced() {
     let mut cluster = Cluster::started(3);
     fill(&cluster, 2, 20);

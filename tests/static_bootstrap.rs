@@ -1,4 +1,4 @@
-//! Tests the guide's *Static* section with real processes.
+//! Tests the *Static* section of etcd's Clustering Guide with real processes.
 
 use std::process::Command;
 use std::thread::sleep;
@@ -13,7 +13,7 @@ use crate::support::{QUORATE, sandbox};
 use serde_json::Value;
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn three_members_form_in_any_order() {
     for (order, delay) in [([0, 1, 2], 0), ([2, 0, 1], 700), ([1, 2, 0], 1500)] {
         form_in_order(&order, Duration::from_millis(delay));
@@ -21,7 +21,7 @@ fn three_members_form_in_any_order() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn five_members_form_in_any_order() {
     for (order, delay) in [([4, 2, 0, 3, 1], 0), ([1, 3, 0, 4, 2], 500)] {
         form_in_order(&order, Duration::from_millis(delay));
@@ -54,7 +54,7 @@ fn cluster_does_not_form_until_all_members_start() {
             .find(|line| line.contains("waiting to form") && line.contains("infra2"))
             .map(str::to_owned)
     });
-    assert!(!warning.contains("infra0 ("), "it does not wait for itself: {warning}");
+    assert!(!warning.contains("infra0 ("), "infra0 does not wait for itself: {warning}");
     for member in [0, 1] {
         assert!(!cluster.process(member).log().contains("became the leader"));
         assert!(!cluster.data_dir(member).join("quorate/wal").exists(), "no log without a cluster");
@@ -123,8 +123,8 @@ fn cluster_id(cluster: &Cluster, member: usize) -> String {
     response.header("X-Etcd-Cluster-ID").expect("the response has a cluster ID").to_owned()
 }
 
-/// The addresses and the token that replace those in the guide's commands. The IDs for them were
-/// recorded.
+/// The addresses and the token that replace those in the guide's commands. The cluster and member
+/// IDs that etcd derives from them were recorded.
 struct GuideSetup {
     token: &'static str,
     /// The peer and client URL of each member.
@@ -132,7 +132,7 @@ struct GuideSetup {
 }
 
 impl GuideSetup {
-    fn list(&self) -> String {
+    fn initial_cluster(&self) -> String {
         let pair = |(number, (peer, _)): (usize, &(&str, &str))| format!("infra{number}={peer}");
         self.members.iter().enumerate().map(pair).collect::<Vec<_>>().join(",")
     }
@@ -146,7 +146,7 @@ impl GuideSetup {
             None => client.to_owned(),
         };
         let name = format!("infra{number}");
-        let list = self.list();
+        let list = self.initial_cluster();
         [
             ["-name", &name],
             ["-initial-advertise-peer-urls", peer],
@@ -177,7 +177,7 @@ fn run_guide(guide: &GuideSetup, local: Option<&str>, program: impl Fn(usize) ->
             Process::start(command, &dir.path().join(format!("{number}.log")))
         })
         .collect();
-    let expected = recorded(&guide.list(), guide.token);
+    let expected = recorded(&guide.initial_cluster(), guide.token);
     let client = Client::new();
     for (_, url) in &guide.members {
         assert_identity(&client, url, &expected);
@@ -261,7 +261,7 @@ fn guide_static_commands_form_a_cluster_at_the_guide_addresses() {
             ("http://10.0.1.12:2380", "http://10.0.1.12:2379"),
         ],
     };
-    assert_eq!(recorded(&guide.list(), guide.token).cluster, "acccc8912db0cd57");
+    assert_eq!(recorded(&guide.initial_cluster(), guide.token).cluster, "acccc8912db0cd57");
     let name = "guide_static_commands_form_a_cluster_at_the_guide_addresses";
     if !sandbox::enter(module_path!(), name, &["--net", "--mount"], &["ip", "nsenter", "mount"]) {
         return;

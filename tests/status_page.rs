@@ -57,7 +57,7 @@ fn status_page_escapes_names_and_reports_quorum_loss() {
 
     cluster.kill(1);
     cluster.kill(2);
-    wait_until("the page names those that are missing", || {
+    wait_until("the page names the missing members", || {
         let page = browser.open(&cluster.url(0, "/"));
         let causes =
             page.matches("Connection refused").count() + page.matches("connection refused").count();
@@ -79,6 +79,7 @@ fn status_page_reaches_members_that_require_client_certificates() {
             .get(&cluster.url(0, "/quorate/status"))
             .expect("the server responds")
             .ok();
+        // `well` is the report's field for "healthy".
         report.at("/report/well") == true
     });
     assert!(get_html(&cluster, 0, "/", None).ok().body.contains("<!DOCTYPE html>"));
@@ -106,7 +107,7 @@ fn status_page_can_be_disabled_and_requires_root_with_v3_auth() {
             ("auth/user/grant", json!({"user": "root", "role": "root"})),
             ("auth/enable", json!({})),
         ] {
-            wait_until("the v3 API is there", || {
+            wait_until("the member serves the v3 API", || {
                 v3_post(&cluster, 0, "", path, &body).status == 200
             });
         }

@@ -54,14 +54,14 @@ fn assert_starts_with(cluster: &mut Cluster, wal_dir: Option<&Path>, value: &str
 
 fn move_log(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory is created");
-    for entry in fs::read_dir(from).expect("it exists") {
+    for entry in fs::read_dir(from).expect("the directory exists") {
         let entry = entry.expect("an entry");
         fs::rename(entry.path(), to.join(entry.file_name())).expect("a file is moved");
     }
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn wal_dir_can_be_separate_and_moved() {
     let mut cluster = Cluster::new(2).with_initial(&[0]);
     let separate = cluster.dir().join("log");
@@ -84,9 +84,9 @@ fn wal_dir_can_be_separate_and_moved() {
 
     // The disk of the log is not mounted.
     let aside = cluster.dir().join("aside");
-    fs::rename(&separate, &aside).expect("it is moved");
+    fs::rename(&separate, &aside).expect("the WAL is moved");
     start_refused(&mut cluster, 0, Some(&separate), "the log of this member is missing");
-    fs::rename(&aside, &separate).expect("it is moved back");
+    fs::rename(&aside, &separate).expect("the WAL is moved back");
 
     move_log(&separate, &default);
     assert_starts_with(&mut cluster, None, "yes");
@@ -120,7 +120,7 @@ fn max_snapshots_zero_retains_all_snapshots() {
     cluster.terminate(0);
     cluster.start(0);
     cluster.await_ready();
-    assert!(snapshots() >= before, "a start removes none");
+    assert!(snapshots() >= before, "a restart removes no snapshot");
 }
 
 fn run(args: &[&str], paths: &[(&str, &Path)]) -> Output {
@@ -182,7 +182,7 @@ fn import_reads_and_writes_separate_wal_dirs() {
 
 /// The data directory must remain a symbolic link, or a volume with `lost+found`.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn import_and_restore_accept_a_symlinked_or_mounted_data_dir() {
     let name = "import_and_restore_accept_a_symlinked_or_mounted_data_dir";
     if !sandbox::enter(module_path!(), name, &["--mount"], &["mount"]) {
@@ -256,11 +256,11 @@ fn full_v2_store_refuses_growth_and_recovers_after_deletes() {
     let refused = write(&cluster, "/more", 100_000);
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("no space, the store has reached"), "{refused:?}");
-    wait_until("the log reports it", || {
+    wait_until("the full store is logged", || {
         cluster.process(0).log().contains("and the limit is 1000000")
     });
     assert_eq!(cluster.get_quorum(0, "/0").status, 200);
-    assert_eq!(write(&cluster, "/0", 100_000).status, 200, "it is no larger than before");
+    assert_eq!(write(&cluster, "/0", 100_000).status, 200, "a same-size overwrite is accepted");
 
     // Entries in the log are applied, even if they exceed the current limit.
     cluster.kill(0);
@@ -272,7 +272,7 @@ fn full_v2_store_refuses_growth_and_recovers_after_deletes() {
         assert_eq!(cluster.client.delete(&url).expect("the server responds").status, 200);
     }
     assert_eq!(write(&cluster, "/more", 100_000).status, 201);
-    wait_until("the log reports it", || cluster.process(0).log().contains("has room again"));
+    wait_until("the recovery is logged", || cluster.process(0).log().contains("has room again"));
 }
 
 /// This happens if a terminal is closed, the disk for the log output is full, or the journal is
@@ -280,14 +280,14 @@ fn full_v2_store_refuses_growth_and_recovers_after_deletes() {
 #[test]
 fn member_keeps_running_when_log_output_fails() {
     let mut cluster = Cluster::new(1);
-    let full = || File::options().write(true).open("/dev/full").expect("Linux has it");
+    let full = || File::options().write(true).open("/dev/full").expect("/dev/full exists");
     let mut process = {
         let mut command = cluster.command(0);
         command.args(["-initial-cluster", &cluster.initial_cluster(), "-debug"]);
         command.stdin(Stdio::null()).stdout(full()).stderr(full());
         command.spawn().expect("the command runs")
     };
-    wait_until("it serves", || {
+    wait_until("the member accepts a write", || {
         assert!(
             process.try_wait().expect("the process can be polled").is_none(),
             "the process exited"
@@ -295,15 +295,15 @@ fn member_keeps_running_when_log_output_fails() {
         let url = cluster.url(0, "/v2/keys/a");
         cluster.client.put(&url, "value=1").is_ok_and(|response| response.status < 300)
     });
-    process.kill().expect("it can be killed");
-    process.wait().expect("it can be waited for");
+    process.kill().expect("the member is killed");
+    process.wait().expect("the member exits");
 
     // The reader of the output goes away.
     let mut command = cluster.command(0);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().expect("the command runs");
     drop((process.stdout.take(), process.stderr.take()));
-    wait_until("it serves", || {
+    wait_until("the member accepts a write", || {
         assert!(
             process.try_wait().expect("the process can be polled").is_none(),
             "the process exited"
@@ -311,8 +311,8 @@ fn member_keeps_running_when_log_output_fails() {
         let url = cluster.url(0, "/v2/keys/a");
         cluster.client.put(&url, "value=1").is_ok_and(|response| response.status < 300)
     });
-    process.kill().expect("it can be killed");
-    process.wait().expect("it can be waited for");
+    process.kill().expect("the member is killed");
+    process.wait().expect("the member exits");
 
     let version_status = |out: Stdio| {
         let mut command = Command::new(QUORATE);
@@ -350,7 +350,7 @@ fn signals_do_not_fail_wal_preallocation() {
         let response = cluster.client.put(&url, &form(1 << 20)).expect("the server responds");
         assert!(response.status < 300, "{response:?}");
     }
-    signals.kill().expect("it can be killed");
-    signals.wait().expect("it can be waited for");
+    signals.kill().expect("the shell is killed");
+    signals.wait().expect("the shell exits");
     assert!(count_segments(&dir.path().join("quorate/wal")) > 1, "space was reserved meanwhile");
 }

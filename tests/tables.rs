@@ -82,11 +82,11 @@ fn assert_covered(page: &str, columns: &[&str], rows: &str) {
     let head =
         format!("| {} | covered by |\n|{}", columns.join(" | "), "---|".repeat(columns.len() + 1));
     let mut text = String::new();
-    for (row, by) in parse_coverage(rows) {
-        assert_tests_exist(row, by, &tests);
-        let _ = match by {
+    for (row, covered_by) in parse_coverage(rows) {
+        assert_tests_exist(row, covered_by, &tests);
+        let _ = match covered_by {
             "heading" => writeln!(text, "\n## {row}\n\n{head}"),
-            by => writeln!(text, "| {row} | `{}` |", by.replace(", ", "`, `")),
+            covered_by => writeln!(text, "| {row} | `{}` |", covered_by.replace(", ", "`, `")),
         };
     }
     assert_generated(&format!("generated/{page}.md"), page, text.trim());

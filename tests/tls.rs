@@ -74,7 +74,7 @@ impl TlsCluster {
 
     fn await_log(&mut self, member: usize, message: &str) {
         let process = self.cluster.process(member);
-        wait_until(&format!("member {member} says {message:?}"), || {
+        wait_until(&format!("member {member} logs {message:?}"), || {
             assert!(process.is_running(), "member {member} exited");
             process.log().contains(message)
         });
@@ -131,7 +131,7 @@ fn client_certificate_authenticates_its_common_name() {
         401,
         "wrong credentials override the certificate"
     );
-    assert_eq!(send("GET", "/v2/auth/users", None, ""), 401, "it is not root");
+    assert_eq!(send("GET", "/v2/auth/users", None, ""), 401, "the user infra is not root");
     assert_eq!(send("PUT", "/v2/keys/other", Some(root), ""), 201);
 }
 
@@ -273,7 +273,7 @@ fn certificates_are_replaced_under_load_without_a_failed_request() {
     });
 }
 
-/// The flag is one of etcd 3.4, and may be set in the environment.
+/// `-client-crl-file` is a flag of etcd 3.4, and may be set in the environment.
 #[test]
 fn client_is_refused_once_the_crl_lists_its_certificate() {
     let mut tls = TlsCluster::new(1);
@@ -290,7 +290,7 @@ fn client_is_refused_once_the_crl_lists_its_certificate() {
 
     replace_file(&crl, &tls.ca.crl(&[&cert]));
     // The first failure may be the existing connection, which is cut. The next one is refused.
-    wait_until("the list is read again, and the client is refused", || {
+    wait_until("the CRL is reloaded, and the client is refused", || {
         let process = tls.cluster.process(0);
         client.get(&version).is_err()
             && process.log().contains("its certificate was refused here: it was revoked")
@@ -351,7 +351,7 @@ fn incomplete_tls_flags_are_refused_before_creating_files() {
         command.args(["-advertise-client-urls", "https://127.0.0.1:2379"]).args(flags);
         let exit = run(command);
         exit.assert_refused(1, text);
-        assert!(is_absent(&data), "something was made for {flags:?}");
+        assert!(is_absent(&data), "the data directory was created for {flags:?}");
     };
     refused(
         &[],
@@ -376,7 +376,7 @@ fn incomplete_tls_flags_are_refused_before_creating_files() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn follower_fetches_a_large_v2_store_with_its_certificate() {
     let mut tls = TlsCluster::new(SIZE);
     tls.start_all();

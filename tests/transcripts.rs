@@ -1,5 +1,6 @@
-//! Replays the command lines that were recorded with etcd. Each has the same outcome here, differs
-//! for a reason in `docs/generated/start-ups.md`, or awaits a feature.
+//! Replays the command lines that were recorded with etcd. Each has the same outcome with Quorate,
+//! differs for a reason in `docs/generated/start-ups.md`, or awaits a feature. "The guide" is
+//! etcd's Clustering Guide.
 
 use std::fmt::Write as _;
 use std::process::Command;
@@ -22,14 +23,14 @@ enum Coverage {
     /// It is run, with another outcome.
     Differs { ours: StartOutcome, reason: &'static str },
     /// It needs more than a command line, so another test covers it.
-    Elsewhere { test: &'static str, differs: Option<&'static str> },
+    OtherTest { test: &'static str, differs: Option<&'static str> },
     /// It waits for a feature.
-    Open(&'static str),
+    AwaitsFeature(&'static str),
 }
 
 /// Scenarios that only make sense after others: the title, the test, and the reason if Quorate
 /// differs.
-const ELSEWHERE: &[(&str, &str, Option<&str>)] = &[
+const COVERED_BY_OTHER_TESTS: &[(&str, &str, Option<&str>)] = &[
     (
         "guide: static three members (infra0 log)",
         "guide_static_commands_form_a_cluster_on_loopback",
@@ -130,11 +131,11 @@ const ELSEWHERE: &[(&str, &str, Option<&str>)] = &[
     ),
 ];
 
-/// The series that was recorded with its own name server.
+/// The suite of scenarios that was recorded with its own name server.
 const DNS_SUITE: &str = "d_dns";
 
 /// Scenarios of missing features.
-const OPEN: &[(&str, &[&str])] = &[];
+const AWAITING_FEATURES: &[(&str, &[&str])] = &[];
 
 /// Which outcomes a reason explains.
 type ReasonPredicate = fn(&BootstrapScenario, &StartOutcome) -> bool;
@@ -217,7 +218,7 @@ fn exits_with(outcome: &StartOutcome, message: &str) -> bool {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn every_recorded_command_line_is_classified() {
     let addresses = [
         "127.0.1.10:21380",
@@ -247,7 +248,7 @@ fn every_recorded_command_line_is_classified() {
     let kinds: Vec<Coverage> = scenarios.iter().map(|scenario| classify(scenario, &dns)).collect();
     let tests = defined_tests();
     for kind in &kinds {
-        if let Coverage::Elsewhere { test, .. } = kind {
+        if let Coverage::OtherTest { test, .. } = kind {
             assert!(tests.contains(*test), "there is no test {test}");
         }
     }
@@ -256,8 +257,8 @@ fn every_recorded_command_line_is_classified() {
             |kind: &Coverage| matches!(kind, Coverage::Differs { reason: r, .. } if r == reason);
         assert!(kinds.iter().any(used), "nothing differs because {reason}");
     }
-    let titles = ELSEWHERE.iter().chain(DISCOVERY).map(|(title, ..)| title);
-    for title in titles.chain(OPEN.iter().flat_map(|(_, titles)| titles.iter())) {
+    let titles = COVERED_BY_OTHER_TESTS.iter().chain(DISCOVERY).map(|(title, ..)| title);
+    for title in titles.chain(AWAITING_FEATURES.iter().flat_map(|(_, titles)| titles.iter())) {
         assert!(scenarios.iter().any(|s| s.title == *title), "nothing was recorded as {title}");
     }
     let all: Vec<_> = scenarios.iter().zip(&kinds).collect();
@@ -266,12 +267,13 @@ fn every_recorded_command_line_is_classified() {
 
 fn classify(scenario: &BootstrapScenario, dns: &MockDnsServer) -> Coverage {
     let title = scenario.title.as_str();
-    let mut elsewhere = ELSEWHERE.iter().chain(DISCOVERY);
+    let mut elsewhere = COVERED_BY_OTHER_TESTS.iter().chain(DISCOVERY);
     if let Some((_, test, differs)) = elsewhere.find(|(known, ..)| *known == title) {
-        return Coverage::Elsewhere { test, differs: *differs };
+        return Coverage::OtherTest { test, differs: *differs };
     }
-    if let Some((feature, _)) = OPEN.iter().find(|(_, titles)| titles.contains(&title)) {
-        return Coverage::Open(feature);
+    if let Some((feature, _)) = AWAITING_FEATURES.iter().find(|(_, titles)| titles.contains(&title))
+    {
+        return Coverage::AwaitsFeature(feature);
     }
     let ours = start(scenario, dns);
     if ours.matches(&scenario.etcd) {
@@ -310,7 +312,7 @@ fn start(scenario: &BootstrapScenario, dns: &MockDnsServer) -> StartOutcome {
     })
 }
 
-/// The zones with which the series about DNS was recorded.
+/// The zones with which the DNS suite was recorded.
 fn recorded_zones() -> MockDnsServer {
     let server = MockDnsServer::start();
     let zone = |domain: &str, service: &str, hosts: &[&str], port: u16| {
@@ -345,8 +347,8 @@ fn recorded_zones() -> MockDnsServer {
 fn render(all: &[(&BootstrapScenario, &Coverage)]) -> String {
     let count = |filter: fn(&Coverage) -> bool| all.iter().filter(|(_, kind)| filter(kind)).count();
     let equal =
-        count(|kind| matches!(kind, Coverage::Equal | Coverage::Elsewhere { differs: None, .. }));
-    let open = count(|kind| matches!(kind, Coverage::Open(_)));
+        count(|kind| matches!(kind, Coverage::Equal | Coverage::OtherTest { differs: None, .. }));
+    let open = count(|kind| matches!(kind, Coverage::AwaitsFeature(_)));
     let mut text = format!(
         "Of {} recorded command lines {equal} do the same, {} differ, and {open} wait for a \
          feature.\n\n| recorded | etcd 2.3.8 | Quorate | why |\n|---|---|---|---|\n",
@@ -356,7 +358,7 @@ fn render(all: &[(&BootstrapScenario, &Coverage)]) -> String {
     for (scenario, kind) in all {
         let (ours, why) = match kind {
             Coverage::Differs { ours, reason } => (ours.to_string(), *reason),
-            Coverage::Elsewhere { test, differs: Some(why) } => (format!("see `{test}`"), *why),
+            Coverage::OtherTest { test, differs: Some(why) } => (format!("see `{test}`"), *why),
             _ => continue,
         };
         let cells = [&scenario.title, &scenario.etcd.to_string(), &ours, why].map(cell);
@@ -365,7 +367,7 @@ fn render(all: &[(&BootstrapScenario, &Coverage)]) -> String {
     text.push_str("\n| waits for | recorded |\n|---|---|\n");
     let mut features: Vec<&str> = Vec::new();
     for (_, kind) in all {
-        if let Coverage::Open(feature) = kind
+        if let Coverage::AwaitsFeature(feature) = kind
             && !features.contains(feature)
         {
             features.push(feature);
@@ -374,7 +376,7 @@ fn render(all: &[(&BootstrapScenario, &Coverage)]) -> String {
     for feature in features {
         let titles: Vec<String> = all
             .iter()
-            .filter(|(_, kind)| matches!(kind, Coverage::Open(other) if *other == feature))
+            .filter(|(_, kind)| matches!(kind, Coverage::AwaitsFeature(other) if *other == feature))
             .map(|(scenario, _)| cell(&scenario.title))
             .collect();
         let _ = writeln!(text, "| {feature} ({}) | {} |", titles.len(), titles.join("; "));

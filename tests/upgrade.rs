@@ -86,7 +86,7 @@ fn rolling_upgrade_from_an_earlier_release_loses_no_writes() {
         if member < 2 {
             assert!(
                 earlier_has_v3 || !accepts_v3(&cluster, member),
-                "an earlier release cannot apply that"
+                "v3 writes are refused while a member runs a release without v3"
             );
             replace(&mut cluster, member, &earlier);
             replace(&mut cluster, member, current);

@@ -116,7 +116,7 @@ fn await_version(cluster: &mut Cluster) {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn etcdctl_v2_output_matches_etcd() {
     let Some(server) = etcd::server_or_skip("etcdctl") else { return };
     let Some(program) = etcd::client_or_skip("etcdctl") else { return };
@@ -140,7 +140,7 @@ fn etcdctl_exec_watch_runs_a_command_for_each_event() {
     let cluster = Cluster::started(3);
     let first = cluster.put(0, "/watched/a", "1").index();
     cluster.put(1, "/watched/b", "2");
-    wait_until("member 0 has both", || cluster.get_local(0, "/watched/b").status == 200);
+    wait_until("member 0 has both keys", || cluster.get_local(0, "/watched/b").status == 200);
     let mut command = etcdctl(&program, &cluster);
     let script = "echo $ETCD_WATCH_ACTION $ETCD_WATCH_KEY $ETCD_WATCH_VALUE";
     command.args(["exec-watch", "--recursive", "--after-index", &(first - 1).to_string()]);

@@ -19,7 +19,7 @@ const COUNT_VAR: &str = "QUORATE_DIFFERENTIAL";
 const DEFAULT_COUNT: u32 = 1500;
 /// The most requests of one sequence.
 const MAX_SEQUENCE_LEN: usize = 30;
-/// A watch counts as silent if both servers send nothing for so long.
+/// A watch counts as silent if neither server sends anything for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// One request.
@@ -42,7 +42,7 @@ fn value() -> impl Strategy<Value = String> {
         .prop_map(str::to_owned)
 }
 
-fn flag() -> impl Strategy<Value = String> {
+fn boolean() -> impl Strategy<Value = String> {
     select(vec!["true", "false", "1", "F", "T", "0", "", "yes"]).prop_map(str::to_owned)
 }
 
@@ -64,17 +64,17 @@ fn ttl() -> impl Strategy<Value = String> {
 fn parameter() -> impl Strategy<Value = (&'static str, String)> {
     prop_oneof![
         8 => value().prop_map(|value| ("value", value)),
-        3 => flag().prop_map(|value| ("dir", value)),
+        3 => boolean().prop_map(|value| ("dir", value)),
         3 => value().prop_map(|value| ("prevValue", value)),
         3 => index().prop_map(|value| ("prevIndex", value)),
-        4 => flag().prop_map(|value| ("prevExist", value)),
+        4 => boolean().prop_map(|value| ("prevExist", value)),
         3 => ttl().prop_map(|value| ("ttl", value)),
-        2 => flag().prop_map(|value| ("refresh", value)),
-        4 => flag().prop_map(|value| ("recursive", value)),
-        2 => flag().prop_map(|value| ("sorted", value)),
-        1 => flag().prop_map(|value| ("quorum", value)),
-        1 => flag().prop_map(|value| ("noValueOnSuccess", value)),
-        1 => flag().prop_map(|value| ("stream", value)),
+        2 => boolean().prop_map(|value| ("refresh", value)),
+        4 => boolean().prop_map(|value| ("recursive", value)),
+        2 => boolean().prop_map(|value| ("sorted", value)),
+        1 => boolean().prop_map(|value| ("quorum", value)),
+        1 => boolean().prop_map(|value| ("noValueOnSuccess", value)),
+        1 => boolean().prop_map(|value| ("stream", value)),
         1 => index().prop_map(|value| ("waitIndex", value)),
         1 => Just(("wait", "true".to_owned())),
         1 => Just(("unknown", "%zz".to_owned())),
@@ -168,7 +168,8 @@ impl ServerPair {
     fn start() -> Option<Self> {
         let clusters = etcd::side_by_side(&[], &["-cors", "*"])?;
         for cluster in &clusters {
-            wait_until("the version of the cluster is decided", || index_of(cluster) == 3);
+            // A new cluster makes three writes by itself. The last one sets the cluster version.
+            wait_until("the version of the cluster is decided", || store_index(cluster) == 3);
         }
         let client = Client::pooled();
         Some(Self { clusters, client, sequences: 0, requests: 0 })
@@ -177,7 +178,7 @@ impl ServerPair {
     /// Makes the requests of a sequence, in a directory of its own. If an earlier difference has
     /// left the servers with different indexes, both are replaced first.
     fn run(&mut self, requests: &[V2Request]) -> Result<(), TestCaseError> {
-        let [theirs, ours] = self.clusters.each_ref().map(index_of);
+        let [theirs, ours] = self.clusters.each_ref().map(store_index);
         if theirs != ours {
             let sequences = self.sequences;
             *self = Self {
@@ -187,7 +188,7 @@ impl ServerPair {
             self.sequences = sequences;
         }
         self.sequences += 1;
-        let base = index_of(&self.clusters[0]);
+        let base = store_index(&self.clusters[0]);
         for (number, request) in requests.iter().enumerate() {
             self.requests += 1;
             let request = request.resolve(self.sequences, base);
@@ -219,7 +220,7 @@ impl ServerPair {
                 check_equal(&format_response(&theirs), &format_response(&ours))
             }
             (Err(_), Err(_)) => Ok(()),
-            (theirs, ours) => Err(format!("etcd: {theirs:?}\nhere: {ours:?}")),
+            (theirs, ours) => Err(format!("etcd: {theirs:?}\nQuorate: {ours:?}")),
         }
     }
 
@@ -239,20 +240,20 @@ impl ServerPair {
                 Err(RecvTimeoutError::Timeout) => return Ok(()),
                 line => match theirs.recv_timeout(WAIT_TIMEOUT) {
                     Ok(theirs) => (theirs, line.ok()),
-                    Err(_) => return Err(format!("etcd is silent\nhere: {line:?}")),
+                    Err(_) => return Err(format!("etcd is silent\nQuorate: {line:?}")),
                 },
             },
         };
         let read = |line: &Option<String>| line.as_deref().map(normalize);
         match ours {
-            None => Err(format!("etcd: {theirs:?}\nhere it is silent")),
+            None => Err(format!("etcd: {theirs:?}\nQuorate is silent")),
             Some(ours) if read(&theirs) == read(&ours) => Ok(()),
-            Some(ours) => Err(format!("etcd: {theirs:?}\nhere: {ours:?}")),
+            Some(ours) => Err(format!("etcd: {theirs:?}\nQuorate: {ours:?}")),
         }
     }
 }
 
-fn index_of(cluster: &Cluster) -> u64 {
+fn store_index(cluster: &Cluster) -> u64 {
     cluster.client.get(&cluster.url(0, "/v2/keys/")).expect("the server responds").index()
 }
 
@@ -316,7 +317,7 @@ fn format_response(response: &TestResponse) -> String {
 }
 
 fn check_equal(theirs: &str, ours: &str) -> Result<(), String> {
-    if theirs == ours { Ok(()) } else { Err(format!("etcd: {theirs}\nhere: {ours}")) }
+    if theirs == ours { Ok(()) } else { Err(format!("etcd: {theirs}\nQuorate: {ours}")) }
 }
 
 /// A body without what is random: the order of children without `sorted`, and the exact times of
@@ -364,7 +365,7 @@ fn first_line(watch: WatchStream) -> (TestResponse, Receiver<Option<String>>) {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn random_v2_requests_get_the_same_responses_as_from_etcd() {
     let Some(pair) = ServerPair::start() else {
         report_skipped("random requests", etcd::missing("etcd"));
@@ -373,7 +374,7 @@ fn random_v2_requests_get_the_same_responses_as_from_etcd() {
     let pair = std::cell::RefCell::new(pair);
     let count =
         std::env::var(COUNT_VAR).map_or(DEFAULT_COUNT, |text| text.parse().expect("a number"));
-    let average = u32::try_from(MAX_SEQUENCE_LEN / 2).expect("it is small");
+    let average = u32::try_from(MAX_SEQUENCE_LEN / 2).expect("the length fits in u32");
     let config = Config {
         cases: count / average,
         failure_persistence: None,

@@ -105,7 +105,7 @@ fn expired_key_is_deleted_with_an_expire_event() {
 fn long_poll_waits_for_one_event() {
     let cluster = Cluster::started(3);
     let before = cluster.put(0, "/watched/a", "1").index();
-    wait_until("member 2 has it", || cluster.get_local(2, "/watched/a").status == 200);
+    wait_until("member 2 has the key", || cluster.get_local(2, "/watched/a").status == 200);
     let url = cluster.url(2, "/v2/keys/watched?wait=true&recursive=true");
     let mut watch = cluster.client.watch(&url).expect("the headers arrive immediately");
     assert_eq!(watch.head.status, 200);
@@ -218,7 +218,7 @@ fn dev_runs_a_persistent_three_member_cluster() {
     let args: Vec<&str> = curl.expect("a first command is shown").split_whitespace().collect();
     assert_eq!((args[0], args[2], args[3]), ("curl", "-XPUT", "-d"), "{curl:?}");
     client.put(args[1], args[4]).expect("the shown command works").ok();
-    let path = args[1].split_once("/v2").expect("it is about a key").1;
+    let path = args[1].split_once("/v2").expect("the URL is a v2 URL").1;
     let url = format!("http://{}/v2{path}?quorum=true", DEV_ADDRS[2][0]);
     let read = |url: &str| client.get(url).expect("the server responds").ok().at("/node/value");
     assert_eq!(format!("value={}", read(&url).as_str().unwrap_or("")), args[4]);
@@ -227,7 +227,7 @@ fn dev_runs_a_persistent_three_member_cluster() {
     assert_eq!(members.at("/members").as_array().map(Vec::len), Some(3));
 
     dev.signal(Signal::INT);
-    assert_eq!(dev.wait().code(), Some(0), "one Ctrl-C stops it: {}", dev.log());
+    assert_eq!(dev.wait().code(), Some(0), "one Ctrl-C stops the cluster: {}", dev.log());
     let mut dev = start();
     wait_for("the key is there again", || {
         let response = client.get(&url).ok().filter(|response| response.status == 200)?;

@@ -44,7 +44,7 @@ fn replay(steps: &[V2Step]) -> Result<(), String> {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn every_recorded_v2_request_gets_the_same_response() {
     let scenarios = Mutex::new(expected().into_iter());
     let results = Mutex::new(BTreeMap::new());

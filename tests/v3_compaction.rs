@@ -55,7 +55,7 @@ fn periodic_auto_compaction_drops_old_revisions() {
     await_compacted(&cluster, first);
 }
 
-/// Revisions are counted every five minutes, and when a member becomes the leader.
+/// Revision mode checks whether to compact every five minutes, and when a member becomes leader.
 #[test]
 fn revision_auto_compaction_retains_recent_revisions() {
     let mut cluster = with_retention("revision", "5");

@@ -44,7 +44,7 @@ fn runner(seed: u64) -> TestRunner {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn random_v3_requests_get_the_same_responses_as_from_etcd() {
     let Some(pair) = ServerPair::start() else {
         report_skipped("random requests of the v3 API", etcd::missing("etcd"));

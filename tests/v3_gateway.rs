@@ -26,7 +26,7 @@ impl WebSocket {
     }
 
     fn send(&mut self, opcode: u8, payload: &str) {
-        let len = u16::try_from(payload.len()).expect("it is short").to_be_bytes();
+        let len = u16::try_from(payload.len()).expect("the payload is short").to_be_bytes();
         let len =
             if payload.len() < 126 { vec![0x80 | len[1]] } else { vec![0xfe, len[0], len[1]] };
         let masked: Vec<u8> = payload.bytes().map(|byte| byte ^ 7).collect();
@@ -36,7 +36,7 @@ impl WebSocket {
 
     fn read(&mut self, len: usize) -> Vec<u8> {
         let mut bytes = vec![0; len];
-        self.0.read_exact(&mut bytes).expect("the member sends it");
+        self.0.read_exact(&mut bytes).expect("the member sends a frame");
         bytes
     }
 

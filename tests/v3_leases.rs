@@ -99,7 +99,8 @@ fn renewals_of_one_stream_share_log_entries_and_keep_their_order() {
             post(&cluster, 0, "lease/grant", &grant).status == 200
         });
     }
-    // By then, each lease has a checkpoint.
+    // After 7 idle seconds, each lease has a checkpoint of its remaining TTL in the Raft log. A
+    // renewal must clear that checkpoint, which takes a log entry.
     let granted = remaining_ttl(&cluster, 0);
     wait_until("the leases are idle", || remaining_ttl(&cluster, 0) < granted - 7);
     let index = || {

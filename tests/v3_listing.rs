@@ -79,7 +79,7 @@ fn stalled_listings_use_little_memory_and_cause_no_election() {
         list.read_to_end(&mut text).expect("the response is complete");
         let text = String::from_utf8(text).expect("text");
         assert_eq!(text.matches(r#""mod_revision""#).count(), KEYS);
-        assert!(text.contains(&format!(r#"],"count":"{KEYS}"}}"#)), "the number is at the end");
+        assert!(text.contains(&format!(r#"],"count":"{KEYS}"}}"#)), "the count comes last");
     }
     assert_eq!(cluster.leader(), leader);
     assert_eq!(changes(), elections);

@@ -90,8 +90,8 @@ fn expired_token_opens_no_watch_on_its_stream() {
     command.stdout(file.try_clone().expect("a descriptor is duplicated")).stderr(file);
     // etcdctl exits at the end of its input.
     let mut client = command.spawn().expect("the command runs");
-    let mut input = client.stdin.take().expect("it is piped");
-    let printed = || fs::read_to_string(&output).expect("it is text");
+    let mut input = client.stdin.take().expect("stdin is piped");
+    let printed = || fs::read_to_string(&output).expect("the output is text");
     writeln!(input, "watch --rev 1 k").expect("the data is sent");
     wait_until("the first watch gets the key", || printed().contains("PUT"));
 
@@ -113,7 +113,7 @@ fn expired_token_opens_no_watch_on_its_stream() {
     // Some releases of etcdctl log in again when a watch is refused, and repeat it.
     assert!(printed().matches("PUT").count() == 1 || logins() != before, "{}", printed());
     drop(input);
-    client.wait().expect("it exits");
+    client.wait().expect("etcdctl exits");
 }
 
 #[test]

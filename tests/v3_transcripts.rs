@@ -35,7 +35,7 @@ fn replay(steps: &[V3Step]) -> Result<(), String> {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn every_recorded_v3_request_gets_the_same_response() {
     let scenarios = Mutex::new(recorded().into_iter());
     let results = Mutex::new(BTreeMap::new());

@@ -48,7 +48,7 @@ fn watch(cluster: &Cluster, path: &str) -> WatchStream {
 /// The next line that a watcher gets.
 fn next_event(watch: &mut WatchStream) -> Value {
     let line = watch.lines.next().expect("another line").expect("the response continues");
-    serde_json::from_str(&line).expect("it is JSON")
+    serde_json::from_str(&line).expect("the line is JSON")
 }
 
 /// Updates a key that does not exist, which appends a log entry but causes no event.
@@ -72,13 +72,15 @@ fn write(
 
 /// In etcd, watchers wait forever for events that arrived in a snapshot.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn watchers_get_events_or_an_error_after_a_snapshot_install() {
     let mut cluster = Cluster::new(3).with_flags(&["-snapshot-count", "100"]);
     cluster.start_all();
     cluster.await_ready();
     let last = cluster.put(0, "/told/first", "0").index();
-    wait_until("the member has it", || cluster.get_local(LAGGING, "/told/first").index() >= last);
+    wait_until("the member has the key", || {
+        cluster.get_local(LAGGING, "/told/first").index() >= last
+    });
     let mut stream = watch(&cluster, "/v2/keys/told?wait=true&recursive=true&stream=true");
     let mut poll = watch(&cluster, "/v2/keys/told/b?wait=true");
     let future = last + 5_800;
@@ -96,13 +98,13 @@ fn watchers_get_events_or_an_error_after_a_snapshot_install() {
     assert_eq!(next_event(&mut poll)["node"]["key"], "/told/b");
     assert!(poll.lines.next().is_none(), "a poll ends with its event");
 
-    // Far more events than are kept.
+    // Now the member misses far more events than the v2 event history retains.
     pause(&mut cluster);
     fill_log(&cluster, [0, 1], write);
     resume(&mut cluster);
     let error = next_event(&mut stream);
     assert_eq!(error["errorCode"], 401, "{error}");
-    assert!(stream.lines.next().is_none(), "nothing follows what was missed");
+    assert!(stream.lines.next().is_none(), "the stream ends after the error");
 
     // A watch for a future index has missed nothing.
     let late = thread::spawn(move || next_event(&mut late));

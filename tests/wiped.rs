@@ -19,7 +19,7 @@ fn wiped_member_is_refused_as_already_bootstrapped() {
         cluster.client.get(&cluster.url(0, "/v2/members")).expect("the server responds").ok();
     let members = members.at("/members");
     let members = members.as_array().expect("a list");
-    let id = members.iter().find(|member| member["name"] == name(2)).expect("it is listed");
+    let id = members.iter().find(|member| member["name"] == name(2)).expect("infra2 is listed");
     let id = id["id"].as_str().expect("an ID").to_owned();
 
     cluster.kill(2);
@@ -123,7 +123,7 @@ fn two_wiped_members_cannot_overwrite_a_running_survivor() {
 /// The wiped members form no cluster while the survivor is stopped, and are refused once it
 /// returns.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn two_wiped_members_cannot_overwrite_a_stopped_survivor() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "yes");
@@ -143,7 +143,7 @@ fn two_wiped_members_cannot_overwrite_a_stopped_survivor() {
 
 /// The survivor runs, but the wiped members cannot reach it.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
     let test = "two_wiped_members_cannot_overwrite_a_partitioned_survivor";
     if !sandbox::enter(module_path!(), test, &["--net", "--mount"], &["ip", "nsenter", "mount"]) {
@@ -170,7 +170,7 @@ fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
     };
     let link = |member: usize, state: &str| {
         let port = format!("port{member}");
-        sandbox::run(Command::new("ip").args(["link", "set", &port, state])).expect("it is set");
+        sandbox::run(Command::new("ip").args(["link", "set", &port, state])).expect("ip succeeds");
     };
     let key = |member: usize, key: &str| format!("{}/v2/keys/{key}", url(member, 2379));
     let client = Client::new();
@@ -181,7 +181,7 @@ fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
         });
     }
     client.put(&key(0, "kept"), "value=yes").expect("the server responds").ok();
-    wait_until("the survivor has it", || {
+    wait_until("the survivor has the key", || {
         client.get(&key(0, "kept")).is_ok_and(|response| response.status == 200)
     });
 
@@ -225,7 +225,7 @@ fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
 /// All initial members lose their data. A member that was added later still has it, but is not in
 /// their `-initial-cluster`. It contacts them, which stops them from forming a second cluster.
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn wiped_initial_members_form_no_cluster_beside_an_added_member() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     for member in 0..3 {
@@ -261,7 +261,8 @@ fn wiped_initial_members_form_no_cluster_beside_an_added_member() {
 }
 
 /// With etcd's rule, members do not check with their peers before they form a cluster. So a wiped
-/// member restarts under its old ID, but its peers remember its earlier incarnation.
+/// member restarts under its old ID, but its peers remember its earlier incarnation (the random ID
+/// of its data directory).
 #[test]
 fn wiped_member_is_detected_by_incarnation_under_majority_forming() {
     let mut cluster = Cluster::new(3).with_flags(&["-initial-cluster-form", "majority"]);

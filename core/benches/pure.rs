@@ -26,7 +26,7 @@ use quorate_core::{Input, Node, Output};
 const SAMPLES: usize = 31;
 const MIN_SAMPLE_TIME: Duration = Duration::from_millis(5);
 const VALUE: [u8; 256] = [b'v'; 256];
-/// The requests that a busy member handles in one turn.
+/// The requests that a busy member handles in one loop iteration.
 const BATCH_SIZE: u64 = 64;
 
 fn main() {
@@ -108,7 +108,7 @@ fn parse() -> Box<dyn FnMut()> {
     };
     let body = [b"value=", &VALUE[..]].concat();
     Box::new(move || {
-        let Route::Keys(target) = route(black_box(&head)) else { panic!("it is a key") };
+        let Route::Keys(target) = route(black_box(&head)) else { panic!("expected a key route") };
         black_box(keys::parse(&head, &target, &body, None).expect("it is valid"));
     })
 }
@@ -188,7 +188,7 @@ fn handle(writes: u64) -> Box<dyn FnMut()> {
         if let Some((due, _)) = member.node.deadline().filter(|_| member.inputs.is_empty()) {
             member.now.mono = member.now.mono.max(due);
         }
-        member.turn();
+        member.run_iteration();
     }
     let mut next = 0;
     Box::new(move || {
@@ -200,7 +200,7 @@ fn handle(writes: u64) -> Box<dyn FnMut()> {
         let mut responses = 0;
         while responses < writes {
             member.now.mono = member.now.mono + Duration::from_micros(10);
-            responses += member.turn();
+            responses += member.run_iteration();
         }
     })
 }
@@ -215,7 +215,7 @@ struct Member {
 
 impl Member {
     /// Handles the pending inputs, and returns the number of responses.
-    fn turn(&mut self) -> u64 {
+    fn run_iteration(&mut self) -> u64 {
         let mut outputs = Vec::new();
         for input in self.inputs.drain(..).chain([Input::Wake]) {
             self.node.handle(self.now, input, &mut outputs);

@@ -78,9 +78,9 @@ pub struct Config {
     pub listen_metrics_urls: Vec<Url>,
     /// `-advertise-client-urls`
     pub advertise_client_urls: Vec<Url>,
-    /// The bootstrap flags, as they were given. A member with data ignores them, so
-    /// [`Config::bootstrap`] checks them only when they are needed. The flags of
-    /// [`Config::exposure`] and of [`Resources`] are stored here too.
+    /// Flags that are kept as they were given, despite the name not only for the first start. A
+    /// member with data ignores the bootstrap flags, so [`Config::bootstrap`] checks them only when
+    /// they are needed. [`Config::exposure`] and [`Resources`] read their flags at every start.
     pub first_start: Settings,
     /// The client URLs of the cluster that a new member adds itself to; see [`Config::joining`].
     pub endpoints: Vec<Url>,
@@ -128,8 +128,8 @@ pub struct Config {
     pub snapshot_catch_up_entries: u64,
     /// Bytes reserved for one segment of the write-ahead log.
     pub wal_segment_bytes: u64,
-    /// Random bytes from the platform. They provide the incarnation if this start creates the data
-    /// directory, and the salt of the files that it writes.
+    /// Random bytes from the platform. They provide the salt of the files that this process writes,
+    /// and the incarnation (the random ID of the data directory) if this start creates it.
     pub entropy: [u8; 32],
 }
 

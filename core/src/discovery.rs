@@ -2,8 +2,8 @@
 //!
 //! The service is any server with the v2 API. A token is a directory whose key `_config/size` holds
 //! the size of the cluster. Each member registers by creating a key in that directory. The first
-//! `size` registrations form the cluster, so all members derive the same list. The token's URL
-//! serves as the cluster token.
+//! `size` registrations form the cluster, so all members derive the same initial cluster. The
+//! token's URL serves as the cluster token.
 //!
 //! [`DiscoveryClient`] is the client's state machine; [`crate::api::discovery_service`] implements
 //! a public service.

@@ -18,6 +18,6 @@ pub(crate) use effects::Effects;
 pub use input::{Input, LinkEvent, ListenError, TaskResult};
 pub use output::{Exit, Output, Peer, Task};
 pub use request::{MembersRequest, Request};
-pub use response::{Confirmation, IndexStamp, MembersFailure, RequestFailure, Response};
+pub use response::{IndexStamp, MembersFailure, MembershipConfirmation, RequestFailure, Response};
 pub use routes::{RouteDecision, Routes};
 pub use view::View;

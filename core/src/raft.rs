@@ -386,7 +386,7 @@ impl Raft {
         self.outbox.drain(..)
     }
 
-    /// Takes the log events, in order.
+    /// Takes the events for logs and metrics, in order.
     pub fn take_notes(&mut self) -> Vec<Note> {
         mem::take(&mut self.notes)
     }
@@ -445,7 +445,7 @@ impl Raft {
     }
 
     /// Sets whether the disk is full. If so, this member neither appends nor campaigns.
-    pub fn set_full(&mut self, now: Instant, disk_full: bool) {
+    pub fn set_disk_full(&mut self, now: Instant, disk_full: bool) {
         if self.disk_full && !disk_full {
             self.reset_election_timer(now);
         }
@@ -458,7 +458,7 @@ impl Raft {
     }
 
     /// The limits that this member has reached since its start.
-    pub const fn reached(&self) -> LimitsReached {
+    pub const fn limits_reached(&self) -> LimitsReached {
         self.reached
     }
 

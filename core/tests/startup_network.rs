@@ -1,4 +1,5 @@
-//! Tests that a start contacts no other machine before it listens, unless the list needs DNS.
+//! Tests that a start contacts no other machine before it listens, unless the initial cluster
+//! needs DNS.
 
 use quorate_core::Node;
 use quorate_core::base::disk::{DirEntry, Op, OpOutput, OpResult};
@@ -100,8 +101,8 @@ fn new_member_queries_tls_records_first() {
     assert_eq!(queries_of(srv.flag("initial-cluster-state", "existing")), first);
 }
 
-/// Without a certificate, a member cannot listen on an `https` URL. Other members on the list may
-/// have one.
+/// Without a certificate, a member cannot listen on an `https` URL. Other members in
+/// `-initial-cluster` may have such a URL.
 #[test]
 fn listening_with_tls_needs_a_certificate() {
     let list = "default=http://localhost:2380,b=https://10.0.1.11:2380";

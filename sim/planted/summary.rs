@@ -31,9 +31,9 @@ pub(crate) fn one_line(searches: &[BugSearch]) -> String {
         values.sort_unstable();
         values.get(values.len().saturating_sub(1) / 2).copied().unwrap_or(0)
     };
-    let most = searches.iter().map(|search| search.seeds().1).max().unwrap_or(0);
+    let max_seeds = searches.iter().map(|search| search.seeds().1).max().unwrap_or(0);
     format!(
-        "{} bugs; half of them are found within {} seeds and {} simulated seconds, all within {most} \
+        "{} bugs; half of them are found within {} seeds and {} simulated seconds, all within {max_seeds} \
          seeds of each base",
         searches.len(),
         median(&|search| search.seeds().0),

@@ -4,10 +4,10 @@
 #[derive(Debug)]
 pub(crate) struct MemberStatus {
     pub(crate) host: usize,
-    pub(crate) runs: bool,
-    pub(crate) leads: bool,
-    /// Whether the member serves plain reads.
-    pub(crate) reads: bool,
+    pub(crate) is_running: bool,
+    pub(crate) is_leader: bool,
+    /// Whether the member serves non-quorum reads.
+    pub(crate) serves_reads: bool,
     /// The last index that the member has applied and published to readers.
     pub(crate) applied: u64,
 }
@@ -22,15 +22,15 @@ pub(crate) fn unconverged(
     last: u64,
 ) -> Option<String> {
     let applied: Vec<u64> = quorum.iter().map(|status| status.applied).collect();
-    for MemberStatus { host, runs, reads, .. } in quorum {
-        if !runs {
+    for MemberStatus { host, is_running, serves_reads, .. } in quorum {
+        if !is_running {
             return Some(format!("node {host} is not running"));
         }
-        if !reads {
-            return Some(format!("node {host} refuses plain reads; applied indexes: {applied:?}"));
+        if !serves_reads {
+            return Some(format!("node {host} refuses local reads; applied indexes: {applied:?}"));
         }
     }
-    let leaders = quorum.iter().filter(|status| status.leads).count();
+    let leaders = quorum.iter().filter(|status| status.is_leader).count();
     if leaders != 1 {
         return Some(format!("there are {leaders} leaders; applied indexes: {applied:?}"));
     }
@@ -40,8 +40,8 @@ pub(crate) fn unconverged(
     if pending {
         return Some("a client is waiting for a response".to_owned());
     }
-    let behind = applied.iter().any(|index| *index != last);
-    behind.then(|| format!("the applied indexes are {applied:?}, and the last entry is {last}"))
+    let is_lagging = applied.iter().any(|index| *index != last);
+    is_lagging.then(|| format!("the applied indexes are {applied:?}, and the last entry is {last}"))
 }
 
 /// Describes healthy members that are still learners, given as pairs of host and the leader's

@@ -32,8 +32,8 @@ pub fn check(text: &str) -> Result<usize, String> {
             return Err(format!("{line:?} does not consist of world, seed and digest"));
         };
         let seed: u64 = seed.parse().map_err(|_| format!("{seed:?} is not a seed"))?;
-        let here = WorldKind::parse(world)?;
-        let report = here.run(&here.scenario(seed), false);
+        let world_kind = WorldKind::parse(world)?;
+        let report = world_kind.run(&world_kind.scenario(seed), false);
         let got = format!("{:016x}", report.digest);
         if got != digest {
             return Err(format!("{world} {seed} gives {got} instead of {digest}"));

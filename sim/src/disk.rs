@@ -1,8 +1,8 @@
 //! A simulated disk for the operations of [`quorate_core::base::disk`].
 //!
 //! [`FileSystem`] models the stored data and the effect of a power loss. This module executes
-//! operations on it, and maps the core's file IDs to open files. If an operation without a ticket
-//! fails, the next operation that returns a result reports the error.
+//! operations on it, and maps the core's file IDs to open files. Only an operation with a ticket (a
+//! request ID) returns a result. If another one fails, the next result reports the error.
 //!
 //! The disk has no clock: the world decides when an operation executes.
 
@@ -34,7 +34,9 @@ pub struct Disk {
     open: BTreeMap<FileId, Inode>,
     /// The errors of files that could not be opened.
     open_errors: BTreeMap<FileId, DiskError>,
+    /// Errors of writes, which the next sync of the file reports.
     poisoned: BTreeMap<Inode, DiskError>,
+    /// Errors of renames, which the next read of the path or sync of its directory reports.
     poisoned_paths: BTreeMap<Arc<str>, DiskError>,
 }
 

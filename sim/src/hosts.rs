@@ -61,7 +61,7 @@ struct JoinInfo {
     /// How the two URLs differ.
     url_kind: AddUrl,
     /// Whether the member detects by itself that the cluster exists.
-    auto: bool,
+    detects_cluster: bool,
 }
 
 /// The simulator's record of one host. The default is a host without a member.
@@ -77,8 +77,8 @@ pub(crate) struct HostState {
     /// The member ID that the last process on this host reported.
     pub(crate) member: Option<MemberId>,
     /// A data loss that may prevent every later start.
-    lost: Option<DataLoss>,
-    /// The error in the member list that the host starts with.
+    permanent_loss: Option<DataLoss>,
+    /// The error in the `-initial-cluster` list that the host starts with.
     wrong_list: Option<WrongList>,
     /// Whether the host ever started with the correct list.
     had_correct_list: bool,
@@ -148,6 +148,7 @@ impl HostState {
                 self.recovered = false;
             }
             Note::Behind { .. } => self.mark_data_lost(),
+            // The member has recovered the data that it reported as lost with `Note::Behind`.
             Note::BroughtBack => self.recovered = true,
             Note::Applied { .. } | Note::SnapshotInstalled { .. } => self.formed = true,
             Note::Ready => self.published = true,
@@ -169,7 +170,8 @@ impl HostState {
     /// if the member lost its data, was removed or was added under a wrong URL, or if the process
     /// is a twin: such a process exits in the same way each time.
     fn should_restart(&mut self, removed: bool) -> bool {
-        let permanent = self.lost.is_some() || !self.has_correct_url() || self.twin_of.is_some();
+        let permanent =
+            self.permanent_loss.is_some() || !self.has_correct_url() || self.twin_of.is_some();
         self.permanent_exits += u32::from(removed || permanent);
         self.permanent_exits < MAX_RESTARTS
     }
@@ -189,12 +191,12 @@ impl HostState {
 impl HostStates {
     /// Creates the hosts of a run, and assigns the initial members to the first ones.
     pub(crate) fn new(options: &Options) -> Self {
-        let first = |host| {
+        let new_state = |host| {
             let is_initial = host < options.members as usize;
             let assigned = is_initial.then(|| initial_id(options, host));
             HostState { assigned, ..HostState::default() }
         };
-        let all = (0..options.hosts()).map(first).collect();
+        let all = (0..options.hosts()).map(new_state).collect();
         let manual_learners = options.manual_learners > 0;
         Self { all, operations: Vec::new(), swapped: None, manual_learners }
     }
@@ -206,8 +208,8 @@ impl HostStates {
 
     /// The first host from this one on that is not vacant; the given one if all are.
     pub(crate) fn next_occupied(&self, host: usize) -> usize {
-        let mut from_here = (host..self.count()).chain(0..host);
-        from_here.find(|host| !self[*host].is_vacant()).unwrap_or(host)
+        let mut candidates = (host..self.count()).chain(0..host);
+        candidates.find(|host| !self[*host].is_vacant()).unwrap_or(host)
     }
 
     /// Records that a process starts on a host. Returns the host whose member it runs as, and how
@@ -220,15 +222,15 @@ impl HostStates {
     ) -> (usize, FirstStart) {
         // The process must identify itself again, because its directory may be a different one.
         self[host].member = None;
-        if let Some(of) = self[host].twin_of {
+        if let Some(impersonated) = self[host].twin_of {
             stats.twins += 1;
-            return (of, FirstStart::Bootstrap);
+            return (impersonated, FirstStart::Bootstrap);
         }
-        let first = self.first_start(host, configs);
-        let wrong_list = matches!(first, FirstStart::WrongList(_));
+        let first_start = self.first_start(host, configs);
+        let wrong_list = matches!(first_start, FirstStart::WrongList(_));
         self[host].had_correct_list |= !wrong_list;
         stats.wrong_lists += u64::from(wrong_list);
-        (host, first)
+        (host, first_start)
     }
 
     /// Whether a host has the directory of another host.
@@ -250,15 +252,15 @@ impl HostStates {
         self.all[..host].iter().chain(&self.all[host + 1..])
     }
 
-    /// Checks, when a leader appears, that no member has only ever had a wrong list: members whose
-    /// lists differ must not form a cluster.
+    /// Checks, when a leader appears, that no member has only ever had a wrong `-initial-cluster`:
+    /// members whose lists differ must not form a cluster.
     ///
     /// # Errors
     /// A member has a different list.
     pub(crate) fn check_same_list(&self, leader: usize) -> Result<(), Violation> {
         let differs = |state: &HostState| state.wrong_list.is_some() && !state.had_correct_list;
         let Some(host) = self.all.iter().position(differs) else { return Ok(()) };
-        let detail = format!("a cluster has formed, but n{host} has another list");
+        let detail = format!("a cluster has formed, but n{host} has a different -initial-cluster");
         Err(Violation::safety("forms_together", leader, detail))
     }
 }

@@ -14,7 +14,7 @@ use quorate_core::raft::{Entry, Message};
 use quorate_core::state::v2::store::{self, Command, StoreHistory, StoreImage};
 use quorate_core::state::v3::keyspace;
 
-/// The response to a plain read: a store event or error, with its indexes.
+/// The response to a non-quorum v2 read: a store event or error, with its indexes.
 #[derive(Clone, Debug)]
 pub struct ReadResponse {
     /// The event or the error.
@@ -28,8 +28,8 @@ pub struct ReadResponse {
 pub enum PeerReply {
     /// At once, with this response.
     Ready(CallResponse),
-    /// Once the node has completed [`Request::Confirm`](quorate_core::interface::Request).
-    Confirm,
+    /// Later, once the node has confirmed its member list with a quorum, or served a lease query.
+    Deferred,
 }
 
 /// The Raft state of a member.
@@ -64,13 +64,14 @@ pub trait Machine: Sized {
     /// See [`Node::deadline`](quorate_core::Node::deadline).
     fn deadline(&self) -> Option<(Instant, Timer)>;
 
-    /// Serves a plain read from the published view; `None` while plain reads are refused.
+    /// Serves a non-quorum v2 read from the published view; `None` while such reads are refused.
     fn read(&self, view: Option<&View>, request: &Command) -> Option<ReadResponse>;
 
     /// Serves a peer's GET from the published view; `None` if the path is not served.
     fn serve(view: &View, call: &Call) -> Option<PeerReply>;
 
-    /// Serves a GET that a quorum has confirmed, from the view published at that time.
+    /// Serves a peer's GET for a quorum-confirmed member list. `response` is the node's response to
+    /// `Request::Confirm`, and `view` the view published at that time.
     fn serve_confirmed(view: &View, response: &Response) -> CallResponse;
 
     /// Encodes and decodes a message, as the wire does.

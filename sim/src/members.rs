@@ -114,12 +114,12 @@ pub(crate) const fn token_path(options: &Options) -> &'static str {
     if options.has_real_service() { "/v2/keys/token" } else { "/token" }
 }
 
-/// The URL of the discovery token, which replaces the list.
+/// The URL of the discovery token, which replaces `-initial-cluster`.
 fn token_url(options: &Options) -> String {
     format!("http://{DISCOVERY_HOST}:{CLIENT_PORT}{}", token_path(options))
 }
 
-/// The ID of the member on `host`, according to the correct list.
+/// The ID of the member on `host`, according to the correct `-initial-cluster`.
 pub(crate) fn initial_id(options: &Options, host: usize) -> MemberId {
     let (list, token) = initial_cluster(options, None);
     let list = InitialCluster::parse(&list).expect("the simulator's list is valid");
@@ -130,15 +130,15 @@ pub(crate) fn initial_id(options: &Options, host: usize) -> MemberId {
 /// to see the correct records has no reason to exit.
 const SRV_TIMEOUT_MS: &str = "600000";
 
-/// The flags that give a starting member its list. A wrong list is always a flag, as an operator
-/// would write it.
-fn bootstrap_flags(options: &Options, first: &FirstStart) -> Settings {
-    if let FirstStart::Join { list, auto } = first {
+/// The flags that tell a starting member its initial cluster. A wrong member list is always given
+/// as `-initial-cluster`, as an operator would write it.
+fn bootstrap_flags(options: &Options, first_start: &FirstStart) -> Settings {
+    if let FirstStart::Join { list, auto } = first_start {
         let state = if *auto { "auto" } else { "existing" };
         let settings = Settings::default().flag("initial-cluster", list.clone());
         return settings.flag("initial-cluster-state", state);
     }
-    let wrong = first.wrong_list();
+    let wrong = first_start.wrong_list();
     let (list, _) = initial_cluster(options, wrong);
     if options.discovery > 0 {
         return Settings::default().flag("discovery", token_url(options));
@@ -164,29 +164,30 @@ fn security(options: &Options) -> Security {
     Security { peer, ..Security::default() }
 }
 
-/// The bounds of a member. An option of 0 leaves the default.
+/// The resource limits of a member. An option of 0 leaves the default.
 fn bounds(options: &Options) -> Bounds {
-    let or = |value: u64, default: usize| if value > 0 { value as usize } else { default };
+    let or_default = |value: u64, default: usize| if value > 0 { value as usize } else { default };
     let Bounds { apply_bytes, log_bytes, catch_up_bytes, requests, held_messages, raft, .. } =
         Bounds::default();
     Bounds {
-        apply_bytes: or(options.apply_bytes, apply_bytes),
-        log_bytes: or(options.log_bytes, log_bytes as usize) as u64,
-        small_snapshot: or(options.small_snapshot, 1 << 20) as u64,
-        catch_up_bytes: or(options.catch_up_bytes, catch_up_bytes),
-        requests: or(options.waiting_requests, requests),
-        held_messages: or(options.held_messages, held_messages),
+        apply_bytes: or_default(options.apply_bytes, apply_bytes),
+        log_bytes: or_default(options.log_bytes, log_bytes as usize) as u64,
+        small_snapshot: or_default(options.small_snapshot, 1 << 20) as u64,
+        catch_up_bytes: or_default(options.catch_up_bytes, catch_up_bytes),
+        requests: or_default(options.waiting_requests, requests),
+        held_messages: or_default(options.held_messages, held_messages),
         lease_checkpoint: match options.v3_checkpoint_s {
             0 => Bounds::default().lease_checkpoint,
             seconds => Duration::from_secs(seconds),
         },
         raft: RaftLimits {
-            append_bytes: or(options.append_bytes, raft.append_bytes),
-            inflight: or(options.inflight, raft.inflight),
-            inflight_bytes: or(options.inflight_bytes, raft.inflight_bytes),
-            uncommitted_bytes: or(options.uncommitted_bytes, raft.uncommitted_bytes),
-            snapshot_checks: or(options.snapshot_checks, raft.snapshot_checks as usize) as u32,
-            learner_lag: or(options.learner_lag, raft.learner_lag as usize) as u64,
+            append_bytes: or_default(options.append_bytes, raft.append_bytes),
+            inflight: or_default(options.inflight, raft.inflight),
+            inflight_bytes: or_default(options.inflight_bytes, raft.inflight_bytes),
+            uncommitted_bytes: or_default(options.uncommitted_bytes, raft.uncommitted_bytes),
+            snapshot_checks: or_default(options.snapshot_checks, raft.snapshot_checks as usize)
+                as u32,
+            learner_lag: or_default(options.learner_lag, raft.learner_lag as usize) as u64,
         },
         ..Bounds::default()
     }
@@ -197,10 +198,10 @@ pub(crate) fn config(
     options: &Options,
     at: usize,
     host: usize,
-    first: &FirstStart,
+    first_start: &FirstStart,
     entropy: [u8; 32],
 ) -> Config {
-    let (_, token) = initial_cluster(options, first.wrong_list());
+    let (_, token) = initial_cluster(options, first_start.wrong_list());
     let name = if options.addresses == 0 { "n" } else { ADDRESS_PREFIX };
     let advertised = format!("{}://{name}{host}:{PEER_PORT}", scheme(options));
     Config {
@@ -210,7 +211,7 @@ pub(crate) fn config(
         listen_client_urls: vec![client_url(at)],
         listen_metrics_urls: Vec::new(),
         advertise_client_urls: vec![client_url(host)],
-        first_start: bootstrap_flags(options, first)
+        first_start: bootstrap_flags(options, first_start)
             .flag("initial-advertise-peer-urls", advertised)
             .flag("initial-cluster-token", token),
         endpoints: Vec::new(),

@@ -157,15 +157,15 @@ options! {
     /// Mean time between two starts of a twin: a process that runs as the member of another host.
     /// The first is at time 0.
     twin_mean_ms,
-    /// Mean time between two starts with a wrong member list. The first is at time 0.
+    /// Mean time between two starts with a wrong `-initial-cluster`. The first is at time 0.
     wrong_list_mean_ms,
     /// Mean time until a wrong list is corrected.
     wrong_list_length_ms,
-    /// Whether members advertise addresses although the list has names.
+    /// Whether members advertise IP addresses although the initial cluster has host names.
     addresses,
     /// Whether the list of members comes from SRV records.
     srv,
-    /// Whether members find each other through the discovery service, without a list.
+    /// Whether members find each other through the discovery service, without `-initial-cluster`.
     discovery,
     /// Whether the discovery service is itself a Quorate cluster; only in `world`.
     real_service,
@@ -342,32 +342,32 @@ impl Options {
     }
 
     fn draw_network_faults(&mut self, rng: &mut SimRng) {
-        let mut maybe = |choices| zero_or_one_of(choices, rng);
-        self.slow_ppm = maybe([100, 1000, 5000, 20_000]);
-        self.loss_ppm = maybe([1000, 10_000, 50_000, 100_000]);
-        self.duplicate_ppm = maybe([1000, 10_000, 50_000, 200_000]);
-        self.client_loss_ppm = maybe([1000, 10_000, 50_000, 100_000]);
-        self.http_fail_ppm = maybe([10_000, 50_000, 100_000, 300_000]);
-        self.partition_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
-        self.one_way_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
-        self.isolate_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
+        let mut draw_rate = |choices| zero_or_one_of(choices, rng);
+        self.slow_ppm = draw_rate([100, 1000, 5000, 20_000]);
+        self.loss_ppm = draw_rate([1000, 10_000, 50_000, 100_000]);
+        self.duplicate_ppm = draw_rate([1000, 10_000, 50_000, 200_000]);
+        self.client_loss_ppm = draw_rate([1000, 10_000, 50_000, 100_000]);
+        self.http_fail_ppm = draw_rate([10_000, 50_000, 100_000, 300_000]);
+        self.partition_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
+        self.one_way_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
+        self.isolate_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
         self.cut_length_ms = rng.between(500, 8000);
     }
 
     fn draw_host_faults(&mut self, rng: &mut SimRng) {
-        let mut maybe = |choices| zero_or_one_of(choices, rng);
-        self.power_mean_ms = maybe([4000, 8000, 15_000, 30_000]);
-        self.kill_mean_ms = maybe([4000, 8000, 15_000, 30_000]);
-        self.all_mean_ms = maybe([20_000, 30_000, 60_000, 60_000]);
-        self.stop_mean_ms = maybe([8000, 15_000, 20_000, 30_000]);
-        self.pause_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
-        self.drift_ppm = maybe([20, 200, 1000, 20_000]);
-        self.skew_ms = maybe([10, 500, 5000, 3_600_000]);
-        self.jump_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
-        self.stall_ppm = maybe([100, 1000, 3000, 10_000]);
-        self.sync_error_ppm = maybe([50, 200, 1000, 3000]);
-        self.full_mean_ms = maybe([10_000, 20_000, 30_000, 30_000]);
-        self.change_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
+        let mut draw_rate = |choices| zero_or_one_of(choices, rng);
+        self.power_mean_ms = draw_rate([4000, 8000, 15_000, 30_000]);
+        self.kill_mean_ms = draw_rate([4000, 8000, 15_000, 30_000]);
+        self.all_mean_ms = draw_rate([20_000, 30_000, 60_000, 60_000]);
+        self.stop_mean_ms = draw_rate([8000, 15_000, 20_000, 30_000]);
+        self.pause_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
+        self.drift_ppm = draw_rate([20, 200, 1000, 20_000]);
+        self.skew_ms = draw_rate([10, 500, 5000, 3_600_000]);
+        self.jump_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
+        self.stall_ppm = draw_rate([100, 1000, 3000, 10_000]);
+        self.sync_error_ppm = draw_rate([50, 200, 1000, 3000]);
+        self.full_mean_ms = draw_rate([10_000, 20_000, 30_000, 30_000]);
+        self.change_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
         self.down_ms = [20, 200, 1000, 5000][rng.index(4)];
         self.pause_length_ms = rng.between(100, 4000);
         self.stall_ms = rng.between(20, 2000);
@@ -375,12 +375,12 @@ impl Options {
     }
 
     fn draw_data_faults(&mut self, rng: &mut SimRng) {
-        let mut maybe = |choices| zero_or_one_of(choices, rng);
-        self.rot_mean_ms = maybe([10_000, 20_000, 30_000, 60_000]);
-        self.misread_mean_ms = maybe([2000, 5000, 10_000, 20_000]);
-        self.wipe_mean_ms = maybe([10_000, 20_000, 30_000, 60_000]);
-        self.wrong_list_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
-        self.dns_mean_ms = maybe([2000, 5000, 10_000, 20_000]);
+        let mut draw_rate = |choices| zero_or_one_of(choices, rng);
+        self.rot_mean_ms = draw_rate([10_000, 20_000, 30_000, 60_000]);
+        self.misread_mean_ms = draw_rate([2000, 5000, 10_000, 20_000]);
+        self.wipe_mean_ms = draw_rate([10_000, 20_000, 30_000, 60_000]);
+        self.wrong_list_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
+        self.dns_mean_ms = draw_rate([2000, 5000, 10_000, 20_000]);
         self.wrong_list_length_ms = rng.between(500, 8000);
         self.addresses = rng.below(2);
         self.dns_length_ms = rng.between(500, 8000);
@@ -396,10 +396,10 @@ impl Options {
 
     /// Draws the faults that give a process a wrong directory, or a directory a wrong process.
     fn draw_wrong_directories(&mut self, rng: &mut SimRng) {
-        let mut maybe = |choices| zero_or_one_of(choices, rng);
-        self.swap_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
-        self.twin_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
-        self.old_copy_mean_ms = maybe([4000, 8000, 15_000, 30_000]);
+        let mut draw_rate = |choices| zero_or_one_of(choices, rng);
+        self.swap_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
+        self.twin_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
+        self.old_copy_mean_ms = draw_rate([4000, 8000, 15_000, 30_000]);
     }
 
     fn draw_fd_faults(&mut self, rng: &mut SimRng) {
@@ -407,7 +407,7 @@ impl Options {
         self.no_files_length_ms = rng.between(500, 8000);
     }
 
-    /// Draws whether members use a discovery service, which replaces the list and the SRV records.
+    /// Draws whether members use a discovery service, instead of `-initial-cluster` or SRV records.
     fn draw_discovery(&mut self, rng: &mut SimRng) {
         let by_service = rng.below(4) == 0;
         let extra = rng.coin();
@@ -454,7 +454,7 @@ impl Options {
         self.power_mean_ms /= 2;
         self.old_copy_mean_ms /= 3;
         self.extra = 0;
-        // The parity of a drawn length serves as a coin.
+        // The parity of a drawn length serves as a random bit, which saves a new draw.
         self.real_service = self.discovery_length_ms % 2;
         self.dead_addresses = self.dns_length_ms % 2;
         self.exact_moments = 1;
@@ -581,9 +581,9 @@ mod tests {
             let drawn = Options::draw(seed);
             assert_eq!(drawn.clone().normalized(), drawn, "drawn options never conflict");
         }
-        let by_token =
+        let with_discovery =
             Options { discovery: 1, twin_mean_ms: 5000, ..Options::draw(1) }.normalized();
-        assert_eq!((by_token.twin_mean_ms, by_token.liveness_ms), (0, 120_000));
+        assert_eq!((with_discovery.twin_mean_ms, with_discovery.liveness_ms), (0, 120_000));
     }
 
     /// Not a fault, or drawn only together with another option.

@@ -76,7 +76,7 @@ pub struct Oracles {
     membership: membership::Membership,
     publications: publications::Publications,
     quorum_check: quorum_check::QuorumCheck,
-    copies: old_copies::OldCopies,
+    old_copies: old_copies::OldCopies,
     swapped_directories: swapped_directories::SwappedDirectories,
     incarnations: incarnations::Incarnations,
     repetition: repetition::Repetition,
@@ -112,7 +112,7 @@ impl Oracles {
             membership: membership::Membership::new(members),
             publications: publications::Publications::new(members),
             quorum_check: quorum_check::QuorumCheck::new(members),
-            copies: old_copies::OldCopies::new(members),
+            old_copies: old_copies::OldCopies::new(members),
             swapped_directories: swapped_directories::SwappedDirectories::new(members),
             incarnations: incarnations::Incarnations::new(members),
             repetition: repetition::Repetition::new(members),
@@ -154,7 +154,7 @@ impl Oracles {
         self.full_disk.on_note(node, note);
         self.restarts.on_note(node, note)?;
         self.publications.on_note(node, note, self.ledger.last_index());
-        self.copies.on_note(node, machine, note)?;
+        self.old_copies.on_note(node, machine, note)?;
         match note {
             Note::BecameLeader { term, .. } => {
                 self.ttl.on_elected(node, *term, self.time);
@@ -166,7 +166,7 @@ impl Oracles {
                 }
                 self.completeness.on_elected(node, *term, machine, &self.ledger)?;
             }
-            // These notes can come while the member halts. Then there is no log to compare with.
+            // These events can come while the member halts. Then there is no log to compare with.
             Note::Committed { .. } | Note::Applied { .. } | Note::SnapshotInstalled { .. }
                 if !machine.has_log() => {}
             Note::Committed { last } => {
@@ -214,8 +214,8 @@ impl Oracles {
     }
 
     /// Checks a log event of a member that uses a discovery service. `own_id` returns the member
-    /// assigned to this host. `first` returns the first members to register, as many as the cluster
-    /// size, or none until all have registered.
+    /// assigned to this host. `first_registered` returns the first members to register, as many as
+    /// the cluster size, or none until all have registered.
     ///
     /// # Errors
     /// The violation that an oracle detected.
@@ -224,13 +224,15 @@ impl Oracles {
         machine: &M,
         note: &Note,
         own_id: impl FnOnce() -> MemberId,
-        first: impl FnOnce() -> BTreeSet<MemberId>,
+        first_registered: impl FnOnce() -> BTreeSet<MemberId>,
     ) -> Result<(), Violation> {
         match note {
-            Note::Formed => {
-                token::check_formed(node, &bootstrap::initial_members(machine).collect(), &first())
-            }
-            Note::DiscoveryFull => token::check_full(node, own_id(), &first()),
+            Note::Formed => token::check_formed(
+                node,
+                &bootstrap::initial_members(machine).collect(),
+                &first_registered(),
+            ),
+            Note::DiscoveryFull => token::check_full(node, own_id(), &first_registered()),
             _ => Ok(()),
         }
     }
@@ -247,8 +249,8 @@ impl Oracles {
     ) -> Result<(), Violation> {
         match task {
             Task::Encode(_) => {}
-            Task::EncodePiece { rest, .. } if rest.is_whole() => {}
-            Task::Checkpoint(work) if work.is_first() => {}
+            Task::EncodePiece { rest, .. } if rest.is_unstarted() => {}
+            Task::Checkpoint(work) if work.begins_checkpoint() => {}
             _ => return Ok(()),
         }
         let applied = machine.raft_status().map_or(0, |status| status.applied);
@@ -256,7 +258,7 @@ impl Oracles {
     }
 
     /// Records that a member received a snapshot offer in `term`.
-    pub fn on_offer(&mut self, node: usize, term: u64) {
+    pub fn on_snapshot_offer(&mut self, node: usize, term: u64) {
         self.transfers.on_offer(node, term);
     }
 
@@ -327,19 +329,19 @@ impl Oracles {
         if let Body::Snapshot(snapshot) = &message.body {
             snapshots::on_send(node, snapshot, &self.ledger)?;
         }
-        self.copies.on_send(node, machine, message)?;
+        self.old_copies.on_send(node, machine, message)?;
         let verdict = self.durability.on_send(node, machine, message, &self.ledger);
         self.excuse_unaware(node, verdict)
     }
 
     /// Excuses a violation by a member that runs on an older copy of its directory, if no peer has
-    /// told it so. Later violations may follow from that, and do not count either.
+    /// told it of the data loss. Later violations may follow from that, and do not count either.
     fn excuse_unaware(
         &mut self,
         node: usize,
         verdict: Result<(), Violation>,
     ) -> Result<(), Violation> {
-        if verdict.is_err() && self.copies.is_unaware(node) {
+        if verdict.is_err() && self.old_copies.is_unaware(node) {
             self.undetected_loss = true;
             return Ok(());
         }
@@ -362,7 +364,7 @@ impl Oracles {
         self.membership.on_start(node);
         self.publications.on_start(node, self.ledger.last_index());
         self.quorum_check.on_start(node);
-        self.copies.on_start(node);
+        self.old_copies.on_start(node);
         self.swapped_directories.on_start(node);
         self.repetition.on_start(node);
         self.full_disk.on_start(node);
@@ -400,8 +402,8 @@ impl Oracles {
         self.full_disk.on_deliver(node, message);
     }
 
-    /// Records that the introduction of `from` is about to reach a member with this `view`. The
-    /// member ignores removed peers.
+    /// Records that the introduction of `from` (its identity, and what it remembers of the
+    /// receiver) is about to reach a member with this `view`. The member ignores removed peers.
     pub fn on_intro(
         &mut self,
         node: usize,
@@ -413,7 +415,7 @@ impl Oracles {
             return;
         }
         if let Some(view) = view.filter(|view| !view.cluster.removed.contains(&from)) {
-            self.copies.on_intro(node, view.said, from, intro);
+            self.old_copies.on_intro(node, view.said, from, intro);
         }
     }
 
@@ -422,7 +424,7 @@ impl Oracles {
     /// # Errors
     /// The violation that an oracle detected.
     pub fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
-        self.copies.on_handled(node, machine);
+        self.old_copies.on_handled(node, machine);
         self.full_disk.on_handled(node, machine);
         let verdict = self.durability.on_handled(node, machine);
         self.excuse_unaware(node, verdict)?;
@@ -432,23 +434,38 @@ impl Oracles {
         self.membership.on_handled(node, machine, configs)
     }
 
-    /// Checks a member after a turn, in which it did all due work. Call this after
+    /// Checks a member after a loop iteration, in which it did all due work. Call this after
     /// [`on_handled`](Self::on_handled) and [`on_publish`](Self::on_publish).
     ///
     /// # Errors
     /// The violation that an oracle detected.
-    pub fn on_turn<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
-        self.ledger.on_turn(node, machine)?;
+    pub fn on_loop_iteration<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+    ) -> Result<(), Violation> {
+        self.ledger.on_loop_iteration(node, machine)?;
         let configs = self.ledger.configurations();
-        v3_enabled::on_turn(node, machine, configs)?;
-        self.quorum_check.on_turn(node, self.membership.member(node), machine, self.time, configs)
+        v3_enabled::on_loop_iteration(node, machine, configs)?;
+        self.quorum_check.on_loop_iteration(
+            node,
+            self.membership.member(node),
+            machine,
+            self.time,
+            configs,
+        )
     }
 
     /// Checks a saved snapshot among `files`, which ends with the entry `last`.
     ///
     /// # Errors
     /// The violation that an oracle detected.
-    pub fn on_save(&self, node: usize, last: LogId, files: &FileSystem) -> Result<(), Violation> {
+    pub fn on_snapshot_saved(
+        &self,
+        node: usize,
+        last: LogId,
+        files: &FileSystem,
+    ) -> Result<(), Violation> {
         snapshots::on_save(node, last, files, &self.ledger)
     }
 
@@ -503,7 +520,7 @@ impl Oracles {
 
     /// Records that a member's directory was replaced by an older copy.
     pub fn on_restore(&mut self, node: usize) {
-        self.copies.on_replace(node);
+        self.old_copies.on_replace(node);
         self.durability.on_replace(node);
     }
 
@@ -516,7 +533,7 @@ impl Oracles {
         self.events.on_vacate(node);
         self.bootstrap.on_vacate(node);
         self.membership.on_vacate(node);
-        self.copies.on_vacate(node);
+        self.old_copies.on_vacate(node);
         self.swapped_directories.on_vacate(node);
         self.v3.on_vacate(node);
         self.incarnations.on_replace(node);
@@ -529,7 +546,7 @@ impl Oracles {
         self.monotonic.on_swap(a, b);
         self.events.on_swap(a, b);
         self.bootstrap.on_swap(a, b);
-        self.copies.on_swap(a, b);
+        self.old_copies.on_swap(a, b);
         self.swapped_directories.on_swap(a, b);
         self.incarnations.on_swap(a, b);
         self.v3.on_swap(a, b);
@@ -555,7 +572,7 @@ impl Oracles {
         Ok(())
     }
 
-    /// Checks a member's response to a plain read.
+    /// Checks a member's response to a non-quorum v2 read.
     ///
     /// # Errors
     /// The violation that an oracle detected.
@@ -574,8 +591,8 @@ impl Oracles {
         self.monotonic.last(node)
     }
 
-    /// Checks a response to a plain read that others may have overtaken. `before` is the member's
-    /// [`last_read_index`](Self::last_read_index) when the client sent the request.
+    /// Checks a response to a non-quorum read that others may have overtaken. `before` is the
+    /// member's [`last_read_index`](Self::last_read_index) when the client sent the request.
     ///
     /// # Errors
     /// The violation that an oracle detected.
@@ -695,8 +712,8 @@ impl Oracles {
     }
 }
 
-/// Whether the member with this `view` knows the peer `from` by another incarnation than the
-/// sender's. The member rejects such a sender.
+/// Whether the member with this `view` knows the peer `from` by another incarnation (the random ID
+/// of a data directory) than the sender's. The member rejects such a sender.
 fn is_impostor(view: Option<&View>, from: MemberId, intro: Introduction) -> bool {
     let known = view.and_then(|view| view.peers.get(&from)).map(|known| known.incarnation);
     known.is_some() && known != intro.incarnation

@@ -135,7 +135,7 @@ pub enum Fault {
         /// The corruption of the returned data.
         rot: Rot,
     },
-    /// A host starts with a wrong member list, until it is corrected.
+    /// A host starts with a wrong `-initial-cluster` list, until the list is corrected.
     WrongList {
         /// The host.
         host: usize,
@@ -189,7 +189,7 @@ pub enum Fault {
         length_us: u64,
     },
     /// A process that impersonates another host's member starts on a host without a member. It has
-    /// that member's name and list, and an empty directory.
+    /// that member's name and initial cluster, and an empty directory.
     Twin {
         /// The host without a member.
         host: usize,
@@ -212,7 +212,7 @@ pub enum Fault {
     },
 }
 
-/// An error in a member list.
+/// An error in the initial cluster of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WrongList {

@@ -51,7 +51,7 @@ counters! {
     first_deaths,
     /// Clusters that got the version of etcd 3.5.
     imports,
-    /// Learners that were promoted on request.
+    /// Learners that an operator promoted.
     promotions,
     /// Requests for a promotion that were refused.
     promotions_refused,
@@ -63,7 +63,7 @@ counters! {
     acknowledged,
     /// Quorum reads served.
     quorum_reads,
-    /// Plain reads served.
+    /// Non-quorum v2 reads and serializable v3 reads served.
     plain_reads,
     /// Events that watchers saw.
     watched,
@@ -150,7 +150,7 @@ counters! {
     /// Runs without a verdict: a member ran on an older copy of its data, and violated safety
     /// because no peer could tell it of the loss. Further violations followed.
     untold,
-    /// Starts with a wrong list of members.
+    /// Starts with a wrong `-initial-cluster` list.
     wrong_lists,
     /// Failures of the discovery service.
     service_troubles,
@@ -176,7 +176,7 @@ counters! {
     changes,
     /// Members that were added and have joined.
     joined,
-    /// Starts refused because the member was not added, or no member confirmed that it was.
+    /// Starts refused because the member was not added, or no member confirmed the addition.
     joins_refused,
     /// Members that found that all members run Quorate.
     all_quorate,
@@ -211,7 +211,7 @@ counters! {
     uncommitted_full,
     /// Leaders that gave up on an unacknowledged snapshot.
     snapshots_given_up,
-    /// Members that left committed entries for another turn.
+    /// Members that left committed entries for a later loop iteration.
     applied_in_parts,
     /// Members that made a snapshot because of the length of the log.
     snapshots_by_bytes,

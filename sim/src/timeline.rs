@@ -91,9 +91,10 @@ impl TimelineBuilder {
         let chart = &mut self.lanes.chart;
         match event {
             Traced::Request { host, request, watch } => {
-                let request = chart.words.number(request.clone());
+                // `words` interns strings: an operation refers to its texts by number.
+                let request = chart.words.intern(request.clone());
                 let kind = if *watch { "watch" } else { "open" };
-                let open = chart.words.number("no response yet".to_owned());
+                let open = chart.words.intern("no response yet".to_owned());
                 chart.clients[client]
                     .push(ChartOperation(at, chart.end, kind, *host, request, open));
             }
@@ -103,7 +104,7 @@ impl TimelineBuilder {
                 if last.2 != "watch" {
                     last.2 = status.name();
                 }
-                last.5 = chart.words.number(event.to_string());
+                last.5 = chart.words.intern(event.to_string());
             }
             _ => {}
         }

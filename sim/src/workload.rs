@@ -25,7 +25,7 @@ use crate::stats::Stats;
 pub enum V2Op {
     /// A write or a quorum read.
     Keys(Command),
-    /// A plain read, which the member serves locally.
+    /// A non-quorum read, which the member serves locally.
     Read(Command),
     /// A watch.
     Watch(Watch),

@@ -2,7 +2,7 @@
 
 use sim::digests;
 
-/// The gate checks the same file with a release build.
+/// CI checks the same file with a release build.
 #[test]
 fn runs_match_the_recorded_digests() {
     let runs = digests::check(include_str!("digests.txt")).unwrap_or_else(|message| {

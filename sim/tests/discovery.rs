@@ -36,7 +36,7 @@ fn options(seed: u64) -> Options {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn token_forms_one_cluster_despite_faults() {
     let reports =
         run_checked(WorldKind::Lockstep, RUNS, &|seed| Scenario::with(seed, options(seed)));

@@ -9,7 +9,7 @@ use sim::stats::Stats;
 use sim::worlds::WorldKind;
 
 const RUNS: u64 = 1000;
-/// The quick test runs a prefix of the seeds that the gate runs.
+/// The quick test runs a prefix of the seeds that CI runs.
 const FEW_RUNS: u64 = 60;
 
 /// A percentage of the runs.
@@ -39,7 +39,7 @@ fn small_swarm_finds_no_violation() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn swarm_finds_no_violation_and_covers_all_counters() {
     let reports =
         run_checked(WorldKind::Lockstep, RUNS, &scenario).unwrap_or_else(|f| panic!("{f}"));
@@ -92,8 +92,11 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
     let undecided = runs_with(&|s| s.undecided > 0);
     assert!(undecided <= percent(1), "{undecided} histories exceeded the checker's budget");
-    let untold = runs_with(&|s| s.untold > 0);
-    assert!(untold <= percent(2), "{untold} runs ended with an undetectable data loss");
+    let undetected_losses = runs_with(&|s| s.untold > 0);
+    assert!(
+        undetected_losses <= percent(2),
+        "{undetected_losses} runs ended with an undetectable data loss"
+    );
 }
 
 #[test]

@@ -91,46 +91,46 @@ fn must_break(invariant: &'static str, fault: Fault, scope: Scope) {
 #[test]
 fn own_scope_from_the_environment_is_safe() {
     let Ok(text) = std::env::var("SIM_MODEL") else { return };
-    let mut scope = Scope::three();
+    let mut scope = Scope::three_voters();
     scope.set(&text).expect("SIM_MODEL is a scope");
     run(&text, scope);
 }
 
 #[test]
 fn raft_is_safe_in_two_terms_with_crashes() {
-    let scope = Scope { terms: 2, candidates: 2, crashes: true, ..Scope::three() };
+    let scope = Scope { terms: 2, candidates: 2, crashes: true, ..Scope::three_voters() };
     explore("two terms with crashes", scope);
 }
 
 #[test]
 fn raft_is_safe_in_two_terms_with_a_proposal() {
-    let scope = Scope { terms: 2, candidates: 2, proposals: 1, ..Scope::three() };
+    let scope = Scope { terms: 2, candidates: 2, proposals: 1, ..Scope::three_voters() };
     explore("two terms with a proposal", scope);
 }
 
 #[test]
 fn raft_is_safe_with_crashes_on_a_slow_disk() {
-    let scope = Scope { proposals: 1, crashes: true, slow_disk: true, ..Scope::three() };
+    let scope = Scope { proposals: 1, crashes: true, slow_disk: true, ..Scope::three_voters() };
     explore("one term with crashes on a slow disk", scope);
 }
 
 #[test]
 fn raft_is_safe_with_pre_votes_and_heartbeats() {
-    let scope = Scope { pre_vote: true, heartbeats: true, ..Scope::three() };
+    let scope = Scope { pre_vote: true, heartbeats: true, ..Scope::three_voters() };
     explore("pre-votes and heartbeats", scope);
 }
 
 #[test]
 fn raft_is_safe_with_diverging_logs() {
     let logs = vec![vec![2, 2], vec![2, 3], vec![2]];
-    let scope = Scope { logs, terms: 2, candidates: 2, ..Scope::three() };
+    let scope = Scope { logs, terms: 2, candidates: 2, ..Scope::three_voters() };
     explore("logs that differ", scope);
 }
 
 /// Two voters, and a third member that may be added.
 fn adding() -> Scope {
     let change = Some(MemberChange::AddVoter(MemberId(3)));
-    Scope { voters: 2, change, slow_disk: true, ..Scope::three() }
+    Scope { voters: 2, change, slow_disk: true, ..Scope::three_voters() }
 }
 
 #[test]
@@ -154,57 +154,77 @@ fn raft_is_safe_when_a_learner_is_added() {
 fn raft_is_safe_when_a_member_is_removed() {
     // This member is the likely leader.
     let change = Some(MemberChange::Remove(MemberId(1)));
-    let scope = Scope { change, terms: 2, candidates: 2, ..Scope::three() };
+    let scope = Scope { change, terms: 2, candidates: 2, ..Scope::three_voters() };
     explore("a member is removed", scope);
 }
 
 #[test]
 fn message_sent_before_sync_is_detected() {
-    must_break(DURABILITY, Fault::NoGates, Scope { slow_disk: true, ..Scope::three() });
+    must_break(
+        DURABILITY,
+        Fault::SendsBeforeSync,
+        Scope { slow_disk: true, ..Scope::three_voters() },
+    );
 }
 
 #[test]
 fn forgotten_vote_is_detected() {
-    must_break(ELECTION_SAFETY, Fault::ForgetsVote, Scope { crashes: true, ..Scope::three() });
+    must_break(
+        ELECTION_SAFETY,
+        Fault::ForgetsVote,
+        Scope { crashes: true, ..Scope::three_voters() },
+    );
 }
 
 #[test]
 fn double_counted_vote_is_detected() {
-    must_break(ELECTION_SAFETY, Fault::CountsTwice, Scope { slow_disk: true, ..Scope::three() });
+    must_break(
+        ELECTION_SAFETY,
+        Fault::CountsTwice,
+        Scope { slow_disk: true, ..Scope::three_voters() },
+    );
 }
 
 #[test]
 fn double_counted_acknowledgement_is_detected() {
-    must_break(QUORUM_DURABILITY, Fault::CountsTwice, Scope { slow_disk: true, ..Scope::three() });
+    must_break(
+        QUORUM_DURABILITY,
+        Fault::CountsTwice,
+        Scope { slow_disk: true, ..Scope::three_voters() },
+    );
 }
 
 #[test]
 fn lying_disk_is_detected() {
-    must_break(QUORUM_DURABILITY, Fault::LyingDisk, Scope { slow_disk: true, ..Scope::three() });
+    must_break(
+        QUORUM_DURABILITY,
+        Fault::LyingDisk,
+        Scope { slow_disk: true, ..Scope::three_voters() },
+    );
 }
 
 #[test]
 fn lost_entry_is_detected() {
-    let scope = Scope { terms: 2, candidates: 2, crashes: true, ..Scope::three() };
+    let scope = Scope { terms: 2, candidates: 2, crashes: true, ..Scope::three_voters() };
     must_break(LEADER_COMPLETENESS, Fault::LosesTail, scope.clone());
     must_break(STATE_MACHINE_SAFETY, Fault::LosesTail, scope);
 }
 
 #[test]
 fn changed_entry_is_detected() {
-    must_break(LOG_MATCHING, Fault::ChangesTail, Scope { crashes: true, ..Scope::three() });
+    must_break(LOG_MATCHING, Fault::ChangesTail, Scope { crashes: true, ..Scope::three_voters() });
 }
 
 #[test]
 fn removal_of_two_members_at_once_is_detected() {
     let change = Some(MemberChange::Remove(MemberId(3)));
-    let scope = Scope { change, terms: 2, candidates: 2, proposals: 1, ..Scope::three() };
+    let scope = Scope { change, terms: 2, candidates: 2, proposals: 1, ..Scope::three_voters() };
     must_break(LEADER_COMPLETENESS, Fault::RemovesTwo, scope);
 }
 
 #[test]
 fn failed_assertion_is_detected() {
-    let scope = Scope { fault: Some(Fault::Misdelivers), ..Scope::three() };
+    let scope = Scope { fault: Some(Fault::Misdelivers), ..Scope::three_voters() };
     let cluster = Cluster::new(scope);
     // Runs on this thread, so that the message of the panic is captured.
     let mut states = cluster.init_states();

@@ -22,12 +22,12 @@ const RELEASE: &str = "this one";
 /// Replaces the member by a copy of itself now and then.
 #[derive(Default)]
 struct CopyingWrapper {
-    turns: u32,
+    iterations: u32,
 }
 
 impl CopyingWrapper {
-    /// A copy is made after this many turns.
-    const TURNS: u32 = 100;
+    /// A copy is made after this many loop iterations.
+    const ITERATIONS: u32 = 100;
 }
 
 fn round_trip(node: &Node) -> Option<Node> {
@@ -42,13 +42,13 @@ impl NodeWrapper for CopyingWrapper {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
         let woken = matches!(input, Input::Wake);
         node.handle(now, input, out);
-        self.turns += u32::from(woken);
+        self.iterations += u32::from(woken);
         if woken
-            && self.turns >= Self::TURNS
+            && self.iterations >= Self::ITERATIONS
             && let Some(copy) = round_trip(node)
         {
             *node = copy;
-            self.turns = 0;
+            self.iterations = 0;
         }
     }
 }
@@ -59,22 +59,22 @@ struct RecordingWrapper {
     redactor: Option<Redactor>,
     recorder: Option<Recorder>,
     file: Vec<u8>,
-    turns: u32,
+    iterations: u32,
 }
 
 thread_local! {
-    /// How many files were replayed, and how many turns in them.
+    /// How many files were replayed, and how many loop iterations in them.
     static REPLAYED: Cell<(u64, u64)> = const { Cell::new((0, 0)) };
 }
 
 impl RecordingWrapper {
-    /// A file has at least this many turns.
-    const TURNS: u32 = 500;
+    /// A file has at least this many loop iterations.
+    const ITERATIONS: u32 = 500;
 
     /// Begins a file, and replays the one before it.
     fn begin(&mut self, node: &Node, now: Now, copy: MemberCopy) {
-        let (files, turns) = REPLAYED.get();
-        // Half of the members redact the values.
+        let (files, iterations) = REPLAYED.get();
+        // Half of the members redact keys and values.
         let redactor =
             self.redactor.get_or_insert_with(|| Redactor::new([7; 32], files % 2 == 1)).clone();
         let head = RecordingHeader {
@@ -82,7 +82,7 @@ impl RecordingWrapper {
             name: String::new(),
             owner: copy.owner(),
             began: now,
-            hides_values: redactor.hides_values(),
+            hides_values: redactor.redacts_user_data(),
             continues: self.recorder.is_some(),
         };
         let mut next = Vec::new();
@@ -105,10 +105,10 @@ impl RecordingWrapper {
             }
             replay.resume(&read(&next)).unwrap_or_else(|difference| panic!("{difference}"));
             assert_eq!(replay.node().deadline(), node.deadline());
-            REPLAYED.set((files + 1, turns + replay.turns()));
+            REPLAYED.set((files + 1, iterations + replay.iterations()));
         }
         self.file = next;
-        self.turns = 0;
+        self.iterations = 0;
     }
 }
 
@@ -123,12 +123,12 @@ impl NodeWrapper for RecordingWrapper {
         if let Some(recorder) = &mut self.recorder {
             recorder.outputs(&out[before..]);
             if woken {
-                recorder.turn();
-                self.turns += 1;
+                recorder.end_iteration();
+                self.iterations += 1;
             }
         }
         if woken
-            && (self.recorder.is_none() || self.turns >= Self::TURNS)
+            && (self.recorder.is_none() || self.iterations >= Self::ITERATIONS)
             && let Some(copy) = node.copy()
         {
             self.begin(node, now, copy);
@@ -154,15 +154,15 @@ fn copied_member_behaves_like_the_original() {
 #[test]
 fn replay_reproduces_the_recorded_member() {
     assert_same_runs::<RecordingWrapper>(1000..1010);
-    let (files, turns) = REPLAYED.get();
-    assert!(files >= 10 && turns >= 5000, "{files} files with {turns} turns");
+    let (files, iterations) = REPLAYED.get();
+    assert!(files >= 10 && iterations >= 5000, "{files} files with {iterations} iterations");
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: runs in CI"]
 fn many_members_are_copied_and_replayed() {
     assert_same_runs::<CopyingWrapper>(2000..2030);
     assert_same_runs::<RecordingWrapper>(3000..3060);
-    let (files, turns) = REPLAYED.get();
-    println!("{files} files with {turns} turns");
+    let (files, iterations) = REPLAYED.get();
+    println!("{files} files with {iterations} iterations");
 }

@@ -14,8 +14,8 @@ pub(crate) fn backup_command(executable: &Path, endpoints: &str, to: &Path) -> C
     command
 }
 
-/// `quorate restore` for a member of the cluster, with the list and the data directory that it will
-/// start with.
+/// `quorate restore` for a member of the cluster, with the `-initial-cluster` and the data
+/// directory that it will start with.
 pub(crate) fn restore_command(cluster: &Cluster, member: usize, from: &Path) -> Command {
     let mut command = Command::new(binary());
     command

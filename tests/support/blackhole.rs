@@ -24,12 +24,13 @@ pub(crate) struct Blackhole {
 impl Blackhole {
     pub(crate) fn new(ports: &[u16]) -> Self {
         let address = unique_address();
-        let (mut listeners, mut queued) = (Vec::new(), Vec::new());
+        let mut listeners = Vec::new();
+        let mut queued = Vec::new();
         for port in ports {
             let at = SocketAddr::from((address, *port));
             let listener = socket(AddressFamily::INET, SocketType::STREAM, None).expect("a socket");
-            // `unique_address` has bound this port to check it. A process that another test is
-            // starting may still hold it.
+            // `unique_address` has briefly bound this port to check it. A child process that another
+            // test forked at that moment holds the inherited socket until it calls `exec`.
             wait_until("the port is free", || bind(&listener, &at).is_ok());
             listen(&listener, 0).expect("a socket listens");
             while let Ok(stream) = TcpStream::connect_timeout(&at, CONNECT_TIMEOUT) {

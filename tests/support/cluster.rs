@@ -34,7 +34,7 @@ pub(crate) struct Cluster {
     initial_members: Vec<usize>,
     /// The members that run etcd, and the etcd binary.
     etcd: Option<(Vec<usize>, PathBuf)>,
-    /// Whether the advertised peer ports are left to a relay.
+    /// Whether a relay listens on the advertised peer ports, instead of the members.
     is_relayed: bool,
 }
 
@@ -221,7 +221,7 @@ impl Cluster {
 
     /// Starts a member with another command.
     pub(crate) fn start_with(&mut self, member: usize, command: Command) {
-        assert!(self.members[member].is_none(), "member {member} runs already");
+        assert!(self.members[member].is_none(), "member {member} is already running");
         let log = self.dir().join(format!("{}.log", name(member)));
         self.members[member] = Some(Process::start(command, &log));
     }
@@ -296,13 +296,13 @@ impl Cluster {
         wait_for("the member serves a quorum read", || {
             assert!(self.process(member).is_running(), "member {member} ended");
             // With v3 auth, v2 keys return 401. A member does so only after reaching a quorum.
-            let is_closed = |response: &TestResponse| {
+            let is_v2_locked = |response: &TestResponse| {
                 response.status == 401 && response.body.contains("-enable-v2")
             };
             self.client
                 .get(&url)
                 .ok()
-                .filter(|response| response.status == 200 || is_closed(response))
+                .filter(|response| response.status == 200 || is_v2_locked(response))
         });
     }
 

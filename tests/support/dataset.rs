@@ -89,7 +89,7 @@ impl Dataset {
 pub(crate) struct PacedWriter {
     /// Dropping this stops the thread.
     running: Sender<()>,
-    bytes: Arc<AtomicU64>,
+    acked_bytes: Arc<AtomicU64>,
     thread: JoinHandle<Dataset>,
 }
 
@@ -116,12 +116,12 @@ impl PacedWriter {
                 }
             }
         });
-        Self { running, bytes, thread }
+        Self { running, acked_bytes: bytes, thread }
     }
 
     /// The bytes of values that were acknowledged so far.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.bytes.load(Ordering::Relaxed)
+    pub(crate) fn acked_bytes(&self) -> u64 {
+        self.acked_bytes.load(Ordering::Relaxed)
     }
 
     /// Stops the client, and returns the acknowledged data.

@@ -28,7 +28,7 @@ pub(crate) fn server() -> Option<PathBuf> {
 pub(crate) fn server_2_3() -> Option<PathBuf> {
     let path = PathBuf::from(env::var_os(ETCD_2_3_VAR)?);
     let found = find_binary(&path, "--version", "etcd Version: 2.3");
-    assert!(found.is_some(), "{ETCD_2_3_VAR}={} is no etcd 2.3", path.display());
+    assert!(found.is_some(), "{ETCD_2_3_VAR}={} is not etcd 2.3", path.display());
     found
 }
 

@@ -1,4 +1,4 @@
-//! A low-level gRPC client. It reads and sends only on demand, so tests can play a slow client.
+//! A low-level gRPC client. It reads and sends only when called, so tests can act as a slow client.
 
 use std::future::poll_fn;
 

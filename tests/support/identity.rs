@@ -12,7 +12,7 @@ pub(crate) struct ClusterIds {
     pub(crate) members: Vec<(String, String)>,
 }
 
-/// The recorded identity of the cluster with this list and token.
+/// The recorded IDs of the cluster with this `-initial-cluster` and `-initial-cluster-token`.
 ///
 /// # Panics
 /// If none was recorded.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use super::cluster::Cluster;
 
-/// How much lost time a direction may catch up on, because threads oversleep.
+/// How much unused time a direction may make up for with a burst, because threads oversleep.
 const MAX_BURST: Duration = Duration::from_millis(20);
 
 /// The relays of a cluster that was made with [`Cluster::relayed`].
@@ -45,7 +45,8 @@ impl ThrottledLink {
         let link = Self::default();
         for member in 0..cluster.size() {
             let listener = TcpListener::bind(cluster.peer_address(member)).expect("a free port");
-            let (link, target) = (link.clone(), cluster.peer_listen_address(member));
+            let link = link.clone();
+            let target = cluster.peer_listen_address(member);
             thread::spawn(move || {
                 for client in listener.incoming().flatten() {
                     // If the member is down, the client sees its connection closed.

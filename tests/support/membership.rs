@@ -50,7 +50,7 @@ pub(crate) fn remove(cluster: &Cluster, via: usize, id: &str) -> TestResponse {
     request_change("the removal is answered", || cluster.client.delete(&url).ok())
 }
 
-/// The command of a member that joins the running cluster with this list.
+/// The command of a member that joins the running cluster, with `list` as `-initial-cluster`.
 pub(crate) fn join_command(cluster: &Cluster, member: usize, list: &str) -> Command {
     let mut command = cluster.command(member);
     command.args(["-initial-cluster", list, "-initial-cluster-state", "existing"]);

@@ -134,7 +134,7 @@ postgresql:
 
     /// Starts the machine of a server, with its existing data.
     pub(crate) fn start(&mut self, server: usize) {
-        assert!(self.machines[server].is_none(), "server {server} runs already");
+        assert!(self.machines[server].is_none(), "server {server} is already running");
         let home = self.home(server);
         // The first process of the namespace stays root. It must get a signal when its parent dies,
         // and a change of the user would cancel that.

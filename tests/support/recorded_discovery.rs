@@ -9,7 +9,7 @@ const NO_PANIC: Option<&str> = Some("a size that is none is told as such; etcd p
 const INVALID_URL: Option<&str> = Some(
     "a URL that leads nowhere is told as such at once; etcd asks again for ever, or says less",
 );
-const REFUSED_EARLY: Option<&str> = Some(
+const REFUSED_BEFORE_REGISTERING: Option<&str> = Some(
     "it is told before this member registers, so that the first one of that name is not harmed",
 );
 
@@ -51,7 +51,11 @@ pub(crate) const DISCOVERY: &[Coverage] = &[
         None,
     ),
     ("duplicate name: second", "conflicting_or_invalid_registrations_are_refused", None),
-    ("duplicate name: first", "conflicting_or_invalid_registrations_are_refused", REFUSED_EARLY),
+    (
+        "duplicate name: first",
+        "conflicting_or_invalid_registrations_are_refused",
+        REFUSED_BEFORE_REGISTERING,
+    ),
     (
         "another registration has the same URL",
         "conflicting_or_invalid_registrations_are_refused",

@@ -277,7 +277,7 @@ impl V3Replayer {
         };
         let template = item["item"].to_string();
         let numbered = |i: u64| template.replace("{i}", &i.to_string());
-        let read = |text: String| serde_json::from_str(&text).expect("it is JSON");
+        let read = |text: String| serde_json::from_str(&text).expect("a repeated item is JSON");
         (1..=count).map(|i| self.expand(&read(numbered(i)))).collect()
     }
 

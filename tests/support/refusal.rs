@@ -17,12 +17,15 @@ pub(crate) struct ProcessExit {
     pub(crate) output: String,
 }
 
-/// Runs a command until it exits. For a member, also checks that `quorate explain` predicted it.
+/// Runs a command until it exits. For a member, also checks that `quorate explain` predicted the
+/// error message and the hints.
 pub(crate) fn run(mut command: Command) -> ProcessExit {
     let dir = tempfile::tempdir().expect("a directory for the output");
     isolate(&mut command);
-    let is_start = command.get_args().next().is_some_and(|arg| arg.as_encoded_bytes()[0] == b'-');
-    let explanation = (command.get_program() == QUORATE && is_start).then(|| run_explain(&command));
+    let starts_member =
+        command.get_args().next().is_some_and(|arg| arg.as_encoded_bytes()[0] == b'-');
+    let explanation =
+        (command.get_program() == QUORATE && starts_member).then(|| run_explain(&command));
     let mut process = Process::start(command, &dir.path().join("output"));
     let status = process.wait().code();
     let exit = ProcessExit { status, output: process.log() };

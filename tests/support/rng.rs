@@ -5,7 +5,7 @@ use std::env;
 /// A number from the environment.
 pub(crate) fn env_number(variable: &str) -> Option<u64> {
     let text = env::var(variable).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{variable}={text} is no number")))
+    Some(text.parse().unwrap_or_else(|_| panic!("{variable}={text} is not a number")))
 }
 
 /// A small random generator (SplitMix64), so that a seed determines a run.

@@ -48,8 +48,8 @@ pub(crate) fn report_skipped(test: &str, missing: impl Into<SkipReason>) {
     // It begins with a line break, because the harness may have begun a line.
     let line = format!("\nLEFT OUT: {test}: {missing}\n");
     let _ = stderr().write_all(line.as_bytes());
-    let installs =
+    let ci_installs_programs =
         env::var_os("CI").is_some_and(|ci| ci == "true") && rustix::process::geteuid().is_root();
-    let fails = installs && matches!(missing, SkipReason::Program(_));
+    let fails = ci_installs_programs && matches!(missing, SkipReason::Program(_));
     assert!(!fails, "{test}: {missing}, and CI=true asks for everything that can be installed");
 }

@@ -10,7 +10,7 @@ pub(crate) fn start_service() -> Cluster {
     Cluster::started(1)
 }
 
-/// Creates a token for `size` members, as the guide does with curl. Returns its URL.
+/// Creates a token for `size` members, as etcd's Clustering Guide does with curl. Returns its URL.
 pub(crate) fn create_token(service: &Cluster, name: &str, size: &str) -> String {
     let path = format!("/v2/keys/discovery/{name}");
     let url = service.url(0, &format!("{path}/_config/size"));

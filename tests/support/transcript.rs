@@ -237,7 +237,7 @@ impl V2Replayer {
         let events = &self.watches[&step.id];
         for expected in &step.lines {
             let Ok(Some(event)) = events.recv_timeout(WAIT_TIMEOUT) else {
-                return Err(format!("no event where {expected} was"));
+                return Err(format!("no event arrived, expected {expected}"));
             };
             compare_text("event", &self.variables.fill(expected), &format!("{event}\n"))?;
         }

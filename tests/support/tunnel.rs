@@ -50,10 +50,11 @@ fn relay(
     }
     seen.lock().unwrap_or_else(PoisonError::into_inner).push(head.clone());
     let address = head.strip_prefix("CONNECT ").and_then(|rest| rest.split(' ').next());
-    let known = credentials.is_none_or(|known| {
-        head.lines().any(|line| line.eq_ignore_ascii_case(&format!("proxy-authorization: {known}")))
+    let is_authorized = credentials.is_none_or(|is_authorized| {
+        head.lines()
+            .any(|line| line.eq_ignore_ascii_case(&format!("proxy-authorization: {is_authorized}")))
     });
-    let (Some(address), true) = (address, known) else {
+    let (Some(address), true) = (address, is_authorized) else {
         return client.write_all(b"HTTP/1.1 407 Who are you\r\nContent-Length: 0\r\n\r\n");
     };
     let Ok(upstream) = TcpStream::connect(address) else {

@@ -21,7 +21,7 @@ const CLIENTS: usize = 4;
 pub(crate) const ACKED_DIR: &str = "/acked";
 
 /// Clients that write sequentially numbered keys below [`ACKED_DIR`], to the members in round-robin
-/// order. Each client also writes every number to one register key.
+/// order. Each client also overwrites one key of its own (its register) with every number.
 pub(crate) struct BackgroundWriter {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<AckedWrites>>,
@@ -40,9 +40,9 @@ pub(crate) struct AckedWrites {
 #[derive(Debug, Default)]
 struct RegisterValues {
     /// The last acknowledged value.
-    last: Option<String>,
+    last_acked: Option<String>,
     /// Values that were sent but not acknowledged. Each may be written late, or never.
-    unknown: BTreeSet<String>,
+    unacked: BTreeSet<String>,
 }
 
 impl BackgroundWriter {
@@ -82,7 +82,7 @@ fn write(client: usize, urls: &[String], stop: &AtomicBool) -> AckedWrites {
     };
     let mut keys = BTreeMap::new();
     let mut register = RegisterValues::default();
-    let last = format!("{ACKED_DIR}/last{client}");
+    let register_key = format!("{ACKED_DIR}/last{client}");
     for (number, url) in (1..).zip(urls.iter().cycle()) {
         if stop.load(Ordering::Relaxed) {
             break;
@@ -95,17 +95,17 @@ fn write(client: usize, urls: &[String], stop: &AtomicBool) -> AckedWrites {
         };
         let index = response.at("/node/modifiedIndex").as_u64().expect("a write has an index");
         keys.insert(key, (value.clone(), index));
-        if put(url, &last, &value).is_some() {
-            register.last = Some(value);
+        if put(url, &register_key, &value).is_some() {
+            register.last_acked = Some(value);
         } else {
-            register.unknown.insert(value);
+            register.unacked.insert(value);
         }
     }
-    AckedWrites { keys, registers: BTreeMap::from([(last, register)]) }
+    AckedWrites { keys, registers: BTreeMap::from([(register_key, register)]) }
 }
 
-/// Whether the write has certainly happened. Any other response must be due to a missing quorum,
-/// because the requests are valid.
+/// Whether the write has certainly happened. The requests are valid, so the only expected failures
+/// are those of a cluster without a quorum.
 fn is_acknowledged(response: &TestResponse) -> bool {
     assert!(matches!(response.status, 200 | 201 | 500 | 503), "unexpected response: {response:?}");
     response.status < 500
@@ -137,9 +137,9 @@ impl AckedWrites {
         }
         for (key, register) in &self.registers {
             let value = nodes.get(key.as_str()).and_then(|node| node["value"].as_str());
-            let is_possible = value == register.last.as_deref()
-                || value.is_some_and(|value| register.unknown.contains(value));
-            assert!(is_possible, "{key} is {value:?}, and cannot be after {register:?}");
+            let is_possible = value == register.last_acked.as_deref()
+                || value.is_some_and(|value| register.unacked.contains(value));
+            assert!(is_possible, "{key} is {value:?}, but must be one of {register:?}");
         }
     }
 }

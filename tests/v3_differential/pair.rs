@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::requests::{Sequence, USERS, V3Request, b64};
 use super::server::{RawResponse, Server, compare};
-use super::watching::{WatchStreams, number};
+use super::watching::{WatchStreams, parse_i64};
 use crate::support::etcd;
 
 /// Both servers: first etcd, then Quorate.
@@ -30,7 +30,7 @@ pub(super) struct ServerPair {
 impl ServerPair {
     /// Starts both servers without data. `None` if etcd is not installed.
     pub(super) fn start() -> Option<Self> {
-        // With its other logger, etcd fails to refuse a checksum of compacted keys.
+        // With its default logger, etcd fails instead of refusing to hash a compacted revision.
         let theirs = ["-bcrypt-cost", "4", "-logger", "zap", "-log-level", "error"];
         let servers = etcd::side_by_side(&theirs, &[])?.map(Server::new);
         Some(Self {
@@ -105,7 +105,7 @@ impl ServerPair {
             // etcd overlooks that an open-ended delete covers later keys. It then crashes if a put
             // keeps the value of a deleted key.
             "kv/txn" if has("ignore_") && has("\"range_end\":\"AA==\"") => return true,
-            // Later releases refuse permissions that concern no key.
+            // Later etcd releases refuse permissions that cover no key.
             "auth/role/grant" if has("\"key\":\"\"") || has("\"key\":null") => return true,
             "auth/role/grant" => {}
             _ if !self.auth_enabled || request.user == "root" => return false,
@@ -157,7 +157,7 @@ impl ServerPair {
         self.revision = revision_of(&theirs).unwrap_or(self.revision);
         if path == "kv/compaction" && theirs.0 == 200 {
             let parsed: Value = serde_json::from_str(body).unwrap_or_default();
-            self.compacted = number(&parsed["revision"]);
+            self.compacted = parse_i64(&parsed["revision"]);
         }
         Ok(theirs)
     }
@@ -174,7 +174,7 @@ impl ServerPair {
         // Read both responses before failing, or the next request would get a stale one.
         let [theirs, ours] = self.servers.each_mut().map(|server| server.recv(path));
         let theirs = theirs.map_err(|error| format!("etcd: {error}"))?;
-        Ok([theirs, ours.map_err(|error| format!("here: {error}"))?])
+        Ok([theirs, ours.map_err(|error| format!("Quorate: {error}"))?])
     }
 
     /// Revokes a lease for which the servers chose different random IDs, which would show in later
@@ -186,7 +186,7 @@ impl ServerPair {
     ) -> Result<bool, String> {
         let ids = [theirs, ours].map(|(_, body)| {
             let body: Value = serde_json::from_str(body).unwrap_or_default();
-            number(&body["ID"])
+            parse_i64(&body["ID"])
         });
         if ids.contains(&0) || ids[0] == ids[1] {
             return Ok(false);
@@ -198,7 +198,7 @@ impl ServerPair {
         Ok(true)
     }
 
-    /// Makes one more event for each watch, and compares the events up to it.
+    /// Causes a final event for each watch, and compares the events up to that one.
     fn finish_watches(&mut self) -> Result<(), String> {
         let mut watches = std::mem::take(&mut self.watches);
         for watch in watches.iter_mut().flat_map(|watches| &mut watches.expected) {
@@ -217,7 +217,8 @@ impl ServerPair {
                 (true, true) => 0,
             };
             watch.compacted = self.compacted;
-            watch.last = if number(&watch.create["start_revision"]) > last { 0 } else { last };
+            watch.last_revision =
+                if parse_i64(&watch.create["start_revision"]) > last { 0 } else { last };
         }
         watches.into_iter().try_for_each(WatchStreams::compare)
     }
@@ -267,7 +268,7 @@ impl ServerPair {
             revisions.each_ref().map(|response| revision_of(response).unwrap_or(0));
         let lag = theirs.abs_diff(ours);
         if lag > 100 {
-            return Err("they are too far apart".to_owned());
+            return Err("the revisions of the servers are too far apart".to_owned());
         }
         let lagging = &mut self.servers[usize::from(theirs > ours)];
         for _ in 0..lag {

@@ -60,7 +60,7 @@ pub(super) fn b64(plain: &[u8]) -> Value {
     STANDARD.encode(plain).into()
 }
 
-/// With lock keys there are at most 12 keys. Above that, etcd's sort is not stable.
+/// With the keys of locks, there are at most 12 keys. With more, etcd's sort is not stable.
 fn key() -> JsonStrategy {
     let keys: [&[u8]; 8] = [b"a", b"aa", b"ab", b"b", b"b\0", b"c", b"\xff", b"\xff\xff"];
     let keys = keys.map(b64);
@@ -85,12 +85,12 @@ fn revision() -> JsonStrategy {
     .boxed()
 }
 
-/// Later releases, and Quorate, refuse a watch from a negative revision at once.
+/// Later etcd releases, and Quorate, refuse a watch from a negative revision at once.
 fn start_revision() -> JsonStrategy {
     revision().prop_map(|revision| if revision == -1 { json!(0) } else { revision }).boxed()
 }
 
-fn flag() -> JsonStrategy {
+fn boolean() -> JsonStrategy {
     one_of(&[json!(true), json!(true), json!(true), json!(false)])
 }
 
@@ -111,9 +111,9 @@ fn range() -> JsonStrategy {
             (5, field("revision", revision())),
             (4, field("sort_order", one_of(&orders))),
             (4, field("sort_target", one_of(&targets))),
-            (1, field("serializable", flag())),
-            (1, field("keys_only", flag())),
-            (1, field("count_only", flag())),
+            (1, field("serializable", boolean())),
+            (1, field("keys_only", boolean())),
+            (1, field("count_only", boolean())),
             (1, field("min_mod_revision", revision())),
             (1, field("max_mod_revision", revision())),
             (1, field("min_create_revision", revision())),
@@ -128,23 +128,23 @@ fn put() -> JsonStrategy {
         vec![
             (9, field("value", value())),
             (3, field("lease", lease())),
-            (3, field("prev_kv", flag())),
-            (1, field("ignore_value", flag())),
-            (1, field("ignore_lease", flag())),
+            (3, field("prev_kv", boolean())),
+            (1, field("ignore_value", boolean())),
+            (1, field("ignore_lease", boolean())),
             (1, field("unknown", one_of(&[json!(1), json!({"a": [null]})]))),
         ],
     )
 }
 
 fn delete() -> JsonStrategy {
-    let options = vec![(2, field("range_end", range_end())), (2, field("prev_kv", flag()))];
+    let options = vec![(2, field("range_end", range_end())), (2, field("prev_kv", boolean()))];
     object(vec![field("key", key())], options)
 }
 
 fn compare() -> JsonStrategy {
     let small = || one_of(&[json!(0), json!(1), json!("2"), json!(3)]);
     let target = |name| field("target", Just(json!(name)));
-    // The value of an unknown target or of another one counts as zero.
+    // If the target is unknown, or the operand belongs to another target, the operand is zero.
     let odd = one_of(&[json!(9), json!("VALUE"), json!("MOD"), json!("LEASE"), json!(0)]);
     let operand = Union::new_weighted(vec![
         (5, vec![target("VERSION"), field("version", small())].boxed()),
@@ -199,8 +199,8 @@ fn watch() -> BoxedStrategy<String> {
             option,
             (5, field("range_end", range_end())),
             (2, field("filters", filters.clone())),
-            (3, field("prev_kv", flag())),
-            (1, field("fragment", flag())),
+            (3, field("prev_kv", boolean())),
+            (1, field("fragment", boolean())),
         ];
         object(vec![field("key", key())], options)
     };
@@ -236,7 +236,7 @@ fn text_request(
 
 fn auth_request() -> BoxedStrategy<V3Request> {
     let names = |names: &[&str]| one_of(&names.iter().map(|name| json!(name)).collect::<Vec<_>>());
-    // A password takes long to hash. The users that have one are kept.
+    // Hashing a password is slow, so the users that have one are never deleted.
     let new = || names(&["u3", "u3", "u3", "u4", "u1", ""]);
     let user = || names(&["u3", "u3", "u1", "u2", "root", "u4"]);
     let role = || names(&["r1", "r1", "r2", "r3", "r3", "root", "r4"]);
@@ -361,7 +361,7 @@ fn any_request() -> BoxedStrategy<V3Request> {
     let ttl = [json!(90000), json!("500000"), json!("9000000001")];
     let grant = vec![field("TTL", one_of(&ttl)), field("ID", lease())];
     let with_lease = |options| object(vec![field("ID", lease())], options);
-    // Until the keys are gone from its file, etcd may count them in the checksum.
+    // Compactions are physical: until the keys are gone from its file, etcd may still hash them.
     let physical = field("physical", Just(json!(true)));
     let hash = object(vec![], vec![(1, field("revision", revision()))]);
     Union::new_weighted(vec![
@@ -379,7 +379,7 @@ fn any_request() -> BoxedStrategy<V3Request> {
         (12, json_request("lease/grant", object(grant, vec![]))),
         (5, json_request("lease/revoke", with_lease(vec![]))),
         (3, json_request("lease/keepalive", with_lease(vec![]))),
-        (6, json_request("lease/timetolive", with_lease(vec![(1, field("keys", flag()))]))),
+        (6, json_request("lease/timetolive", with_lease(vec![(1, field("keys", boolean()))]))),
         (3, json_request("lease/leases", Just(json!({})))),
         (5, text_request("watch", watch())),
         (8, json_request("hash", hash)),

@@ -135,7 +135,7 @@ pub(super) fn compare(
         compare_json(&expected, &read(&ours.1)?, "body")
     };
     equal().map_err(|why| {
-        format!("{why}\n  etcd: {} {}\n  here: {} {}", theirs.0, theirs.1, ours.0, ours.1)
+        format!("{why}\n  etcd: {} {}\n  Quorate: {} {}", theirs.0, theirs.1, ours.0, ours.1)
     })
 }
 

@@ -24,8 +24,8 @@ pub(super) struct ExpectedWatch {
     /// Whether the client cancels the watch immediately. Its events then depend on timing.
     canceled: bool,
     /// The revision of the last expected event, or 0 if there is none. Later events are ignored.
-    pub(super) last: i64,
-    /// The events up to this revision do not count, because etcd drops deletions from it.
+    pub(super) last_revision: i64,
+    /// The compaction revision. Events up to it are ignored, because etcd drops its deletions.
     pub(super) compacted: i64,
 }
 
@@ -42,8 +42,8 @@ struct StreamState {
     canceled: BTreeMap<i64, Value>,
 }
 
-/// A 64-bit number, which is left out if it is zero.
-pub(super) fn number(value: &Value) -> i64 {
+/// Parses a 64-bit number of the JSON gateway, which omits the field if it is zero.
+pub(super) fn parse_i64(value: &Value) -> i64 {
     let text = value.as_str().and_then(|text| text.parse().ok());
     text.or_else(|| value.as_i64()).unwrap_or(0)
 }
@@ -55,7 +55,7 @@ impl StreamState {
             let message: Value = serde_json::from_str(line)?;
             self.partial = rest.to_owned();
             let result = &message["result"];
-            let id = number(&result["watch_id"]);
+            let id = parse_i64(&result["watch_id"]);
             if result["created"] == true {
                 self.created.push(message);
             } else if result["canceled"] == true {
@@ -68,10 +68,11 @@ impl StreamState {
         Ok(())
     }
 
-    fn has_all(&self, expected: &ExpectedWatch) -> bool {
+    fn has_all_events(&self, expected: &ExpectedWatch) -> bool {
         let events = self.events.get(&expected.id).and_then(|events| events.last());
-        let last = events.map_or(0, |event| number(&event["kv"]["mod_revision"]));
-        self.canceled.contains_key(&expected.id) || (!expected.canceled && last >= expected.last)
+        let last = events.map_or(0, |event| parse_i64(&event["kv"]["mod_revision"]));
+        self.canceled.contains_key(&expected.id)
+            || (!expected.canceled && last >= expected.last_revision)
     }
 
     /// Returns the events to compare. Clears `prev_kv` if a key changed twice in one revision,
@@ -79,8 +80,8 @@ impl StreamState {
     fn events(&self, expected: &ExpectedWatch) -> Vec<Value> {
         let events = self.events.get(&expected.id).into_iter().flatten();
         let is_compared = |event: &&Value| {
-            let revision = number(&event["kv"]["mod_revision"]);
-            expected.compacted < revision && revision <= expected.last
+            let revision = parse_i64(&event["kv"]["mod_revision"]);
+            expected.compacted < revision && revision <= expected.last_revision
         };
         let mut events: Vec<Value> = events.filter(is_compared).cloned().collect();
         let change = |event: &Value| {
@@ -134,7 +135,7 @@ impl WatchStreams {
         if statuses[0] != 200 {
             return Ok(None);
         }
-        // A malformed message ends the requests.
+        // A server reads no further request on a stream after a malformed one.
         let is_bad = |create: &&Value| {
             let bad = ["?", "Y", "x"].map(Value::from);
             create.as_object().is_some_and(|fields| fields.values().any(|f| bad.contains(f)))
@@ -150,27 +151,33 @@ impl WatchStreams {
             let mut expected = theirs.clone();
             mask_variable_fields(&mut expected);
             compare_json(&expected, ours, "created")
-                .map_err(|why| format!("{why}\n  etcd: {theirs}\n  here: {ours}"))?;
+                .map_err(|why| format!("{why}\n  etcd: {theirs}\n  Quorate: {ours}"))?;
         }
         let cancels: Vec<i64> = messages
             .iter()
             .filter_map(|message| message.get("cancel_request"))
-            .map(|cancel| number(&cancel["watch_id"]))
+            .map(|cancel| parse_i64(&cancel["watch_id"]))
             .collect();
         let started = theirs.created.iter().zip(creates);
         let started = started.filter(|(response, _)| response["result"]["canceled"] != true);
         let expected = started.map(|(response, create)| {
-            let id = number(&response["result"]["watch_id"]);
-            ExpectedWatch { id, create, canceled: cancels.contains(&id), last: 0, compacted: 0 }
+            let id = parse_i64(&response["result"]["watch_id"]);
+            ExpectedWatch {
+                id,
+                create,
+                canceled: cancels.contains(&id),
+                last_revision: 0,
+                compacted: 0,
+            }
         });
         Ok(Some(Self { expected: expected.collect(), received: [theirs, ours] }))
     }
 
     /// Compares all events up to the last ones.
     pub(super) fn compare(mut self) -> Result<(), String> {
-        for expected in self.expected.iter().filter(|expected| expected.last > 0) {
+        for expected in self.expected.iter().filter(|expected| expected.last_revision > 0) {
             for received in &mut self.received {
-                while !received.has_all(expected) {
+                while !received.has_all_events(expected) {
                     received
                         .read()
                         .map_err(|error| format!("{error}: {expected:?} {received:?}"))?;
@@ -187,7 +194,7 @@ impl WatchStreams {
             let [theirs, ours] = [theirs, ours].map(|received| received.events(expected));
             if theirs != ours {
                 let [theirs, ours] = [theirs, ours].map(Value::Array);
-                return Err(format!("{expected:?}\n  etcd: {theirs}\n  here: {ours}"));
+                return Err(format!("{expected:?}\n  etcd: {theirs}\n  Quorate: {ours}"));
             }
         }
         Ok(())

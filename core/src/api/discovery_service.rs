@@ -191,7 +191,7 @@ fn member_op(head: &RequestHead, token: &str, id: &str) -> TokenOp {
     TokenOp::Wait(Watch { path: read.path, recursive: false, stream: false, since })
 }
 
-/// Returns the start index of a long poll, or `None` for a plain read.
+/// Returns the start index of a long poll, or `None` for a read that does not wait.
 fn wait_index(head: &RequestHead) -> Option<u64> {
     let wait = parameter(head, "wait").is_some_and(|wait| wait == "true");
     let since = parameter(head, "waitIndex").and_then(|index| index.parse().ok());

@@ -30,7 +30,7 @@ impl Exposure {
 
     /// Returns the permission that a v2 key request needs. If v3 auth is on and no v2 keys exist,
     /// only root may start using v2: the operator does not expect a second, unprotected API.
-    pub fn needed<'a>(&self, view: &View, access: Access<'a>) -> Access<'a> {
+    pub fn required_access<'a>(&self, view: &View, access: Access<'a>) -> Access<'a> {
         let is_closed = self.is_v2_unprotected(view) && !view.store.has_children(KEYS_DIR);
         if is_closed { Access::Root } else { access }
     }
@@ -56,7 +56,8 @@ impl Exposure {
     }
 }
 
-/// The reply to a v2 key request for which [`Exposure::needed`] demanded root in vain.
+/// The reply to a v2 key request that [`Exposure::required_access`] restricts to root, if the
+/// client is not root.
 pub fn v2_keys_closed(view: &View) -> Reply {
     let cause = "Insufficient credentials: the v3 API has auth on, and this cluster has no v2 \
                  keys; start the members with -enable-v2 to serve them without a login";

@@ -25,8 +25,8 @@ pub struct PasswordQueue<W> {
     waiting: Vec<HashJob<W>>,
     running: Vec<HashJob<W>>,
     is_abandoned: fn(&W) -> bool,
-    /// The number of jobs started so far. Each job is identified by the turn in which it started.
-    turn: u64,
+    /// The ID of the job that started last. Jobs are numbered from 1, in the order of their start.
+    last_job_id: u64,
     addresses: BTreeMap<Option<IpAddr>, Backlog>,
     users: BTreeMap<Requester, Backlog>,
 }
@@ -34,7 +34,7 @@ pub struct PasswordQueue<W> {
 /// The queued jobs of one address, or of one user at an address.
 #[derive(Clone, Copy, Debug)]
 struct Backlog {
-    /// The turn in which a job of this backlog last started, or else in which the first arrived.
+    /// The ID of this backlog's last started job; before that, the queue's last ID on arrival.
     since: u64,
     waiting: usize,
 }
@@ -48,8 +48,8 @@ pub struct Requester {
 
 #[derive(Debug)]
 struct HashJob<W> {
-    /// The turn in which the job started; 0 while it is queued.
-    turn: u64,
+    /// The job's ID; 0 while it is queued.
+    id: u64,
     source: Requester,
     task: Task,
     clients: Vec<W>,
@@ -76,7 +76,7 @@ impl<W> PasswordQueue<W> {
             waiting: Vec::new(),
             running: Vec::new(),
             is_abandoned,
-            turn: 0,
+            last_job_id: 0,
             addresses: BTreeMap::new(),
             users: BTreeMap::new(),
         }
@@ -97,10 +97,10 @@ impl<W> PasswordQueue<W> {
         {
             return [client].into();
         }
-        let new = Backlog { since: self.turn, waiting: 0 };
+        let new = Backlog { since: self.last_job_id, waiting: 0 };
         self.addresses.entry(source.address).or_insert(new).waiting += 1;
         self.users.entry(source.clone()).or_insert(new).waiting += 1;
-        self.waiting.push(HashJob { turn: 0, source, task, clients: [client].into() });
+        self.waiting.push(HashJob { id: 0, source, task, clients: [client].into() });
         if self.waiting.len() <= MAX_WAITING {
             return Vec::new();
         }
@@ -110,7 +110,7 @@ impl<W> PasswordQueue<W> {
         victim.map_or_else(Vec::new, |at| self.remove(at).clients)
     }
 
-    /// Starts the next job if a worker is free, and returns its turn and task.
+    /// Starts the next job if a worker is free, and returns its ID and task.
     pub fn begin(&mut self) -> Option<(u64, Task)> {
         if self.running.len() >= MAX_RUNNING {
             return None;
@@ -123,20 +123,20 @@ impl<W> PasswordQueue<W> {
         let since = |job: &HashJob<W>| self.backlogs(&job.source).map(|backlog| backlog.since);
         // On a tie, `min_by_key` returns the first job, which has waited longest.
         let (at, _) = self.waiting.iter().enumerate().min_by_key(|(_, job)| since(job))?;
-        self.turn += 1;
-        let job = HashJob { turn: self.turn, ..self.remove(at) };
+        self.last_job_id += 1;
+        let job = HashJob { id: self.last_job_id, ..self.remove(at) };
         let address = self.addresses.get_mut(&job.source.address);
         for backlog in address.into_iter().chain(self.users.get_mut(&job.source)) {
-            backlog.since = self.turn;
+            backlog.since = self.last_job_id;
         }
         let task = job.task.clone();
         self.running.push(job);
-        Some((self.turn, task))
+        Some((self.last_job_id, task))
     }
 
-    /// Finishes the job that started in `turn`, and returns its waiting clients.
-    pub fn end(&mut self, turn: u64) -> Vec<W> {
-        let at = self.running.iter().position(|job| job.turn == turn);
+    /// Finishes the job with this ID, and returns its waiting clients.
+    pub fn end(&mut self, job_id: u64) -> Vec<W> {
+        let at = self.running.iter().position(|job| job.id == job_id);
         at.map_or_else(Vec::new, |at| self.running.swap_remove(at).clients)
     }
 
@@ -195,8 +195,8 @@ mod tests {
 
     /// Computes the next hash. Returns its clients.
     fn run_next(queue: &mut PasswordQueue<Client>) -> Vec<Client> {
-        let (turn, _) = queue.begin().expect("a job is queued");
-        queue.end(turn)
+        let (job_id, _) = queue.begin().expect("a job is queued");
+        queue.end(job_id)
     }
 
     #[test]
@@ -205,12 +205,12 @@ mod tests {
         for client in ["a", "b"] {
             assert!(queue.add(source(1, "app"), verify("pw"), client).is_empty());
         }
-        let (turn, task) = queue.begin().unwrap();
+        let (job_id, task) = queue.begin().unwrap();
         assert!(matches!(task, Task::VerifyPassword { password, .. } if password == "pw"));
         queue.add(source(2, "app"), verify("pw"), "c");
         assert!(queue.begin().is_none(), "the client joins the running job");
-        assert_eq!(queue.end(turn), ["a", "b", "c"]);
-        assert!(queue.end(turn).is_empty() && queue.begin().is_none());
+        assert_eq!(queue.end(job_id), ["a", "b", "c"]);
+        assert!(queue.end(job_id).is_empty() && queue.begin().is_none());
         let hash = || Task::HashPassword { password: "pw".to_string(), salt: [1; 16] };
         queue.add(source(1, "root"), hash(), "a");
         queue.add(source(1, "root"), hash(), "b");

@@ -14,22 +14,22 @@ use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
 pub use crate::compat::api::peer::*;
 use crate::interface::response::failure_message;
-use crate::interface::{Confirmation, Response, TaskResult, View};
+use crate::interface::{MembershipConfirmation, Response, TaskResult, View};
 use crate::peer::members as headers;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
 
-/// Returns whether a request asks for a quorum-confirmed member list, which needs a formed cluster.
-/// If so, the driver has the node confirm the quorum, then sends [`confirmation_reply`].
-pub fn wants_confirmation(head: &RequestHead, view: &View) -> bool {
+/// Returns whether a request asks for a member list that a quorum confirms, and the cluster has
+/// formed. If so, the driver has the node contact a quorum, then sends [`quorum_check_reply`].
+pub fn requests_quorum_check(head: &RequestHead, view: &View) -> bool {
     let is_requested = head.path == "/members" && head.query == headers::CONFIRM_QUERY;
     is_requested && head.method == Method::Get && view.formed && view.member.is_some()
 }
 
 /// The reply to `GET /members?quorum=true`. `view` must be read after the node has responded.
-pub fn confirmation_reply(view: &View, response: &Response) -> Reply {
+pub fn quorum_check_reply(view: &View, response: &Response) -> Reply {
     let status = match response {
-        Response::Confirmed(Confirmation::Quorum) => headers::CONFIRMED_BY_QUORUM,
-        Response::Confirmed(Confirmation::Mixed) => headers::UNCONFIRMED_AS_MIXED,
+        Response::Confirmed(MembershipConfirmation::Quorum) => headers::CONFIRMED_BY_QUORUM,
+        Response::Confirmed(MembershipConfirmation::Mixed) => headers::UNCONFIRMED_AS_MIXED,
         Response::Failed(failure) => failure_message(failure),
         _ => "no confirmation was requested",
     };
@@ -103,7 +103,7 @@ pub fn hash_reply(view: &View, hashed: &TaskResult) -> Reply {
 /// Quorate members request this before they form a cluster, and also read these headers:
 /// - `X-Quorate-State`: whether the cluster has formed
 /// - `X-Quorate-Member`: this member's ID
-/// - `X-Quorate-Incarnation`: the incarnation of its data directory
+/// - `X-Quorate-Incarnation`: its incarnation (the random ID of its data directory)
 /// - `X-Quorate-Known`: the incarnations that it has recorded for its peers
 /// - `X-Quorate-Unlisted`: the members that contact it but are not in its member list
 pub fn members(view: &View) -> Reply {
@@ -124,6 +124,7 @@ pub fn members(view: &View) -> Reply {
         let known = view.peers.iter().map(|(id, known)| (*id, known.incarnation));
         reply.headers.push(("X-Quorate-Known", headers::encode_known(known)));
     }
+    // The headers of this member's introduction: its incarnation and the cluster's nonce.
     reply.headers.extend(view.said.headers());
     reply
 }

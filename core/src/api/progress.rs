@@ -13,7 +13,7 @@ use crate::interface::response::failure_message;
 use crate::interface::stats::MemberStats;
 use crate::interface::{Response, View, progress};
 use crate::raft::ReplicationMode;
-use crate::state::cluster::learner::is_manual;
+use crate::state::cluster::learner::needs_manual_promotion;
 
 /// The path of this resource.
 pub const PATH: &str = "/quorate/members";
@@ -76,7 +76,7 @@ fn write_member(
     }
     if let Some(blocker) = member.hurdle {
         fields.plain_string("waitsFor", blocker.description());
-    } else if is_manual(&view.store, member.id) {
+    } else if needs_manual_promotion(&view.store, member.id) {
         fields.plain_string("waitsFor", "a client must promote it: it was added as a learner");
     }
     if let Some(transfer) = view.transfers().outgoing(member.id) {

@@ -233,7 +233,7 @@ pub enum DiskErrorKind {
 
 impl DiskErrorKind {
     /// Whether space or file descriptors are exhausted, so that a later retry may succeed.
-    pub const fn is_lack(self) -> bool {
+    pub const fn is_resource_exhausted(self) -> bool {
         matches!(self, Self::NoSpace | Self::NoFiles)
     }
 }

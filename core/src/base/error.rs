@@ -30,14 +30,14 @@ impl Refusal {
 
     /// Marks the refusal as caused by a malformed command line.
     #[must_use]
-    pub const fn of_syntax(mut self) -> Self {
+    pub const fn into_syntax_error(mut self) -> Self {
         self.syntax = true;
         self
     }
 
     /// Appends the remedy for a corrupt data directory.
     #[must_use]
-    pub fn of_data(self) -> Self {
+    pub fn with_corruption_hint(self) -> Self {
         self.hint("nothing was changed; replace the member, or put back an intact copy of its data")
     }
 

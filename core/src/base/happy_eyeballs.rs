@@ -63,7 +63,7 @@ impl ConnectRace {
     }
 
     /// Whether every address was tried and has failed.
-    pub fn is_lost(&self) -> bool {
+    pub fn all_failed(&self) -> bool {
         self.running == 0 && self.untried.is_empty()
     }
 }

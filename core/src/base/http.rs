@@ -171,7 +171,7 @@ pub struct CallResponse {
 
 impl CallResponse {
     /// Returns the status and the first line of the body, which often names the cause of an error.
-    pub fn outline(&self) -> String {
+    pub fn summary(&self) -> String {
         let text = String::from_utf8_lossy(&self.body);
         let line: String = text.lines().next().unwrap_or_default().chars().take(200).collect();
         match line.trim() {

@@ -1,7 +1,8 @@
 //! The IDs of members, clusters, log entries and requests.
 //!
 //! As in etcd, member and cluster IDs are 64-bit numbers, printed in lower-case hexadecimal without
-//! leading zeros. They are hashes, so members with the same list agree on them without a protocol.
+//! leading zeros. They are hashes, so members with the same `-initial-cluster` agree on them
+//! without a protocol.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;

@@ -2,8 +2,6 @@
 //!
 //! The core never formats a log line itself.
 
-pub use crate::compat::base::note::*;
-
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,6 +12,7 @@ use super::member::Member;
 use super::time::Duration;
 use super::transfer::{TransferDirection, TransferStatus};
 use super::url::Url;
+pub use crate::compat::base::note::*;
 
 /// An event for logs and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,19 +79,20 @@ pub enum Note {
         /// The flag with the URL, with its dash.
         flag: &'static str,
     },
-    /// The list of members in DNS is not complete yet.
+    /// The SRV records in DNS do not describe the whole initial cluster yet.
     WaitingForRecords {
         /// The domain.
         domain: String,
         /// Lines that describe the missing records, or a table of the records that were found.
         missing: Vec<String>,
     },
-    /// The cluster cannot form until all members confirm that they have no data and the same list.
+    /// The cluster cannot form until all members confirm that they have no data and the same
+    /// initial cluster.
     WaitingToForm {
         /// The name of each member that has not confirmed, and the reason.
         missing: Vec<(String, String)>,
     },
-    /// The other listed members have already formed the cluster. This member may join only after
+    /// The other initial members have already formed the cluster. This member may join only after
     /// every voter has confirmed that it has never seen this member.
     WaitingToComeLate {
         /// The name of each voter that has not confirmed, and the reason.
@@ -161,7 +161,7 @@ pub enum Note {
         /// The URLs.
         urls: Vec<Url>,
     },
-    /// All listed members have confirmed, so the cluster is formed.
+    /// All initial members have confirmed that they have no data, so the cluster is formed.
     Formed,
     /// This member joins a running cluster, and waits for its log.
     Joined,
@@ -298,12 +298,12 @@ pub enum Note {
         /// The cause.
         cause: String,
     },
-    /// This member has lost acknowledged data. It does not vote or count until it is restored.
+    /// This member has lost acknowledged data. It is outside the quorum until it is restored.
     Behind {
         /// The evidence of the loss.
         cause: String,
     },
-    /// The leader has restored this member's data, so the member votes and counts again.
+    /// The leader has restored this member's lost data, so the member rejoins the quorum.
     BroughtBack,
     /// A committed membership change is invalid for the current membership, so it has no effect.
     ChangeRefused {

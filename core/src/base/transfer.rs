@@ -27,7 +27,7 @@ pub enum TransferDirection {
 #[serde(default)]
 #[non_exhaustive]
 pub struct TransferStatus {
-    /// The last entry that the checkpoint covers; 0 until the follower has received an offer.
+    /// The last entry that the checkpoint covers; 0 until the leader has offered a checkpoint.
     pub index: u64,
     /// Bytes that the follower has, including those from an earlier attempt.
     pub received: u64,

@@ -98,7 +98,7 @@ fn positional_error(arg: &str) -> Result<Arguments, Refusal> {
 }
 
 fn syntax_error(message: String) -> Refusal {
-    with_help_hint(Refusal::new(message).of_syntax())
+    with_help_hint(Refusal::new(message).into_syntax_error())
 }
 
 fn with_help_hint(refusal: Refusal) -> Refusal {

@@ -8,8 +8,8 @@ use crate::raft;
 /// The internal limits of a member. The simulator lowers them, so that short runs reach them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bounds {
-    /// The bytes of entries applied in one iteration. Their clients then get their responses, and
-    /// can send new requests while more entries are applied.
+    /// The bytes of entries applied in one loop iteration. Their clients then get their responses,
+    /// and can send new requests while more entries are applied.
     pub apply_bytes: usize,
     /// The bytes of applied entries that trigger a snapshot, regardless of the entry count. If the
     /// last snapshot was larger, its size is the threshold, so that snapshots cost no more than the
@@ -28,7 +28,7 @@ pub struct Bounds {
     /// The maximum number of peer messages held until their senders are known. More are dropped.
     pub held_messages: usize,
     /// The leader logs the remaining TTL of a lease that was not renewed for this long. A leader
-    /// change can delay the expiry by as much. More frequent renewals need no log entry.
+    /// change can delay the expiry by this interval. More frequent renewals need no log entry.
     pub lease_checkpoint: Duration,
     /// The limits of Raft.
     pub raft: raft::RaftLimits,
@@ -51,7 +51,7 @@ impl Default for Bounds {
 }
 
 impl Bounds {
-    /// The bounds of a process that may use `memory` bytes. The recent log, the values since the
+    /// The limits of a process that may use `memory` bytes. The recent log, the values since the
     /// last checkpoint and the segment being built are all on the heap, so they scale with memory.
     pub(super) fn for_memory(memory: Option<u64>) -> Self {
         let default = Self::default();
@@ -81,7 +81,7 @@ impl Bounds {
     }
 }
 
-/// The bounds that a member has reached since its start.
+/// The internal limits that a member has reached since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoundsReached {
     /// [`Bounds::apply_bytes`] has deferred entries to a later iteration.

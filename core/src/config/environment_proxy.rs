@@ -23,8 +23,11 @@ pub struct EnvironmentProxy {
 }
 
 impl EnvironmentProxy {
-    /// A note that the proxy is not used, if etcd would reach one of `members` through it.
-    pub(crate) fn unused<'a>(&self, members: impl IntoIterator<Item = &'a Member>) -> Option<Note> {
+    /// The log event that says the proxy is not used, if etcd would reach one of `members` by it.
+    pub(crate) fn bypass_note<'a>(
+        &self,
+        members: impl IntoIterator<Item = &'a Member>,
+    ) -> Option<Note> {
         let mut urls = members.into_iter().flat_map(|member| &member.peer_urls);
         urls.find_map(|url| {
             let variable = self.variable_for(url)?;

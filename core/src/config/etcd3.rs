@@ -46,7 +46,7 @@ pub(super) fn is_new_in_etcd_3(name: &str) -> bool {
 
 impl Settings {
     /// Whether etcd 3's semantics apply: the data is from etcd 3, or etcd 2 could not have started
-    /// with these settings. A data directory of an earlier Quorate release keeps etcd 2's.
+    /// with these settings. With data of an earlier Quorate release, etcd 2's semantics apply.
     pub(super) fn follows_etcd_3(&self) -> bool {
         match self.provenance() {
             Some(Provenance::EarlierRelease) => false,

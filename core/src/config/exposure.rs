@@ -33,7 +33,7 @@ pub(crate) enum V2Keys {
 
 impl Exposure {
     /// Whether a client certificate's common name identifies a user. As in etcd, this needs
-    /// `-client-cert-auth`. The other flags that require a certificate grant no permissions by it.
+    /// `-client-cert-auth`. Under the other flags that require a certificate, it names no user.
     pub const fn certificates_name_users(&self) -> bool {
         self.certificates_name_users
     }
@@ -74,6 +74,7 @@ impl Config {
             (tls.own != CertSource::Nothing && tls.authorities.is_some() && !tls.demand)
                 .then_some(prefix)
         });
+        // `first_start` also keeps this module's flags, which apply at every start.
         Exposure { optional_certificates: optional.collect(), ..Exposure::read(&self.first_start) }
     }
 }

@@ -41,7 +41,7 @@ pub enum MemberSource {
     Auto(String),
     /// Join the cluster of these members.
     Existing(String),
-    /// Get the list from a discovery service.
+    /// Get the initial cluster from a discovery service.
     Discovery(Discovery),
     /// Look up SRV records.
     Srv(SrvDiscovery),
@@ -56,7 +56,7 @@ pub struct SrvDiscovery {
     pub service: String,
     /// Whether to form a cluster of the members found, or to join theirs.
     pub state: ClusterState,
-    /// `-discovery-srv-timeout`: how long to wait for an incomplete list to become complete.
+    /// `-discovery-srv-timeout`: how long to wait for missing SRV records.
     pub patience: Duration,
 }
 

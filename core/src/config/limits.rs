@@ -91,7 +91,7 @@ impl ClientLimits {
 
     /// Lowers the limits to fit into `descriptors` file descriptors. A member that runs out of them
     /// can neither write snapshots nor reach peers, so its files and peers come before clients.
-    pub fn share(&mut self, descriptors: u64) {
+    pub fn fit_to_descriptors(&mut self, descriptors: u64) {
         let peers = (descriptors / 8).clamp(MIN_PEER_FDS, MAX_PEER_CONNECTIONS as u64);
         let reserved = RESERVED_FDS.min(descriptors / 4);
         let clients = descriptors.saturating_sub(peers + reserved).max(1);
@@ -131,7 +131,7 @@ mod tests {
 
     fn limits_for(descriptors: u64) -> ClientLimits {
         let mut limits = ClientLimits::default();
-        limits.share(descriptors);
+        limits.fit_to_descriptors(descriptors);
         limits
     }
 

@@ -24,10 +24,12 @@ fn invalid(flag: &Flag, given: &GivenValue, cause: &str) -> Refusal {
             Refusal::new(format!("invalid value {text:?} for {location}: {cause}"))
         }
         (ValueSource::Flag, Grammar::Bool) => {
-            Refusal::new(format!("invalid boolean value {text:?} for -{name}: {cause}")).of_syntax()
+            Refusal::new(format!("invalid boolean value {text:?} for -{name}: {cause}"))
+                .into_syntax_error()
         }
         (ValueSource::Flag, _) => {
-            Refusal::new(format!("invalid value {text:?} for flag -{name}: {cause}")).of_syntax()
+            Refusal::new(format!("invalid value {text:?} for flag -{name}: {cause}"))
+                .into_syntax_error()
         }
     }
 }

@@ -59,6 +59,7 @@ pub struct Keepalive {
 impl Resources {
     /// The resource limits of a configuration.
     pub fn of(config: &Config) -> Self {
+        // `first_start` also keeps this module's flags, which apply at every start.
         Self::read(&config.first_start)
     }
 
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn v3_watches_are_counted_only_on_request() {
+    fn v3_watches_are_limited_only_if_max_watchers_is_given() {
         assert_eq!(Resources::default().v3_watches, None);
         assert_eq!(Resources::read(&Settings::new().flag("max-watchers", "7")).v3_watches, Some(7));
     }

@@ -73,10 +73,11 @@ impl Settings {
         }
         // An empty member list on the command line is probably an unset shell variable. It must not
         // turn this member into a single-member cluster.
-        let by_default = |flag: &Flag| flag.default.is_empty() && flag.grammar != Grammar::Members;
+        let has_empty_default =
+            |flag: &Flag| flag.default.is_empty() && flag.grammar != Grammar::Members;
         self.given.retain(|name, given| {
-            let means_unset =
-                given.source != ValueSource::Flag || flags::find(name).is_some_and(by_default);
+            let means_unset = given.source != ValueSource::Flag
+                || flags::find(name).is_some_and(has_empty_default);
             !(given.text.is_empty() && means_unset)
         });
         characters.sort_unstable();

@@ -130,7 +130,7 @@ impl Security {
     }
 
     /// The plaintext listen URLs whose port has a certificate, each with that certificate's flag.
-    pub fn unused<'a>(
+    pub fn plaintext_urls_with_certificate<'a>(
         &'a self,
         peer: &'a [Url],
         client: &'a [Url],
@@ -168,7 +168,7 @@ fn suites(settings: &Settings) -> Result<CipherSuites, Refusal> {
     let names = settings.value(flag);
     let suites = CipherSuites::parse(grammar::list(&names)).map_err(|cause| {
         let given = settings.location(flag);
-        let choices: Vec<&str> = CipherSuites::choices().collect();
+        let choices: Vec<&str> = CipherSuites::configurable_names().collect();
         flag_error(&cause)
             .hint(format!("{given} is {names}"))
             .hint(format!("use the names that Go has for them: {}", choices.join(", ")))
@@ -403,7 +403,8 @@ mod tests {
         let security = read(&[("cert-file", "c"), ("key-file", "k")]).unwrap();
         let peer = urls("http://a:1");
         let client = urls("http://a:2,https://a:3");
-        let unused: alloc::vec::Vec<_> = security.unused(&peer, &client).collect();
+        let unused: alloc::vec::Vec<_> =
+            security.plaintext_urls_with_certificate(&peer, &client).collect();
         assert_eq!(unused, [("cert-file", &client[0])]);
     }
 

@@ -132,7 +132,7 @@ impl Settings {
         ] {
             let Some(url) = given else { continue };
             let from = url.trim_end_matches('/').rfind('/').map_or(0, |slash| slash + 1);
-            let token = redactor.letters(&url.as_bytes()[from..]);
+            let token = redactor.replace_with_letters(&url.as_bytes()[from..]);
             url.truncate(from);
             url.extend(token.into_iter().map(char::from));
         }

@@ -64,7 +64,7 @@ const MAX_DISK_QUOTA: u64 = 64 << 30;
 /// of the file system. `None` means no limit.
 fn quota_bytes(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64> {
     match given {
-        // If the memory is unknown, only this limit keeps the index from outgrowing it.
+        // If the memory is unknown, only the quota keeps the key index from outgrowing the memory.
         0 => {
             let disk_quota = (disk.unwrap_or(0) / QUOTA_DIVISOR).min(MAX_DISK_QUOTA);
             Some(memory.map_or(FALLBACK_QUOTA, |memory| disk_quota.max(memory / QUOTA_DIVISOR)))

@@ -17,7 +17,7 @@ fn validate(settings: Settings) -> Result<Config, Refusal> {
     Config::validate(settings, [0; 32])
 }
 
-fn message(settings: Settings) -> String {
+fn refusal_message(settings: Settings) -> String {
     match validate(settings) {
         Ok(_) => String::new(),
         Err(refusal) => {
@@ -79,7 +79,7 @@ fn every_flag_is_unique_with_help_and_a_valid_default() {
             && matches!(flag.scope, Scope::Always | Scope::Missing { .. } | Scope::NoEffect { .. })
         {
             assert_eq!(
-                message(self::flag(name, flag.default)).replace(ADVERTISE_REQUIRED, ""),
+                refusal_message(self::flag(name, flag.default)).replace(ADVERTISE_REQUIRED, ""),
                 "",
                 "{name}"
             );
@@ -100,24 +100,24 @@ fn unknown_flag_is_a_syntax_error() {
 #[test]
 fn listen_client_urls_require_advertise_client_urls() {
     let settings = flag("listen-client-urls", "http://10.0.1.10:2379");
-    assert_eq!(message(settings.clone()), ADVERTISE_REQUIRED);
+    assert_eq!(refusal_message(settings.clone()), ADVERTISE_REQUIRED);
     for (other, value) in [
         ("advertise-client-urls", "http://10.0.1.10:2379"),
         ("addr", "10.0.1.10:2379"),
         ("proxy", "on"),
         ("discovery", "https://discovery.etcd.io/token"),
     ] {
-        assert_eq!(message(settings.clone().flag(other, value)), "", "{other}");
+        assert_eq!(refusal_message(settings.clone().flag(other, value)), "", "{other}");
     }
     let settings = settings.flag("discovery", "http://d/t").flag("discovery-fallback", "exit");
-    assert_eq!(message(settings), ADVERTISE_REQUIRED);
-    assert_eq!(message(from_env("listen-client-urls", "http://h:1")), ADVERTISE_REQUIRED);
+    assert_eq!(refusal_message(settings), ADVERTISE_REQUIRED);
+    assert_eq!(refusal_message(from_env("listen-client-urls", "http://h:1")), ADVERTISE_REQUIRED);
 }
 
 #[test]
 fn heartbeat_and_election_timeout_are_bounded() {
     let timers = |heartbeat: &str, election: &str| {
-        message(flag("heartbeat-interval", heartbeat).flag("election-timeout", election))
+        refusal_message(flag("heartbeat-interval", heartbeat).flag("election-timeout", election))
     };
     assert_eq!(timers("100", "500"), "");
     assert_eq!(timers("10000", "50000"), "");
@@ -139,7 +139,7 @@ fn heartbeat_and_election_timeout_are_bounded() {
 #[test]
 fn duplicate_listen_address_is_refused() {
     let listen = |peer: &str, client: &str| {
-        message(
+        refusal_message(
             flag("listen-peer-urls", peer)
                 .flag("listen-client-urls", client)
                 .flag("advertise-client-urls", "http://h:1"),
@@ -155,7 +155,7 @@ fn duplicate_listen_address_is_refused() {
 
 #[test]
 fn empty_name_is_refused() {
-    assert!(message(flag("name", "")).ends_with("-name must not be empty"));
+    assert!(refusal_message(flag("name", "")).ends_with("-name must not be empty"));
 }
 
 /// Users have these flags in unit files and variables, often with etcd's own defaults.
@@ -192,9 +192,9 @@ fn flags_of_missing_features_are_refused_by_name() {
             _ => "x",
         };
         let expected = std::format!("{feature} is not supported by this version");
-        assert_eq!(message(self::flag(flag.name, active)), expected, "{}", flag.name);
+        assert_eq!(refusal_message(self::flag(flag.name, active)), expected, "{}", flag.name);
         for value in inert {
-            assert_eq!(message(self::flag(flag.name, value)), "", "{} {value}", flag.name);
+            assert_eq!(refusal_message(self::flag(flag.name, value)), "", "{} {value}", flag.name);
         }
         if flag.grammar == Grammar::Bool {
             let refusal = validate(self::flag(flag.name, "maybe")).unwrap_err();
@@ -209,11 +209,11 @@ fn flags_of_missing_features_are_refused_by_name() {
 #[test]
 fn command_line_error_is_reported_first() {
     let mut settings = from_env("election-timeout", "x").flag("proxy", "q");
-    assert!(message(settings.clone()).contains("-proxy"));
+    assert!(refusal_message(settings.clone()).contains("-proxy"));
     settings = from_env("proxy", "q");
     settings
         .set("election-timeout", GivenValue { text: "x".into(), source: ValueSource::Environment });
-    assert_eq!(message(settings), "invalid value \"q\" for ETCD_PROXY: invalid value");
+    assert_eq!(refusal_message(settings), "invalid value \"q\" for ETCD_PROXY: invalid value");
 }
 
 #[test]

@@ -93,6 +93,7 @@ impl Config {
             snapshot_count,
             snapshot_catch_up_entries: SNAPSHOT_CATCH_UP_ENTRIES,
             wal_segment_bytes: wal_segment_bytes(settings.memory()),
+            // The flags that are parsed later: at bootstrap, by `Exposure` or by `Resources`.
             first_start: settings.only(|flag| {
                 ["name", "peer-addr"].contains(&flag)
                     || exposure::FLAGS.contains(&flag)
@@ -104,8 +105,8 @@ impl Config {
     }
 }
 
-/// The size of new WAL segments. A start holds one segment and the entries of several on the heap,
-/// so segments are smaller below 1 GiB of memory.
+/// The size of new WAL segments. At startup, one segment and the entries of several are on the
+/// heap, so segments are smaller below 1 GiB of memory.
 fn wal_segment_bytes(memory: Option<u64>) -> u64 {
     const MIB: u64 = 1 << 20;
     let share = memory.map_or(u64::MAX, |memory| memory / 16 / MIB * MIB);
@@ -133,7 +134,9 @@ fn check_syntax(settings: &Settings) -> Result<(), Refusal> {
 
 fn refusal_for(settings: &Settings, name: &str, given: &GivenValue) -> Option<Refusal> {
     let Some(flag) = flags::find(name) else {
-        return Some(Refusal::new(format!("flag provided but not defined: -{name}")).of_syntax());
+        return Some(
+            Refusal::new(format!("flag provided but not defined: -{name}")).into_syntax_error(),
+        );
     };
     match flag.scope {
         Scope::FirstStart | Scope::Ignored => None,

@@ -52,7 +52,7 @@ enum NextCall {
     /// List the registrations.
     List { size: usize },
     /// Wait until the caller has persisted the registration.
-    Hold,
+    AwaitPersist,
     /// Create this member's key.
     Create,
     /// Watch for the next registration, from the index `since`.
@@ -80,11 +80,11 @@ pub struct DiscoveryClient {
     /// Whether the server has proved to be a discovery service.
     verified: bool,
     /// Whether the registration is persisted in the data directory.
-    recorded: bool,
+    is_persisted: bool,
     /// Whether the caller has called [`Self::register`].
-    allowed: bool,
+    may_register: bool,
     /// Whether the service has confirmed the registration, and has not listed the members since.
-    created: bool,
+    just_created: bool,
     notes: Vec<Note>,
     last_note: Option<Note>,
 }
@@ -111,9 +111,9 @@ impl DiscoveryClient {
             redirected: None,
             failures: 0,
             verified: false,
-            recorded: false,
-            allowed: false,
-            created: false,
+            is_persisted: false,
+            may_register: false,
+            just_created: false,
             notes: Vec::new(),
             last_note: None,
         }
@@ -140,9 +140,9 @@ impl DiscoveryClient {
                 )
                 .hint("give this member another -name"));
         }
-        let maybe_registered = recorded.as_ref() == Some(&registration);
-        self.local = Some(Registrant { name, registration, recorded, maybe_registered });
-        self.recorded = maybe_registered;
+        let may_own_key = recorded.as_ref() == Some(&registration);
+        self.local = Some(Registrant { name, registration, recorded, may_own_key });
+        self.is_persisted = may_own_key;
         Ok(self)
     }
 
@@ -153,14 +153,14 @@ impl DiscoveryClient {
 
     /// The registration to persist before [`Self::register`], unless it is already persisted.
     pub fn to_record(&self) -> Option<&Registration> {
-        self.local.as_ref().filter(|_| !self.recorded).map(|local| &local.registration)
+        self.local.as_ref().filter(|_| !self.is_persisted).map(|local| &local.registration)
     }
 
     /// Lets the client register this member. The registration must be durable by now.
     pub fn register(&mut self, now: Instant) {
-        self.recorded = true;
-        self.allowed = true;
-        if self.step == NextCall::Hold {
+        self.is_persisted = true;
+        self.may_register = true;
+        if self.step == NextCall::AwaitPersist {
             self.schedule(NextCall::Create, now);
         }
     }
@@ -168,7 +168,7 @@ impl DiscoveryClient {
     /// Whether the persisted registration is wrong, because its key belongs to another member. The
     /// caller must then remove the record, or the next start would claim that key.
     pub fn record_is_wrong(&self) -> bool {
-        self.allowed && self.local.as_ref().is_some_and(|local| !local.maybe_registered)
+        self.may_register && self.local.as_ref().is_some_and(|local| !local.may_own_key)
     }
 
     /// When [`DiscoveryClient::ask`] is due.
@@ -190,7 +190,7 @@ impl DiscoveryClient {
         Some((call, request))
     }
 
-    /// Takes the log events since the last call.
+    /// Takes the events for logs and metrics since the last call.
     pub fn take_notes(&mut self) -> Vec<Note> {
         core::mem::take(&mut self.notes)
     }
@@ -233,7 +233,7 @@ impl DiscoveryClient {
             NextCall::Watch { since } => {
                 self.get(&format!("?recursive=true&wait=true&waitIndex={since}"), WATCH_TIMEOUT)
             }
-            NextCall::Hold | NextCall::Done => return None,
+            NextCall::AwaitPersist | NextCall::Done => return None,
         };
         if let Some((url, _)) = &self.redirected {
             call.url.clone_from(url);
@@ -311,8 +311,8 @@ impl DiscoveryClient {
                 return self.handle_listing(now, &TokenListing::new(children, index), size);
             }
             (NextCall::Create, ServiceResponse::Node { .. }) => {
-                self.created = true;
-                self.mark_maybe_registered();
+                self.just_created = true;
+                self.mark_key_possibly_created();
                 self.schedule(NextCall::Size, now);
             }
             (NextCall::Create, ServiceResponse::Error { code: NODE_EXIST, .. })
@@ -327,7 +327,7 @@ impl DiscoveryClient {
                 let description = format!("error {code}: {message} ({cause})");
                 return Err(refusals::bad_request(&url, &description));
             }
-            (NextCall::Hold | NextCall::Done, ServiceResponse::Node { .. }) => {}
+            (NextCall::AwaitPersist | NextCall::Done, ServiceResponse::Node { .. }) => {}
         }
         Ok(DiscoveryStatus::Wait)
     }
@@ -352,20 +352,20 @@ impl DiscoveryClient {
     }
 
     /// Records that the service may now hold a registration from this member.
-    const fn mark_maybe_registered(&mut self) {
+    const fn mark_key_possibly_created(&mut self) {
         if let Some(local) = &mut self.local {
-            local.maybe_registered = true;
+            local.may_own_key = true;
         }
     }
 
     /// Schedules a retry with backoff.
     fn handle_failure(&mut self, now: Instant, cause: String) -> DiscoveryStatus {
         let mut pause = RETRY_DELAY;
-        // A watch may time out, or be cut off by a proxy. That does not count as a failure: the
+        // A watch may time out, or be cut off by an HTTP proxy. That is not a failure yet: the
         // next request shows whether the service is down.
         let is_watch = matches!(self.step, NextCall::Watch { .. });
         if !is_watch {
-            // A proxy does not back off: it has nothing else to do, and its clients wait for it.
+            // In proxy mode there is no backoff: the process has no other work, and clients wait.
             let doublings = if self.local.is_some() { MAX_DOUBLINGS } else { 0 };
             pause = RETRY_DELAY.saturating_mul(1 << self.failures.min(doublings));
             self.failures += 1;
@@ -378,7 +378,7 @@ impl DiscoveryClient {
             self.notes.push(Note::DiscoveryFailed { service, cause, pause });
         }
         if self.step == NextCall::Create {
-            self.mark_maybe_registered();
+            self.mark_key_possibly_created();
             if planted!(RegisterTwice)
                 && let Some(local) = &mut self.local
             {
@@ -399,15 +399,15 @@ impl DiscoveryClient {
         let local = self.local.as_ref();
         let status = evaluate(&self.token, local, &self.data_dir, listing, size)?;
         self.report_progress(listing, size);
-        let not_listed = core::mem::take(&mut self.created);
+        let just_created = core::mem::take(&mut self.just_created);
         let is_member = self.local.is_some();
         match status {
             DiscoveryStatus::Complete(_) | DiscoveryStatus::Full(..) => return Ok(status),
-            _ if is_member && !self.allowed => {
-                self.step = NextCall::Hold;
+            _ if is_member && !self.may_register => {
+                self.step = NextCall::AwaitPersist;
                 return Ok(DiscoveryStatus::Register);
             }
-            DiscoveryStatus::Register if not_listed => {
+            DiscoveryStatus::Register if just_created => {
                 self.step = NextCall::Create;
                 return Ok(
                     self.handle_failure(now, "it does not list what it has accepted".to_string())

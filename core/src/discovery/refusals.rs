@@ -37,9 +37,9 @@ pub(super) fn bad_size(token: &DiscoveryToken, value: &str) -> Refusal {
         .hint(format!("correct it: curl -X PUT {key} -d value=3"))
 }
 
-pub(super) fn bad_endpoint(token: &DiscoveryToken, url: &str, instead: &str) -> Refusal {
+pub(super) fn bad_endpoint(token: &DiscoveryToken, url: &str, cause: &str) -> Refusal {
     let refusal = Refusal::new("discovery: bad discovery endpoint")
-        .hint(format!("{url} does not answer like a discovery service: {instead}"));
+        .hint(format!("{url} does not answer like a discovery service: {cause}"));
     if token.url("").contains("/v2/keys/") {
         refusal.hint(format!("the server at {} does not have the v2 API of etcd", token.server()))
     } else {
@@ -116,7 +116,7 @@ pub(super) fn id_taken(
     )
 }
 
-/// The flags have changed since this directory registered.
+/// `-name` or the peer URLs have changed since the member in this data directory registered.
 pub(super) fn flags_changed(
     local: &Registrant,
     token: &DiscoveryToken,

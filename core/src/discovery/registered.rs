@@ -16,8 +16,8 @@ use crate::base::error::Refusal;
 use crate::base::url::Url;
 use crate::state::cluster::list::InitialCluster;
 
-/// Decides what to do next. `local` is `None` for a proxy, which only looks for the members. An
-/// error means that this member can never join, or that the cluster can never form.
+/// Decides what to do next. `local` is `None` in proxy mode, where the process does not register.
+/// An error means that this member can never join, or that the cluster can never form.
 pub(super) fn evaluate(
     token: &DiscoveryToken,
     local: Option<&Registrant>,
@@ -25,38 +25,40 @@ pub(super) fn evaluate(
     listing: &TokenListing,
     size: usize,
 ) -> Result<DiscoveryStatus, Refusal> {
-    let first = &listing.entries[..size.min(listing.entries.len())];
-    let mut complete = first.len() == size;
-    if planted!(FormBeforeLast) && first.len() + 1 == size {
+    let founders = &listing.entries[..size.min(listing.entries.len())];
+    let mut complete = founders.len() == size;
+    if planted!(FormBeforeLast) && founders.len() + 1 == size {
         complete = true;
     }
     let Some(local) = local else {
         if !complete {
             return Ok(DiscoveryStatus::Wait);
         }
-        return build_list(token, first).map(DiscoveryStatus::Complete);
+        return build_list(token, founders).map(DiscoveryStatus::Complete);
     };
-    let Some(entry) = first.iter().find(|entry| entry.key == local.registration.key) else {
+    let Some(entry) = founders.iter().find(|entry| entry.key == local.registration.key) else {
         if complete {
-            let refusal = refusals::cluster_full(token, size, first);
-            return valid_members(token, first).map(|list| DiscoveryStatus::Full(list, refusal));
+            let refusal = refusals::cluster_full(token, size, founders);
+            return valid_members(token, founders).map(|list| DiscoveryStatus::Full(list, refusal));
         }
         let recorded = local.recorded.as_ref().filter(|recorded| recorded.token == token.as_str());
-        if let Some(recorded) = recorded.filter(|r| first.iter().any(|entry| entry.key == r.key)) {
+        if let Some(recorded) = recorded.filter(|r| founders.iter().any(|entry| entry.key == r.key))
+        {
             return Err(refusals::flags_changed(local, token, recorded));
         }
         let Registration { key, value, .. } = local.registration.clone();
-        let with_local = [first, &[DiscoveryEntry { key, value, created: u64::MAX }]].concat();
+        let with_local = [founders, &[DiscoveryEntry { key, value, created: u64::MAX }]].concat();
         build_list(token, &with_local)?.check(&local.name, token.as_str())?;
         return Ok(DiscoveryStatus::Register);
     };
     if entry.value != local.registration.value {
         return Err(refusals::id_taken(local, token, entry));
     }
-    if !local.maybe_registered {
+    // The key matches, but this data directory cannot have created it: another process did.
+    if !local.may_own_key {
         return Err(refusals::already_registered(local, token, data_dir));
     }
-    let list = build_list(token, first)?;
+    let list = build_list(token, founders)?;
     list.check(&local.name, token.as_str())?;
     Ok(if complete { DiscoveryStatus::Complete(list) } else { DiscoveryStatus::Wait })
 }
@@ -96,7 +98,8 @@ fn parse_entry(
     }
 }
 
-/// Skips invalid registrations, because a proxy only has to find the cluster.
+/// Returns the members of a cluster that is full without this member, skipping invalid
+/// registrations. This process can then only become a proxy, for which one valid member is enough.
 fn valid_members(
     token: &DiscoveryToken,
     entries: &[DiscoveryEntry],
@@ -124,9 +127,9 @@ mod tests {
         DiscoveryToken::parse("http://h/t").unwrap()
     }
 
-    fn local(maybe_registered: bool) -> Registrant {
+    fn local(may_own_key: bool) -> Registrant {
         let registration = Registration::new(&token(), &InitialCluster::parse(A).unwrap());
-        Registrant { name: "a".to_owned(), registration, recorded: None, maybe_registered }
+        Registrant { name: "a".to_owned(), registration, recorded: None, may_own_key }
     }
 
     fn listing(values: &[&str]) -> TokenListing {
@@ -155,8 +158,8 @@ mod tests {
     }
 
     /// Returns the members if the cluster is full without the local member.
-    fn members_if_full(verdict: Result<DiscoveryStatus, Refusal>) -> Option<InitialCluster> {
-        match verdict {
+    fn members_if_full(status: Result<DiscoveryStatus, Refusal>) -> Option<InitialCluster> {
+        match status {
             Ok(DiscoveryStatus::Full(list, _)) => Some(list),
             _ => None,
         }
@@ -165,7 +168,7 @@ mod tests {
     #[test]
     fn first_registrations_form_the_cluster() {
         let [b, c] = ["b=http://b:1", "c=http://c:1"];
-        let mine = local(true);
+        let registrant = local(true);
         for (values, size, expected) in [
             (&[][..], 1, DiscoveryStatus::Register),
             (&[b], 2, DiscoveryStatus::Register),
@@ -173,10 +176,10 @@ mod tests {
             (&[A], 1, DiscoveryStatus::Complete(list(&[A]))),
             (&[b, A, c], 2, DiscoveryStatus::Complete(list(&[A, b]))),
         ] {
-            assert_eq!(status(&mine, values, size), Ok(expected), "{values:?} {size}");
+            assert_eq!(status(&registrant, values, size), Ok(expected), "{values:?} {size}");
         }
-        assert_eq!(members_if_full(status(&mine, &[b], 1)), Some(list(&[b])));
-        assert_eq!(members_if_full(status(&mine, &[b, c, A], 2)), Some(list(&[b, c])));
+        assert_eq!(members_if_full(status(&registrant, &[b], 1)), Some(list(&[b])));
+        assert_eq!(members_if_full(status(&registrant, &[b, c, A], 2)), Some(list(&[b, c])));
         for (values, size, expected) in [
             (&[b][..], 2, DiscoveryStatus::Wait),
             (&[b, c, A], 2, DiscoveryStatus::Complete(list(&[b, c]))),
@@ -211,8 +214,8 @@ mod tests {
             let refusal = status(&local(false), values, 4).unwrap_err();
             assert!(refusal.message.contains(message), "{values:?}: {refusal:?}");
         }
-        // Errors after the first `size` registrations are ignored. A member that is too late skips
-        // invalid registrations.
+        // Errors after the first `size` registrations are ignored. A member that finds the cluster
+        // full skips invalid registrations.
         assert_eq!(status(&local(true), &[A, "foo"], 1), Ok(DiscoveryStatus::Complete(list(&[A]))));
         let found = status(&local(true), &["foo", "b=http://b:1"], 2);
         assert_eq!(members_if_full(found), Some(list(&["b=http://b:1"])));

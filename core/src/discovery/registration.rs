@@ -36,7 +36,7 @@ pub(super) struct Registrant {
     pub(super) recorded: Option<Registration>,
     /// Whether a matching key in the service may be this member's own: an earlier process persisted
     /// the registration, or this process sent it and got no "key exists" error.
-    pub(super) maybe_registered: bool,
+    pub(super) may_own_key: bool,
 }
 
 impl Registration {

@@ -30,7 +30,7 @@ pub enum Input {
     Peer {
         /// The message.
         message: Message,
-        /// The introduction of the peer that came with the message.
+        /// The peer's introduction (its identity and capabilities) that came with the message.
         said: Introduction,
     },
     /// A peer has introduced itself on a connection.

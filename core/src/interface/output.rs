@@ -126,7 +126,7 @@ pub enum Task {
         /// The last revision to include; 0 for the current one.
         revision: i64,
     },
-    /// Lay out the database of a snapshot: [`etcd_db::DatabaseContents::lay_out`].
+    /// Compute the layout of an etcd database file: [`etcd_db::DatabaseContents::compute_layout`].
     LayOut(etcd_db::DatabaseContents),
     /// Find the prefixes whose keys take the most space.
     FindLargest {
@@ -157,7 +157,7 @@ impl Task {
             }
             Self::HashKeys { keys, revision } => TaskResult::HashedKeys(keys.hash_kv(revision)),
             Self::Checkpoint(work) => TaskResult::Checkpoint(work.run()),
-            Self::LayOut(contents) => TaskResult::LaidOut(contents.lay_out()),
+            Self::LayOut(contents) => TaskResult::LaidOut(contents.compute_layout()),
             Self::FindLargest { keys, store } => {
                 TaskResult::Largest(largest_prefixes(&keys, &store))
             }

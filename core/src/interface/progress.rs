@@ -31,7 +31,7 @@ pub struct MemberProgress {
 /// A reason why a learner cannot be promoted to a voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromotionBlocker {
-    /// Not all members are known to be Quorate.
+    /// Not all members are known to run Quorate.
     Mixed,
     /// The learner was added, but has not started.
     NotStarted,

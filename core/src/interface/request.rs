@@ -10,8 +10,8 @@ use crate::base::id::MemberId;
 use crate::base::url::Url;
 use crate::state::v2::store::{Command, Watch};
 
-/// A request that the node itself must handle. Plain reads bypass the node: they are served from
-/// the published [`View`](super::View).
+/// A request that the node itself must handle. Serializable (v3) and non-quorum (v2) reads bypass
+/// the node: they are served from the published [`View`](super::View).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// A write or quorum read of `/v2/keys`, which goes through the log.
@@ -24,8 +24,8 @@ pub enum Request {
     Progress,
     /// A request of the v3 API.
     V3(Box<v3::NodeRequest>),
-    /// Asks a quorum to confirm this member's membership list. The view that is published before
-    /// the response holds the confirmed list.
+    /// Asks a quorum to confirm that this member's member list is current. The view that is
+    /// published before the response holds the confirmed list.
     Confirm,
 }
 

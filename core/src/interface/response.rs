@@ -48,14 +48,14 @@ pub enum Response {
     /// The response to [`Request::V3`](super::Request::V3).
     V3(v3::NodeResponse),
     /// The response to [`Request::Confirm`](super::Request::Confirm).
-    Confirmed(Confirmation),
+    Confirmed(MembershipConfirmation),
     /// The request could not go through the log.
     Failed(RequestFailure),
 }
 
-/// The confirmation of a member's membership list.
+/// Whether a quorum has confirmed that a member's member list is current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Confirmation {
+pub enum MembershipConfirmation {
     /// A quorum has confirmed the list.
     Quorum,
     /// The list is unconfirmed: the cluster may have etcd members, so etcd's rules apply.

@@ -1,7 +1,7 @@
 //! The statistics of a member and its peers, as `/v2/stats` shows them.
 //!
-//! No decision depends on them, so they are kept outside the node: the driver reports notes and
-//! messages to [`MemberStats`]. They are not replicated, and a restart resets them.
+//! No decision depends on them, so they are kept outside the node: the driver reports log events
+//! and messages to [`MemberStats`]. They are not replicated, and a restart resets them.
 
 mod events;
 mod follower;
@@ -99,7 +99,7 @@ impl MemberStats {
     }
 
     /// Counts a message that was handed to the transport.
-    pub fn sent(&mut self, now: Now, message: &Message) {
+    pub fn record_sent(&mut self, now: Now, message: &Message) {
         if let Some(bytes) = append_bytes(message) {
             self.sent.count(now.mono, bytes);
             self.followers.entry(message.to).or_default().record_send(now.mono);
@@ -107,7 +107,7 @@ impl MemberStats {
     }
 
     /// Counts a message that came in.
-    pub fn received(&mut self, now: Now, message: &Message) {
+    pub fn record_received(&mut self, now: Now, message: &Message) {
         if let Some(bytes) = append_bytes(message) {
             return self.received.count(now.mono, bytes);
         }
@@ -123,7 +123,7 @@ impl MemberStats {
     }
 
     /// Counts a message to `peer` that was lost.
-    pub fn lost(&mut self, peer: MemberId) {
+    pub fn record_lost(&mut self, peer: MemberId) {
         if let Some(follower) = self.followers.get_mut(&peer) {
             follower.record_loss();
         }

@@ -1,6 +1,6 @@
 //! The v3 requests that a node handles, and its responses.
 //!
-//! Plain reads and watches bypass the node: they are served from the published
+//! Serializable reads and watches bypass the node: they are served from the published
 //! [`View`](super::View).
 
 use alloc::boxed::Box;
@@ -52,7 +52,7 @@ pub struct WriteRequest {
 
 impl WriteRequest {
     /// An internal request of this member, which no change of users or roles can invalidate.
-    pub fn by_member(proposal: Proposal) -> Self {
+    pub fn internal(proposal: Proposal) -> Self {
         let RequestHeader { username: user, auth_revision, .. } = internal_header();
         Self { proposal, user, auth_revision }
     }

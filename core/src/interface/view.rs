@@ -1,7 +1,8 @@
 //! The view: an immutable copy of a member's state, published to readers.
 //!
-//! Readers (the connection tasks) serve plain reads and status requests from the last published
-//! view, without entering the loop. A view never changes; a new one replaces it.
+//! Readers (the connection tasks) serve serializable (v3) and non-quorum (v2) reads, and status
+//! requests, from the last published view, without entering the event loop. A view never changes; a
+//! new one replaces it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -34,17 +35,17 @@ pub struct View {
     pub cluster_id: Option<ClusterId>,
     /// The versions that this member reports to peers and clients.
     pub personality: VersionProfile,
-    /// This member's introduction to its peers: its incarnation once that is durable, and the
-    /// cluster's nonce once that is known.
+    /// This member's introduction to its peers: its incarnation (the random ID of its data
+    /// directory) once that is durable, and the cluster's nonce (random ID) once that is known.
     pub said: Introduction,
     /// The incarnation and history that this member has recorded for each peer.
     pub peers: Arc<BTreeMap<MemberId, KnownPeer>>,
     /// Whether the cluster is formed, as far as this member knows, so that its log exists.
     pub formed: bool,
-    /// The members that contacted this member during formation, but are not on its list.
+    /// The members that contacted this member during formation, but are not in its initial cluster.
     pub unlisted: BTreeSet<MemberId>,
-    /// Whether plain reads may be served. After a restart, the member must first reapply everything
-    /// that it may have published before.
+    /// Whether serializable and non-quorum reads may be served. After a restart, the member must
+    /// first reapply everything that it may have published before.
     pub ready: bool,
     /// The cluster membership.
     pub cluster: Arc<Cluster>,
@@ -92,7 +93,7 @@ impl View {
     }
 
     /// This member as the peer protocol sees it. `None` before the boot decision.
-    pub fn local(&self) -> Option<LocalMember<'_>> {
+    pub fn local_member(&self) -> Option<LocalMember<'_>> {
         Some(LocalMember {
             member: self.member?,
             cluster_id: self.cluster_id?,
@@ -109,7 +110,7 @@ impl View {
     }
 
     /// The replicated state, for a backup.
-    pub fn dump(&self) -> StateSnapshot {
+    pub fn state_snapshot(&self) -> StateSnapshot {
         let v3 = || V3State {
             keys: self.keys.clone(),
             users: self.users.clone(),

@@ -5,13 +5,13 @@
 //!                                                                                          │
 //!                     ┌──────────── restart ◀──────────────────────────────────────────────┤
 //!                     ▼                                                                    ▼ form
-//!        read WAL and snapshots                                    query the peers ─▶ first log
+//!        read WAL and snapshots                                  query the peers ─▶ initial WAL
 //!                     └──────────────────▶ BootOutcome ◀───────────────────────────────────┘
 //! ```
 //!
 //! Nothing is created or changed before the member list is valid and the ports are bound, so a
 //! wrong flag leaves no trace. Until then, a member that uses a discovery service only queries it.
-//! The member registers after its identity is written, and the registration fixes the list.
+//! The member registers after its identity is written. The registrations then form the member list.
 
 mod discovering;
 mod enroll;
@@ -55,7 +55,7 @@ use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::storage::checkpoint::Completion;
 use crate::storage::disk_state::DiskState;
 use discovering::DiscoveryDecision;
-use first_log::FirstLog;
+use first_log::InitialWal;
 use force::ForceNewCluster;
 pub(crate) use outcome::{BootOutcome, BootResult, RestoredSnapshot};
 use probe::DirProbe;
@@ -71,7 +71,7 @@ pub(crate) struct Boot {
     seed: [u8; 32],
     stage: BootStage,
     /// Whether the ports are bound and the data directory is locked.
-    bound: bool,
+    is_bound_and_locked: bool,
     identity: Option<Identity>,
     /// Set if the member list comes from DNS.
     srv_refresh: Option<Box<SrvRefresh>>,
@@ -88,7 +88,7 @@ impl Boot {
             config,
             seed,
             stage: BootStage::Idle,
-            bound: false,
+            is_bound_and_locked: false,
             identity: None,
             srv_refresh: None,
             blank_segments: Vec::new(),
@@ -111,7 +111,7 @@ impl Boot {
                 if let Some(srv_refresh) = &mut self.srv_refresh {
                     srv_refresh.wake(now, &cluster.list, &forming.differences(), fx)?;
                 }
-                for (call, request) in forming.ask(now, || fx.next_call()) {
+                for (call, request) in forming.due_requests(now, || fx.next_call()) {
                     fx.out.push(Output::Http { call, request });
                 }
                 fx.notes(forming.report(now));
@@ -138,7 +138,7 @@ impl Boot {
         self.stage.owner()
     }
 
-    /// The incarnation, once it is durable.
+    /// The incarnation (the random ID of the data directory), once it is durable.
     pub(crate) fn incarnation(&self) -> Option<Incarnation> {
         self.identity.map(|identity| identity.incarnation)
     }
@@ -155,22 +155,22 @@ impl Boot {
         }
     }
 
-    /// The members that contacted this member during formation, but are not on its list.
-    pub(crate) fn unlisted(&self) -> BTreeSet<MemberId> {
+    /// The members that contacted this member during formation, but are not in its initial cluster.
+    pub(crate) fn unlisted_contacts(&self) -> BTreeSet<MemberId> {
         match &self.stage {
             BootStage::Forming(_, forming) => forming.unlisted().clone(),
             _ => BTreeSet::new(),
         }
     }
 
-    /// Whether this member knows of a cluster: it is joining one, or writing its first log, which
+    /// Whether this member knows of a cluster: it is joining one, or writing its initial WAL, which
     /// may already be durable.
     pub(crate) const fn has_cluster(&self) -> bool {
         matches!(self.stage, BootStage::WritingMembers(..) | BootStage::CreatingLog(_))
     }
 
     /// Whether this member is waiting for its peers to form a new cluster, which has no users yet.
-    pub(crate) const fn is_founding(&self) -> bool {
+    pub(crate) const fn is_forming(&self) -> bool {
         matches!(self.stage, BootStage::Forming(..) | BootStage::Discovering(_))
     }
 
@@ -182,12 +182,13 @@ impl Boot {
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
-            BootStage::CreatingLog(mut first) => {
-                if first.handle_disk(&self.config, &done, fx.ops)? {
-                    fx.note(if first.joined { Note::Joined } else { Note::Formed });
-                    self.result = Some(BootResult::Member(Box::new(first.into_booted(fx.ops))));
+            BootStage::CreatingLog(mut initial_wal) => {
+                if initial_wal.handle_disk(&self.config, &done, fx.ops)? {
+                    fx.note(if initial_wal.joined { Note::Joined } else { Note::Formed });
+                    self.result =
+                        Some(BootResult::Member(Box::new(initial_wal.into_booted(fx.ops))));
                 } else {
-                    self.stage = BootStage::CreatingLog(first);
+                    self.stage = BootStage::CreatingLog(initial_wal);
                 }
             }
             BootStage::Restoring(restore) => {
@@ -280,7 +281,7 @@ impl Boot {
     ) -> Result<(), Refusal> {
         self.stage = match stage {
             BootStage::Locking(lock, path) if lock == ticket => {
-                self.bound = true;
+                self.is_bound_and_locked = true;
                 BootStage::Reprobing(DirProbe::begin(&self.config, fx.ops), path)
             }
             BootStage::WritingIdentity(mut file, identity, path) => {
@@ -292,8 +293,9 @@ impl Boot {
             }
             BootStage::WritingMembers(mut file, identity, joined) => {
                 if file.done(ticket, fx.ops) {
-                    let first = FirstLog::begin_join(&self.config, joined, identity, fx.ops);
-                    BootStage::CreatingLog(Box::new(first))
+                    let initial_wal =
+                        InitialWal::begin_join(&self.config, joined, identity, fx.ops);
+                    BootStage::CreatingLog(Box::new(initial_wal))
                 } else {
                     BootStage::WritingMembers(file, identity, joined)
                 }
@@ -303,8 +305,8 @@ impl Boot {
                 // from all peers, so they can vote by then. If there already is a leader, the
                 // pre-vote does not disrupt it.
                 Some(identity) if file.done(ticket, fx.ops) => {
-                    let first = FirstLog::begin(&self.config, &cluster, identity, fx.ops);
-                    BootStage::CreatingLog(Box::new(first))
+                    let initial_wal = InitialWal::begin(&self.config, &cluster, identity, fx.ops);
+                    BootStage::CreatingLog(Box::new(initial_wal))
                 }
                 _ => BootStage::WritingPeers(file, cluster),
             },
@@ -324,8 +326,8 @@ impl Boot {
         let is_unchanged = match (table::decide(disk, &self.config)?, &path) {
             (BootPlan::First(_), BootPath::Form(_) | BootPath::Join(_) | BootPath::Discover(_))
             | (BootPlan::Proxy, BootPath::Proxy(_)) => true,
-            (BootPlan::First(first), BootPath::Proxy(_)) => {
-                matches!(first.members, MemberSource::Discovery(_))
+            (BootPlan::First(bootstrap), BootPath::Proxy(_)) => {
+                matches!(bootstrap.members, MemberSource::Discovery(_))
             }
             _ => false,
         };
@@ -431,7 +433,7 @@ impl Boot {
     ) -> Result<(), Refusal> {
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::Forming(cluster, mut forming) => {
-                let decision = forming.answered(now, call, result);
+                let decision = forming.handle_response(now, call, result);
                 self.stage = self.after_forming(now, cluster, forming, decision, fx)?;
             }
             BootStage::Joining(mut join) => match join.handle_response(now, call, result, fx)? {

@@ -1,4 +1,4 @@
-//! A serializable copy of a running member, from which a recording is replayed.
+//! A serializable copy of a running member: the state from which recorded inputs are replayed.
 
 use alloc::boxed::Box;
 use alloc::string::{String, ToString as _};
@@ -38,8 +38,8 @@ impl MemberCopy {
     }
 
     /// Zeroes the data of pending disk writes.
-    pub(crate) fn zero(&mut self) {
-        self.replica.zero();
+    pub(crate) fn zero_pending_writes(&mut self) {
+        self.replica.zero_pending_writes();
     }
 
     /// The replicated state of the member.

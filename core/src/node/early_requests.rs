@@ -32,7 +32,7 @@ struct PublishedState {
     owner: Option<LogOwner>,
     incarnation: Option<Incarnation>,
     formed: bool,
-    is_founding: bool,
+    is_forming: bool,
     unlisted: BTreeSet<MemberId>,
 }
 
@@ -89,8 +89,8 @@ impl EarlyRequests {
             owner: boot.owner(),
             incarnation: boot.incarnation(),
             formed: boot.has_cluster(),
-            is_founding: boot.is_founding(),
-            unlisted: boot.unlisted(),
+            is_forming: boot.is_forming(),
+            unlisted: boot.unlisted_contacts(),
         });
         if self.published != published {
             self.published = published;
@@ -102,21 +102,22 @@ impl EarlyRequests {
 /// The view of a member that is still booting.
 fn view_before_start(boot: &Boot) -> View {
     let owner = boot.owner();
-    let mut is_provisional = !boot.is_founding();
+    let mut is_provisional = !boot.is_forming();
     if planted!(ServeBeforeLoading) {
         is_provisional = false;
     }
     View {
         member: owner.map(|owner| owner.member),
         cluster_id: owner.map(|owner| owner.cluster),
-        // A peer connection may outlive the boot phase, so it must already announce v3 support.
+        // A peer connection may outlive the boot phase, so this member's introduction (`said`) must
+        // already announce v3 support.
         said: Introduction {
             incarnation: boot.incarnation(),
             knows_v3: true,
             ..Introduction::default()
         },
         formed: boot.has_cluster(),
-        unlisted: boot.unlisted(),
+        unlisted: boot.unlisted_contacts(),
         users: Users::new().image().with_provisional(is_provisional),
         ..View::new(boot.members())
     }

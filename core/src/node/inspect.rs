@@ -19,9 +19,9 @@ pub struct Inspection<'a> {
     pub keys: &'a keyspace::KeyspaceImage,
     /// The members as of the last applied entry.
     pub cluster: &'a Cluster,
-    /// Whether the member serves plain reads.
+    /// Whether the member serves serializable (v3) and non-quorum (v2) reads.
     pub ready: bool,
-    /// The bounds that were reached since the start.
+    /// Which of its internal limits the member has reached since it started.
     pub reached: BoundsReached,
 }
 

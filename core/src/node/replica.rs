@@ -93,7 +93,7 @@ impl Replica {
         now: Now,
         fx: &mut Effects<'_>,
     ) -> Self {
-        let BootOutcome { owner, fresh, hard, log, snapshot, .. } = booted;
+        let BootOutcome { owner, is_first_start: fresh, hard, log, snapshot, .. } = booted;
         let settings = RaftSettings {
             id: owner.member,
             heartbeat_interval: config.heartbeat_interval,
@@ -110,7 +110,7 @@ impl Replica {
             None => (StateSnapshot::default(), Vec::new()),
         };
         let start = if fresh { Start::First } else { Start::Restart };
-        let acked = AckPosition::from_log(hard.term, log.last());
+        let ack_baseline = AckPosition::from_log(hard.term, log.last());
         let wait_until = now.mono + config.election_timeout;
         let lifecycle = Lifecycle::new(now.mono, start, &log, hard.commit.max(last.index));
         let initial = InitialState { hard, log, conf, applied: last.index };
@@ -123,7 +123,7 @@ impl Replica {
             files: SmallFiles::open(&config, fx.ops),
             snapshots,
             peers: KnownPeers::default(),
-            data_loss: DataLossDetector::new(booted.identity, acked, wait_until, start),
+            data_loss: DataLossDetector::new(booted.identity, ack_baseline, wait_until, start),
             versions: Versions::new(now.mono),
             clients: Clients::default(),
             leases: Leases::new(&config.bounds),
@@ -139,7 +139,9 @@ impl Replica {
         let cx = &mut replica.cx;
         refuse_swapped_directory(cx);
         if start == Start::Restart {
-            fx.out.extend(cx.config.environment_proxy.unused(cx.other_members()).map(Output::Note));
+            fx.out.extend(
+                cx.config.environment_proxy.bypass_note(cx.other_members()).map(Output::Note),
+            );
         }
         replica.data_loss.init_integrity(cx, start, fx);
         // The only voter need not wait for an election timeout.
@@ -176,7 +178,7 @@ impl Replica {
     /// Advances Raft's timers, and fails the requests that have timed out.
     fn run_timers(&mut self, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
-        cx.raft.set_release(self.versions.release(cx));
+        cx.raft.set_release(self.versions.etcd_release(cx));
         self.snapshots.compact_log(cx);
         self.data_loss.finish_integrity_check(cx);
         cx.raft.tick(cx.now);
@@ -209,16 +211,18 @@ impl Replica {
     /// Proposes the writes and the membership change that clients are waiting for.
     fn propose_requests(&mut self, fx: &mut Effects<'_>) {
         let Self { cx, log, peers, clients, expiry, .. } = self;
-        let stamp_ttl = |cx: &mut Context, draft| expiry.stamp_local(cx, peers, draft);
+        let stamp_ttl = |cx: &mut Context, draft| expiry.stamp_local_ttl(cx, peers, draft);
         clients.proposals.propose(cx, log, stamp_ttl, fx);
         clients.conf_changes.propose(cx, log, peers, fx);
     }
 
     fn apply_committed(&mut self, fx: &mut Effects<'_>) {
-        // Compacting first leaves applied entries in the log for one turn, for the simulator.
+        // Compacting first keeps applied entries in the log for one more loop iteration, so that
+        // the simulator can inspect them.
         self.snapshots.compact_log(&mut self.cx);
         self.apply_batch(fx);
-        // The entries may reveal that this is another member's directory. No view may follow then.
+        // The entries may reveal that this is another member's directory. In that case the member
+        // must exit before it publishes a view.
         if !self.cx.ready {
             refuse_swapped_directory(&mut self.cx);
         }
@@ -234,7 +238,8 @@ impl Replica {
         if let Some(identity) = self.data_loss.begin_write(cx.now) {
             self.files.track(SmallFile::Identity, identity.write(fx.ops));
         }
-        // Until the identity is durable, its write may need the reserved space.
+        // On a full disk, the identity is written into the space of the reserve file. So the
+        // reserve is created only once the identity is durable.
         if self.data_loss.durable_boots().is_some() {
             self.files.ensure_reserve(fx.ops);
         }
@@ -279,7 +284,8 @@ impl Replica {
     }
 
     fn may_publish_view(&self) -> bool {
-        // A connection sends the view's record of the peer only once, so the record must be loaded.
+        // A connection sends this member's record of the peer only once, from the view. So no view
+        // is published before the records are loaded.
         let is_loaded = self.peers.is_loaded() && self.data_loss.durable_boots().is_some();
         // A member that exits before it is ready may be running on another member's directory.
         is_loaded && (self.cx.ready || self.cx.exit.is_none())
@@ -317,7 +323,7 @@ impl Replica {
             has_v3: cx.state.has_v3_state,
             tally: self.clients.counters,
             clock: self.expiry.clock,
-            stamp: cx.stamp(),
+            stamp: cx.index_stamp(),
             applied: cx.raft.applied_index(),
             term: cx.raft.term(),
             leader: cx.raft.leader(),
@@ -387,13 +393,13 @@ impl Replica {
         config.first_start.redact(redactor);
         // The endpoints may contain root's password, and only bootstrap needs them.
         config.endpoints.clear();
-        self.zero();
+        self.zero_pending_writes();
     }
 
     /// Zeroes the data that is already encoded for a file.
-    pub(crate) fn zero(&mut self) {
-        self.log.zero();
-        self.snapshots.zero();
+    pub(crate) fn zero_pending_writes(&mut self) {
+        self.log.zero_pending_writes();
+        self.snapshots.zero_dropped_records();
     }
 
     /// Adds the replicated state to a deserialized replica.

@@ -175,7 +175,8 @@ fn captured_stream_request_is_checked_by_version() {
     assert_eq!(status(VersionProfile::V2_3, &head, &cluster), 200);
     assert_eq!(status(VersionProfile::UNDECIDED, &head, &cluster), 200);
     assert_eq!(status(VersionProfile::V3_4, &head, &cluster), 412);
-    // A Quorate member may still announce 2.3 briefly after the others have moved to 3.4.
+    // A member that runs Quorate sends an incarnation (the random ID of its data directory). It is
+    // accepted with any version: it may still announce 2.3 after the others have moved to 3.4.
     let directory = ("x-quorate-incarnation", "00000000000000000000000000000001");
     assert_eq!(status(VersionProfile::V3_4, &stream_request(&[directory]), &cluster), 200);
     // A removed member learns of its removal even if its version is no longer accepted.

@@ -33,8 +33,8 @@ pub const CLUSTER_ID: &str = "X-Etcd-Cluster-ID";
 pub const RAFT_TO: &str = "X-Raft-To";
 /// The peer URLs of the sender; on every request, if they are known.
 pub const PEER_URLS: &str = "X-PeerURLs";
-/// The incarnation that the receiver has on record for the sender; on a 412, if the sender has
-/// presented another one.
+/// The incarnation (the random ID of a data directory) that the receiver has on record for the
+/// sender; on a 412, if the sender has presented another one.
 pub const KNOWN_INCARNATION: &str = "X-Quorate-Known-Incarnation";
 /// The member list, by name and URL; exchanged to explain a cluster ID mismatch.
 pub const MEMBERS: &str = "X-Quorate-Members";
@@ -108,7 +108,7 @@ impl LocalMember<'_> {
         self.request_headers(to, (RAFT_TO, to.to_string()))
     }
 
-    /// This member's introduction to `peer`, including its record of that peer's history.
+    /// The Quorate-specific headers for `peer`, including this member's record of its history.
     pub fn intro_for(&self, peer: MemberId) -> Introduction {
         Introduction { evidence: self.peers.get(&peer).copied(), ..self.said }
     }

@@ -7,9 +7,9 @@ use crate::state::cluster::boots::{BootHistory, KnownPeer};
 use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
 use crate::state::cluster::version::Version;
 
-/// The incarnation of the sender's data directory. Only Quorate members send this header.
+/// The sender's incarnation: the random ID of its data directory. etcd never sends this header.
 pub const INCARNATION: &str = "X-Quorate-Incarnation";
-/// The nonce of the sender's cluster, once the cluster has left mixed mode.
+/// The nonce (random ID) of the sender's cluster, which exists once all members run Quorate.
 pub const NONCE: &str = "X-Quorate-Nonce";
 /// Set to `3` if the sender supports the v3 API.
 pub const API: &str = "X-Quorate-API";

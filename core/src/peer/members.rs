@@ -14,13 +14,13 @@ use crate::state::cluster::identity::Incarnation;
 /// The query string that asks for a quorum to confirm the response. etcd ignores it.
 pub const CONFIRM_QUERY: &str = "quorum=true";
 
-/// The result of the confirmation: one of the two values below, or the reason why it failed.
+/// Whether a quorum has confirmed the response: one of the two values below, or why it has not.
 pub const CONFIRMED_HEADER: &str = "x-quorate-confirmed";
 
 /// A quorum has confirmed the response.
 pub const CONFIRMED_BY_QUORUM: &str = "quorum";
 
-/// The cluster is mixed, and etcd members cannot confirm a response.
+/// The cluster may have etcd members, which cannot confirm a response.
 pub const UNCONFIRMED_AS_MIXED: &str = "mixed";
 
 /// The header that says whether a Quorate member has formed its cluster.
@@ -35,7 +35,8 @@ pub const STATE_FORMED: &str = "formed";
 /// The header with the ID of the responding member.
 pub const MEMBER_HEADER: &str = "x-quorate-member";
 
-/// The header with the incarnations on record for peers: comma-separated `ID=INCARNATION` pairs.
+/// The header with the incarnation (the random ID of the data directory) that is on record for each
+/// peer, as comma-separated `ID=INCARNATION` pairs.
 pub const KNOWN_HEADER: &str = "x-quorate-known";
 
 /// Encodes the value of [`KNOWN_HEADER`].
@@ -51,7 +52,8 @@ pub fn find_incarnation(member: MemberId, header: &str) -> Option<Incarnation> {
     found.and_then(|(_, incarnation)| Incarnation::parse(incarnation))
 }
 
-/// The header with the comma-separated IDs of unlisted members that contact a forming member.
+/// The header with the comma-separated IDs of members that contact a forming member, although they
+/// are not in its initial cluster.
 pub const UNLISTED_HEADER: &str = "x-quorate-unlisted";
 
 /// Encodes the value of [`UNLISTED_HEADER`].

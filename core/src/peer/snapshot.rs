@@ -1,8 +1,9 @@
 //! The body of `POST /raft/snapshot`: a length, the Raft message, and then an etcd 3 database.
 //!
 //! The message holds the v2 store, and the database holds etcd's v3 keyspace. Quorate sends an
-//! empty database, and cannot install a received one. If that has data, the snapshot would be
-//! incomplete, so the decoder replaces its data with a marker that no member installs.
+//! empty database, and cannot install a received one. If a received database has data, the snapshot
+//! would be incomplete without it. So the decoder replaces the snapshot's data with a marker that
+//! no member installs.
 
 use alloc::vec::Vec;
 
@@ -103,7 +104,7 @@ fn has_v3_data(database: &Bytes) -> bool {
     if planted!(DropEtcdV3Data) {
         return false;
     }
-    Database::open(database).is_ok() && etcd::read(database).ok().is_none_or(|db| db.is_used())
+    Database::open(database).is_ok() && etcd::read(database).ok().is_none_or(|db| db.has_v3_data())
 }
 
 fn decode_snapshot_frame(frame: Bytes) -> Result<Message, WireError> {

@@ -119,7 +119,8 @@ pub(crate) struct TransferReport {
     pub(crate) damaged: Option<String>,
 }
 
-/// Builds the request for a chunk of an offered file, to the leader at `url`.
+/// Builds the request for a chunk of an offered file, to the leader at `url`. `incarnation` is the
+/// random ID of this member's data directory.
 pub(crate) fn chunk_request(
     url: &str,
     name: &str,

@@ -75,7 +75,7 @@ pub enum Proposal {
     /// A new lease.
     #[prost(message, tag = "8")]
     LeaseGrant(LeaseGrantRequest),
-    /// Revokes a lease, on request or because it has expired.
+    /// Revokes a lease, because a client asked for it or because it has expired.
     #[prost(message, tag = "9")]
     LeaseRevoke(LeaseRevokeRequest),
     /// Activates or deactivates an alarm.
@@ -143,7 +143,7 @@ pub struct LoginRequest {
     /// The user.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// Always empty: the password was checked before.
+    /// Always empty: the member checks the password before it proposes the login.
     #[prost(string, tag = "2")]
     pub password: String,
     /// The token that is issued to the user.
@@ -188,8 +188,8 @@ pub struct LeaseCheckpoint {
 }
 
 impl LeaseCheckpoint {
-    /// Records that `seconds` have passed for all leases with a checkpoint. No lease has the ID 0,
-    /// so earlier releases skip this, and merely overestimate the remaining TTLs.
+    /// Records that `seconds` have passed for all leases with a checkpoint. This uses the ID 0,
+    /// which no lease has. So earlier releases skip it, and merely overestimate the remaining TTLs.
     pub(crate) const fn elapsed(seconds: i64) -> Self {
         Self { id: 0, remaining_ttl: seconds }
     }

@@ -44,8 +44,8 @@ impl Raft {
         }
     }
 
-    /// Whether this member may become the leader. While a committed configuration change is not
-    /// applied, the set of voters is uncertain.
+    /// Whether this member may become the leader. It may not if it has lost data (`Behind`), or
+    /// while a committed configuration change is not applied: the set of voters is then uncertain.
     pub(super) fn may_campaign(&self) -> bool {
         self.conf.is_voter(self.settings.id)
             && self.integrity != Integrity::Behind
@@ -157,7 +157,9 @@ impl Raft {
 
     /// Counts this member's vote for itself, once that vote is durable.
     pub(super) fn count_own_vote(&mut self, now: Instant) {
-        self.handle_vote_response(now, self.settings.id, false, true);
+        let pre_vote = false;
+        let granted = true;
+        self.handle_vote_response(now, self.settings.id, pre_vote, granted);
     }
 
     fn tally_votes(&mut self, now: Instant) {

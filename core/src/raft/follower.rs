@@ -55,7 +55,8 @@ impl Raft {
         }
         match self.log.term_at(prev.index) {
             Some(term) if term == prev.term => self.reordered.drain_into(&mut entries),
-            // Flow control keeps the leader from sending more than this without a response.
+            // There is a gap, so buffer the entries. Flow control keeps the leader from sending
+            // more than `inflight_bytes` without a response.
             None => self.reordered.insert(mem::take(&mut entries), self.limits.inflight_bytes),
             _ => {}
         }
@@ -66,12 +67,13 @@ impl Raft {
                 self.acknowledge(from, last);
             }
             AppendResult::Gap => {
-                // The leader may believe that this member still has the entries that it lost, and
-                // would never probe below them.
+                // `Behind` means that this member has lost data. The leader may believe that it
+                // still has the lost entries, and would never probe below them. So report the
+                // index up to which the log is intact.
                 if self.integrity == Integrity::Behind {
                     self.acknowledge(from, self.commit);
                 }
-                let hint = self.log.agreement(prev.index, prev.term);
+                let hint = self.log.find_conflict_by_term(prev.index, prev.term);
                 let rejection = Body::AppendRejected { index: prev.index, hint };
                 self.send(from, Gate::HardState, rejection);
             }
@@ -151,7 +153,7 @@ impl Raft {
 
     /// Takes the snapshot to install, if any. Call [`Raft::installed`] once it is durable, or
     /// [`Raft::not_installed`] if it is unusable.
-    pub fn take_incoming(&mut self) -> Option<Snapshot> {
+    pub fn take_incoming_snapshot(&mut self) -> Option<Snapshot> {
         self.pending_snapshot.take()
     }
 

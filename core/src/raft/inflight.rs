@@ -67,8 +67,8 @@ impl Inflight {
         first
     }
 
-    /// Whether the missing entries may be resent. After the first resend, that takes a new
-    /// rejection: a silent follower may hold the entries, but be unable to acknowledge them.
+    /// Whether the missing entries may be resent. Each further resend requires a new rejection,
+    /// because a silent follower may hold the entries, but be unable to acknowledge them.
     pub(super) fn may_resend(&self) -> bool {
         self.gap.as_ref().is_some_and(|gap| gap.resend.1 == 0 || gap.rejected)
     }
@@ -93,7 +93,8 @@ impl Inflight {
         let Some(gap) = &mut self.gap else { return false };
         let last = gap.resend.1;
         if last > 0 && matched >= last {
-            // If the follower got no further than the resend, it has buffered nothing: send more.
+            // If the follower acknowledges only the resent entries, it has buffered no later ones.
+            // Those must be resent too, so double the burst.
             gap.burst = if matched == last { gap.burst * 2 } else { 1 };
             self.mark_lost(matched);
         }

@@ -1,12 +1,13 @@
 //! Keeps Raft safe when a member has lost votes or entries that it had acknowledged.
 //!
-//! This happens if a data directory is truncated or replaced with an older copy. Such a member does
-//! not vote, and its acknowledgements do not count, but the leader still replicates to it. It
-//! rejoins the quorum once it has an entry that was proposed after its return and committed without
-//! it. By then it holds everything that it helped to commit, and its lost votes no longer matter.
+//! This happens if a data directory is truncated or replaced with an older copy. Such a member is
+//! [`Integrity::Behind`]: it does not vote, and its acknowledgements ([`Body::Held`]) do not count
+//! towards a commit. The leader still replicates to it. It rejoins the quorum once it has an entry
+//! that was proposed after its return and committed without it. By then it holds everything that it
+//! helped to commit, and its lost votes no longer matter.
 //!
-//! A member that has just started neither votes nor acknowledges until its peers have reported
-//! whether they know of such a loss.
+//! A member that has just started is [`Integrity::Unsure`]. It neither votes nor acknowledges until
+//! its peers have reported whether they know of such a loss.
 
 use core::mem;
 
@@ -36,7 +37,7 @@ impl Raft {
         if (before, integrity) == (Integrity::Unsure, Integrity::Sound)
             && let Some(leader) = self.leader
         {
-            // Send the acknowledgement that was withheld.
+            // The data has proved intact, so send the acknowledgement that was withheld meanwhile.
             self.acknowledge(leader, self.match_index(self.commit));
         }
         if integrity != Integrity::Sound && !matches!(self.role, RaftRole::Follower) {
@@ -61,7 +62,8 @@ impl Raft {
         }
     }
 
-    /// Handles an acknowledgement from a follower that has lost data, and so does not count.
+    /// Handles [`Body::Held`]: a follower that has lost data reports its log up to `index`. The
+    /// leader records that progress, but excludes the follower from the quorum.
     pub(super) fn handle_held(&mut self, from: MemberId, index: u64) {
         let last = self.log.last().index;
         let interval = self.settings.heartbeat_interval;

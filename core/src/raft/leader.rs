@@ -272,7 +272,7 @@ impl Raft {
     }
 
     /// Starts a leadership transfer to `to`. Returns whether one to that member is in progress.
-    pub fn hand_to(&mut self, now: Instant, to: MemberId) -> bool {
+    pub fn transfer_leadership_to(&mut self, now: Instant, to: MemberId) -> bool {
         self.transfer_to(now, to);
         matches!(&self.role, RaftRole::Leader(leader) if leader.transfer.is_some_and(|it| it.to == to))
     }

@@ -81,6 +81,7 @@ impl FollowerStatus {
     pub const fn lag_beyond(&self, max_lag: u64) -> Option<LagReason> {
         match self.feed {
             _ if !self.heard => Some(LagReason::Silent),
+            // The learner's acknowledgements do not count, because it has lost data.
             _ if !self.counts => Some(LagReason::Uncounted),
             ReplicationMode::Snapshot => Some(LagReason::Snapshot),
             ReplicationMode::Probe => Some(LagReason::Unmatched),

@@ -170,7 +170,7 @@ impl Log {
 
     /// Returns the last position at or before `index` whose term is at most `term`. A log that has
     /// `term` at `index` cannot match this one beyond that position.
-    pub fn agreement(&self, index: u64, term: u64) -> LogId {
+    pub fn find_conflict_by_term(&self, index: u64, term: u64) -> LogId {
         let mut at = index.min(self.last().index);
         while let Some(local_term) = self.term_at(at) {
             if local_term <= term || at == 0 {

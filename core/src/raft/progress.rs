@@ -23,7 +23,8 @@ pub(super) struct Progress {
     pub(super) snapshot_index: u64,
     pub(super) backoff: ResendBackoff,
     /// Set when the follower rejects an index that it had acknowledged. On a link that reorders
-    /// messages the rejection may be stale, so it takes a repetition after this delay to count.
+    /// messages, that rejection may be stale. So the leader acts only on another rejection that
+    /// arrives after this delay.
     pub(super) regression: Option<ResendBackoff>,
 }
 
@@ -119,9 +120,10 @@ impl Progress {
 
     /// Handles the rejection of an append that follows `index`. The logs may match up to `hint`.
     pub(super) fn handle_reject(&mut self, now: Instant, index: u64, hint: u64) {
-        let replicating = !matches!(self.state, ProgressState::Snapshot { .. });
-        if replicating && !self.in_quorum && index <= self.matched {
-            // A follower with lost data may have lost entries again. If so, it keeps rejecting.
+        let is_probing_or_replicating = !matches!(self.state, ProgressState::Snapshot { .. });
+        if is_probing_or_replicating && !self.in_quorum && index <= self.matched {
+            // A follower that has lost data may lose entries a second time. It then keeps rejecting
+            // entries that it had acknowledged, and the leader must probe below them.
             match &self.regression {
                 Some(regression) if regression.is_due(now) => {
                     self.regression = None;

@@ -88,9 +88,9 @@ impl Raft {
 
     /// Starts a heartbeat round for the deferred requests, once this term has a committed entry.
     pub(super) fn start_read_round(&mut self) {
-        let current = self.log.term_at(self.commit) == Some(self.term);
+        let has_committed_in_term = self.log.term_at(self.commit) == Some(self.term);
         let RaftRole::Leader(leader) = &mut self.role else { return };
-        if !current || leader.reads.deferred.is_empty() {
+        if !has_committed_in_term || leader.reads.deferred.is_empty() {
             return;
         }
         let index = self.commit;

@@ -67,11 +67,11 @@ impl Raft {
         let last = self.log.last().index;
         let Some(progress) = self.role.progress_mut(from) else { return };
         progress.active = true;
-        // A follower cannot hold entries that were never sent, so this refers to another log.
+        // A follower cannot hold entries that were never sent, so ignore such an acknowledgement.
         if index > last {
             return;
         }
-        // Entries that the follower held while it was outside the quorum may now be committed.
+        // A follower that had lost data now counts again, so the entries it holds may commit.
         let rejoined = !core::mem::replace(&mut progress.in_quorum, true);
         let advanced = progress.handle_ack(self.now, index) || rejoined;
         if progress.matched == last {
@@ -87,7 +87,7 @@ impl Raft {
         // A hint without a term (etcd before 3.5) only tells where the follower's log ends.
         let match_hint = match hint.term {
             0 => hint.index,
-            term => self.log.agreement(hint.index, term).index,
+            term => self.log.find_conflict_by_term(hint.index, term).index,
         };
         let Some(progress) = self.role.progress_mut(from) else { return };
         progress.active = true;
@@ -98,8 +98,9 @@ impl Raft {
         let Some(progress) = self.role.progress_mut(from) else { return };
         progress.active = true;
         let next = progress.next;
+        let send_if_empty = true;
         if progress.poll_retry(self.now, self.log.last().index)
-            && !self.maybe_send_append(from, true)
+            && !self.maybe_send_append(from, send_if_empty)
         {
             if planted!(KeepInflight) {
                 return self.record_read_ack(from, context);
@@ -173,7 +174,8 @@ impl Raft {
     }
 
     /// Records that a follower has installed the snapshot at `index`, and needs the entries after
-    /// it. A short silence during a long transfer may have reset `snapshot_index`.
+    /// it. `snapshot_index` is set again, because a quorum check resets it if the follower is
+    /// briefly unresponsive during a long transfer.
     pub(crate) fn record_installed_snapshot(&mut self, id: MemberId, index: u64) {
         let last = self.log.last().index;
         if let Some(progress) = self.role.progress_mut(id).filter(|p| p.matched < last) {
@@ -185,8 +187,8 @@ impl Raft {
     /// Compacting further would make them need one snapshot after another.
     pub(crate) fn compaction_limit(&self) -> Option<u64> {
         let RaftRole::Leader(leader) = &self.role else { return None };
-        let restored = leader.progress.values().filter(|progress| progress.snapshot_index > 0);
-        restored.map(|progress| progress.snapshot_index.max(progress.matched)).min()
+        let catching_up = leader.progress.values().filter(|progress| progress.snapshot_index > 0);
+        catching_up.map(|progress| progress.snapshot_index.max(progress.matched)).min()
     }
 }
 

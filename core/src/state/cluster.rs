@@ -32,8 +32,8 @@ pub struct Cluster {
     pub removed: BTreeSet<MemberId>,
     /// The cluster version, such as `3.4.0`, once it is decided.
     pub version: Option<String>,
-    /// The nonce that the leader logs once all members run Quorate. Without a nonce, the cluster is
-    /// *mixed*: it may have etcd members, and etcd's rules apply.
+    /// The random cluster ID that the leader logs once all members run Quorate. Without this nonce,
+    /// the cluster is *mixed*: it may have etcd members, and etcd's rules apply.
     pub nonce: Option<Nonce>,
 }
 

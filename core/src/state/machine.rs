@@ -150,7 +150,7 @@ impl State {
     }
 
     fn apply_v2(&mut self, command: &Command) -> Applied {
-        let clock = command.clock_news();
+        let clock = command.clock_update();
         if let Some(update) = clock {
             self.update_leader_clock(update);
         }
@@ -158,7 +158,7 @@ impl State {
             Verb::Quorate if clock.is_some() => return Applied::Nothing,
             Verb::Quorate => return self.apply_upgrade(command),
             Verb::Unknown => return Applied::UnknownMethod { id: command.id },
-            Verb::Put => self.cluster.meaning(&command.path),
+            Verb::Put => self.cluster.classify_write(&command.path),
             Verb::Get | Verb::Post | Verb::Delete | Verb::Sync => WriteEffect::None,
         };
         if effect == WriteEffect::Stale {
@@ -182,7 +182,8 @@ impl State {
         Applied::V2 { id: command.id, outcome, clock, record }
     }
 
-    /// Applies a private command that enables the v3 API or sets the cluster's nonce.
+    /// Applies a private command that enables the v3 API, or that sets the cluster's nonce (the
+    /// random ID that it gets once all members run Quorate).
     fn apply_upgrade(&mut self, command: &Command) -> Applied {
         if command.path == ENABLE_V3_PATH {
             self.enable_v3();
@@ -208,7 +209,7 @@ impl State {
 
 impl Serialize for State {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // The store lacks the names of members that have not started yet.
+        // The membership is serialized too: the store lacks the names of unstarted members.
         (self.term, &self.cluster).serialize(serializer)
     }
 }

@@ -19,7 +19,7 @@ pub(crate) use leaf::common_prefix_len;
 pub(crate) use walk::SubtreeStats;
 
 /// The maximum number of items in a node. Larger nodes slow down writes, which copy every node on
-/// their path; smaller ones deepen the tree. With one spare item, a leaf's allocation is round.
+/// their path; smaller ones deepen the tree. With one spare slot, a leaf has room for exactly 16.
 const MAX_ITEMS: usize = 15;
 
 /// A node with fewer items is merged with a neighbour.
@@ -60,7 +60,7 @@ struct Child<E> {
 enum TreeNode<E> {
     Leaf(Leaf<E>),
     Inner {
-        /// The keys between the children. A child includes its lower bound, but not its upper.
+        /// The separator keys. A child includes the separator before it, but not the one after it.
         bounds: Bounds,
         children: Vec<Child<E>>,
     },

@@ -1,5 +1,6 @@
-//! The catalog of a checkpoint's segments, which tracks their garbage and plans rewrites. Snapshot
-//! files store it as a protobuf [`Manifest`].
+//! The catalog of a checkpoint's segments, the immutable files that hold the v3 records. It tracks
+//! their garbage (records that compactions have dropped) and plans rewrites. Snapshot files store
+//! it as a protobuf [`Manifest`].
 
 use alloc::vec::Vec;
 use core::ops::Range;

@@ -9,7 +9,7 @@
 //! The manifest lists the records that compactions have dropped, until their segment is rewritten.
 //!
 //! Segments are durable before the snapshot file that lists them is written. Like any snapshot,
-//! that file takes effect once its mark is in the log.
+//! that file takes effect once the log has its [mark](super::wal::SnapshotMark).
 
 mod files;
 mod load;
@@ -46,7 +46,8 @@ pub fn is_immutable(path: &str) -> bool {
 pub(crate) struct CheckpointLimits {
     /// A segment ends with the record that brings it to this size.
     pub(crate) segment: u64,
-    /// The maximum to copy from old segments. New values stay on the heap in the meantime.
+    /// The maximum to copy from old segments. It limits how long the checkpoint takes, because new
+    /// values stay on the heap until it is complete.
     pub(crate) rewrite: u64,
 }
 

@@ -67,8 +67,8 @@ enum DataDirStage {
 }
 
 impl DataDirWriter {
-    /// Starts writing. `entropy` comes from the platform, and seeds the directory's incarnation and
-    /// the log's salt. `segment_bytes` is the size of a log segment.
+    /// Starts writing. `entropy` comes from the platform, and seeds the directory's incarnation
+    /// (its random ID) and the log's salt. `segment_bytes` is the size of a log segment.
     pub fn begin(
         content: DataDirContent,
         entropy: [u8; 32],
@@ -154,7 +154,7 @@ impl DataDirWriter {
                     DataDirStage::Directories(tickets.into_iter().collect())
                 }
                 wal::WalEvent::Fault(error) => return Err(write_error(&error)),
-                _ => match wal.full() {
+                _ => match wal.space_error() {
                     Some(error) => return Err(write_error(error)),
                     None => DataDirStage::Log(wal, last),
                 },

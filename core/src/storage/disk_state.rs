@@ -18,7 +18,7 @@ pub const IDENTITY: &str = "quorate/identity";
 pub const REGISTRATION: &str = "quorate/registration";
 /// Marks the data directory of a proxy. It is outside [`ROOT`], which only a member creates.
 pub const PROXY: &str = "quorate.proxy";
-/// The recorded incarnations and boot IDs of the peers.
+/// The last known incarnation (random ID of the data directory) and boot ID of each peer.
 pub const PEERS: &str = "quorate/peers";
 /// The member list received when joining, kept until the log contains it.
 pub const JOIN_MEMBERS: &str = "quorate/told";
@@ -34,9 +34,9 @@ pub const LOG_LOCK: &str = "quorate-wal.lock";
 pub enum DiskState {
     /// No data, or only the identity file of an interrupted first start.
     Empty,
-    /// A member of Quorate, with a log.
+    /// The data of a Quorate member, with a log.
     Member,
-    /// A proxy of Quorate.
+    /// The data of a Quorate proxy.
     Proxy,
     /// etcd's data, with the directory entries that identify it.
     Etcd(Vec<String>),

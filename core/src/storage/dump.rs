@@ -33,8 +33,9 @@ const SECTIONS_TAG: u8 = 1;
 /// The first byte of an encoding whose v3 records are in segments.
 const SEGMENTED_TAG: u8 = 2;
 
-/// Values are copied out of a `keys` section up to this size, even if they could be shared. A few
-/// values must not keep a large file alive, and only larger keyspaces move theirs into segments.
+/// If the `keys` section is at most this long, its values are copied instead of shared with the
+/// file. Otherwise, a few values could keep a large file in memory: only larger keyspaces move
+/// their values into segments later.
 const MAX_COPIED_BYTES: usize = 1 << 20;
 
 /// A placeholder for an etcd snapshot with v3 data. [`StateSnapshot::decode`] rejects it.
@@ -118,7 +119,7 @@ impl StateSnapshot {
         self.encode_with(None)
     }
 
-    /// Encodes the state, redacted for a recording.
+    /// Encodes the state, redacted for a recording of the node's inputs.
     pub fn encode_redacted(&self, redactor: &Redactor) -> Bytes {
         let mut bytes = Vec::from(self.encode_with(Some(redactor)));
         redactor.scrub(&mut bytes);

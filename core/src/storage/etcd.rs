@@ -30,7 +30,7 @@ pub struct EtcdDatabaseState {
 
 impl EtcdDatabaseState {
     /// Whether clients have ever written with the v3 API.
-    pub fn is_used(&self) -> bool {
+    pub fn has_v3_data(&self) -> bool {
         let V3State { keys, users, alarms } = &self.v3;
         let has_leases = keys.leases().next().is_some();
         keys.revision() > 1 || has_leases || users.revision() > 1 || alarms.iter().next().is_some()
@@ -70,7 +70,8 @@ pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
     let revision = auth.get(&b"authRevision"[..]).and_then(|revision| number(revision));
     let users = read_bucket(&database, "authUsers")?.into_values();
     let roles = read_bucket(&database, "authRoles")?.into_values();
-    let users = auth::UsersImage::of_etcd(enabled, revision.unwrap_or(0).max(1), users, roles);
+    let users =
+        auth::UsersImage::from_etcd_records(enabled, revision.unwrap_or(0).max(1), users, roles);
     let users = users.map_err(|error| error.to_string())?;
 
     let mut alarms = Alarms::default();

@@ -46,7 +46,7 @@ const BUCKETS: [&str; 10] = [
     "meta",
 ];
 
-/// The database, laid out but not written.
+/// The page layout of the database, before any byte is written.
 pub type DatabaseFile = write::FileLayout<BucketRows>;
 /// The bytes of the database.
 pub type DatabaseChunks = write::FileChunks<BucketRows>;
@@ -68,7 +68,7 @@ pub struct DatabaseContents {
 
 impl DatabaseContents {
     /// Computes the file layout. Takes time linear in the number of keys and revisions.
-    pub fn lay_out(&self) -> DatabaseFile {
+    pub fn compute_layout(&self) -> DatabaseFile {
         build_file(|bucket| self.rows(bucket))
     }
 

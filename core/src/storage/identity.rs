@@ -1,7 +1,8 @@
 //! The identity file of a data directory, by which peers detect lost or outdated data.
 //!
-//! A member persists a random incarnation before it sends anything, so its peers can detect a wiped
-//! directory. Each start adds a boot ID, so they can also detect an older copy of the directory.
+//! A member persists its incarnation, the random ID of its data directory, before it sends
+//! anything. So its peers can detect a wiped directory. Each start adds a boot ID, so they can also
+//! detect an older copy of the directory. The flag `behind` records that the member has lost data.
 
 use alloc::vec::Vec;
 

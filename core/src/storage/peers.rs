@@ -1,4 +1,6 @@
 //! The file in which a member records the incarnation, boot ID and acknowledgements of each peer.
+//!
+//! An incarnation is the random ID of a data directory, and a boot ID identifies one start from it.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -25,8 +27,9 @@ pub(crate) fn write(peers: &PeerRecords, ops: &mut DiskOps) -> AtomicWrite {
     FILE.write(&encode(peers), ops)
 }
 
-/// Records the incarnations that responded at the peer URLs of a new cluster. This must be durable
-/// before the log exists. Otherwise, another data directory could replace a member after a crash.
+/// Records the incarnations of the peers that responded while a new cluster formed. This must be
+/// durable before the log exists. Otherwise, this member could crash, and then accept a different
+/// data directory as one of these peers.
 pub(crate) fn write_initial(
     incarnations: BTreeMap<MemberId, Incarnation>,
     ops: &mut DiskOps,
@@ -52,7 +55,7 @@ fn encode(peers: &PeerRecords) -> Vec<u8> {
 /// Decodes the file. Fails if it is damaged or was written by a later release.
 pub(crate) fn decode(file: &[u8]) -> Result<PeerRecords, Refusal> {
     let content = FILE.decode(file)?;
-    let size = if FILE.is_of(file, 1) { V1_RECORD_LEN } else { RECORD_LEN };
+    let size = if FILE.has_version(file, 1) { V1_RECORD_LEN } else { RECORD_LEN };
     content.chunks(size).map(decode_record).collect::<Option<_>>().ok_or_else(|| FILE.damaged())
 }
 

@@ -3,8 +3,8 @@
 //! A backup is one member's applied state at one moment, after a header that identifies its origin.
 //! Capturing that state is O(1). A restore writes the data directories of a new cluster, which has
 //! the keys and users of the old one, but not its identity. The new IDs are derived from the backup
-//! as well as from the list and the token. So members of the old and the new cluster never accept
-//! each other as peers, even if list and token are the same.
+//! as well as from `-initial-cluster` and its token. So members of the old and the new cluster
+//! never accept each other as peers, even if both flags are the same.
 //!
 //! ```text
 //!   View ─▶ BackupWriter ─▶ file ─▶ BackupReader ─▶ restore ─▶ a data directory per member
@@ -119,7 +119,7 @@ pub fn encode_error_response() -> Reply {
 }
 
 /// Whether a request asks for this member's local state, without a quorum confirming it is current.
-pub fn is_local(request: &RequestHead) -> bool {
+pub fn requests_local_state(request: &RequestHead) -> bool {
     form_urlencoded::parse(request.query.as_bytes())
         .any(|(name, value)| name == "local" && value == "true")
 }
@@ -131,7 +131,7 @@ pub fn busy_response() -> Reply {
 
 /// The state to back up. Auth sessions are omitted: anyone with the file could use their tokens.
 pub fn state(view: &View) -> StateSnapshot {
-    let mut state = view.dump();
+    let mut state = view.state_snapshot();
     if let Some(v3) = &mut state.v3 {
         v3.users = v3.users.without_sessions();
     }

@@ -164,7 +164,7 @@ impl Explainer {
         match output {
             Output::Disk(op) => return self.intercept_op(op, out),
             Output::Http { ref request, .. } if !request.method.is_safe() => {
-                self.findings.register();
+                self.findings.mark_registering();
             }
             Output::Dns { call, ref query } => {
                 self.lookups.insert(call, query.clone());
@@ -179,7 +179,7 @@ impl Explainer {
                 self.view = Some(view);
             }
             Output::Note(note) => {
-                self.findings.note(&note);
+                self.findings.observe_note(&note);
                 out.push(Output::Note(note));
             }
             Output::Halt(Exit::Refused(refusal) | Exit::Fault(refusal)) => {

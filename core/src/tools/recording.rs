@@ -2,7 +2,7 @@
 //!
 //! A member is a function of its state and its inputs. So a recording is a [copy](MemberCopy) of a
 //! member, followed by all of its inputs with their times. A replay passes them to the same code.
-//! After each turn of the loop, it compares a digest of all outputs with the recorded one.
+//! After each loop iteration, it compares a digest of all outputs with the recorded one.
 //!
 //! ```text
 //! file    = "quorate recording 5\n" frame*

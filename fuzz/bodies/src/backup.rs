@@ -27,7 +27,7 @@ fn check_file(file: &[u8]) {
     });
     let (head, snapshot) = match read {
         Ok(read) => read,
-        Err(corruption) => return assert_explained(&corruption.of("backup")),
+        Err(corruption) => return assert_explained(&corruption.to_refusal("backup")),
     };
     let rewritten: Vec<u8> = BackupWriter::new(head, snapshot.clone()).flatten().collect();
     assert_eq!(rewritten.len(), file.len(), "rewriting must give the same length");
@@ -37,7 +37,7 @@ fn check_file(file: &[u8]) {
         Err(refusal) => assert_explained(&refusal),
         Ok(restored) => {
             assert_ne!(restored.content.owner.cluster, head.cluster, "a restore is a new cluster");
-            assert!(restored.store_index >= head.store_index, "indexes must not go back");
+            assert!(restored.store_index >= head.store_index, "the store index must not decrease");
         }
     }
 }

@@ -32,8 +32,9 @@ fn fix_batch(bytes: &mut [u8], at: u64, salt: [u8; 8], chain: u32) -> Option<(u3
     padding.fill(0);
     header[..8].copy_from_slice(&salt);
     header[24..28].copy_from_slice(&chain.to_le_bytes());
-    let mark = header[16..24].try_into().map_or(0, u64::from_le_bytes);
-    header[16..24].copy_from_slice(&mark.clamp(SEGMENT_HEADER_LEN as u64, at).to_le_bytes());
+    let durable_offset = header[16..24].try_into().map_or(0, u64::from_le_bytes);
+    header[16..24]
+        .copy_from_slice(&durable_offset.clamp(SEGMENT_HEADER_LEN as u64, at).to_le_bytes());
     let mut records = 0_u32;
     let mut start = 0;
     let mut headers = Vec::new();

@@ -26,7 +26,8 @@ pub fn run(input: &[u8]) {
         mutate_fault(&mut scenario.plan, index, mutation);
     }
     scenario.plan.faults.sort_by_key(|planned| planned.at_us);
-    let report = WorldKind::Lockstep.run(&scenario, false);
+    let record = false;
+    let report = WorldKind::Lockstep.run(&scenario, record);
     if let Some((_, violation)) = report.violation {
         panic!("{violation}\n{}", scenario.to_json());
     }

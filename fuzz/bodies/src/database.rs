@@ -41,7 +41,7 @@ fn check_file(file: &[u8]) {
     let alarms = Arc::new(alarms);
     let contents =
         DatabaseContents { keys, users, alarms, cluster: Arc::default(), index: found.index };
-    let written: Vec<Bytes> = contents.lay_out().write().collect();
+    let written: Vec<Bytes> = contents.compute_layout().write().collect();
     let reparsed = etcd::read(&written.concat().into()).expect("an exported file is readable");
     assert_eq!(reparsed.index, found.index);
     assert_eq!(encode_state(reparsed.v3), encode_state(found.v3));

@@ -12,8 +12,9 @@ use quorate_core::state::cluster::list::InitialCluster;
 use crate::assert_explained;
 use crate::memory::with_alloc_limit;
 
-/// The first line is the URL, and the second is this member's entry. Each further line is a
-/// response: status, header value and body, separated by spaces. Without a status, the call fails.
+/// The first line is the token URL, and the second is this member's `name=URL`. Each further line
+/// is a response: status, header value and body, separated by spaces. A line without a status makes
+/// the call fail.
 pub fn run(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
     let mut lines = text.lines();
@@ -72,11 +73,11 @@ fn drive_client<'a>(
 
 fn assert_credentials_scoped(client: &DiscoveryClient, call: &Call) {
     let server = client.token().server();
-    let same = ServerUrl::parse(&call.url).is_ok_and(|(other, _)| {
+    let is_token_server = ServerUrl::parse(&call.url).is_ok_and(|(other, _)| {
         (other.scheme, &other.host, other.port) == (server.scheme, &server.host, server.port)
     });
     let has_credentials = call.headers.iter().any(|(name, _)| name == "Authorization");
-    assert_eq!(has_credentials, same && server.credentials.is_some(), "{call:?}");
+    assert_eq!(has_credentials, is_token_server && server.credentials.is_some(), "{call:?}");
 }
 
 fn parse_response(line: &str) -> Option<CallResponse> {

@@ -1,4 +1,4 @@
-//! Bounds the memory that a fuzz target may allocate for an input.
+//! Limits the memory that a fuzz target may allocate for an input.
 
 use peak_alloc::PeakAlloc;
 

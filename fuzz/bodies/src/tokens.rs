@@ -16,7 +16,7 @@ pub fn run(input: &[u8]) {
         drop(credentials.identity());
         let _ = login_index(&text);
         match JwtConfig::parse(&text) {
-            Ok(Some(tokens)) => assert!(tokens.terms().issues || tokens.public_key.is_some()),
+            Ok(Some(tokens)) => assert!(tokens.options().issues || tokens.public_key.is_some()),
             Ok(None) => {}
             Err(cause) => assert!(!cause.is_empty()),
         }

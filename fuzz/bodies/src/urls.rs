@@ -6,7 +6,7 @@ use quorate_core::state::cluster::list::{InitialCluster, ResolvedHosts};
 use crate::assert_explained;
 use crate::memory::with_alloc_limit;
 
-/// Each line is a URL; all lines together are also a list.
+/// Each line is parsed as a URL, and all lines together as an `-initial-cluster` value.
 pub fn run(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
     let urls: Vec<Url> = text.lines().filter_map(|line| Url::parse(line).ok()).collect();

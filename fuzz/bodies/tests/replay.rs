@@ -19,8 +19,8 @@ fn targets_pass_on_the_corpus_and_its_mutations() {
         for (file, input) in inputs {
             eprintln!("{name}: {file}");
             run(&input);
-            for copy in 0..mutations {
-                run(&mutate(&input, copy));
+            for seed in 0..mutations {
+                run(&mutate(&input, seed));
             }
         }
     }
@@ -39,23 +39,23 @@ fn corpus(name: &str) -> Vec<(String, Vec<u8>)> {
 }
 
 /// Returns a deterministic mutation: a few bytes are changed, cut off, repeated or swapped.
-fn mutate(input: &[u8], copy: u64) -> Vec<u8> {
-    let mut state = copy.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ input.len() as u64;
-    let mut below = |limit: usize| {
+fn mutate(input: &[u8], seed: u64) -> Vec<u8> {
+    let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ input.len() as u64;
+    let mut random_below = |limit: usize| {
         state =
             state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         usize::try_from(state >> 33).unwrap_or(0) % limit.max(1)
     };
     let mut bytes = input.to_vec();
-    for _ in 0..=below(3) {
-        let at = below(bytes.len() + 1);
-        let to = below(bytes.len() + 1);
-        match below(5) {
+    for _ in 0..=random_below(3) {
+        let at = random_below(bytes.len() + 1);
+        let to = random_below(bytes.len() + 1);
+        match random_below(5) {
             0 => bytes.truncate(at),
-            1 => bytes.insert(at, u8::try_from(below(256)).unwrap_or(0)),
+            1 => bytes.insert(at, u8::try_from(random_below(256)).unwrap_or(0)),
             2 if at < to => bytes.extend_from_within(at..to),
             3 if at < bytes.len() && to < bytes.len() => bytes.swap(at, to),
-            _ if at < bytes.len() => bytes[at] = u8::try_from(below(256)).unwrap_or(0),
+            _ if at < bytes.len() => bytes[at] = u8::try_from(random_below(256)).unwrap_or(0),
             _ => {}
         }
     }

@@ -147,7 +147,7 @@ pub(crate) fn parse_command(
         // A global flag is unambiguous only before the first argument or after the last.
         let complete = parsed.arguments.len() >= command.arg_kinds.len();
         let is_global = find(global_flags, arg).is_some_and(|(flag, _)| {
-            // Short names mean other things to some commands.
+            // Short flags other than `-h` are not global here: some commands use the same letters.
             (arg.len() > 2 || flag.names[0] == "help") && (!has_arguments || complete)
         });
         if is_command_flag || looks_like_flag(arg) && !has_arguments && !is_global {

@@ -62,7 +62,7 @@ impl RequestError {
     }
 
     /// Formats the error as member, user and role commands report it.
-    pub(crate) fn into_plain(self) -> CliError {
+    pub(crate) fn into_cli_error(self) -> CliError {
         CliError::new(format!("{}\n", self.text))
     }
 }

@@ -13,7 +13,7 @@ pub(crate) async fn print<P: Platform>(
     cluster: &ClusterClient<P>,
     console: Console,
 ) -> Result<(), CliError> {
-    let members = cluster.members().await.map_err(RequestError::into_plain)?;
+    let members = cluster.members().await.map_err(RequestError::into_cli_error)?;
     let leader = cluster.expect_status(&Request::get("/v2/members/leader"), &[200]).await;
     let leader: Member = leader
         .and_then(|body| decode(&body))
@@ -48,9 +48,10 @@ pub(crate) async fn add<P: Platform>(
     let mut request = Request::json("POST", "/v2/members", peer_urls_body(url)?);
     request.retryable = false;
     let body = cluster.expect_status(&request, &[201]).await;
-    let added: Member = body.and_then(|body| decode(&body)).map_err(RequestError::into_plain)?;
+    let added: Member =
+        body.and_then(|body| decode(&body)).map_err(RequestError::into_cli_error)?;
     console.println(format!("Added member named {name} with ID {} to cluster", added.id));
-    let members = cluster.members().await.map_err(RequestError::into_plain)?;
+    let members = cluster.members().await.map_err(RequestError::into_cli_error)?;
     let pairs = members.iter().flat_map(|member| {
         let name = if member.id == added.id { name } else { &member.name };
         member.peer_urls.iter().map(move |url| format!("{name}={url}"))
@@ -101,7 +102,7 @@ pub(crate) async fn update<P: Platform>(
 ) -> Result<(), CliError> {
     let path = format!("/v2/members/{}", escape_segment(id));
     let request = Request::json("PUT", path, peer_urls_body(urls)?);
-    cluster.expect_status(&request, &[204]).await.map_err(RequestError::into_plain)?;
+    cluster.expect_status(&request, &[204]).await.map_err(RequestError::into_cli_error)?;
     console.println(format!("Updated member with ID {id} in cluster"));
     Ok(())
 }

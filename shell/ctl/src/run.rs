@@ -100,8 +100,8 @@ impl CommandRun<'_> {
             ("auth", name) => users::auth(&cluster, console, name).await,
             (kind @ ("user" | "role"), "list") => users::print(&cluster, console, kind).await,
             ("user", name) => {
-                let prompts = name == "passwd" || name == "add" && !first.contains(':');
-                let password = if prompts {
+                let needs_password = name == "passwd" || name == "add" && !first.contains(':');
+                let password = if needs_password {
                     password::prompt(console, "New password: ").await?
                 } else {
                     String::new()
@@ -109,8 +109,9 @@ impl CommandRun<'_> {
                 users::user(&cluster, console, name, first, self.args, password).await
             }
             ("role", name) => {
-                let changes = matches!(name, "grant" | "revoke");
-                let permission = changes.then(|| users::Permission::new(self.args)).transpose()?;
+                let changes_permission = matches!(name, "grant" | "revoke");
+                let permission =
+                    changes_permission.then(|| users::Permission::new(self.args)).transpose()?;
                 users::role(&cluster, console, name, first, permission).await
             }
             _ => {

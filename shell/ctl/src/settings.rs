@@ -59,7 +59,7 @@ pub(crate) struct Settings {
     pub(crate) endpoints: Vec<String>,
     /// The domain whose SRV records name the endpoints.
     pub(crate) domain: Option<String>,
-    pub(crate) service: String,
+    pub(crate) srv_name_suffix: String,
     /// Whether endpoints without TLS may come from DNS.
     pub(crate) insecure_discovery: bool,
     pub(crate) tls: TlsFiles,
@@ -124,7 +124,7 @@ impl Settings {
             },
             endpoints: parse_endpoints(endpoints.as_deref().unwrap_or(DEFAULT_ENDPOINTS)),
             domain: flag_or_env("discovery-srv", "ETCDCTL_DISCOVERY_SRV"),
-            service: flag_or_env("discovery-srv-name", "ETCDCTL_DISCOVERY_SRV_NAME")
+            srv_name_suffix: flag_or_env("discovery-srv-name", "ETCDCTL_DISCOVERY_SRV_NAME")
                 .unwrap_or_default(),
             insecure_discovery: parsed.is_set("insecure-discovery") || insecure,
             tls,

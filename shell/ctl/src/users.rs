@@ -36,7 +36,7 @@ pub(crate) async fn names<P: Platform>(
     kind: &str,
 ) -> Result<Vec<String>, CliError> {
     let body = cluster.expect_status(&Request::get(format!("/v2/auth/{kind}s")), &[200]).await;
-    let list: Value = body.and_then(|body| decode(&body)).map_err(RequestError::into_plain)?;
+    let list: Value = body.and_then(|body| decode(&body)).map_err(RequestError::into_cli_error)?;
     let listed = list[format!("{kind}s")].as_array().cloned().unwrap_or_default();
     Ok(listed.iter().filter_map(|entry| entry[kind].as_str()).map(str::to_owned).collect())
 }
@@ -51,7 +51,7 @@ async fn call<P: Platform>(
         Some(body) => Request::json(method, path, body.to_string()),
         None => Request { method, ..Request::get(path) },
     };
-    cluster.expect_status(&request, &[200, 201]).await.map_err(RequestError::into_plain)
+    cluster.expect_status(&request, &[200, 201]).await.map_err(RequestError::into_cli_error)
 }
 
 /// `auth enable` and `auth disable`
@@ -101,7 +101,7 @@ pub(crate) async fn user<P: Platform>(
         }
         "get" => {
             let body = call(cluster, "GET", path(name), None).await?;
-            let user: Value = decode(&body).map_err(RequestError::into_plain)?;
+            let user: Value = decode(&body).map_err(RequestError::into_cli_error)?;
             let roles = user["roles"].as_array().cloned().unwrap_or_default();
             let roles: Vec<&str> = roles.iter().filter_map(|role| role["role"].as_str()).collect();
             let name = user["user"].as_str().unwrap_or(name);
@@ -169,7 +169,7 @@ pub(crate) async fn role<P: Platform>(
     let path = format!("/v2/auth/roles/{}", escape_segment(name));
     let read = async || -> Result<Role, CliError> {
         let body = call(cluster, "GET", path.clone(), None).await?;
-        decode(&body).map_err(RequestError::into_plain)
+        decode(&body).map_err(RequestError::into_cli_error)
     };
     match (command, permission) {
         ("add", _) => {
@@ -189,7 +189,7 @@ pub(crate) async fn role<P: Platform>(
             let kv = json!({ "kv": { "read": list(reads), "write": list(writes) } });
             let body = json!({ "role": name, verb: kv });
             let body = call(cluster, "PUT", path.clone(), Some(body)).await?;
-            let after: Role = decode(&body).map_err(RequestError::into_plain)?;
+            let after: Role = decode(&body).map_err(RequestError::into_cli_error)?;
             if before.permissions == after.permissions {
                 let already = if verb == "grant" { "granted" } else { "revoked" };
                 console.print(format!("Role unchanged; already {already}"));

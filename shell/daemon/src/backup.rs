@@ -23,25 +23,25 @@ use crate::serve::runtime;
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379";
 
 /// Tries the endpoints in turn until one sends an intact backup. Returns the lines to print.
-pub(crate) fn run(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
-    let to = parsed.local("to").filter(|to| !to.is_empty());
+pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
+    let to = cli.subcommand_flag("to").filter(|to| !to.is_empty());
     let to = to.ok_or_else(|| backup::missing_flag("backup", "to", "the file to write"))?;
-    let endpoints = parsed.local("endpoints").unwrap_or(DEFAULT_ENDPOINTS);
-    let mut members = BackupSources::parse(endpoints, parsed.is_local_set("local"))?;
-    let config = Config::validate(parsed.settings.clone(), TokioPlatform::random())?;
+    let endpoints = cli.subcommand_flag("endpoints").unwrap_or(DEFAULT_ENDPOINTS);
+    let mut sources = BackupSources::parse(endpoints, cli.is_subcommand_flag_set("local"))?;
+    let config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     let runtime = runtime()?;
     let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
     let mut target = BackupFile::create(to)?;
     loop {
-        let call = members.next_call()?;
+        let call = sources.next_call()?;
         match runtime.block_on(target.download(&platform, &call))? {
-            Ok(head) => {
+            Ok(header) => {
                 target.persist()?;
-                return Ok(vec![head.to_string(), format!("it was saved to {to}")]);
+                return Ok(vec![header.to_string(), format!("it was saved to {to}")]);
             }
-            Err(DownloadError::Refused(response)) => members.refused(&response),
-            Err(DownloadError::Damaged(damage)) => members.damaged(&damage),
-            Err(DownloadError::Broken(cause)) => members.failed(&cause),
+            Err(DownloadError::Refused(response)) => sources.refused(&response),
+            Err(DownloadError::Damaged(damage)) => sources.damaged(&damage),
+            Err(DownloadError::Transport(cause)) => sources.failed(&cause),
         }
     }
 }
@@ -50,7 +50,7 @@ pub(crate) fn run(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
 enum DownloadError {
     Refused(CallResponse),
     Damaged(BackupError),
-    Broken(String),
+    Transport(String),
 }
 
 /// Why this process aborted a download.
@@ -59,8 +59,8 @@ enum AbortReason {
     Unwritable(Error),
 }
 
-/// The backup file. It has a temporary name until the backup is complete, and is deleted on
-/// failure.
+/// The backup file. It has a temporary name until the backup is complete, and is deleted if the
+/// command fails.
 struct BackupFile {
     path: PathBuf,
     file: NamedTempFile,
@@ -102,14 +102,14 @@ impl BackupFile {
         bar.finish_and_clear();
         Ok(match fetched {
             FetchResult::Whole => {
-                reader.finish().map(|(head, _)| head).map_err(DownloadError::Damaged)
+                reader.finish().map(|(header, _)| header).map_err(DownloadError::Damaged)
             }
             FetchResult::Refused(response) => Err(DownloadError::Refused(response)),
             FetchResult::Stopped(AbortReason::Damaged(damage)) => {
                 Err(DownloadError::Damaged(damage))
             }
             FetchResult::Stopped(AbortReason::Unwritable(error)) => return Err(unwritable(error)),
-            FetchResult::Broken(cause) => Err(DownloadError::Broken(cause)),
+            FetchResult::Broken(cause) => Err(DownloadError::Transport(cause)),
         })
     }
 

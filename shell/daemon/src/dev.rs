@@ -20,28 +20,28 @@ use crate::{console, fd_limit, signals, start_log};
 /// The name and ports of one member.
 struct DevMember {
     name: &'static str,
-    client: u16,
-    peer: u16,
+    client_port: u16,
+    peer_port: u16,
 }
 
 const MEMBERS: [DevMember; 3] = [
-    DevMember { name: "dev1", client: 2379, peer: 2380 },
-    DevMember { name: "dev2", client: 22379, peer: 22380 },
-    DevMember { name: "dev3", client: 32379, peer: 32380 },
+    DevMember { name: "dev1", client_port: 2379, peer_port: 2380 },
+    DevMember { name: "dev2", client_port: 22379, peer_port: 22380 },
+    DevMember { name: "dev3", client_port: 32379, peer_port: 32380 },
 ];
 
 const CLUSTER_TOKEN: &str = "quorate-dev";
 const DEFAULT_DIR: &str = "quorate-dev";
 
 /// Runs the cluster until it is stopped or a member fails.
-pub(crate) fn run(parsed: &CommandLine) -> Result<ExitCode, Refusal> {
-    let dir = Path::new(parsed.local("dir").unwrap_or(DEFAULT_DIR));
+pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
+    let dir = Path::new(cli.subcommand_flag("dir").unwrap_or(DEFAULT_DIR));
     let runtime = Arc::new(runtime()?);
     let mut configs = Vec::new();
     for spec in &MEMBERS {
-        configs.push(Config::validate(settings(parsed, spec, dir), TokioPlatform::random())?);
+        configs.push(Config::validate(settings(cli, spec, dir), TokioPlatform::random())?);
     }
-    start_log(parsed)?;
+    start_log(cli)?;
     fd_limit::distribute(&mut configs);
     let welcome =
         Arc::new(WelcomeBanner { dir: dir.into(), not_ready: AtomicUsize::new(MEMBERS.len()) });
@@ -62,12 +62,12 @@ pub(crate) fn run(parsed: &CommandLine) -> Result<ExitCode, Refusal> {
     Ok(exits.iter().rev().max_by_key(|exit| exit.code()).map_or(ExitCode::SUCCESS, print_exit))
 }
 
-fn settings(parsed: &CommandLine, spec: &DevMember, dir: &Path) -> Settings {
-    let peer = |spec: &DevMember| format!("http://127.0.0.1:{}", spec.peer);
-    let client = format!("http://127.0.0.1:{}", spec.client);
+fn settings(cli: &CommandLine, spec: &DevMember, dir: &Path) -> Settings {
+    let peer = |spec: &DevMember| format!("http://127.0.0.1:{}", spec.peer_port);
+    let client = format!("http://127.0.0.1:{}", spec.client_port);
     let cluster: Vec<_> =
         MEMBERS.iter().map(|spec| format!("{}={}", spec.name, peer(spec))).collect();
-    let base = parsed.settings.clone();
+    let base = cli.settings.clone();
     base.flag("name", spec.name)
         .flag("data-dir", dir.join(spec.name).to_string_lossy())
         .flag("listen-peer-urls", peer(spec))
@@ -105,9 +105,9 @@ fn print_welcome(dir: &Path) {
         dir.display()
     ));
     for spec in &MEMBERS {
-        console::line(format_args!("  {}  http://127.0.0.1:{}", spec.name, spec.client));
+        console::line(format_args!("  {}  http://127.0.0.1:{}", spec.name, spec.client_port));
     }
-    let address = |spec: &DevMember| format!("http://127.0.0.1:{}", spec.client);
+    let address = |spec: &DevMember| format!("http://127.0.0.1:{}", spec.client_port);
     console::line("Try:");
     console::line(format_args!(
         "  curl {}/v2/keys/hello -XPUT -d value=world",

@@ -37,35 +37,35 @@ impl DiscoveryServer {
     fn stopper(&self) -> Stopper {
         match self {
             Self::Embedded(member) => member.stopper(),
-            Self::External(front) => front.stopper(),
+            Self::External(frontend) => frontend.stopper(),
         }
     }
 
     fn run(self, runtime: &Runtime) -> Exit {
         match self {
             Self::Embedded(member) => member.run(runtime),
-            Self::External(front) => runtime.block_on(front.run()),
+            Self::External(frontend) => runtime.block_on(frontend.run()),
         }
     }
 }
 
 /// Runs the service until it is stopped.
-pub(crate) fn run(parsed: &CommandLine) -> Result<ExitCode, Refusal> {
-    let backend = parsed.local("endpoints").map(parse_backend).transpose()?;
-    if let (Some(_), Some(dir)) = (&backend, parsed.settings.given("data-dir")) {
+pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
+    let backend = cli.subcommand_flag("endpoints").map(parse_backend).transpose()?;
+    if let (Some(_), Some(dir)) = (&backend, cli.settings.given("data-dir")) {
         return Err(Refusal::new("Set only one of flags -endpoints and -data-dir.")
             .hint(format!("-data-dir is {}; the tokens cannot be kept in two places", dir.text))
             .hint("remove -data-dir to use that cluster, or -endpoints to use a store here"));
     }
-    let mut settings = settings(parsed);
+    let mut settings = settings(cli);
     crate::serve::probe_provenance(&mut settings);
     let mut config = Config::validate(settings, TokioPlatform::random())?;
     // This member stays the only one of its cluster, so it needs no peer port.
     config.listen_peer_urls.clear();
-    let service_config = service_config(parsed, &config)?;
+    let service_config = service_config(cli, &config)?;
     let public_url = redact(&service_config.public_url).to_string();
     let runtime = runtime()?;
-    start_log(parsed)?;
+    start_log(cli)?;
     fd_limit::distribute([&mut config]);
     let (service, manager) = match backend {
         None => {
@@ -82,13 +82,14 @@ pub(crate) fn run(parsed: &CommandLine) -> Result<ExitCode, Refusal> {
             let resources = Resources::of(&config);
             let options = DriverOptions::of(&config);
             let listen = config.listen_client_urls;
-            let front = DiscoveryFrontend::new(platform, listen, options, service_config, backend);
-            let mut front = front.with_resources(resources);
+            let frontend =
+                DiscoveryFrontend::new(platform, listen, options, service_config, backend);
+            let mut frontend = frontend.with_resources(resources);
             let manager = ServiceManager::from_environment(None);
             if let Some(manager) = &manager {
-                front.on_readiness(manager.listener());
+                frontend.on_readiness(manager.listener());
             }
-            (DiscoveryServer::External(Box::new(front)), manager)
+            (DiscoveryServer::External(Box::new(frontend)), manager)
         }
     };
     // SIGUSR1 starts no recording here, because a recording would leak the tokens.
@@ -101,18 +102,18 @@ fn parse_backend(text: &str) -> Result<Backend, Refusal> {
     Backend::parse(text).map_err(|cause| {
         Refusal::new(format!("invalid value for flag -endpoints: {cause}"))
             .hint("use the client URLs of the members: http://[USER:PASSWORD@]HOST:PORT,...")
-            .of_syntax()
+            .into_syntax_error()
     })
 }
 
 /// Returns the settings of the embedded member.
-fn settings(parsed: &CommandLine) -> Settings {
-    let listen = parsed.local("listen").unwrap_or(DEFAULT_LISTEN_URL);
-    let mut settings = parsed.settings.clone();
+fn settings(cli: &CommandLine) -> Settings {
+    let listen = cli.subcommand_flag("listen").unwrap_or(DEFAULT_LISTEN_URL);
+    let mut settings = cli.settings.clone();
     if settings.given("data-dir").is_none() {
         settings = settings.flag("data-dir", DEFAULT_DATA_DIR);
     }
-    if let Some(file) = parsed.local("endpoints-ca-file") {
+    if let Some(file) = cli.subcommand_flag("endpoints-ca-file") {
         settings = settings.flag("discovery-ca-file", file);
     }
     settings
@@ -121,16 +122,16 @@ fn settings(parsed: &CommandLine) -> Settings {
         .flag("advertise-client-urls", listen)
 }
 
-fn service_config(parsed: &CommandLine, config: &Config) -> Result<ServiceConfig, Refusal> {
+fn service_config(cli: &CommandLine, config: &Config) -> Result<ServiceConfig, Refusal> {
     let first = config.listen_client_urls.first().map_or("", |url| url.as_str());
-    let url = parsed.local("public-url").unwrap_or(first);
-    let seconds = match parsed.local("token-ttl").map(str::parse) {
+    let url = cli.subcommand_flag("public-url").unwrap_or(first);
+    let seconds = match cli.subcommand_flag("token-ttl").map(str::parse) {
         None => DEFAULT_TOKEN_TTL_SECS,
         Some(Ok(seconds)) if seconds > 0 => seconds,
         Some(_) => {
             return Err(Refusal::new("invalid value for flag -token-ttl: not a number of seconds")
                 .hint("use at least 1 second; 604800 is a week")
-                .of_syntax());
+                .into_syntax_error());
         }
     };
     Ok(ServiceConfig {

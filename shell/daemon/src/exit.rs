@@ -12,13 +12,13 @@ use crate::logging;
 
 /// Runs a one-shot command that has no log. Prints the command line's warnings, then the result.
 pub(crate) fn run_command(
-    parsed: &CommandLine,
+    cli: &CommandLine,
     work: impl FnOnce(&CommandLine) -> Result<Vec<String>, Refusal>,
 ) -> Result<ExitCode, Refusal> {
-    for notice in &parsed.notices {
+    for notice in &cli.notices {
         console::error(format_args!("quorate: warning: {notice}"));
     }
-    for line in work(parsed)? {
+    for line in work(cli)? {
         console::line(line);
     }
     Ok(ExitCode::SUCCESS)

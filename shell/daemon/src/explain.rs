@@ -22,17 +22,17 @@ use crate::platform::TokioPlatform;
 use crate::{console, logging, serve};
 
 /// Prints the findings. The exit status says whether the member would start.
-pub(crate) fn run(mut parsed: CommandLine) -> ExitCode {
+pub(crate) fn run(mut cli: CommandLine) -> ExitCode {
     let log = logging::capture(LevelFilter::INFO);
-    for notice in &parsed.notices {
+    for notice in &cli.notices {
         warn!("{notice}");
     }
-    serve::probe_host(&mut parsed.settings);
-    let findings = dry_run(&parsed).unwrap_or_else(Findings::refused);
-    let output = if parsed.is_local_set("json") {
-        as_json(&findings, &log.lines(), &parsed.settings)
+    serve::probe_host(&mut cli.settings);
+    let findings = dry_run(&cli).unwrap_or_else(Findings::refused);
+    let output = if cli.is_subcommand_flag_set("json") {
+        as_json(&findings, &log.lines(), &cli.settings)
     } else {
-        as_text(&findings, &log.lines(), &parsed.settings)
+        as_text(&findings, &log.lines(), &cli.settings)
     };
     match (findings.would_start(), console::text(&output)) {
         (true, status) => status,
@@ -44,8 +44,8 @@ pub(crate) fn run(mut parsed: CommandLine) -> ExitCode {
 ///
 /// # Errors
 /// The settings are invalid.
-fn dry_run(parsed: &CommandLine) -> Result<Findings, Refusal> {
-    let config = serve::config(parsed)?;
+fn dry_run(cli: &CommandLine) -> Result<Findings, Refusal> {
+    let config = serve::config(cli)?;
     let runtime = serve::runtime()?;
     let options = serve::options(&config)?;
     let platform = TokioPlatform::new(runtime.handle().clone(), &config, None).dry_run();

@@ -15,7 +15,7 @@ pub(crate) fn distribute<'a>(configs: impl IntoIterator<Item = &'a mut Config>) 
     let members = configs.len() as u64;
     for config in &mut configs {
         let before = config.limits;
-        config.limits.share(limit / members);
+        config.limits.fit_to_descriptors(limit / members);
         info!("{}", config.limits.describe(limit, &before));
     }
 }

@@ -35,7 +35,7 @@ pub(crate) struct CommandLine {
     /// The values of the member flags.
     pub(crate) settings: Settings,
     /// The values of the subcommand's own flags.
-    local_flags: Vec<(&'static str, String)>,
+    subcommand_flags: Vec<(&'static str, String)>,
 }
 
 /// The action that a command line selects.
@@ -71,17 +71,25 @@ pub(crate) enum Command {
 
 impl CommandLine {
     /// Whether a boolean flag of the subcommand is set.
-    pub(crate) fn is_local_set(&self, flag: &str) -> bool {
-        self.local(flag).is_some_and(is_true)
+    pub(crate) fn is_subcommand_flag_set(&self, flag: &str) -> bool {
+        self.subcommand_flag(flag).is_some_and(is_true)
     }
 
     /// Returns the value of a flag that belongs to the subcommand and not to a member.
-    pub(crate) fn local(&self, flag: &str) -> Option<&str> {
-        self.local_flags.iter().find(|(name, _)| *name == flag).map(|(_, value)| value.as_str())
+    pub(crate) fn subcommand_flag(&self, flag: &str) -> Option<&str> {
+        self.subcommand_flags
+            .iter()
+            .find(|(name, _)| *name == flag)
+            .map(|(_, value)| value.as_str())
     }
 
     const fn new(command: Command) -> Self {
-        Self { command, notices: Vec::new(), settings: Settings::new(), local_flags: Vec::new() }
+        Self {
+            command,
+            notices: Vec::new(),
+            settings: Settings::new(),
+            subcommand_flags: Vec::new(),
+        }
     }
 
     const fn print(text: String) -> Self {
@@ -205,8 +213,8 @@ fn read_subcommand(
     };
     let mut parsed = CommandLine::new(command);
     read_flags(parser, args, subcommand.flags(), |flag, value| {
-        if subcommand.local_flags.iter().any(|local| local.name == flag.name) {
-            parsed.local_flags.push((flag.name, sanitize_value(flag, &value)));
+        if subcommand.own_flags.iter().any(|own_flag| own_flag.name == flag.name) {
+            parsed.subcommand_flags.push((flag.name, sanitize_value(flag, &value)));
         } else {
             parsed.settings.set(flag.name, GivenValue { text: value, source: ValueSource::Flag });
         }
@@ -288,7 +296,7 @@ fn completions(args: &[String]) -> Result<CommandLine, Refusal> {
 }
 
 fn syntax_error(message: String) -> Refusal {
-    Refusal::new(message).of_syntax()
+    Refusal::new(message).into_syntax_error()
 }
 
 /// Replaces invalid UTF-8. Only a directory name could legitimately contain it, and messages then

@@ -17,21 +17,22 @@ use crate::platform::separate_wal_dir;
 use etcd_dir::EtcdDir;
 
 /// Imports the directory, or with `-check` compares it. Returns the lines to print.
-pub(crate) fn run(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
-    let from = parsed.local("from").ok_or_else(|| {
+pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
+    let from = cli.subcommand_flag("from").ok_or_else(|| {
         Refusal::new("'quorate import' needs -from DIR, the data directory of an etcd member")
-            .of_syntax()
+            .into_syntax_error()
     })?;
-    let to = parsed.local("data-dir").unwrap_or_default();
-    let wal_dir = parsed.local("wal-dir").filter(|dir| !dir.is_empty());
+    let to = cli.subcommand_flag("data-dir").unwrap_or_default();
+    let wal_dir = cli.subcommand_flag("wal-dir").filter(|dir| !dir.is_empty());
     let wal_dir = separate_wal_dir(to, wal_dir);
-    let etcd = EtcdDir::open(from, parsed.local("from-wal-dir").filter(|dir| !dir.is_empty()))?;
-    if parsed.is_local_set("check") {
+    let etcd =
+        EtcdDir::open(from, cli.subcommand_flag("from-wal-dir").filter(|dir| !dir.is_empty()))?;
+    if cli.is_subcommand_flag_set("check") {
         let (imported, state) = etcd.read()?;
         let log = quorate_dir::read(to, wal_dir.as_deref())?;
-        let compared =
+        let comparison =
             compare_with_state(&imported, state.as_ref(), &log.recovered, &log.snapshots);
-        return report_comparison(from, to, &compared);
+        return report_comparison(from, to, &comparison);
     }
     let new_dir = DataDirBuilder::new(to, wal_dir.as_deref(), "importing")?;
     let (imported, state) = etcd.read()?;
@@ -64,11 +65,11 @@ fn describe(imported: &ImportedMember, to: &str) -> Vec<String> {
             ));
         }
     }
-    if let Some(cut) = &imported.cut {
+    if let Some(torn_tail) = &imported.cut {
         lines.push(format!(
             "{} ends with an incomplete record at offset {}: a crash cut it off, and etcd had not \
              acknowledged any of it",
-            cut.file, cut.at
+            torn_tail.file, torn_tail.at
         ));
     }
     lines
@@ -78,16 +79,18 @@ fn describe(imported: &ImportedMember, to: &str) -> Vec<String> {
 fn report_comparison(
     from: &str,
     to: &str,
-    compared: &ImportComparison,
+    comparison: &ImportComparison,
 ) -> Result<Vec<String>, Refusal> {
-    if let [first, rest @ ..] = compared.differences.as_slice() {
+    if let [first, rest @ ..] = comparison.differences.as_slice() {
         let refusal = Refusal::new(format!("{to} differs from {from}: {first}"));
         let refusal = rest.iter().fold(refusal, |refusal, other| refusal.hint(other.clone()));
         return Err(refusal.hint("nothing was changed"));
     }
-    let mut lines = vec![format!("{to} has all that {from} has, up to entry {}", compared.common)];
-    if compared.last > compared.common {
-        lines.push(format!("its member has run since, up to entry {}", compared.last));
+    let mut lines =
+        vec![format!("{to} has all that {from} has, up to entry {}", comparison.common)];
+    if comparison.last > comparison.common {
+        // The imported member has run after the import, and has appended entries to its log.
+        lines.push(format!("its member has run since, up to entry {}", comparison.last));
     }
     Ok(lines)
 }

@@ -62,22 +62,22 @@ impl JwtKeys {
     ///
     /// # Errors
     /// A file cannot be read, or its key does not match the algorithm.
-    pub(crate) fn load(tokens: &JwtConfig) -> Result<Self, Refusal> {
+    pub(crate) fn load(jwt: &JwtConfig) -> Result<Self, Refusal> {
         let refused = |cause| {
             Refusal::new(format!("cannot use the keys of -auth-token: {cause}"))
-                .hint(keygen_hint(tokens.algorithm))
+                .hint(keygen_hint(jwt.algorithm))
                 .hint(
                     "all members need the same keys, so that each accepts the tokens of the others",
                 )
         };
-        let params = tokens.terms();
-        Ok(Self { params, kind: KeyMaterial::load(tokens).map_err(refused)? })
+        let params = jwt.options();
+        Ok(Self { params, kind: KeyMaterial::load(jwt).map_err(refused)? })
     }
 }
 
 impl KeyMaterial {
-    fn load(tokens: &JwtConfig) -> Result<Self, String> {
-        let JwtConfig { algorithm, public_key: public, private_key: private, .. } = tokens;
+    fn load(jwt: &JwtConfig) -> Result<Self, String> {
+        let JwtConfig { algorithm, public_key: public, private_key: private, .. } = jwt;
         let scheme = lc_algorithm(*algorithm);
         if let LcAlgorithm::Hmac(hmac) = scheme {
             let file = private.as_deref().unwrap_or_default();

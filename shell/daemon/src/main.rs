@@ -39,28 +39,29 @@ use quorate_core::base::error::Refusal;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    // The kernel would collapse a few used pages into whole huge pages, and so reclaim memory that
-    // a store has released. The call fails harmlessly on kernels without huge pages.
+    // With transparent huge pages, the kernel would merge a few used pages into a whole huge page,
+    // which makes memory that the store has released resident again. The call fails harmlessly on
+    // kernels without huge pages.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     mmap::exit_on_corruption();
     run().unwrap_or_else(|refusal| exit::refuse(&refusal))
 }
 
 fn run() -> Result<ExitCode, Refusal> {
-    let parsed = flags::parse(std::env::args_os().skip(1), std::env::vars_os())?;
-    match &parsed.command {
+    let cli = flags::parse(std::env::args_os().skip(1), std::env::vars_os())?;
+    match &cli.command {
         Command::Print(text) => Ok(console::text(text)),
-        Command::PrintConfig(format) => serve::print_config(&parsed, *format),
-        Command::Serve | Command::Join => serve::run(parsed),
+        Command::PrintConfig(format) => serve::print_config(&cli, *format),
+        Command::Serve | Command::Join => serve::run(cli),
         Command::Ctl(args) => ctl::run(args),
-        Command::Dev => dev::run(&parsed),
-        Command::Import => run_command(&parsed, import::run),
-        Command::Backup => run_command(&parsed, backup::run),
-        Command::Restore => run_command(&parsed, restore::run),
-        Command::ResetRoot => run_command(&parsed, reset_root::run),
-        Command::Discovery => discovery::run(&parsed),
-        Command::Explain => Ok(explain::run(parsed)),
-        Command::Replay(dirs) => replay::run(&parsed, dirs),
+        Command::Dev => dev::run(&cli),
+        Command::Import => run_command(&cli, import::run),
+        Command::Backup => run_command(&cli, backup::run),
+        Command::Restore => run_command(&cli, restore::run),
+        Command::ResetRoot => run_command(&cli, reset_root::run),
+        Command::Discovery => discovery::run(&cli),
+        Command::Explain => Ok(explain::run(cli)),
+        Command::Replay(dirs) => replay::run(&cli, dirs),
     }
 }
 
@@ -71,9 +72,9 @@ const EXIT_FAULT: u8 = 70;
 ///
 /// # Errors
 /// An output of the log cannot be opened.
-fn start_log(parsed: &CommandLine) -> Result<(), Refusal> {
-    logging::start(&parsed.settings.logging())?;
-    for notice in &parsed.notices {
+fn start_log(cli: &CommandLine) -> Result<(), Refusal> {
+    logging::start(&cli.settings.logging())?;
+    for notice in &cli.notices {
         tracing::warn!("{notice}");
     }
     Ok(())

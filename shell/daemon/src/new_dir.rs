@@ -60,7 +60,7 @@ impl<'a> DataDirBuilder<'a> {
     }
 
     /// Returns an existing directory on the file system that will hold the data.
-    pub(crate) fn file_system(&self) -> &Path {
+    pub(crate) fn nearest_existing_dir(&self) -> &Path {
         nearest_dir(&self.staging)
     }
 
@@ -230,7 +230,7 @@ mod tests {
             builder().unwrap().create(content(), None, Provenance::Current).unwrap();
             assert!(dir.join(ROOT).exists());
             for path in [parent.path(), dir.as_path()] {
-                assert_eq!(fs::read_dir(path).unwrap().count(), 1, "nothing else is left");
+                assert_eq!(fs::read_dir(path).unwrap().count(), 1, "a staging directory is left");
             }
         }
     }

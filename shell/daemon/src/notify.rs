@@ -34,7 +34,7 @@ pub(crate) struct ServiceManager(Sender<Notification>);
 
 #[derive(Debug)]
 enum Notification {
-    /// What the member waits for, or that it serves.
+    /// A status line: what the member waits for, or that it serves clients.
     Status(String),
     Reloaded,
     /// The process is stopping. The channel is signalled once the message has been sent.

@@ -239,9 +239,9 @@ impl Platform for TokioPlatform {
         logging::set_level(level);
     }
 
-    fn disk(&self, reports: DiskReporter) -> DiskThread {
+    fn disk(&self, reporter: DiskReporter) -> DiskThread {
         let data_dir = DataDir::new(self.data_dir.as_path().into());
         let data_dir = data_dir.with_wal_dir(self.wal_dir.as_deref()).dry_run(self.is_dry_run);
-        DiskThread::start(data_dir, reports, self.span.clone())
+        DiskThread::start(data_dir, reporter, self.span.clone())
     }
 }

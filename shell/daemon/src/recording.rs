@@ -76,7 +76,7 @@ pub(crate) struct RecordedNode {
     state_limit: u64,
     redactor: Redactor,
     files: Option<RecordingWriter>,
-    /// `None` while recording is off, and after a gap until the writer has caught up.
+    /// `None` while recording is off, and after events were dropped until the writer catches up.
     recorder: Option<Recorder>,
     /// The bytes in the current file, excluding the initial state.
     written: u64,
@@ -112,15 +112,15 @@ impl RecordedNode {
     }
 
     /// Starts, continues or stops the recording after an iteration of the driver loop.
-    fn end_turn(&mut self, now: Now) {
+    fn finish_iteration(&mut self, now: Now) {
         if let Some(recorder) = &mut self.recorder {
-            recorder.turn();
+            recorder.end_iteration();
         }
         match (&self.files, self.toggle.is_on()) {
             (None, false) => {}
             (None, true) => {
-                if let Some(copy) = self.copy()
-                    && self.open()
+                if let Some(copy) = self.copy_member()
+                    && self.open_writer()
                 {
                     self.begin_file(now, copy, FileStart::Fresh);
                 }
@@ -141,8 +141,9 @@ impl RecordedNode {
         }
     }
 
-    /// Copies the member for the start of a file. Turns recording off if the state is too large.
-    fn copy(&self) -> Option<MemberCopy> {
+    /// Copies the member's state, with which each file starts. Turns recording off if the state is
+    /// too large.
+    fn copy_member(&self) -> Option<MemberCopy> {
         let copy = self.node.copy()?;
         self.check_size(copy.bytes()).then_some(copy)
     }
@@ -164,7 +165,7 @@ impl RecordedNode {
     }
 
     /// Starts the writer thread. Returns false, and turns recording off, if that fails.
-    fn open(&mut self) -> bool {
+    fn open_writer(&mut self) -> bool {
         match RecordingWriter::open(&self.dir, self.limit, self.redactor.clone()) {
             Ok(files) => {
                 info!("recording this member in {}; SIGUSR1 ends it", self.dir.display());
@@ -184,20 +185,20 @@ impl RecordedNode {
         let Some(files) = &self.files else { return };
         match &self.recorder {
             Some(recorder) => {
-                if recorder.waiting() >= FLUSH_BYTES
+                if recorder.buffered_bytes() >= FLUSH_BYTES
                     || now.mono.since(self.last_flush) >= FLUSH_INTERVAL
                 {
                     self.flush(now);
                 }
                 if self.written >= self.limit / FILE_COUNT
-                    && let Some(copy) = self.copy()
+                    && let Some(copy) = self.copy_member()
                 {
                     self.flush(now);
                     self.begin_file(now, copy, FileStart::Continuation);
                 }
             }
             None if files.is_idle() => {
-                if let Some(copy) = self.copy() {
+                if let Some(copy) = self.copy_member() {
                     self.begin_file(now, copy, FileStart::Fresh);
                 }
             }
@@ -206,15 +207,15 @@ impl RecordedNode {
     }
 
     fn begin_file(&mut self, now: Now, copy: MemberCopy, start: FileStart) {
-        let head = RecordingHeader {
+        let header = RecordingHeader {
             release: env!("CARGO_PKG_VERSION").to_owned(),
             name: self.name.clone(),
             owner: copy.owner(),
             began: now,
-            hides_values: self.redactor.hides_values(),
+            hides_values: self.redactor.redacts_user_data(),
             continues: start == FileStart::Continuation,
         };
-        self.recorder = Some(Recorder::begin(head, copy, self.redactor.clone()));
+        self.recorder = Some(Recorder::begin(header, copy, self.redactor.clone()));
         self.written = 0;
         self.flush(now);
     }
@@ -223,7 +224,7 @@ impl RecordedNode {
     fn flush(&mut self, now: Now) {
         let (Some(recorder), Some(files)) = (&mut self.recorder, &self.files) else { return };
         self.last_flush = now.mono;
-        self.written += recorder.waiting() as u64;
+        self.written += recorder.buffered_bytes() as u64;
         if !files.write(recorder.take()) {
             warn!("the recording has a gap, because its disk is too slow");
             self.recorder = None;
@@ -265,18 +266,20 @@ impl StateMachine for RecordedNode {
         self.node.handle(now, input, out);
         if let Some(recorder) = &mut self.recorder {
             recorder.outputs(&out[before..]);
-            // The recording would get a copy of the state that the member is about to fetch.
+            // The recording would have to include the state that the member is about to fetch, so it
+            // is switched off if that state is too large.
             if let Some(bytes) = out[before..].iter().find_map(incoming_bytes) {
                 self.check_size(bytes);
             }
         } else if self.toggle.is_on()
             && out[before..].iter().any(|output| matches!(output, Output::Route(_)))
         {
+            // Only a proxy emits routes.
             warn!("a proxy cannot be recorded");
             self.toggle.set(false);
         }
         if is_wake {
-            self.end_turn(now);
+            self.finish_iteration(now);
         }
     }
 

@@ -45,40 +45,40 @@ impl StopCondition {
 /// Why a replay stopped early.
 enum ReplayStop {
     /// The stop condition was met.
-    Reached,
+    ConditionMet,
     /// The recording cannot be read.
-    Refused(Refusal),
+    Unreadable(Refusal),
     /// The replay's outputs differ from the recorded ones.
     Diverged(Divergence),
 }
 
 /// Replays the recordings in `dirs`, one after the other.
-pub(crate) fn run(parsed: &CommandLine, dirs: &[String]) -> Result<ExitCode, Refusal> {
+pub(crate) fn run(cli: &CommandLine, dirs: &[String]) -> Result<ExitCode, Refusal> {
     let log = logging::capture(LevelFilter::DEBUG);
-    let until = parsed.local("until").map(StopCondition::parse);
-    let mut timeline = parsed.local("timeline").map(|_| TimelineBuilder::default());
+    let until = cli.subcommand_flag("until").map(StopCondition::parse);
+    let mut timeline = cli.subcommand_flag("timeline").map(|_| TimelineBuilder::default());
     let mut status = ExitCode::SUCCESS;
     for dir in dirs {
         let mut player = Player { log: &log, until: until.as_ref(), session: None };
         let stopped = files(Path::new(dir))
-            .map_err(ReplayStop::Refused)
+            .map_err(ReplayStop::Unreadable)
             .and_then(|files| files.iter().try_for_each(|file| player.play(file, &mut timeline)));
-        if let Some(replay) = player.finish()
-            && parsed.is_local_set("state")
-            && replay.node().inspect().is_some()
+        if let Some(replayer) = player.finish()
+            && cli.is_subcommand_flag_set("state")
+            && replayer.node().inspect().is_some()
         {
-            console::line(format_args!("{:#?}", replay.node()));
+            console::line(format_args!("{:#?}", replayer.node()));
         }
         match stopped {
-            Err(ReplayStop::Reached) => {}
+            Err(ReplayStop::ConditionMet) => {}
             Ok(()) => {
-                if let Some(until) = parsed.local("until") {
+                if let Some(until) = cli.subcommand_flag("until") {
                     console::error(format_args!(
                         "quorate: {dir} ends before it comes to {until:?}"
                     ));
                 }
             }
-            Err(ReplayStop::Refused(refusal)) => return Err(refusal),
+            Err(ReplayStop::Unreadable(refusal)) => return Err(refusal),
             Err(ReplayStop::Diverged(difference)) => {
                 console::error(format_args!(
                     "quorate: the replay differs from the recording: {difference}"
@@ -90,7 +90,7 @@ pub(crate) fn run(parsed: &CommandLine, dirs: &[String]) -> Result<ExitCode, Ref
             }
         }
     }
-    if let (Some(timeline), Some(path)) = (timeline, parsed.local("timeline"))
+    if let (Some(timeline), Some(path)) = (timeline, cli.subcommand_flag("timeline"))
         && let Err(cause) = fs::write(path, timeline.html())
     {
         return Err(Refusal::new(format!("cannot write the timeline to {path}: {cause}")));
@@ -125,8 +125,8 @@ struct Player<'a> {
 
 /// A member that is being replayed.
 struct ReplaySession {
-    replay: Replayer,
-    head: RecordingHeader,
+    replayer: Replayer,
+    header: RecordingHeader,
     logger: OutputLogger,
 }
 
@@ -137,7 +137,10 @@ impl Player<'_> {
         timeline: &mut Option<TimelineBuilder>,
     ) -> Result<(), ReplayStop> {
         let refused = |cause: &dyn std::fmt::Display| {
-            ReplayStop::Refused(Refusal::new(format!("cannot replay {}: {cause}", path.display())))
+            ReplayStop::Unreadable(Refusal::new(format!(
+                "cannot replay {}: {cause}",
+                path.display()
+            )))
         };
         let file = fs::read(path).map_err(|cause| refused(&cause))?;
         let recording = match Recording::read(file.into(), env!("CARGO_PKG_VERSION")) {
@@ -151,13 +154,13 @@ impl Player<'_> {
         };
         match &mut self.session {
             Some(session) if recording.head.continues => {
-                session.replay.resume(&recording).map_err(ReplayStop::Diverged)?;
+                session.replayer.resume(&recording).map_err(ReplayStop::Diverged)?;
             }
             _ => {
                 self.finish();
                 let session = ReplaySession::begin(&recording).map_err(|error| refused(&error))?;
                 if let Some(timeline) = timeline {
-                    timeline.begin(&session.head, session.replay.node());
+                    timeline.begin(&session.header, session.replayer.node());
                 }
                 self.session = Some(session);
             }
@@ -167,6 +170,7 @@ impl Player<'_> {
             let event = event.map_err(|error| refused(&error))?;
             session.play(event, self.log, self.until, timeline)?;
         }
+        // `cut` counts the trailing bytes that do not form a valid frame.
         if recording.cut > 0 {
             console::line(format_args!("{} ends with an incomplete part", path.display()));
         }
@@ -175,10 +179,10 @@ impl Player<'_> {
 
     /// Ends the current session, if any: prints a summary and returns the replayed member.
     fn finish(&mut self) -> Option<Replayer> {
-        let replay = self.session.take()?.replay;
-        let turns = replay.turns();
-        console::line(format_args!("replayed {} inputs in {turns} turns", replay.inputs()));
-        if let Some(Inspection { raft, cluster, ready, .. }) = replay.node().inspect() {
+        let replayer = self.session.take()?.replayer;
+        let turns = replayer.iterations();
+        console::line(format_args!("replayed {} inputs in {turns} turns", replayer.inputs()));
+        if let Some(Inspection { raft, cluster, ready, .. }) = replayer.node().inspect() {
             let leader =
                 raft.leader().map_or_else(|| "none".to_owned(), |id| cluster.display_name(id));
             console::line(format_args!(
@@ -189,22 +193,22 @@ impl Player<'_> {
                 if ready { "ready" } else { "not ready" }
             ));
         }
-        Some(replay)
+        Some(replayer)
     }
 }
 
 impl ReplaySession {
     fn begin(recording: &Recording) -> Result<Self, RecordingError> {
-        let replay = Replayer::begin(recording)?;
-        let head = recording.head.clone();
-        let values = if head.hides_values { ", without values" } else { "" };
+        let replayer = Replayer::begin(recording)?;
+        let header = recording.head.clone();
+        let values = if header.hides_values { ", without values" } else { "" };
         console::line(format_args!(
             "{} member {} of cluster {}{values}",
-            Rfc3339(head.began.wall.unix_nanos()),
-            display_name(&head.name, head.owner.member),
-            head.owner.cluster
+            Rfc3339(header.began.wall.unix_nanos()),
+            display_name(&header.name, header.owner.member),
+            header.owner.cluster
         ));
-        Ok(Self { replay, logger: OutputLogger::new(head.name.clone()), head })
+        Ok(Self { replayer, logger: OutputLogger::new(header.name.clone()), header })
     }
 
     fn play(
@@ -214,38 +218,38 @@ impl ReplaySession {
         until: Option<&StopCondition>,
         timeline: &mut Option<TimelineBuilder>,
     ) -> Result<(), ReplayStop> {
-        let next = self.replay.inputs() + 1;
-        let is_reached = match (&event, until) {
+        let next = self.replayer.inputs() + 1;
+        let is_condition_met = match (&event, until) {
             (RecordedEvent::Input(_), Some(StopCondition::Input(number))) => next >= *number,
             (RecordedEvent::Time(now), Some(StopCondition::Time(time))) => {
                 now.wall.unix_nanos() >= *time
             }
             _ => false,
         };
-        if is_reached {
-            return Err(ReplayStop::Reached);
+        if is_condition_met {
+            return Err(ReplayStop::ConditionMet);
         }
         if let (Some(timeline), RecordedEvent::Input(input)) = (&mut *timeline, &event) {
-            timeline.input(self.head.owner.member, self.replay.now(), input);
+            timeline.input(self.header.owner.member, self.replayer.now(), input);
         }
-        let result = self.replay.play(event);
+        let result = self.replayer.play(event);
         let mut has_note = false;
-        for output in self.replay.outputs() {
+        for output in self.replayer.outputs() {
             has_note |= matches!(output, Output::Note(_));
             self.logger.log(output);
             if let Some(timeline) = timeline {
-                timeline.output(self.head.owner.member, self.replay.now(), output);
+                timeline.output(self.header.owner.member, self.replayer.now(), output);
             }
         }
         let lines = if has_note { log.take() } else { Vec::new() };
-        let time = Rfc3339(self.replay.now().wall.unix_nanos());
+        let time = Rfc3339(self.replayer.now().wall.unix_nanos());
         for line in &lines {
             console::line(format_args!("{time} #{next} {line}"));
         }
         result.map_err(ReplayStop::Diverged)?;
         match until {
             Some(StopCondition::Text(text)) if lines.iter().any(|line| line.contains(text)) => {
-                Err(ReplayStop::Reached)
+                Err(ReplayStop::ConditionMet)
             }
             _ => Ok(()),
         }

@@ -16,8 +16,8 @@ use crate::flags::CommandLine;
 use crate::platform::{TokioPlatform, parent_dir, sync_dir};
 
 /// Generates the password and writes its hash. Returns the lines to print.
-pub(crate) fn run(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
-    let config = Config::validate(parsed.settings.clone(), TokioPlatform::random())?;
+pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
+    let config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     let dir = &config.data_dir;
     let Ok(identity) = fs::metadata(Path::new(dir).join(IDENTITY)) else {
         return Err(Refusal::new(format!("the data directory {dir} holds no member of Quorate"))

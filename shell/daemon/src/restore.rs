@@ -30,26 +30,26 @@ const MAX_IN_MEMORY_BYTES: usize = if cfg!(test) { CHUNK_BYTES } else { 8 << 20 
 const DEFAULT_TMPDIR: &str = "/var/tmp";
 
 /// Restores the backup, or with `-check` verifies it. Returns the lines to print.
-pub(crate) fn run(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
-    let from = parsed.local("from").filter(|from| !from.is_empty());
+pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
+    let from = cli.subcommand_flag("from").filter(|from| !from.is_empty());
     let from = from.ok_or_else(|| {
         backup::missing_flag("restore", "from", "a file written by 'quorate backup'")
     })?;
-    let revisions = parsed.local("bump-revision").unwrap_or("0");
-    let bump = RevisionBump::parse(revisions, parsed.is_local_set("mark-compacted"))?;
-    if parsed.is_local_set("check") {
+    let revisions = cli.subcommand_flag("bump-revision").unwrap_or("0");
+    let bump = RevisionBump::parse(revisions, cli.is_subcommand_flag_set("mark-compacted"))?;
+    if cli.is_subcommand_flag_set("check") {
         let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
         let dir = dir.map_or_else(|| DEFAULT_TMPDIR.into(), PathBuf::from);
-        let (head, _) = read(from, SpoolFile::new(&dir, "TMPDIR"))?;
-        return Ok(vec![format!("{from} is {head}"), "it is intact".to_owned()]);
+        let (header, _) = read(from, SpoolFile::new(&dir, "TMPDIR"))?;
+        return Ok(vec![format!("{from} is {header}"), "it is intact".to_owned()]);
     }
-    let mut config = Config::validate(parsed.settings.clone(), TokioPlatform::random())?;
+    let mut config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     resolve_wal_dir(&mut config);
     let dir =
         DataDirBuilder::new(&config.data_dir, config.storage.wal_dir.as_deref(), "restoring")?;
-    let (head, state) = read(from, SpoolFile::new(dir.file_system(), "-data-dir"))?;
-    let bump = bump.unwrap_or_else(|| RevisionBump::default_for(&head));
-    let (restored, state) = backup::restore_bumped(&head, state, &config, bump)?;
+    let (header, state) = read(from, SpoolFile::new(dir.nearest_existing_dir(), "-data-dir"))?;
+    let bump = bump.unwrap_or_else(|| RevisionBump::default_for(&header));
+    let (restored, state) = backup::restore_bumped(&header, state, &config, bump)?;
     let RestoredMember { content, store_index } = restored;
     let owner = content.owner;
     let revision = bump.describe(&state);
@@ -57,7 +57,7 @@ pub(crate) fn run(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
     dir.create(content, Some(state), provenance)?;
     let dir = &config.data_dir;
     let mut lines = vec![
-        format!("{from} is {head}"),
+        format!("{from} is {header}"),
         format!(
             "{dir} is member {} of the new cluster {}, with X-Etcd-Index {store_index}",
             owner.member, owner.cluster
@@ -87,7 +87,7 @@ fn read(path: &str, mut spool: SpoolFile<'_>) -> Result<(BackupHeader, StateSnap
             Err(BackupError::Foreign) if has_bbolt_header(&chunk[..len]) => {
                 return backup::decode_etcd_unbumped(path, &map(&file).map_err(unreadable)?);
             }
-            pushed => pushed.map_err(|damage| damage.of(path))?,
+            pushed => pushed.map_err(|damage| damage.to_refusal(path))?,
         }
         total += len;
         if total > MAX_IN_MEMORY_BYTES {
@@ -95,15 +95,15 @@ fn read(path: &str, mut spool: SpoolFile<'_>) -> Result<(BackupHeader, StateSnap
         }
     }
     bar.finish_and_clear();
-    let (head, mut dump) = reader.finish().map_err(|damage| damage.of(path))?;
+    let (header, mut dump) = reader.finish().map_err(|damage| damage.to_refusal(path))?;
     if let Some(file) = &spool.file {
         dump = map(file).map_err(|error| spool.error(&error))?;
     }
-    Ok((head, backup::decode(&head, &dump)?))
+    Ok((header, backup::decode(&header, &dump)?))
 }
 
 /// A temporary file for the state snapshot. The backup itself cannot be mapped, because checksums
-/// interrupt its values. The file is unlinked, so it disappears however the process exits.
+/// split its values into chunks. The file is unlinked, so it disappears however the process exits.
 struct SpoolFile<'a> {
     dir: &'a Path,
     /// The flag or variable that chooses the directory.
@@ -155,10 +155,10 @@ mod tests {
         store.set("/1/a", Some(&vec![b'x'; len]), Ttl::default()).unwrap();
         let dump = StateSnapshot { store: store.image(), v3: None }.encode();
         let (member, cluster, last, taken) = Default::default();
-        let head =
+        let header =
             BackupHeader { id: [1; 16], member, cluster, last, store_index: 1, taken, len: 0 };
         let path = dir.join(len.to_string());
-        std::fs::write(&path, BackupWriter::new(head, dump.clone()).collect::<Vec<_>>().concat())
+        std::fs::write(&path, BackupWriter::new(header, dump.clone()).collect::<Vec<_>>().concat())
             .unwrap();
         (path.display().to_string(), dump.into())
     }
@@ -175,6 +175,6 @@ mod tests {
         assert!(refusal.message.starts_with("cannot keep a temporary copy"), "{refusal:?}");
         let (_, state) = read(&large, SpoolFile::new(dir.path(), "TMPDIR")).unwrap();
         assert!(state.encode() == dump);
-        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 2, "nothing is left");
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 2, "a temporary file is left");
     }
 }

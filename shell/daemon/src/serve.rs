@@ -38,15 +38,15 @@ pub(crate) struct MemberRunner {
 }
 
 /// Runs one member, for `quorate` without a subcommand and for `quorate join`.
-pub(crate) fn run(mut parsed: CommandLine) -> Result<ExitCode, Refusal> {
+pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     let runtime = runtime()?;
-    probe_host(&mut parsed.settings);
-    let mut config = config(&parsed)?;
-    start_log(&parsed)?;
+    probe_host(&mut cli.settings);
+    let mut config = config(&cli)?;
+    start_log(&cli)?;
     fd_limit::distribute([&mut config]);
     info!("quorate {} with data directory {}", env!("CARGO_PKG_VERSION"), config.data_dir);
-    let command_line = flags::command_line(&parsed.settings);
-    let recording = parsed.settings.recording();
+    let command_line = flags::command_line(&cli.settings);
+    let recording = cli.settings.recording();
     let mut member = MemberRunner::new(&runtime, &config, command_line, &recording, None)?;
     let manager = member.notify_manager();
     let recorders = vec![member.recording_toggle()];
@@ -58,14 +58,14 @@ pub(crate) fn run(mut parsed: CommandLine) -> Result<ExitCode, Refusal> {
 ///
 /// # Errors
 /// A setting is malformed, or contradicts another.
-pub(crate) fn config(parsed: &CommandLine) -> Result<Config, Refusal> {
-    let mut config = Config::validate(parsed.settings.clone(), TokioPlatform::random())?;
+pub(crate) fn config(cli: &CommandLine) -> Result<Config, Refusal> {
+    let mut config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     resolve_wal_dir(&mut config);
     config.environment_proxy = environment_proxy();
-    match parsed.command {
+    match cli.command {
         Command::Join => {
-            let endpoints = parsed.local("endpoints").unwrap_or_default();
-            config.joining(endpoints, parsed.is_local_set("replace"))
+            let endpoints = cli.subcommand_flag("endpoints").unwrap_or_default();
+            config.joining(endpoints, cli.is_subcommand_flag_set("replace"))
         }
         _ => Ok(config),
     }
@@ -82,18 +82,16 @@ fn environment_proxy() -> EnvironmentProxy {
 }
 
 /// `quorate -print-config`: prints the effective settings, then any error that startup would hit.
-pub(crate) fn print_config(
-    parsed: &CommandLine,
-    format: ConfigFormat,
-) -> Result<ExitCode, Refusal> {
-    let status = console::text(&flags::print_config(&parsed.settings, format));
-    let config = Config::validate(parsed.settings.clone(), [0; 32])?;
+pub(crate) fn print_config(cli: &CommandLine, format: ConfigFormat) -> Result<ExitCode, Refusal> {
+    let status = console::text(&flags::print_config(&cli.settings, format));
+    let config = Config::validate(cli.settings.clone(), [0; 32])?;
+    // Errors in the bootstrap flags matter only at the first start, on an empty data directory.
     config.bootstrap().map_err(|refusal| refusal.hint("a member that has data ignores this"))?;
     Ok(status)
 }
 
-/// Adds facts about the host to the settings: the memory and disk size, and directories that the
-/// user may have meant, such as etcd's data directory or a name with copy-and-paste artifacts.
+/// Adds facts about the host to the settings: the memory and disk size, and other directories in
+/// which the user may expect the member's data.
 pub(crate) fn probe_host(settings: &mut Settings) {
     if let Some(bytes) = memory::limit() {
         settings.memory_found(bytes);
@@ -104,15 +102,18 @@ pub(crate) fn probe_host(settings: &mut Settings) {
         settings.disk_found(disk.f_blocks.saturating_mul(disk.f_frsize));
     }
     probe_provenance(settings);
+    // etcd's default data directory for this member name.
     if let Some(dir) = settings.etcd_dir().filter(|dir| Path::new(dir).is_dir()) {
         settings.etcd_dir_found(dir);
     }
+    // The data directory as it was typed, before typographic quotes and the like were removed.
+    // Earlier releases did not remove them, and may have stored the data there.
     if let Some(dir) = settings.literal_dir().filter(|dir| Path::new(dir).is_dir()) {
         settings.literal_dir_found(dir);
     }
 }
 
-/// Records what created the data directory. Read errors are left for the startup to report.
+/// Records the data directory's provenance (what created it). Startup reports any read error.
 pub(crate) fn probe_provenance(settings: &mut Settings) {
     if let Ok(entries) = DataDir::new(settings.data_dir().into()).list(ROOT) {
         settings.provenance_found(Provenance::of(&entries));
@@ -156,7 +157,7 @@ impl MemberRunner {
         let node = Node::new(config.clone(), platform.entropy(), platform.now());
         let recorded = RecordedNode::new(node, config, recording);
         let recording = recorded.toggle();
-        let driver = Driver::new(platform, recorded, options).exposing(config.exposure());
+        let driver = Driver::new(platform, recorded, options).with_exposure(config.exposure());
         let driver = driver.with_resources(Resources::of(config));
         Self { driver, recording, span }
     }
@@ -164,10 +165,10 @@ impl MemberRunner {
     /// Returns a function that turns this member's recording on or off.
     pub(crate) fn recording_toggle(&self) -> impl Fn() + Send + 'static {
         let recording = self.recording.clone();
-        let probe = self.driver.pulse();
+        let probe = self.driver.liveness_probe();
         move || {
             recording.toggle();
-            // An idle member would not notice the change.
+            // An idle driver loop would not notice the change until its next input.
             probe.wake();
         }
     }
@@ -183,7 +184,7 @@ impl MemberRunner {
 
     /// Reports the state of this member to the service manager, if there is one.
     pub(crate) fn notify_manager(&mut self) -> Option<ServiceManager> {
-        let manager = ServiceManager::from_environment(Some(self.driver.pulse()))?;
+        let manager = ServiceManager::from_environment(Some(self.driver.liveness_probe()))?;
         self.driver.on_readiness(manager.listener());
         Some(manager)
     }

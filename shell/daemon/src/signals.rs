@@ -63,8 +63,8 @@ async fn toggle_recordings(mut sigusr1: Signal, recorders: Vec<impl Fn() + Send 
     }
 }
 
-/// Confirms each SIGHUP, because `systemctl reload` waits for that. The TLS watcher handles the
-/// same signal, and nothing else needs reloading, but without a handler SIGHUP kills the process.
+/// Reports each SIGHUP to the service manager, because `systemctl reload` waits for that. Only the
+/// TLS files are reloaded, by their own watcher. Without any handler, SIGHUP kills the process.
 async fn notify_reloads(mut hangup: Signal, manager: ServiceManager) {
     while hangup.recv().await.is_some() {
         manager.reloaded();

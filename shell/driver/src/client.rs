@@ -1,8 +1,9 @@
 //! The client port, which serves the v2 API, the v3 API and the operational endpoints.
 //!
 //! The pure functions of [`quorate_core::api`] parse requests and render responses. They run in the
-//! connection's task, which also serves plain reads from the published view. Only requests that
-//! need the node pass through the driver loop. The v3 API is served as JSON and as gRPC.
+//! connection's task, which also serves serializable (v3) and non-quorum (v2) reads from the
+//! published view, the node's latest immutable state. Only requests that need the node pass through
+//! the driver loop. The v3 API is served as JSON and as gRPC.
 
 mod auth;
 mod backup;
@@ -66,7 +67,7 @@ pub(crate) const fn port_limits(limits: &ClientLimits, resources: Resources) -> 
 }
 
 /// How many events a v2 watcher may lag behind before it is disconnected: etcd's 100, plus the
-/// events that one turn of the loop can produce before any reader runs.
+/// events that one loop iteration can produce before any reader runs.
 pub(crate) const WATCH_QUEUE_LEN: usize = MAX_BATCH_INPUTS + 100;
 
 /// How many copies of a request body are in memory: raw, decoded, and in the log entry.
@@ -218,7 +219,7 @@ impl<P: Platform> ClientPort<P> {
     }
 
     async fn handle_resource(&self, resource: ViewResource) -> Result<Reply, Reply> {
-        // The machine list cannot express that the member is still starting, so it waits.
+        // `/v2/machines` has no way to say that the member is still starting, so the request waits.
         let predicate =
             if resource == ViewResource::Machines { View::knows_users } else { |_: &View| true };
         let reply = resource.reply(&*self.wait_for_view(predicate).await?);
@@ -234,7 +235,7 @@ impl<P: Platform> ClientPort<P> {
 
     /// Like [`Self::send_to_node`], but measures the request latency from `started`.
     async fn send_to_node_since(&self, started: Instant, request: Request) -> interface::Response {
-        // Progress is known locally, so it would distort the latency statistics.
+        // A progress query needs no consensus, so timing it would distort the latency statistics.
         let started = (request != Request::Progress).then_some(started);
         let response = self.node.request(started, request).await;
         if matches!(response, interface::Response::Failed(_)) {
@@ -244,7 +245,7 @@ impl<P: Platform> ClientPort<P> {
     }
 
     /// Runs a computation over the whole store once a slot is free. Returns `None` on shutdown.
-    async fn compute_limited(&self, task: Task) -> Option<TaskResult> {
+    async fn compute_with_permit(&self, task: Task) -> Option<TaskResult> {
         let permit = Arc::clone(&self.computations).acquire_owned().await.ok()?;
         let platform = self.platform.clone();
         let (sender, result) = oneshot::channel();

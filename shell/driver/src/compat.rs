@@ -8,6 +8,13 @@ use crate::{DiscoveryFrontend, Driver, LivenessProbe, Platform, ReadinessListene
 impl<P: Platform, M: StateMachine> Driver<P, M> {
     #[doc(hidden)]
     pub fn tell(&mut self, listener: ReadinessListener) { self.on_readiness(listener); }
+
+    #[doc(hidden)]
+    pub fn pulse(&self) -> LivenessProbe { self.liveness_probe() }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn exposing(self, exposure: quorate_core::config::Exposure) -> Self { self.with_exposure(exposure) }
 }
 
 impl<P: Platform> DiscoveryFrontend<P> {

@@ -26,32 +26,32 @@ impl Stopper {
 #[derive(Clone, Debug)]
 pub struct LivenessProbe {
     control: mpsc::UnboundedSender<Input>,
-    has_turned: Arc<AtomicBool>,
+    has_iterated: Arc<AtomicBool>,
 }
 
 impl LivenessProbe {
     pub(crate) fn new(control: mpsc::UnboundedSender<Input>) -> Self {
-        Self { control, has_turned: Arc::new(AtomicBool::new(true)) }
+        Self { control, has_iterated: Arc::new(AtomicBool::new(true)) }
     }
 
-    pub(crate) fn record_turn(&self) {
-        self.has_turned.store(true, Ordering::Relaxed);
+    pub(crate) fn record_iteration(&self) {
+        self.has_iterated.store(true, Ordering::Relaxed);
     }
 
-    /// Makes the loop run one turn, even if it is idle.
+    /// Makes the loop run one iteration, even if it is idle.
     pub fn wake(&self) {
         // Sending fails only after the node has halted.
         let _ = self.control.send(Input::Wake);
     }
 
-    /// Returns whether the loop has run a turn since the last call. If so, wakes the loop, so that
-    /// an idle node also passes the next check.
+    /// Returns whether the loop has run an iteration since the last call. If so, wakes the loop, so
+    /// that an idle node also passes the next check.
     pub fn is_alive(&self) -> bool {
-        let has_turned = self.has_turned.swap(false, Ordering::Relaxed);
-        if has_turned {
+        let has_iterated = self.has_iterated.swap(false, Ordering::Relaxed);
+        if has_iterated {
             self.wake();
         }
-        has_turned
+        has_iterated
     }
 }
 
@@ -67,7 +67,7 @@ mod tests {
         assert!(!probe.is_alive() && !probe.is_alive());
         assert!(matches!(receiver.try_recv(), Ok(Input::Wake)));
         assert!(receiver.try_recv().is_err(), "the loop is woken only once");
-        probe.record_turn();
+        probe.record_iteration();
         assert!(probe.is_alive());
     }
 }

@@ -92,7 +92,7 @@ impl<P: Platform, T, A: Future<Output = Result<T>>> Attempts<'_, P, A> {
                     self.failed.push((self.running.remove(at).0, error));
                     self.race.failed(self.platform.mono());
                 }
-                None if self.race.is_lost() => return Poll::Ready(None),
+                None if self.race.all_failed() => return Poll::Ready(None),
                 None if self.poll_timer(cx).is_pending() => return Poll::Pending,
                 None => {}
             }
@@ -121,7 +121,7 @@ impl<P: Platform, T, A: Future<Output = Result<T>>> Attempts<'_, P, A> {
         if self.failed.is_empty() {
             return Error::new(ErrorKind::TimedOut, "connection timed out");
         }
-        if self.race.is_lost() && all_equal(&self.failed) {
+        if self.race.all_failed() && all_equal(&self.failed) {
             return self.failed.remove(0).1;
         }
         let outcome = |address: &SocketAddr| -> String {
@@ -133,7 +133,8 @@ impl<P: Platform, T, A: Future<Output = Result<T>>> Attempts<'_, P, A> {
             format!("{}: {message}", address.ip())
         };
         let outcomes: Vec<String> = addresses.iter().map(outcome).collect();
-        let kind = if self.race.is_lost() { self.failed[0].1.kind() } else { ErrorKind::TimedOut };
+        let kind =
+            if self.race.all_failed() { self.failed[0].1.kind() } else { ErrorKind::TimedOut };
         Error::new(kind, outcomes.join(", "))
     }
 }

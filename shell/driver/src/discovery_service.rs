@@ -26,7 +26,7 @@ pub use frontend::DiscoveryFrontend;
 use metrics::DiscoveryMetrics;
 pub(crate) use port::DiscoveryPort;
 
-/// Bounds of the interval at which a long poll checks its token. The interval is 1/20 of the TTL.
+/// Range of the interval at which a long poll checks its token. The interval is 1/20 of the TTL.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// Delay before an interrupted watch is retried.
@@ -81,14 +81,14 @@ struct PollGuard<'a> {
 
 impl Drop for PollGuard<'_> {
     fn drop(&mut self) {
-        lock(&self.state.limits).polled(self.address);
+        lock(&self.state.limits).end_poll(self.address);
         self.state.metrics.polls.dec();
     }
 }
 
 impl HandlerState {
     fn begin_poll(&self, address: Option<IpAddr>) -> Option<PollGuard<'_>> {
-        let admitted = lock(&self.limits).poll(address);
+        let admitted = lock(&self.limits).admit_poll(address);
         admitted.then(|| {
             self.metrics.polls.inc();
             PollGuard { state: self, address }
@@ -122,7 +122,7 @@ impl<P: Platform, K: TokenStore> DiscoveryHandler<P, K> {
 
     async fn create_token(&self, caller: &ConnectInfo, size: u64) -> Result<Reply, Reply> {
         let now = self.platform.mono();
-        if !lock(&self.state.limits).token(caller.address, now) {
+        if !lock(&self.state.limits).admit_token(caller.address, now) {
             return Err(service::rate_limited());
         }
         let token = service::token(&self.platform.entropy());
@@ -139,7 +139,7 @@ impl<P: Platform, K: TokenStore> DiscoveryHandler<P, K> {
         operation: TokenOp,
     ) -> Result<Reply, Reply> {
         let Self { store, state, .. } = self;
-        let active = require_success(store.read(&service::activity(token)).await)?;
+        let activity_response = require_success(store.read(&service::activity(token)).await)?;
         match operation {
             TokenOp::Page => {
                 let [size, members] = service::page_reads(token);
@@ -154,7 +154,7 @@ impl<P: Platform, K: TokenStore> DiscoveryHandler<P, K> {
             }
             TokenOp::Wait(watch) => {
                 let _guard = state.begin_poll(caller.address).ok_or_else(service::rate_limited)?;
-                self.poll(token, watch, store_index(&active)).await
+                self.poll(token, watch, store_index(&activity_response)).await
             }
         }
     }
@@ -171,11 +171,11 @@ impl<P: Platform, K: TokenStore> DiscoveryHandler<P, K> {
                 WaitResult::TimedOut(until) => watch.since = watch.since.max(until + 1),
                 WaitResult::Interrupted => self.platform.sleep(RETRY_INTERVAL).await,
             }
-            let active = self.store.read(&service::activity(token)).await;
-            if active.status == 404 {
-                return Err(service::token_expired(store_index(&active)));
+            let activity_response = self.store.read(&service::activity(token)).await;
+            if activity_response.status == 404 {
+                return Err(service::token_expired(store_index(&activity_response)));
             }
-            require_success(active)?;
+            require_success(activity_response)?;
         }
     }
 

@@ -1,7 +1,7 @@
 //! Executes the node's disk operations in order, merges syncs, and tracks failures.
 //!
 //! The executor works on any [`FileOps`]: the real file system in the daemon, or a faulty one in
-//! the simulator.
+//! the simulator. Only operations with a ticket (a completion ID) report a result.
 
 mod poison;
 #[cfg(test)]
@@ -198,7 +198,7 @@ impl<F: FileOps> DiskExecutor<F> {
     }
 
     /// Executes an operation that has no ticket. Skips it if an earlier operation on the file
-    /// failed, because the write may depend on that one.
+    /// failed, because this operation may depend on the failed one.
     fn with_file(
         &mut self,
         file: FileId,
@@ -222,8 +222,9 @@ impl<F: FileOps> DiskExecutor<F> {
         }
         let Some(handle) = self.open.get_mut(&file) else { return Err(not_open(file)) };
         let result = self.files.preallocate(handle, len);
+        // Running out of space or file descriptors is temporary, so it does not poison the file.
         if let Err(error) = &result
-            && !error.kind.is_lack()
+            && !error.kind.is_resource_exhausted()
         {
             self.poison.record_file(file, error.clone());
         }

@@ -1,4 +1,4 @@
-//! Turns the node's [`Note`]s into log lines.
+//! Converts the node's [`Note`]s (log events) into log lines.
 //!
 //! The core formats no log lines. It reports typed events, and this module gives each a message and
 //! a level.
@@ -40,6 +40,7 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             info!(flag, "-{flag} is ignored: the data directory {data_dir} already holds a member");
         }
         Note::PeerUrlsDiffer(mismatch) => log_url_mismatch(mismatch),
+        // A single-member cluster whose `-initial-cluster` names members that it never had.
         Note::AloneDespiteList { listed, data_dir } => warn!(
             "this member is a cluster by itself: -initial-cluster also lists {}, which were never \
              members of it. If each machine was started before it was configured, each has its own \
@@ -92,13 +93,16 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         Note::DiscoveryFailed { cause, .. } => warn!(cause, "{description}"),
         Note::WaitingForRecords { domain, .. } => info!(domain, "{description}"),
         Note::DiscoveryFull => warn!("discovery cluster full, falling back to proxy"),
+        // The data directory belongs to a proxy.
         Note::ProxyAgain { data_dir } => warn!(
             "a proxy has used the data directory {data_dir} before: starting as a proxy, whatever \
              the flags say"
         ),
         Note::ProxyPeers { peers } => info!("proxy: using peer urls {}", join_urls(peers, " ")),
         Note::ProxyEndpoints { found } => info!("proxy: endpoints found {}", join_urls(found, " ")),
+        // No member returned a member list, or the advertised client URLs do not reach the members.
         Note::ProxySilence { cause } | Note::ProxyMisled { cause } => warn!(cause, "{description}"),
+        // `WaitingToComeLate`: the other initial members formed the cluster without this one.
         Note::WaitingToForm { .. }
         | Note::WaitingToComeLate { .. }
         | Note::WaitingToJoin { .. } => info!("{description}"),
@@ -168,6 +172,7 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         Note::DiskFull { cause } => {
             error!(cause, "the disk is full, so writes are refused until space is freed: {cause}");
         }
+        // File descriptors are exhausted.
         Note::NoFiles { cause } => error!(
             cause,
             "this process has no file descriptors left, so writes are refused until one is free: \
@@ -224,6 +229,7 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             warn!(%peer, cause, "refused peer {}: {cause}", names.label(*peer));
         }
         Note::PeerRefused { peer: None, cause } => warn!(cause, "refused a peer: {cause}"),
+        // This member has lost acknowledged data. `BroughtBack` reports its recovery.
         Note::Behind { cause } => {
             warn!(
                 cause,

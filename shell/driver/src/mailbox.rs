@@ -4,7 +4,8 @@
 //! * *control*: completions, events and the stop request. It is unbounded, so the loop never waits
 //!   for a task that waits for the loop. It stays short, because each effect or connection produces
 //!   a single input.
-//! * *peers*: Raft messages. When it is full, reading from peer connections pauses.
+//! * *peers*: Raft messages, each with its sender's introduction (the identity in its headers).
+//!   When it is full, reading from peer connections pauses.
 //! * *clients*: requests. When it is full, requests wait in their connections, which are limited.
 
 use std::sync::Arc;
@@ -20,9 +21,9 @@ use tokio::sync::{mpsc, oneshot};
 /// Maximum number of inputs that are received at once from the control and peer channels.
 pub(crate) const MAX_BATCH_INPUTS: usize = 4096;
 
-/// Maximum number of client requests that are received at once. A turn receives twice: before and
-/// after yielding. Small batches pipeline the work: the disk and the other CPUs process one batch
-/// while the loop takes the next. With one large batch, they would take turns being idle.
+/// Maximum number of client requests that are received at once. A loop iteration receives twice:
+/// before and after yielding. Small batches pipeline the work: the disk and the other CPUs process
+/// one batch while the loop takes the next. With one large batch, each would wait for the other.
 pub(crate) const MAX_BATCH_REQUESTS: usize = 64;
 
 /// The sending ends of the loop's channels.

@@ -1,7 +1,7 @@
 //! The metrics of a running node, for `/v2/stats` and for Prometheus.
 //!
-//! The loop records notes, messages and disk operations. The ports record requests and bytes.
-//! Metrics never affect the node's behavior.
+//! The loop records notes (log events), messages and disk operations. The ports record requests and
+//! bytes. Metrics never affect the node's behavior.
 
 mod grpc;
 mod keys;
@@ -80,17 +80,17 @@ impl NodeMetrics {
     }
 
     pub(crate) fn record_sent(&self, now: Now, message: &Message) {
-        lock(&self.stats).sent(now, message);
+        lock(&self.stats).record_sent(now, message);
         lock(&self.latency).record_sent(now.mono, message);
     }
 
     pub(crate) fn record_lost(&self, peer: MemberId) {
-        lock(&self.stats).lost(peer);
+        lock(&self.stats).record_lost(peer);
         self.registry.record_lost(peer);
     }
 
     pub(crate) fn record_received(&self, now: Now, message: &Message) {
-        lock(&self.stats).received(now, message);
+        lock(&self.stats).record_received(now, message);
         if let Some(seconds) = lock(&self.latency).record_received(now.mono, message) {
             self.registry.record_round_trip(message.from, seconds);
         }
@@ -107,7 +107,7 @@ impl NodeMetrics {
         if let Some((kind, seconds)) = lock(&self.latency).record_disk_done(now.mono, done.ticket) {
             self.registry.record_sync(kind, seconds);
             if kind == FileKind::Log {
-                lock(&self.recent).synced(now.mono, Duration::from_secs_f64(seconds));
+                lock(&self.recent).record_sync(now.mono, Duration::from_secs_f64(seconds));
             }
         }
     }
@@ -124,7 +124,7 @@ impl NodeMetrics {
         if start_times.peek().is_some() {
             let mut recent = lock(&self.recent);
             for started in start_times {
-                recent.answered(now, now.since(started));
+                recent.record_request(now, now.since(started));
             }
         }
     }

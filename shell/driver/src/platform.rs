@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
+pub use crate::compat::platform::*;
 use quorate_core::base::disk::{Op, OpResult};
 use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::time::{Instant, Now, WallTime};
@@ -15,8 +16,6 @@ use quorate_core::interface::condition::HostInfo;
 use quorate_core::interface::{Input, ListenError, Task, TaskResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
-
-pub use crate::compat::platform::*;
 
 /// Provides connections, time, tasks, DNS and the disk to one member.
 pub trait Platform: Clone + Send + Sync + 'static {

@@ -4,8 +4,8 @@ use quorate_core::base::note::{Note, Readiness};
 
 use crate::log;
 
-/// A callback that gets the node's readiness and a status text whenever a note reports them. It
-/// runs in the driver loop, so it must not block.
+/// A callback that gets the node's readiness and a status text whenever a note (a log event)
+/// reports them. It runs in the driver loop, so it must not block.
 pub type ReadinessListener = Box<dyn Fn(Readiness, &str) + Send + Sync>;
 
 /// The status text of a member that is ready.

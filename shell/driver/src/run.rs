@@ -1,7 +1,7 @@
 //! The driver loop: passes the ready inputs to the node, and executes its outputs.
 //!
-//! Each iteration is called a *turn*. Only the loop touches the node, and it waits only for inputs
-//! and deadlines. Tasks, the disk and the peer links do the slow work, and report back as inputs.
+//! Only the loop touches the node, and it waits only for inputs and deadlines. Tasks, the disk and
+//! the peer links do the slow work, and report back as inputs.
 
 mod effects;
 mod inbox;
@@ -80,14 +80,14 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         Self { platform, machine, options, exposure, resources, inbox, mailbox, probe, listener }
     }
 
-    /// Serves only what [`Config::exposure`](quorate_core::Config::exposure) allows. The default is
-    /// that of the flags.
+    /// Serves only what [`Config::exposure`](quorate_core::Config::exposure) allows. By default,
+    /// the flags' default values apply.
     #[must_use]
-    pub fn exposing(self, exposure: Exposure) -> Self {
+    pub fn with_exposure(self, exposure: Exposure) -> Self {
         Self { exposure: Arc::new(exposure), ..self }
     }
 
-    /// Sets the resource limits for clients. The default is that of the flags.
+    /// Sets the resource limits for clients. By default, the flags' default values apply.
     #[must_use]
     pub fn with_resources(self, resources: Resources) -> Self {
         Self { resources, ..self }
@@ -99,7 +99,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
     }
 
     /// Returns a handle that detects a hung loop. It can be used from any thread.
-    pub fn pulse(&self) -> LivenessProbe {
+    pub fn liveness_probe(&self) -> LivenessProbe {
         self.probe.clone()
     }
 
@@ -157,7 +157,7 @@ async fn run_loop<P: Platform, M: StateMachine>(
         if let Some(exit) = effects.execute_all(now, &mut outputs) {
             return exit;
         }
-        probe.record_turn();
+        probe.record_iteration();
         if !effects.has_feedback() {
             timer.set(machine.deadline().map(|(at, _)| at));
             let mut due = false;

@@ -67,8 +67,8 @@ impl TaskGroup {
         });
     }
 
-    /// Spawns a task that shutdown waits for, but does not drop. It must finish soon after some
-    /// task that was started with [`Self::spawn`].
+    /// Spawns a task that shutdown waits for, but does not drop. The task must end on its own once
+    /// a task from [`Self::spawn`] is dropped, as an HTTP/2 stream ends with its connection.
     pub(crate) fn spawn_tracked<P: Platform>(
         &self,
         platform: &P,

@@ -143,8 +143,8 @@ impl Platform for MemoryPlatform {
         task.run()
     }
 
-    fn disk(&self, reports: DiskReporter) -> NullDisk {
-        NullDisk(reports)
+    fn disk(&self, reporter: DiskReporter) -> NullDisk {
+        NullDisk(reporter)
     }
 }
 

@@ -23,8 +23,8 @@ pub(crate) async fn with_timeout<T>(
 
 /// A deadline that is cheap to postpone.
 ///
-/// Each heartbeat postpones the election, and each request the idle timeout. So a sleep that ends
-/// too early is kept, and replaced only when it fires.
+/// Each heartbeat postpones the election, and each request postpones the idle timeout. So a sleep
+/// that ends before the new deadline is kept, and replaced only when it fires.
 pub(crate) struct DeadlineTimer<P: Platform> {
     deadline: Option<Instant>,
     sleep: Option<(Instant, Pin<Box<P::Sleep>>)>,

@@ -29,7 +29,8 @@ fn swarm_finds_every_planted_bug_and_nothing_else() {
     let bases = &BASE_SEEDS[..BASE_COUNT];
     println!("{TABLE_HEADER}");
     let search_for = |bug: &Bug| {
-        // Three oracles compete for this bug, and no other one proves `event_history`.
+        // Three oracles can find this bug, and no other bug proves that `event_history` fires. So
+        // all bases are tried, to let `event_history` be the first from one of them.
         let bases = if matches!(bug, Bug::LoseCreatedIndex) { &BASE_SEEDS[..] } else { bases };
         let search = search_bug(*bug, bases, SEED_BUDGET, jobs);
         println!("{search}");

@@ -56,8 +56,8 @@ impl RunProgress {
         let wall = self.started_at.elapsed().as_secs();
         let rate = self.rate();
         println!("{world}: {runs} runs, {seconds} s simulated in {wall} s, {rate} simulated s/s");
-        for ((name, sum), (_, seen)) in self.stats.values().zip(self.runs_with.values()) {
-            let percent = seen * 100 / runs.max(1);
+        for ((name, sum), (_, run_count)) in self.stats.values().zip(self.runs_with.values()) {
+            let percent = run_count * 100 / runs.max(1);
             println!("  {name:<20} {sum:>14}   in {percent:>3} % of the runs");
         }
     }

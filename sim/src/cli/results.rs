@@ -18,8 +18,8 @@ impl Results {
     pub(crate) fn run(self) -> CommandResult {
         let mut sum = Totals::default();
         for path in &self.files {
-            let (batches, damaged) = ResultsFile::read(path).map_err(|e| e.to_string())?;
-            for message in damaged {
+            let (batches, warnings) = ResultsFile::read(path).map_err(|e| e.to_string())?;
+            for message in warnings {
                 eprintln!("sim: {message}");
             }
             for batch in &batches {

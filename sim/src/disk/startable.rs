@@ -1,7 +1,7 @@
 //! Decides, independently of the core, whether corruption may prevent a member from starting.
 //!
 //! A start needs the whole log and the identity file. It also needs one of the two newest snapshots
-//! that the log marks, with its segments: the log reaches back to both.
+//! that the log records, with that snapshot's segment files: the log reaches back to both.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -334,8 +334,8 @@ impl FileSystem {
     /// becomes durable; the rest can still be lost.
     pub fn fail_sync_dir(&mut self, path: &str, rng: &mut SimRng) -> DiskError {
         let pending = std::mem::take(&mut self.pending);
-        let here = pending.iter().filter(|change| change.dir() == path).count();
-        let mut left = rng.index(here + 1);
+        let change_count = pending.iter().filter(|change| change.dir() == path).count();
+        let mut left = rng.index(change_count + 1);
         for change in pending {
             if left > 0 && change.dir() == path {
                 self.make_durable(change);

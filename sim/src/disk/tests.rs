@@ -123,7 +123,7 @@ fn rename_is_atomic_across_power_loss() {
         disk.perform(Op::Sync { file: FileId(2), ticket: T });
         disk.perform(Op::Rename { from: path("new"), to: path("old") });
         disk.lose_power(&mut rng(seed));
-        let content = read(&mut disk, "old").expect("one of the two");
+        let content = read(&mut disk, "old").expect("the old or the new file exists");
         assert!(content == b"1" || content == b"2", "{content:?}");
         if content == b"2" {
             assert_eq!(read(&mut disk, "new"), Err(DiskErrorKind::NotFound));

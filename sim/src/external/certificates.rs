@@ -113,7 +113,7 @@ mod tests {
             );
             assert_eq!(certificates.verify_both(0, 2), Ok(()));
         }
-        assert!(certificates.accept(1, 2).expect("it is a good one").names().contains("n2"));
+        assert!(certificates.accept(1, 2).expect("a valid certificate").names().contains("n2"));
         assert!(matches!(certificates.accept(2, 1), Err(HandshakeError::Alert(_))));
         certificates.set_fault(1, None);
         assert_eq!(certificates.verify(1, "n1"), Ok(()));

@@ -1,4 +1,4 @@
-//! Faults that change a host's data directory or the member list that its process starts with.
+//! Faults that change a host's data directory, or the `-initial-cluster` list of its process.
 
 use super::faults::{FaultEvent, Hosts, WorldParts};
 use super::{DataLoss, HostState};
@@ -7,16 +7,16 @@ use crate::disk::rot::Rot;
 use crate::plan::{Crash, WrongList};
 
 /// Whether the cluster survives if this host loses its data permanently.
-fn may_lose(world: &mut impl Hosts, host: usize) -> bool {
+fn may_lose_data(world: &mut impl Hosts, host: usize) -> bool {
     let WorldParts { host_states, oracles, .. } = world.parts();
-    host_states.may_lose(host, oracles)
+    host_states.may_lose_data(host, oracles)
 }
 
 /// Corrupts data on the disk of a host.
 pub(super) fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot) {
-    if may_lose(world, host) && world.files(host).corrupt(rot) {
+    if may_lose_data(world, host) && world.files(host).corrupt(rot) {
         let WorldParts { host_states, stats, .. } = world.parts();
-        host_states[host].lost.get_or_insert(DataLoss::Corrupted);
+        host_states[host].permanent_loss.get_or_insert(DataLoss::Corrupted);
         stats.rotten += 1;
         world.on_corruption(host);
     }
@@ -29,17 +29,17 @@ pub(super) fn wipe(world: &mut impl Hosts, host: usize, down_us: u64) {
     if !host_states[host].is_initial() && !host_states[host].published {
         return;
     }
-    let may_end = options.wipe_most > 0 && host_states.may_lose_quorum(host, oracles);
+    let may_lose_cluster = options.wipe_most > 0 && host_states.may_lose_quorum(host, oracles);
     // In a single-member cluster, no peer can tell the member that it existed before.
     if options.members == 1 && host_states[host].is_initial() {
         return;
     }
-    if !may_lose(world, host) && !may_end {
+    if !may_lose_data(world, host) && !may_lose_cluster {
         return;
     }
     replace(world, host, FileSystem::default(), down_us);
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
-    host_states[host].lost = Some(DataLoss::Wiped);
+    host_states[host].permanent_loss = Some(DataLoss::Wiped);
     oracles.on_wipe(host);
     stats.wiped += 1;
 }
@@ -58,7 +58,7 @@ pub(super) fn restore(world: &mut impl Hosts, host: usize, down_us: u64) {
     let WorldParts { host_states, oracles, .. } = world.parts();
     let configs = oracles.ledger().configurations();
     let eligible = is_healthy(&host_states[host]) && !host_states[host].was_removed(configs);
-    if !eligible || !may_lose(world, host) {
+    if !eligible || !may_lose_data(world, host) {
         return;
     }
     if let Some(backup) = world.parts().host_states[host].backup.take() {
@@ -74,7 +74,7 @@ pub(super) fn restore(world: &mut impl Hosts, host: usize, down_us: u64) {
 fn is_healthy(host_state: &HostState) -> bool {
     host_state.assigned.is_some()
         && host_state.formed
-        && host_state.lost.is_none()
+        && host_state.permanent_loss.is_none()
         && host_state.has_correct_url()
 }
 
@@ -138,8 +138,8 @@ pub(super) fn break_list(world: &mut impl Hosts, host: usize, list: WrongList, d
     // A single member with a wrong list, or two members with the same wrong list, may legitimately
     // form a cluster from it.
     let alone = host_states.others(host).all(|other| !other.is_initial());
-    let is_first = host_states[host].is_initial();
-    if alone || !is_first || host_states.others(host).any(|other| other.wrong_list.is_some()) {
+    let is_initial = host_states[host].is_initial();
+    if alone || !is_initial || host_states.others(host).any(|other| other.wrong_list.is_some()) {
         return;
     }
     host_states[host].wrong_list = Some(list);

@@ -18,13 +18,13 @@ use crate::stats::Stats;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ExitReasons {
     /// Whether an operation found no space or no file descriptor. After the boot decision, this
-    /// explains an exit only until the next turn of the process.
-    lacks_space: bool,
+    /// explains an exit only until the end of the next loop iteration.
+    lacks_space_or_fds: bool,
     /// Whether the node knows of a failed operation.
     must_halt: bool,
     /// Whether the process has not yet decided how to start.
     booting: bool,
-    /// The error in the member list that the process started with.
+    /// The error in the `-initial-cluster` list that the process started with.
     wrong_list: Option<WrongList>,
     /// Whether a DNS lookup failed or returned wrong records.
     bad_dns: bool,
@@ -64,13 +64,13 @@ pub(crate) struct ExitAction {
 /// Why a start was refused.
 #[derive(Clone, Copy, Debug)]
 enum RefusalCause {
-    /// The data was lost, and the cluster knows that there was some.
+    /// The data directory was wiped, and the cluster knows that the member had data.
     Wiped,
-    /// The member was not added, or not under its URL, or no member confirmed it.
+    /// The member was not added, or not under its URL, or no member confirmed the addition.
     Join,
     /// The process is a twin: its member runs on another host.
     Twin,
-    /// The list of members was wrong.
+    /// The `-initial-cluster` list was wrong.
     WrongList,
     /// A DNS lookup failed or returned wrong records.
     Dns,
@@ -83,7 +83,7 @@ enum RefusalCause {
 impl HostState {
     /// The state of the directory, if damage may lead to a refused start.
     fn suspect_dir(&self, files: &FileSystem) -> Option<DirState> {
-        let suspect = self.lost == Some(DataLoss::Corrupted) || files.will_misread();
+        let suspect = self.permanent_loss == Some(DataLoss::Corrupted) || files.will_misread();
         suspect.then(|| DirState { digest: files.digest(), misreads: files.misreads() })
     }
 }
@@ -92,7 +92,7 @@ impl ExitReasons {
     /// The reasons of a process that starts on this host, with this directory.
     pub(crate) fn new(host_state: &HostState, files: &FileSystem) -> Self {
         Self {
-            lacks_space: false,
+            lacks_space_or_fds: false,
             must_halt: false,
             booting: true,
             wrong_list: host_state.wrong_list,
@@ -124,19 +124,19 @@ impl ExitReasons {
         if matches!(note, Note::BootDecided { .. }) {
             self.booting = false;
             self.dir_state = None;
-            self.lacks_space = false;
+            self.lacks_space_or_fds = false;
         }
     }
 
-    /// Records that the process survived a turn. A running member tolerates a full disk.
-    pub(crate) const fn on_turn(&mut self) {
-        self.lacks_space &= self.booting;
+    /// Records that the process survived a loop iteration. A running member tolerates a full disk.
+    pub(crate) const fn on_loop_iteration(&mut self) {
+        self.lacks_space_or_fds &= self.booting;
     }
 
     /// Records the result of an operation that the node receives.
     pub(crate) fn on_disk_result(&mut self, done: &OpResult) {
         if let Err(e) = &done.result {
-            self.lacks_space |= e.kind.is_lack();
+            self.lacks_space_or_fds |= e.kind.is_resource_exhausted();
             self.must_halt |= e.kind == DiskErrorKind::Other;
         }
     }
@@ -144,11 +144,11 @@ impl ExitReasons {
     /// Whether the refusal names a disk error that the process has encountered.
     fn explains(&self, refusal: &Refusal) -> bool {
         let mentions = |cause: &str| refusal.message.contains(cause);
-        self.lacks_space && (mentions(NO_SPACE) || mentions(NO_FILES))
+        self.lacks_space_or_fds && (mentions(NO_SPACE) || mentions(NO_FILES))
             || self.must_halt && mentions(IO_ERROR)
     }
 
-    /// Whether the process must exit at its next turn.
+    /// Whether the process must exit in its next loop iteration.
     pub(crate) const fn must_halt(&self) -> bool {
         self.must_halt
     }
@@ -165,7 +165,7 @@ impl ExitReasons {
 
     /// Why a start on this host may have been refused.
     fn cause(&self, host_state: &HostState, files: &FileSystem) -> Option<RefusalCause> {
-        if host_state.lost == Some(DataLoss::Wiped) {
+        if host_state.permanent_loss == Some(DataLoss::Wiped) {
             return Some(RefusalCause::Wiped);
         }
         if host_state.twin_of.is_some() {
@@ -174,7 +174,7 @@ impl ExitReasons {
         if host_state.join.is_some() && !host_state.formed {
             return Some(RefusalCause::Join);
         }
-        // A member that has taken part no longer reads the list.
+        // A member that has taken part no longer reads `-initial-cluster`.
         if self.has_wrong_list() && !host_state.formed {
             return Some(RefusalCause::WrongList);
         }
@@ -182,7 +182,7 @@ impl ExitReasons {
             return Some(RefusalCause::Dns);
         }
         let misread = self.dir_state.is_some_and(|dir_state| files.misreads() > dir_state.misreads);
-        let damaged = host_state.lost == Some(DataLoss::Corrupted) || misread;
+        let damaged = host_state.permanent_loss == Some(DataLoss::Corrupted) || misread;
         let damaged = damaged && files.may_refuse_start();
         // A process that refuses damaged data leaves it unchanged.
         let untouched = self.dir_state.is_some_and(|dir_state| files.digest() == dir_state.digest);
@@ -213,8 +213,8 @@ impl HostStates {
             _ if removed => true,
             Exit::Stopped { .. } => stop_requested,
             Exit::Refused(refusal) | Exit::Fault(refusal) if reasons.explains(refusal) => {
-                let lacks_files = reasons.booting && refusal.message.contains(NO_FILES);
-                stats.files_refused += u64::from(lacks_files);
+                let lacks_fds = reasons.booting && refusal.message.contains(NO_FILES);
+                stats.files_refused += u64::from(lacks_fds);
                 true
             }
             // All members run the same release, so a version mismatch explains nothing.
@@ -230,10 +230,10 @@ impl HostStates {
             }
             Exit::Fault(refusal) => {
                 let is_damaged =
-                    host_state.lost == Some(DataLoss::Corrupted) || files.misreads() > 0;
-                let mentions_it = refusal.message.ends_with("is missing or damaged");
-                stats.damage_exits += u64::from(is_damaged && mentions_it);
-                is_damaged && mentions_it
+                    host_state.permanent_loss == Some(DataLoss::Corrupted) || files.misreads() > 0;
+                let mentions_damage = refusal.message.ends_with("is missing or damaged");
+                stats.damage_exits += u64::from(is_damaged && mentions_damage);
+                is_damaged && mentions_damage
             }
         };
         if explained {
@@ -297,7 +297,7 @@ mod tests {
         let mut reasons = ExitReasons::new(&HostState::default(), &FileSystem::default());
         assert!(!is_explained(&reasons));
         reasons.on_disk_result(&disk_error(DiskErrorKind::NoSpace));
-        reasons.on_turn();
+        reasons.on_loop_iteration();
         assert!(is_explained(&reasons), "the process is still booting");
         let member = MemberId(1);
         let cluster = ClusterId(1);
@@ -305,10 +305,10 @@ mod tests {
         assert!(!is_explained(&reasons));
         reasons.on_disk_result(&disk_error(DiskErrorKind::NoSpace));
         assert!(is_explained(&reasons));
-        reasons.on_turn();
-        assert!(!is_explained(&reasons), "the process survived a turn");
+        reasons.on_loop_iteration();
+        assert!(!is_explained(&reasons), "the process survived a loop iteration");
         reasons.on_disk_result(&disk_error(DiskErrorKind::Other));
-        reasons.on_turn();
+        reasons.on_loop_iteration();
         assert!(reasons.explains(&Refusal::new(IO_ERROR)), "a sync has failed");
     }
 }

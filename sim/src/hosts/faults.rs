@@ -31,7 +31,7 @@ pub(crate) enum FaultEvent {
     FreeSpace(usize),
     /// The process of a host can open files again.
     FreeFds(usize),
-    /// The list of members that a host starts with is corrected.
+    /// The `-initial-cluster` list of a host is corrected.
     FixList(usize),
     /// The resolver of a host works again.
     FixDns(usize),
@@ -41,7 +41,7 @@ pub(crate) enum FaultEvent {
     RetryChange(usize),
     /// Swapped directories are swapped back.
     SwapBack,
-    /// The twin on a host is stopped.
+    /// The twin (a duplicate of another host's member) on a host is stopped.
     StopTwin(usize),
     /// The discovery service works again.
     FixDiscovery,

@@ -97,9 +97,9 @@ pub(crate) fn statuses(world: &mut impl Liveness, healthy: &[usize]) -> Vec<Memb
     let read = request(Verb::Get, "/1", "");
     let status = |host: &usize| MemberStatus {
         host: *host,
-        runs: world.is_running(*host),
-        leads: world.is_leader(*host),
-        reads: plain_read(world, *host, &read).is_some(),
+        is_running: world.is_running(*host),
+        is_leader: world.is_leader(*host),
+        serves_reads: non_quorum_read(world, *host, &read).is_some(),
         applied: published_index(world, *host),
     };
     healthy.iter().map(status).collect()
@@ -147,7 +147,7 @@ fn overdue(world: &mut impl Liveness, healthy: &[usize]) -> Option<String> {
     let ttl_time =
         world.inspect(leader, |_, view| view.map(|view| view.clock.read(now))).flatten()?;
     let workloads = std::mem::take(world.workloads());
-    let read = |request: &_| plain_read(world, leader, request);
+    let read = |request: &_| non_quorum_read(world, leader, request);
     let overdue =
         workloads.iter().find_map(|workload| workload.overdue(ttl_time.unix_nanos(), &read));
     *world.workloads() = workloads;
@@ -164,7 +164,8 @@ pub(crate) fn finish(world: &mut impl Liveness, healthy: &[usize]) {
     }
     let mut workloads = std::mem::take(world.workloads());
     let mut stats = std::mem::take(world.parts().stats);
-    let read = |request: &_| healthy.first().and_then(|host| plain_read(world, *host, request));
+    let read =
+        |request: &_| healthy.first().and_then(|host| non_quorum_read(world, *host, request));
     let mut verdict = Ok(());
     for workload in &mut workloads {
         verdict = verdict.and_then(|()| workload.finish(&mut stats, &read));
@@ -174,7 +175,7 @@ pub(crate) fn finish(world: &mut impl Liveness, healthy: &[usize]) {
     world.check(verdict);
 }
 
-/// The response of a host to a plain read.
-fn plain_read<W: Liveness>(world: &W, host: usize, request: &Command) -> Option<ReadResponse> {
+/// The response of a host to a non-quorum v2 read.
+fn non_quorum_read<W: Liveness>(world: &W, host: usize, request: &Command) -> Option<ReadResponse> {
     world.inspect(host, |node, view| node.read(view, request)).flatten()
 }

@@ -72,7 +72,7 @@ impl HostStates {
             });
         }
         list.push(format!("m{host}={own_url}"));
-        FirstStart::Join { list: list.join(","), auto: join.auto }
+        FirstStart::Join { list: list.join(","), auto: join.detects_cluster }
     }
 
     /// Finds the IDs of added members in the log, by their URLs.
@@ -176,8 +176,9 @@ pub(super) fn check_learners(world: &mut impl Hosts) {
     }
     let configs = oracles.ledger().configurations();
     let was_requested = |id| {
-        let mut open = host_states.operations.iter().filter(|sent| sent.attempts > sent.refused);
-        open.any(|sent| sent.request == MembersRequest::Promote { id })
+        let mut maybe_applied =
+            host_states.operations.iter().filter(|sent| sent.attempts > sent.refused);
+        maybe_applied.any(|sent| sent.request == MembersRequest::Promote { id })
     };
     let added = host_states.all.iter().filter(|host_state| host_state.join.is_some());
     let mut added = added.filter_map(|host_state| host_state.assigned);
@@ -242,7 +243,8 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
         }
         Change::Add { host, at, auto } => {
             let free = host_states[host].is_vacant() || host_states[host].was_removed(configs);
-            let free = free && !host_states.is_swapped(host) && !host_states.is_claimed(host, at);
+            let free =
+                free && !host_states.is_swapped(host) && !host_states.is_url_claimed(host, at);
             configs.latest().filter(|_| free)?;
             vacate(world, host);
             let WorldParts { options, host_states, oracles, .. } = world.parts();
@@ -252,9 +254,9 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
                 AddUrl::Elsewhere => address_url(options, host_states.next_host(host)),
                 AddUrl::Nowhere => peer_url_at(options, &format!("nowhere{host}")),
             };
-            let join = JoinInfo { url: url.clone(), real_url, url_kind: at, auto };
+            let join = JoinInfo { url: url.clone(), real_url, url_kind: at, detects_cluster: auto };
             host_states[host].join = Some(join);
-            if !host_states.tolerates_voter(oracles) {
+            if !host_states.tolerates_absent_voter(oracles) {
                 host_states[host].join = None;
                 return None;
             }
@@ -284,7 +286,7 @@ impl HostStates {
 
     /// Whether the log would have two new members at one URL. A process there would run as
     /// whichever member it learns of first.
-    fn is_claimed(&self, host: usize, at: AddUrl) -> bool {
+    fn is_url_claimed(&self, host: usize, at: AddUrl) -> bool {
         let elsewhere = |host_state: &HostState| {
             host_state.join.as_ref().is_some_and(|j| j.url_kind == AddUrl::Elsewhere)
         };

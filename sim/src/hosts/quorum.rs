@@ -31,7 +31,7 @@ impl HostStates {
         }
         let config = self.latest_config(configs);
         let members = self.hosts_of(&config.voters);
-        let lost = |host: usize| self[host].lost.is_some();
+        let lost = |host: usize| self[host].permanent_loss.is_some();
         let intact: Vec<usize> = members.iter().copied().filter(|host| !lost(*host)).collect();
         let formed = intact.iter().all(|host| self[*host].formed);
         let (leaving, learners): (Vec<usize>, Vec<usize>) = self
@@ -40,13 +40,13 @@ impl HostStates {
             .partition(|host| lost(*host) || self[*host].removal_requested);
         // The configuration of a lagging member may include voters that were removed since.
         let is_intact = |id: &MemberId| intact.iter().any(|host| self[*host].assigned == Some(*id));
-        let named = |host: &usize| configs.at(oracles.ledger().max_applied(*host));
-        let named = intact.iter().filter_map(named);
-        let all_named_stay = named.flat_map(|seen| &seen.voters).all(is_intact);
+        let applied_config = |host: &usize| configs.at(oracles.ledger().max_applied(*host));
+        let applied_configs = intact.iter().filter_map(applied_config);
+        let all_known_voters_stay = applied_configs.flat_map(|seen| &seen.voters).all(is_intact);
         // A learner that has taken part may be promoted at any moment. A member that has not formed
         // the cluster then waits for its response too.
         let all_stay = intact.len() == config.voters.len()
-            && all_named_stay
+            && all_known_voters_stay
             && leaving.iter().all(|host| !self[*host].formed)
             && (0..self.count()).all(|host| !self[host].is_initial() || intact.contains(&host));
         if !formed && !all_stay {
@@ -113,7 +113,7 @@ impl HostStates {
             let may_be_promoted = host_state.formed && learners.contains(&id);
             may_change.extend((may_leave || may_be_promoted).then_some(id));
         }
-        // In a mixed cluster, an added member may be a voter at once.
+        // Until the log says that all members run Quorate, an added member may be a voter at once.
         let unknown = self.all.iter().filter(|it| it.join.is_some() && it.assigned.is_none());
         let unknown = if configs.all_quorate() { 0 } else { unknown.count() };
         (0..1_u32 << may_change.len()).all(|subset| {
@@ -130,9 +130,10 @@ impl HostStates {
 
     /// Whether the cluster survives if this host is lost permanently and not replaced. A cluster
     /// that has not formed yet cannot lose any member.
-    pub(super) fn may_lose(&self, host: usize, oracles: &Oracles) -> bool {
-        let is_missing =
-            |state: &HostState| state.is_initial() && !state.formed && state.lost.is_none();
+    pub(super) fn may_lose_data(&self, host: usize, oracles: &Oracles) -> bool {
+        let is_missing = |state: &HostState| {
+            state.is_initial() && !state.formed && state.permanent_loss.is_none()
+        };
         if oracles.ledger().last_index() == 0
             || !self[host].formed
             || self.is_swapped(host)
@@ -154,7 +155,7 @@ impl HostStates {
     }
 
     /// Whether the cluster survives the addition of a voter that never starts.
-    pub(super) fn tolerates_voter(&self, oracles: &Oracles) -> bool {
+    pub(super) fn tolerates_absent_voter(&self, oracles: &Oracles) -> bool {
         self.is_quorum(&self.healthy_voters(None, oracles), oracles)
     }
 
@@ -164,7 +165,10 @@ impl HostStates {
         let mut hosts = self.hosts_of(&config.voters);
         hosts.retain(|host| {
             let state = &self[*host];
-            Some(*host) != except && state.formed && state.lost.is_none() && !state.data_lost
+            Some(*host) != except
+                && state.formed
+                && state.permanent_loss.is_none()
+                && !state.data_lost
         });
         hosts
     }

@@ -47,7 +47,7 @@ impl Client {
 impl<M: Machine> World<M> {
     /// Sends a client's next request.
     pub(super) fn send_request(&mut self, number: usize) {
-        let done = self.progress && self.healthy.is_some();
+        let done = self.write_acknowledged && self.healthy.is_some();
         if self.clients_paused || done || self.clients[number].pending.is_some() {
             return;
         }
@@ -256,7 +256,8 @@ impl<M: Machine> World<M> {
         if pending.watch {
             self.stats.cleared += u64::from(matches!(outcome, Outcome::Answered { .. }));
         } else if self.stats.count_v2(outcome) {
-            self.progress |= self.healthy.is_some() && pending.called >= self.liveness_since;
+            self.write_acknowledged |=
+                self.healthy.is_some() && pending.called >= self.liveness_since;
         }
     }
 

@@ -73,14 +73,14 @@ impl<M: Machine> World<M> {
 
     fn wake(&mut self, process: Process) {
         let must_halt =
-            self.hosts[process.host].process(process).is_some_and(|r| r.reasons.must_halt());
+            self.hosts[process.host].process(process).is_some_and(|r| r.exit_reasons.must_halt());
         self.handle(process, Input::Wake);
         if let Some(running) = self.hosts[process.host].process(process) {
-            let verdict = self.oracles.on_turn(process.host, &running.machine);
+            let verdict = self.oracles.on_loop_iteration(process.host, &running.machine);
             self.check(verdict);
         }
         let running = self.hosts[process.host].process(process);
-        let is_running = running.map(|running| running.reasons.on_turn()).is_some();
+        let is_running = running.map(|running| running.exit_reasons.on_loop_iteration()).is_some();
         if must_halt && is_running {
             let detail = "keeps running after a failed sync".to_owned();
             self.fail(Violation::safety("fault_halts", process.host, detail));
@@ -95,7 +95,7 @@ impl<M: Machine> World<M> {
         let clock = host.clock;
         let Some(running) = host.process(process) else { return };
         let Some((instant, _)) = running.machine.deadline() else { return };
-        // Two turns of a loop are at least a microsecond apart.
+        // Two loop iterations are at least a microsecond apart.
         let at = clock.time_of(instant).max(self.time + 1000) + late;
         if running.deadline_at.is_none_or(|scheduled| scheduled > at) {
             running.deadline_at = Some(at);
@@ -116,7 +116,7 @@ impl<M: Machine> World<M> {
                 let view = self.hosts[process.host].view();
                 self.oracles.on_deliver(process.host, view, message, *intro);
                 if matches!(message.body, Body::Snapshot(_)) {
-                    self.oracles.on_offer(process.host, message.term);
+                    self.oracles.on_snapshot_offer(process.host, message.term);
                 }
             }
             Input::Met { peer, said: intro } => {
@@ -160,10 +160,15 @@ impl<M: Machine> World<M> {
                 verdict = verdict.and_then(|()| self.oracles.on_note(host, &running.machine, note));
                 if self.options.uses_discovery(host) {
                     let own_id = || initial_id(&self.options, host);
-                    let first = || self.discovery.first_registered();
-                    let by_token =
-                        Oracles::on_discovery_note(host, &running.machine, note, own_id, first);
-                    verdict = verdict.and(by_token);
+                    let first_registered = || self.discovery.first_registered();
+                    let discovery_verdict = Oracles::on_discovery_note(
+                        host,
+                        &running.machine,
+                        note,
+                        own_id,
+                        first_registered,
+                    );
+                    verdict = verdict.and(discovery_verdict);
                 }
             }
         }
@@ -222,7 +227,7 @@ impl<M: Machine> World<M> {
     fn handle_note(&mut self, process: Process, note: &Note) {
         let Some(running) = self.hosts[process.host].process(process) else { return };
         self.stats.count_note(note);
-        running.reasons.on_note(note);
+        running.exit_reasons.on_note(note);
         self.host_states[process.host].on_note(note);
         match note {
             Note::BecameLeader { term, .. } => {
@@ -247,7 +252,8 @@ impl<M: Machine> World<M> {
             }
             Note::SnapshotSaved { last } => {
                 let host = &mut self.hosts[process.host];
-                let verdict = self.oracles.on_save(process.host, *last, host.disk.files());
+                let verdict =
+                    self.oracles.on_snapshot_saved(process.host, *last, host.disk.files());
                 self.check(verdict);
             }
             _ => {}
@@ -261,7 +267,7 @@ impl<M: Machine> World<M> {
         if let Some(call) = running.calls_v3.remove(&id) {
             return self.continue_call(call, response);
         }
-        if let Some(number) = running.operations.remove(&id) {
+        if let Some(number) = running.member_changes.remove(&id) {
             return self.on_change_result(number, change_result(&response));
         }
         if let Some(call) = running.peer_calls.remove(&id) {
@@ -324,7 +330,7 @@ impl<M: Machine> World<M> {
                 host.disk.perform(op)
             };
             if let (Some(done), Some(running)) = (done, host.process(process)) {
-                running.reasons.on_disk_result(&done);
+                running.exit_reasons.on_disk_result(&done);
                 self.deliver_input(process, Input::Disk(done));
             }
         }

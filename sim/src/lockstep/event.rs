@@ -33,7 +33,8 @@ pub(super) enum Event {
     Deadline(Process),
     /// The end of a batch of inputs.
     BatchEnd(Process),
-    /// A message reaches a host. `sent` is the time at which it was sent.
+    /// A message reaches a host. `sent` is the time at which it was sent, and `intro` identifies
+    /// the sender's data directory and cluster.
     Deliver { from: Process, to: usize, sent: u64, message: Message, intro: Box<Introduction> },
     /// The first operations in a disk's queue complete.
     DiskDone(Process),

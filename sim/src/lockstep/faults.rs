@@ -102,21 +102,21 @@ impl<M: Machine> Hosts for World<M> {
     }
 
     fn set_full(&mut self, host: usize, full: bool) -> bool {
-        let here = &mut self.hosts[host];
-        here.disk.set_full(full);
-        std::mem::replace(&mut here.full, full) != full
+        let sim_host = &mut self.hosts[host];
+        sim_host.disk.set_full(full);
+        std::mem::replace(&mut sim_host.full, full) != full
     }
 
     fn on_corruption(&mut self, host: usize) {
-        let here = &mut self.hosts[host];
-        if let Some(running) = &mut here.running {
-            running.reasons.on_corruption(&self.host_states[host], here.disk.files());
+        let sim_host = &mut self.hosts[host];
+        if let Some(running) = &mut sim_host.running {
+            running.exit_reasons.on_corruption(&self.host_states[host], sim_host.disk.files());
         }
     }
 
     fn has_wrong_list(&self, host: usize) -> bool {
         let running = self.hosts[host].running.as_ref();
-        running.is_some_and(|running| running.reasons.has_wrong_list())
+        running.is_some_and(|running| running.exit_reasons.has_wrong_list())
     }
 
     fn random_index(&mut self, bound: usize) -> usize {
@@ -128,7 +128,7 @@ impl<M: Machine> Hosts for World<M> {
         let delay = self.client_delay();
         let id = self.next_request_id();
         if let Some(running) = self.hosts[host].process(process) {
-            running.operations.insert(id, number);
+            running.member_changes.insert(id, number);
         }
         let input = Input::Client { id, request: Request::Members(request) };
         self.queue.push(self.time + delay, Event::Input(process, Box::new(input)));

@@ -46,12 +46,12 @@ pub(super) struct LiveProcess<M> {
     /// Multi-step v3 calls that wait for the node.
     pub(super) calls_v3: BTreeMap<ClientId, PendingCall>,
     /// The numbers of the pending membership changes.
-    pub(super) operations: BTreeMap<ClientId, usize>,
+    pub(super) member_changes: BTreeMap<ClientId, usize>,
     /// Pending calls from other members.
     pub(super) peer_calls: BTreeMap<ClientId, PeerCall>,
     /// If an operator requested a stop: the delay until the next start, in microseconds.
     pub(super) stopping: Option<u64>,
-    pub(super) reasons: ExitReasons,
+    pub(super) exit_reasons: ExitReasons,
     /// An armed crash, and the moment that triggers it.
     pub(super) armed_crash: Option<(Moment, PendingCrash)>,
     /// The term of the member's leadership, according to its log events.
@@ -102,10 +102,10 @@ impl<M> LiveProcess<M> {
             requests: BTreeMap::new(),
             requests_v3: BTreeMap::new(),
             calls_v3: BTreeMap::new(),
-            operations: BTreeMap::new(),
+            member_changes: BTreeMap::new(),
             peer_calls: BTreeMap::new(),
             stopping: None,
-            reasons,
+            exit_reasons: reasons,
             armed_crash: None,
             leader_term: None,
         }

@@ -36,9 +36,9 @@ fn lease_query(call: &Call) -> Option<leases::LeaseQuery> {
 impl<M: Machine> World<M> {
     /// Sends a node's call.
     pub(super) fn send_call(&mut self, process: Process, call: CallId, request: Call) {
-        let members = self.hosts.len();
+        let host_count = self.hosts.len();
         let base = request.url.splitn(4, '/').take(3).collect::<Vec<_>>().join("/");
-        let to = Url::parse(&base).ok().and_then(|url| host_number(url.host(), members));
+        let to = Url::parse(&base).ok().and_then(|url| host_number(url.host(), host_count));
         let (delay, _) = self.network.delay(&mut self.rngs.network);
         if is_members_call(&request) {
             self.oracles.on_members_call(process.host, call);
@@ -80,8 +80,8 @@ impl<M: Machine> World<M> {
             match self.serve_at(from, to, call, request) {
                 Err(cause) => (Err(cause), delay),
                 Ok(PeerReply::Ready(response)) => (Ok(response), delay),
-                // If the confirmed response arrives first, the node ignores this timeout.
-                Ok(PeerReply::Confirm) => (Err("timed out".to_owned()), timeout),
+                // If the deferred response arrives first, the caller ignores this timeout.
+                Ok(PeerReply::Deferred) => (Err("timed out".to_owned()), timeout),
             }
         };
         self.finish_call(from, call, result, delay);
@@ -143,13 +143,14 @@ impl<M: Machine> World<M> {
         let view = running.and_then(|running| running.view.as_ref()).ok_or("connection reset")?;
         if let Some(lease) = lease_query(request) {
             let peer_call = PeerCall { from, call, lease: Some(lease) };
-            self.submit_peer_call(to, peer_call, Request::V3(Box::new(lease.ask())));
-            return Ok(PeerReply::Confirm);
+            self.submit_peer_call(to, peer_call, Request::V3(Box::new(lease.node_request())));
+            return Ok(PeerReply::Deferred);
         }
         let not_found =
             CallResponse { status: 404, headers: Vec::new(), body: bytes::Bytes::new() };
         let served = M::serve(view, request).unwrap_or(PeerReply::Ready(not_found));
-        if matches!(served, PeerReply::Confirm) {
+        if matches!(served, PeerReply::Deferred) {
+            // The node must first confirm its member list with a quorum.
             self.submit_peer_call(to, PeerCall { from, call, lease: None }, Request::Confirm);
         } else if is_members_call(request) && self.process_on(from.host) == Some(from) {
             self.oracles.on_members_reply(from.host, call, view);
@@ -169,9 +170,15 @@ impl<M: Machine> World<M> {
     }
 
     /// Completes a peer's call with the node's response.
-    pub(super) fn reply_to_peer(&mut self, peer_call: PeerCall, by: Process, response: &Response) {
+    pub(super) fn reply_to_peer(
+        &mut self,
+        peer_call: PeerCall,
+        responder: Process,
+        response: &Response,
+    ) {
         let PeerCall { from, call, lease } = peer_call;
-        let Some(view) = self.hosts[by.host].process(by).and_then(|r| r.view.clone()) else {
+        let Some(view) = self.hosts[responder.host].process(responder).and_then(|r| r.view.clone())
+        else {
             return;
         };
         let reply = match lease {
@@ -182,7 +189,7 @@ impl<M: Machine> World<M> {
             self.oracles.on_members_reply(from.host, call, &view);
         }
         let (delay, _) = self.network.delay(&mut self.rngs.network);
-        if !self.is_call_lost() && !self.network.is_cut(by.host, from.host) {
+        if !self.is_call_lost() && !self.network.is_cut(responder.host, from.host) {
             self.finish_call(from, call, Ok(reply), delay);
         }
     }
@@ -191,7 +198,7 @@ impl<M: Machine> World<M> {
     pub(super) fn resolve(&mut self, process: Process, call: CallId, query: &DnsQuery) {
         let (answer, wrong) = self.dns.resolve(process.host, query);
         if let Some(running) = self.hosts[process.host].process(process) {
-            running.reasons.on_lookup(wrong);
+            running.exit_reasons.on_lookup(wrong);
         }
         self.stats.names_wrong += u64::from(wrong);
         let (delay, _) = self.network.delay(&mut self.rngs.network);

@@ -48,7 +48,7 @@ impl<M: Machine> Liveness for World<M> {
     }
 
     fn progress(&self) -> (bool, bool) {
-        (self.progress, self.has_pending_request())
+        (self.write_acknowledged, self.has_pending_request())
     }
 
     fn missing_event(&self) -> Option<String> {
@@ -69,7 +69,7 @@ impl<M: Machine> World<M> {
         self.healthy = Some(healthy.clone());
         self.clients_paused = true;
         // Without writers of the v2 API, only `unmet_v3` demands a write.
-        self.progress |= !self.options.writes_v2() && self.options.writes_v3();
+        self.write_acknowledged |= !self.options.writes_v2() && self.options.writes_v3();
         liveness::heal(self, &healthy);
         self.abort_requests();
         self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);

@@ -50,7 +50,7 @@ impl Machine for Node {
             path: request.path.clone(),
             recursive: request.recursive,
         };
-        match read.answer(view) {
+        match read.execute(view) {
             Response::Keys { result, stamp } => Some(ReadResponse { result, stamp }),
             other => unreachable!("a read returns a node or an error, not {other:?}"),
         }
@@ -67,15 +67,17 @@ impl Machine for Node {
             query: query.to_owned(),
             headers: headers.collect(),
         };
-        if peer::wants_confirmation(&head, view) {
-            return Some(PeerReply::Confirm);
+        // The caller wants a member list that a quorum has confirmed, so the view is not enough.
+        if peer::requests_quorum_check(&head, view) {
+            return Some(PeerReply::Deferred);
         }
         peer::handle(&head, view, WallTime::default())
             .map(|reply| PeerReply::Ready(to_response(reply)))
     }
 
+    /// Serves the member list, once the node has tried to confirm it with a quorum.
     fn serve_confirmed(view: &View, response: &Response) -> CallResponse {
-        to_response(peer::confirmation_reply(view, response))
+        to_response(peer::quorum_check_reply(view, response))
     }
 
     fn recode(message: Message) -> Message {
@@ -127,9 +129,11 @@ impl Machine for Node {
     fn promotion_blocker(&self, learner: MemberId) -> Option<String> {
         let members = self.progress()?.members;
         let member = members.into_iter().find(|member| member.id == learner)?;
-        let behind = member.followed.map_or(0, |followed| followed.behind);
-        let blocker = member.hurdle.map_or("nothing blocks it", PromotionBlocker::description);
-        Some(format!("{behind} entries behind; {blocker}"))
+        let replication = member.followed;
+        let lag = replication.map_or(0, |status| status.behind);
+        let blocker = member.hurdle;
+        let blocker = blocker.map_or("nothing blocks promotion", PromotionBlocker::description);
+        Some(format!("{lag} entries behind; {blocker}"))
     }
 
     fn image(&self) -> Option<&StoreImage> {

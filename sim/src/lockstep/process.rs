@@ -25,8 +25,9 @@ impl<M: Machine> World<M> {
         let entropy = self.rngs.hosts.seed();
         let seed = self.rngs.hosts.seed();
         let configs = self.oracles.ledger().configurations();
-        let (of, first) = self.host_states.on_start(process.host, configs, &mut self.stats);
-        let config = config(&self.options, process.host, of, &first, entropy);
+        let (member_host, first_start) =
+            self.host_states.on_start(process.host, configs, &mut self.stats);
+        let config = config(&self.options, process.host, member_host, &first_start, entropy);
         let machine = M::new(config, seed, host.clock.now(self.time));
         let host_state = &self.host_states[process.host];
         let reasons = ExitReasons::new(host_state, host.disk.files());
@@ -40,7 +41,8 @@ impl<M: Machine> World<M> {
     pub(super) fn halt(&mut self, process: Process, exit: &Exit) {
         let host = process.host;
         let verdict = self.oracles.on_halt(host, exit);
-        let Some(&mut LiveProcess { reasons, stopping, .. }) = self.hosts[host].process(process)
+        let Some(&mut LiveProcess { exit_reasons: reasons, stopping, .. }) =
+            self.hosts[host].process(process)
         else {
             return;
         };
@@ -66,8 +68,8 @@ impl<M: Machine> World<M> {
 
     /// The process that is running on a host.
     pub(super) fn process_on(&self, host: usize) -> Option<Process> {
-        let here = &self.hosts[host];
-        here.running.as_ref().map(|_| Process { host, boot: here.boot })
+        let sim_host = &self.hosts[host];
+        sim_host.running.as_ref().map(|_| Process { host, boot: sim_host.boot })
     }
 
     /// Resumes a paused process, which gets all queued inputs in one batch.

@@ -134,11 +134,11 @@ fn seed_reproduces_the_same_run() {
 
 #[test]
 fn recording_does_not_change_the_run() {
-    let quiet = run(toy::NO_BUG, 3);
-    let mut loud = runner::run::<Toy>(&Scenario::with(3, options(3)), true);
-    assert!(loud.recording.len() > 1000);
-    loud.recording.clear();
-    assert_eq!(quiet, loud);
+    let unrecorded = run(toy::NO_BUG, 3);
+    let mut recorded = runner::run::<Toy>(&Scenario::with(3, options(3)), true);
+    assert!(recorded.recording.len() > 1000);
+    recorded.recording.clear();
+    assert_eq!(unrecorded, recorded);
 }
 
 #[test]
@@ -269,14 +269,14 @@ fn trusting_an_unsynced_file_is_detected() {
 #[test]
 fn run_ends_without_verdict_if_data_loss_is_undetectable() {
     toy::FAULT.set(toy::NO_BUG);
-    let mut untold = 0;
+    let mut undetected_losses = 0;
     for seed in 0..50 {
         let options = Options { old_copy_mean_ms: 3000, ..options(seed) };
         let report = runner::run::<Toy>(&Scenario::with(seed, options), false);
         assert_eq!(report.violation, None, "seed {seed}");
-        untold += report.stats.untold;
+        undetected_losses += report.stats.untold;
     }
-    assert!(untold > 0, "no run ended with an undetectable data loss");
+    assert!(undetected_losses > 0, "no run ended with an undetectable data loss");
 }
 
 /// Two of three members lose their data just before the end, so that no quorum is left.
@@ -297,7 +297,7 @@ fn client_history_is_checked_when_no_quorum_is_left() {
         reports.filter(|report| report.stats.stranded > 0)
     };
     let mut correct = stranded_runs(toy::NO_BUG).peekable();
-    assert!(correct.peek().is_some(), "none was stranded");
+    assert!(correct.peek().is_some(), "no run was left without a quorum");
     for report in correct {
         assert_eq!(report.violation, None, "{}", report.scenario.seed);
     }
@@ -337,10 +337,14 @@ fn busy_loop_is_detected() {
 fn panic_is_reported_with_its_stats() {
     toy::FAULT.set(toy::PANICS);
     let scenario = Scenario::with(1, options(1));
-    let [quiet, loud] = [false, true].map(|record| runner::run::<Toy>(&scenario, record));
-    let (time, violation) = quiet.violation.as_ref().expect("it panics");
+    let [unrecorded, recorded] = [false, true].map(|record| runner::run::<Toy>(&scenario, record));
+    let (time, violation) = unrecorded.violation.as_ref().expect("it panics");
     assert_eq!((violation.oracle, violation.detail.as_str()), ("no_panic", "twenty are too many"));
-    assert!(*time > 0 && quiet.stats.simulated_ms == time / 1_000_000, "{time} {}", quiet.stats);
-    assert!(quiet.stats.events > 100 && quiet.stats.leaders > 0, "{}", quiet.stats);
-    assert_eq!(quiet, Report { recording: Vec::new(), ..loud });
+    assert!(
+        *time > 0 && unrecorded.stats.simulated_ms == time / 1_000_000,
+        "{time} {}",
+        unrecorded.stats
+    );
+    assert!(unrecorded.stats.events > 100 && unrecorded.stats.leaders > 0, "{}", unrecorded.stats);
+    assert_eq!(unrecorded, Report { recording: Vec::new(), ..recorded });
 }

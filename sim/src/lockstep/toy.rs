@@ -314,7 +314,7 @@ impl Machine for Toy {
     }
 
     fn serve_confirmed(_: &View, _: &Response) -> CallResponse {
-        unreachable!("the toy serves no request that needs confirmation")
+        unreachable!("the toy serves no quorum-confirmed member list")
     }
 
     fn base(&self) -> LogId {

@@ -31,12 +31,12 @@ const REMOVED_REDIAL_DELAY: u64 = 10_000 * MS;
 impl<M: Machine> World<M> {
     /// Applies the node's new list of peers.
     pub(super) fn set_peers(&mut self, process: Process, peers: &[Peer]) {
-        let members = self.hosts.len();
+        let host_count = self.hosts.len();
         let time = self.time;
         let Some(running) = self.hosts[process.host].process(process) else { return };
         let old = std::mem::take(&mut running.peers);
         for peer in peers {
-            let host = peer.urls.iter().find_map(|url| host_number(url.host(), members));
+            let host = peer.urls.iter().find_map(|url| host_number(url.host(), host_count));
             let existing = old.iter().find(|link| link.peer == peer.id && link.host == host);
             let new = Link { peer: peer.id, host, up: false, last_at: 0 };
             running.peers.push(existing.copied().unwrap_or(new));
@@ -148,7 +148,8 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Passes the introduction of the process `from` to the process `to`.
+    /// Passes the introduction of the process `from` (the IDs of its data directory and cluster) to
+    /// the process `to`.
     fn introduce(&mut self, from: Process, to: Process) {
         let Some(peer) = self.host_states[from.host].member else { return };
         let Some(receiver) = self.host_states[to.host].member else { return };
@@ -190,8 +191,8 @@ impl<M: Machine> World<M> {
             return;
         }
         self.stats.slow += u64::from(slow);
-        let once = matches!(message.body, Body::Propose { .. } | Body::Snapshot(_));
-        if !once && self.rngs.network.hit_ppm(self.network.link.duplicate_ppm) {
+        let never_duplicated = matches!(message.body, Body::Propose { .. } | Body::Snapshot(_));
+        if !never_duplicated && self.rngs.network.hit_ppm(self.network.link.duplicate_ppm) {
             self.stats.duplicated += 1;
             let (extra_delay, _) = self.network.delay(&mut self.rngs.network);
             let message = message.clone();

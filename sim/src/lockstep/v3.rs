@@ -29,7 +29,7 @@ pub(super) struct V3Clients {
     watchers: Vec<watchers::Watcher>,
     rng: SimRng,
     /// Whether a write was both requested and acknowledged in the liveness phase.
-    progress: bool,
+    write_acknowledged: bool,
     /// Whether a client has stopped sending in the liveness phase.
     idle: bool,
 }
@@ -92,7 +92,7 @@ impl V3Clients {
             workloads,
             watchers: (0..options.v3_watchers).map(|_| watchers::Watcher::default()).collect(),
             rng: SimRng::new(seed, RngStream::V3),
-            progress: false,
+            write_acknowledged: false,
             idle: false,
         }
     }
@@ -129,7 +129,7 @@ impl<M: Machine> World<M> {
     }
 
     fn send_v3(&mut self, number: usize) {
-        let done = self.progress && self.healthy.is_some() && !self.needs_v3_write();
+        let done = self.write_acknowledged && self.healthy.is_some() && !self.needs_v3_write();
         self.v3.idle |= done;
         if self.clients_paused || done || self.v3.clients[number].pending.is_some() {
             return;
@@ -179,6 +179,7 @@ impl<M: Machine> World<M> {
             V3Op::Write(proposal) => {
                 NodeRequest::Write(WriteRequest { proposal, user: String::new(), auth_revision: 0 })
             }
+            // A linearizable read waits until the member is up to date, and then reads its view.
             V3Op::Read(_) => NodeRequest::Latest,
             V3Op::KeepAlive(lease) => {
                 self.oracles.v3().renewals.on_renewal(host, id, lease, self.time);
@@ -270,12 +271,14 @@ impl<M: Machine> World<M> {
         });
         self.stats.count_v3(&op, outcome);
         let is_write = matches!(outcome, Outcome::Written { .. });
-        self.v3.progress |= is_write && self.healthy.is_some() && called >= self.liveness_since;
+        self.v3.write_acknowledged |=
+            is_write && self.healthy.is_some() && called >= self.liveness_since;
         let now = self.time;
         let verdict = self.oracles.v3().on_response(&op, called, now, outcome);
-        let work = &mut self.v3.workloads[workload];
-        let verdict = verdict.and_then(|()| work.on_outcome(index, called, now, outcome));
-        let skips_delay = is_write && work.skips_delay(index);
+        let client_workload = &mut self.v3.workloads[workload];
+        let verdict =
+            verdict.and_then(|()| client_workload.on_outcome(index, called, now, outcome));
+        let skips_delay = is_write && client_workload.skips_delay(index);
         self.check(verdict);
         let think_ms = if self.healthy.is_some() { 50 } else { self.options.think_mean_ms };
         let delay = if skips_delay { 0 } else { self.v3.rng.exp_delay(think_ms * MS) };
@@ -305,7 +308,7 @@ impl<M: Machine> World<M> {
     /// Whether a v3 write must still be acknowledged in the liveness phase. The cluster enables v3
     /// only once the leader has heard from all members.
     fn needs_v3_write(&self) -> bool {
-        let Some(healthy) = self.healthy.as_ref().filter(|_| !self.v3.progress) else {
+        let Some(healthy) = self.healthy.as_ref().filter(|_| !self.v3.write_acknowledged) else {
             return false;
         };
         let mut views = healthy.iter().filter_map(|host| self.hosts[*host].view());
@@ -342,8 +345,8 @@ impl<M: Machine> World<M> {
         let view = healthy.first().and_then(|host| self.hosts[*host].view());
         let keys = view.map(|view| view.keys.clone());
         let mut verdict = Ok(());
-        for work in &mut self.v3.workloads {
-            verdict = verdict.and_then(|()| work.finish(&mut self.stats, keys.as_ref()));
+        for client_workload in &mut self.v3.workloads {
+            verdict = verdict.and_then(|()| client_workload.finish(&mut self.stats, keys.as_ref()));
         }
         self.check(verdict);
     }

@@ -65,7 +65,7 @@ pub struct World<M> {
     /// Whether the clients wait until the quorum has a leader.
     pub(super) clients_paused: bool,
     /// Whether a write was both requested and acknowledged in the liveness phase.
-    pub(super) progress: bool,
+    pub(super) write_acknowledged: bool,
     pub(super) violation: Option<Violation>,
     pub(super) done: bool,
     /// The current simulated second, and the number of its events so far.
@@ -80,32 +80,32 @@ impl<M: Machine> World<M> {
     /// Creates the world of a scenario at time 0. Events are recorded in `recorder`.
     pub fn new(scenario: Scenario, recorder: Recorder) -> Self {
         let Scenario { seed, options, plan } = scenario;
-        let members = options.hosts();
+        let host_count = options.hosts();
         let mut rngs = Rngs::new(seed);
         let host = |_| Host::new(Clock::random(&options, &mut rngs.hosts));
-        let hosts = (0..members).map(host).collect();
+        let hosts = (0..host_count).map(host).collect();
         let (workloads, clients) = workload::all(&options, Client::new);
         let mut world = Self {
             time: 0,
             queue: EventQueue::new(),
             hosts,
             host_states: HostStates::new(&options),
-            network: Network::new(members, &options),
-            dns: Dns::new(options.members as usize, members, options.tls > 0),
+            network: Network::new(host_count, &options),
+            dns: Dns::new(options.members as usize, host_count, options.tls > 0),
             certificates: Certificates::default(),
             discovery: Discovery::for_run(&options),
             long_polls: BTreeMap::new(),
             clients,
             workloads,
             v3: v3::V3Clients::new(&options, seed),
-            oracles: Oracles::new(members),
+            oracles: Oracles::new(host_count),
             rngs,
             stats: Stats::default(),
             recorder,
             healthy: None,
             liveness_since: 0,
             clients_paused: false,
-            progress: false,
+            write_acknowledged: false,
             violation: None,
             done: false,
             event_rate: (0, 0),

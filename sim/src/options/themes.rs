@@ -111,7 +111,7 @@ impl Options {
         }
     }
 
-    /// Separates faults that the other draws always bring together. Gives half of the runs a theme.
+    /// Draws options that the other draws tie together or omit. Gives half of the runs a theme.
     pub(super) fn draw_corner_cases(&mut self, rng: &mut SimRng) {
         self.election_ms = self.heartbeat_ms * [5, 10, 10, 20][rng.index(4)];
         self.no_files_anywhere = rng.below(2);

@@ -1,4 +1,5 @@
 //! The `bootstrap` oracle: checks the guarantees for forming and joining a cluster.
+//! "The list" in these guarantees is the initial cluster, as in `-initial-cluster`.
 //!
 //! 1. "While at least one member of a cluster still has its data and can be reached, no second
 //!    cluster forms from the same list." A member forms only after every other listed member has
@@ -9,10 +10,10 @@
 //! 3. "A running cluster that has my cluster ID and lists me as never started takes me in with the
 //!    same bootstrap entries; one that lists me as started, or has another cluster ID, is a
 //!    refusal."
-//!    A learner that was added at run time joins only after confirmation by a member that knew all
-//!    committed entries at the time of the request: a lagging member may not know that the learner
-//!    ran before. A new member that votes from the start may be needed for the quorum. So every
-//!    other member that may have counted it must confirm.
+//!    A learner that was added at run time joins only if a member confirms that it never started.
+//!    That member must have known all committed entries at the time of the request: a lagging one
+//!    may not know that the learner ran before. A new member that votes from the start may be
+//!    needed for the quorum. So every other member that may have counted its vote must confirm.
 //! 4. "Every refusal names its cause, both sides of the comparison, and the remedy": it has a
 //!    message and at least one hint.
 
@@ -80,11 +81,11 @@ impl Bootstrap {
     }
 
     pub(super) fn on_start(&mut self, node: usize) {
-        let others = self.members.iter().filter(|start| start.has_data && !start.twin);
-        let had_data = others.filter_map(|start| Some(start.identity?.0)).collect();
-        let start = &mut self.members[node];
-        let BootState { identity, has_data, twin, .. } = *start;
-        *start = BootState { identity, has_data, twin, had_data, ..BootState::default() };
+        let others = self.members.iter().filter(|boot| boot.has_data && !boot.twin);
+        let had_data = others.filter_map(|boot| Some(boot.identity?.0)).collect();
+        let boot = &mut self.members[node];
+        let BootState { identity, has_data, twin, .. } = *boot;
+        *boot = BootState { identity, has_data, twin, had_data, ..BootState::default() };
     }
 
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
@@ -111,13 +112,13 @@ impl Bootstrap {
 
     /// Records a version request, which shows that a joining member has enough responses.
     pub(super) fn on_version_call(&mut self, node: usize) {
-        let start = &mut self.members[node];
-        start.decided_after.get_or_insert(start.reports.len());
+        let boot = &mut self.members[node];
+        boot.decided_after.get_or_insert(boot.reports.len());
     }
 
     pub(super) fn on_members_reply(&mut self, to: usize, call: CallId, view: &View) {
-        let start = &mut self.members[to];
-        let commit = start.commit_at_call.remove(&call);
+        let boot = &mut self.members[to];
+        let commit = boot.commit_at_call.remove(&call);
         let report = MemberReport {
             from: view.member,
             cluster: view.cluster_id,
@@ -125,13 +126,13 @@ impl Bootstrap {
             is_current: commit.is_some_and(|commit| commit <= view.applied),
             members: Arc::clone(&view.cluster),
         };
-        start.in_flight.insert(call, report);
+        boot.in_flight.insert(call, report);
     }
 
     pub(super) fn on_call_end(&mut self, node: usize, call: CallId, received: bool) {
-        let start = &mut self.members[node];
-        if let Some(report) = start.in_flight.remove(&call).filter(|_| received) {
-            start.reports.push(report);
+        let boot = &mut self.members[node];
+        if let Some(report) = boot.in_flight.remove(&call).filter(|_| received) {
+            boot.reports.push(report);
         }
     }
 
@@ -146,17 +147,17 @@ impl Bootstrap {
         cluster: ClusterId,
         restart: bool,
     ) -> Result<(), Violation> {
-        let start = &mut self.members[node];
-        if start.has_data && !restart {
+        let boot = &mut self.members[node];
+        if boot.has_data && !restart {
             let detail = format!("{member} starts as a new member, but its directory holds a log");
             return Err(Violation::safety(NAME, node, detail));
         }
-        start.identity = Some((member, cluster));
-        start.has_data |= restart;
+        boot.identity = Some((member, cluster));
+        boot.has_data |= restart;
         Ok(())
     }
 
-    /// Checks a member that has formed the cluster by making its first log durable.
+    /// Checks a member that has formed the cluster by making its bootstrap entries durable.
     ///
     /// # Errors
     /// If the responses that it has received did not allow that.
@@ -165,15 +166,15 @@ impl Bootstrap {
         node: usize,
         machine: &M,
     ) -> Result<(), Violation> {
-        let start = &mut self.members[node];
-        start.has_data = true;
-        let Some((own_id, cluster)) = start.identity else {
+        let boot = &mut self.members[node];
+        boot.has_data = true;
+        let Some((own_id, cluster)) = boot.identity else {
             return Err(Violation::safety(NAME, node, "forms before it has an ID".to_owned()));
         };
         let others: Vec<MemberId> = initial_members(machine).filter(|id| *id != own_id).collect();
-        start.may_form(own_id, cluster, &others).map_err(|cause| {
+        boot.may_form(own_id, cluster, &others).map_err(|cause| {
             let reports: Vec<_> =
-                start.reports.iter().map(|report| (report.from, report.formed)).collect();
+                boot.reports.iter().map(|report| (report.from, report.formed)).collect();
             let detail =
                 format!("{own_id} forms {cluster}, although {cause}; it received {reports:?}");
             Violation::safety(NAME, node, detail)
@@ -189,31 +190,33 @@ impl Bootstrap {
     /// # Errors
     /// If no sufficiently current peer has confirmed that the member was added and never started.
     pub(super) fn on_joined(&mut self, node: usize) -> Result<(), Violation> {
-        let start = &self.members[node];
-        let Some((own_id, cluster)) = start.identity else {
+        let boot = &self.members[node];
+        let Some((own_id, cluster)) = boot.identity else {
             return Err(Violation::safety(NAME, node, "joins before it has an ID".to_owned()));
         };
         // Responses that arrive after the decision do not count.
-        let reports = &start.reports[..start.decided_after.unwrap_or(start.reports.len())];
-        let is_ok = |report: &MemberReport| {
+        let reports = &boot.reports[..boot.decided_after.unwrap_or(boot.reports.len())];
+        let accepts = |report: &MemberReport| {
             report.formed
                 && report.cluster == Some(cluster)
                 && report.has_started(own_id) == Some(false)
         };
         // A learner has never counted a vote or acknowledgement: no voter becomes a learner.
-        let all_confirm = |all: &MemberReport| {
-            let mut others = all.members.iter().filter(|member| member.id != own_id);
+        let all_confirm = |listing: &MemberReport| {
+            let mut others = listing.members.iter().filter(|member| member.id != own_id);
             // A member without data has not counted any either.
             let empty = |report: &MemberReport| !report.formed && report.cluster == Some(cluster);
-            let confirms = |report: &MemberReport| is_ok(report) || empty(report);
-            let by = |id| reports.iter().any(|report| report.from == Some(id) && confirms(report));
-            others.all(|member| all.is_current && member.learner || by(member.id))
+            let confirms = |report: &MemberReport| accepts(report) || empty(report);
+            let confirmed_by =
+                |id| reports.iter().any(|report| report.from == Some(id) && confirms(report));
+            others.all(|member| listing.is_current && member.learner || confirmed_by(member.id))
         };
         let suffices = |report: &&MemberReport| {
             let learner = report.members.members.get(&own_id).is_some_and(|member| member.learner);
             if learner { report.is_current } else { all_confirm(report) }
         };
-        let accepting: Vec<&MemberReport> = reports.iter().filter(|report| is_ok(report)).collect();
+        let accepting: Vec<&MemberReport> =
+            reports.iter().filter(|report| accepts(report)).collect();
         if accepting.iter().any(suffices) {
             return Ok(());
         }
@@ -251,9 +254,10 @@ impl BootState {
         cluster: ClusterId,
         others: &[MemberId],
     ) -> Result<(), String> {
-        let by = |len: usize| self.may_form_with(&self.reports[..len], own_id, cluster, others);
-        let last = by(self.reports.len());
-        if (0..self.reports.len()).any(|len| by(len).is_ok()) { Ok(()) } else { last }
+        let check_prefix =
+            |len: usize| self.may_form_with(&self.reports[..len], own_id, cluster, others);
+        let last = check_prefix(self.reports.len());
+        if (0..self.reports.len()).any(|len| check_prefix(len).is_ok()) { Ok(()) } else { last }
     }
 
     fn may_form_with(
@@ -268,9 +272,9 @@ impl BootState {
                 && (report.cluster != Some(cluster) || report.has_started(own_id) != Some(false))
         };
         if let Some(report) = reports.iter().find(refused) {
-            let by = report.from;
+            let peer = report.from;
             let started = report.has_started(own_id);
-            return Err(format!("{by:?} refuses it (listed as started: {started:?})"));
+            return Err(format!("{peer:?} refuses it (listed as started: {started:?})"));
         }
         let replied = |id: MemberId| {
             reports.iter().any(|report| report.from == Some(id) && report.cluster == Some(cluster))

@@ -41,11 +41,11 @@ pub struct ConfigHistory {
     removed: BTreeMap<MemberId, u64>,
     /// The entries with which members published their attributes, in order.
     publications: Vec<(u64, MemberId)>,
-    /// Whether the log says that all members are Quorate.
+    /// Whether the log has the nonce entry, which the leader writes once all members run Quorate.
     all_quorate: bool,
     /// Whether the cluster has a version.
     has_version: bool,
-    /// The entry with the nonce, if it came before the version and v3 is not enabled yet.
+    /// The nonce entry, if it came before the cluster version and v3 is not enabled yet.
     nonce_without_v3: Option<LogId>,
 }
 
@@ -192,7 +192,7 @@ impl ConfigHistory {
         self.nonce_without_v3
     }
 
-    /// Whether the log says that all members are Quorate. Then new members start as learners.
+    /// Whether the log says that all members run Quorate. Then new members start as learners.
     pub const fn all_quorate(&self) -> bool {
         self.all_quorate
     }
@@ -214,8 +214,8 @@ fn published_member(entry: &Entry) -> Option<MemberId> {
 
 /// Decodes the command of an entry that contains `text`. The search avoids decoding most entries.
 fn command_with(entry: &Entry, text: &[u8]) -> Option<Command> {
-    let may_be = entry.data.windows(text.len()).any(|window| window == text);
-    may_be.then(|| Command::decode(&entry.data).ok()).flatten()
+    let contains_text = entry.data.windows(text.len()).any(|window| window == text);
+    contains_text.then(|| Command::decode(&entry.data).ok()).flatten()
 }
 
 /// The URLs in a change, and whether it promotes a learner. `None` if the context is invalid.
@@ -239,16 +239,16 @@ mod tests {
         history: ConfigHistory,
         index: u64,
         /// Whether the next entries are withheld from the history.
-        hides: bool,
-        hidden: Vec<Entry>,
+        withholds: bool,
+        withheld: Vec<Entry>,
     }
 
     impl Log {
         fn push(&mut self, kind: EntryKind, data: bytes::Bytes) {
             self.index += 1;
             let entry = Entry { term: 1, index: self.index, kind, data };
-            if self.hides {
-                self.hidden.push(entry);
+            if self.withholds {
+                self.withheld.push(entry);
             } else {
                 self.history.on_commit(&entry);
             }
@@ -279,15 +279,15 @@ mod tests {
         use ConfChangeKind::AddNode;
         let mut log = Log::default();
         log.change(AddNode, 1, "http://a:1", false);
-        log.hides = true;
+        log.withholds = true;
         log.change(AddNode, 2, "http://b:1", false);
-        log.hides = false;
+        log.withholds = false;
         log.change(AddNode, 3, "http://c:1", false);
         assert_eq!(log.history.at(1).map(|config| config.voters.len()), Some(1));
         assert!(log.history.at(2).is_none() && log.history.at(3).is_none());
         assert_eq!(log.history.latest(), None);
-        let hidden = std::mem::take(&mut log.hidden);
-        for entry in &hidden {
+        let withheld = std::mem::take(&mut log.withheld);
+        for entry in &withheld {
             log.history.on_commit(entry);
         }
         assert_eq!(log.latest(), (vec![1, 2, 3], vec![]));
@@ -300,14 +300,14 @@ mod tests {
         log.change(AddNode, 1, "http://a:1", false);
         log.change(AddLearner, 2, "http://b:1", false);
         log.change(AddLearner, 3, "http://c:1", false);
-        assert_eq!(log.latest(), (vec![1], vec![2]), "one learner at a time at first");
+        assert_eq!(log.latest(), (vec![1], vec![2]), "a mixed cluster allows only one learner");
         let request = Command::new(Verb::Quorate, "nonce");
         log.push(EntryKind::Normal, request.encode());
         log.change(AddLearner, 3, "http://a:1", false);
         assert_eq!(log.latest(), (vec![1], vec![2]), "the URL is taken");
         log.change(AddLearner, 3, "http://c:1", false);
         log.change(AddNode, 2, "http://b:1", false);
-        assert_eq!(log.latest(), (vec![1], vec![2, 3]), "it is there already");
+        assert_eq!(log.latest(), (vec![1], vec![2, 3]), "member 2 exists already");
         log.change(AddNode, 2, "", true);
         log.change(AddNode, 2, "", true);
         assert_eq!(log.latest(), (vec![1, 2], vec![3]));
@@ -338,7 +338,7 @@ mod tests {
         publish(&mut log, 1);
         log.change(ConfChangeKind::AddNode, 1, "http://a:1", false);
         let newest = |log: &Log, id, index| log.history.publication(MemberId(id), index);
-        assert_eq!(newest(&log, 1, 9), Some(0), "it was not there yet");
+        assert_eq!(newest(&log, 1, 9), Some(0), "member 1 published before it was added");
         publish(&mut log, 1);
         publish(&mut log, 1);
         assert_eq!([2, 3, 4, 9].map(|at| newest(&log, 1, at)), [0, 3, 4, 4].map(Some));

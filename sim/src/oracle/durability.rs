@@ -31,10 +31,10 @@ struct Promises {
     /// Acknowledged indexes whose entries are still in the log and not known to be committed.
     acknowledged: BTreeMap<u64, AckedEntry>,
     /// The last index that was acknowledged and is committed.
-    acked: u64,
+    committed_ack: u64,
     /// Whether the data was wiped: the member must never send a message again.
     wiped: bool,
-    /// Whether `acked` is still to be compared with the log after a restart.
+    /// Whether `committed_ack` is still to be compared with the log after a restart.
     restarted: bool,
     /// The highest acknowledged term and index, and the term of the entry there.
     last_ack: Option<(u64, u64, u64)>,
@@ -48,7 +48,7 @@ struct AckedEntry {
     /// The term of the entry.
     term: u64,
     /// The term of the leader that it was last acknowledged to.
-    to: u64,
+    leader_term: u64,
 }
 
 /// The promises of all members.
@@ -88,7 +88,7 @@ impl Durability {
         let counts = |raft: &RaftStatus| raft.is_leader && raft.durable >= last.index;
         if machine.raft_status().as_ref().is_some_and(counts) {
             let promises = &mut self.members[node];
-            promises.acked = promises.acked.max(last.index);
+            promises.committed_ack = promises.committed_ack.max(last.index);
             promises.last_ack = promises.last_ack.max(Some((last.term, last.index, last.term)));
         }
     }
@@ -100,8 +100,9 @@ impl Durability {
     /// Records the recovery from a data loss. The member again holds everything that was committed
     /// with its acknowledgement, and the candidates that it voted for can no longer win.
     pub(super) fn on_recovered(&mut self, node: usize) {
-        let Promises { acked, wiped, .. } = self.members[node];
-        self.members[node] = Promises { acked, wiped, restarted: true, ..Promises::default() };
+        let Promises { committed_ack: acked, wiped, .. } = self.members[node];
+        self.members[node] =
+            Promises { committed_ack: acked, wiped, restarted: true, ..Promises::default() };
     }
 
     pub(super) fn on_wipe(&mut self, node: usize) {
@@ -133,14 +134,14 @@ impl Durability {
             return self.check_restart(node, own_id, machine);
         }
         // A member without data may contact its peers, which refuse it.
-        if restart || promises.wiped || promises.acked == 0 && promises.term == 0 {
+        if restart || promises.wiped || promises.committed_ack == 0 && promises.term == 0 {
             return Ok(());
         }
         let detail = format!(
             "starts as a new member, although it has acknowledged index {}",
-            promises.acked
+            promises.committed_ack
         );
-        Err(Violation::safety(NAME, node, detail).at(promises.acked))
+        Err(Violation::safety(NAME, node, detail).at(promises.committed_ack))
     }
 
     /// Checks a message that a member sends.
@@ -178,7 +179,7 @@ impl Durability {
                     let promises = &mut self.members[node];
                     // An acknowledgement that leaves late may be for an entry that is gone by now.
                     if machine.raft_status().is_some_and(|raft| raft.term == message.term) {
-                        let acknowledged = AckedEntry { term, to: message.term };
+                        let acknowledged = AckedEntry { term, leader_term: message.term };
                         promises.acknowledged.insert(*index, acknowledged);
                     }
                     promises.last_ack = promises.last_ack.max(Some((message.term, *index, term)));
@@ -209,7 +210,7 @@ impl Durability {
         let promises = &mut self.members[node];
         while let Some(last) = promises.acknowledged.last_entry() {
             let index = *last.key();
-            let AckedEntry { term, to } = *last.get();
+            let AckedEntry { term, leader_term: to } = *last.get();
             let Some(raft) = machine.raft_status().filter(|_| !has_entry(machine, index, term))
             else {
                 break;
@@ -233,9 +234,9 @@ impl Durability {
         };
         // By log matching, everything before it was acknowledged and is committed too.
         if let Some((index, _)) = promises.acknowledged.iter().rev().find(is_committed) {
-            promises.acked = promises.acked.max(*index);
+            promises.committed_ack = promises.committed_ack.max(*index);
         }
-        promises.acknowledged = promises.acknowledged.split_off(&(promises.acked + 1));
+        promises.acknowledged = promises.acknowledged.split_off(&(promises.committed_ack + 1));
         promises.min_term = promises.term;
         promises.restarted = true;
     }
@@ -258,7 +259,7 @@ impl Durability {
             && !has_entry(machine, *index, entry.term)
         {
             let actual = machine.entry(*index).map(|entry| entry.term);
-            let AckedEntry { term, to } = entry;
+            let AckedEntry { term, leader_term: to } = entry;
             let detail = format!(
                 "starts with an entry of term {actual:?}, after it acknowledged one of term {term} in \
                  term {to}"
@@ -298,10 +299,12 @@ impl Durability {
         ledger: &Ledger,
     ) -> Result<(), Violation> {
         let promises = &mut self.members[node];
-        if !std::mem::take(&mut promises.restarted) || promises.acked <= machine.base().index {
+        if !std::mem::take(&mut promises.restarted)
+            || promises.committed_ack <= machine.base().index
+        {
             return Ok(());
         }
-        let index = promises.acked;
+        let index = promises.committed_ack;
         let actual = machine.entry(index).map(|e| e.term);
         if actual.is_some() && actual == ledger.get(index).map(|e| e.term) {
             return Ok(());

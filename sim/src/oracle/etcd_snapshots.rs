@@ -41,7 +41,7 @@ impl EtcdSnapshots {
         }
         let Some(mut copy) = machine.fork() else { return Ok(()) };
         self.checks += 1;
-        let v2_store = View::new([]).dump().encode();
+        let v2_store = View::new([]).state_snapshot().encode();
         let mut message = message.clone();
         if let Body::Snapshot(snapshot) = &mut message.body {
             snapshot.data = v2_store.clone();
@@ -69,7 +69,7 @@ fn with_v3_database(message: &Message) -> Message {
     let mut decoder = SnapshotDecoder::new();
     decoder.push(&(encoded.len() as u64).to_be_bytes());
     decoder.push(&encoded);
-    for chunk in database.lay_out().write() {
+    for chunk in database.compute_layout().write() {
         decoder.push(&chunk);
     }
     decoder.finish().expect("a well-formed body")

@@ -1,7 +1,7 @@
 //! The `event_history` oracle: all members make the same change at the same v2 store index.
 //!
 //! The first member to reach an index defines its reference event. The oracles for watches and
-//! plain reads compare with this sequence.
+//! non-quorum reads compare with this sequence.
 
 use std::sync::Arc;
 

@@ -54,7 +54,7 @@ impl Machine for FakeNode {
     }
 
     fn serve_confirmed(_: &View, _: &Response) -> CallResponse {
-        unreachable!("the fake serves no request that needs confirmation")
+        unreachable!("the fake serves no quorum-confirmed member list")
     }
 
     fn base(&self) -> LogId {

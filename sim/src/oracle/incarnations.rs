@@ -1,4 +1,5 @@
-//! The `incarnations` oracle: a member remembers the incarnation of each peer.
+//! The `incarnations` oracle: a member remembers each peer's incarnation (the random ID of the
+//! peer's data directory).
 //!
 //! Otherwise a member that lost its directory could rejoin under its old ID, once its peer had
 //! restarted. So a member must keep every incarnation that it has published, across restarts, until

@@ -33,8 +33,8 @@ pub struct Ledger {
     entries: Vec<Option<Committed>>,
     configurations: ConfigHistory,
     committed: Vec<u64>,
-    /// The highest index that each member reported as committed, or knew as committed at its first
-    /// turn.
+    /// The highest index that each member reported as committed, or knew as committed in its first
+    /// loop iteration.
     reported: Vec<Option<u64>>,
     applied: Vec<u64>,
     max_applied: Vec<u64>,
@@ -101,11 +101,11 @@ impl Ledger {
         self.applied[node] = 0;
     }
 
-    /// Checks a member after a turn, when it has reported all its work.
+    /// Checks a member after a loop iteration, when it has reported all its work.
     ///
     /// # Errors
     /// If it has applied more than it has reported as committed.
-    pub(super) fn on_turn<M: Machine>(
+    pub(super) fn on_loop_iteration<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
@@ -247,17 +247,17 @@ mod tests {
         }
         member.status.commit = 3;
         member.status.applied = 3;
-        assert_eq!(ledger.on_turn(0, &member), Ok(()), "the commit index at startup");
+        assert_eq!(ledger.on_loop_iteration(0, &member), Ok(()), "the commit index at startup");
         member.status.commit = 5;
         member.status.applied = 4;
-        assert!(ledger.on_turn(0, &member).is_err());
+        assert!(ledger.on_loop_iteration(0, &member).is_err());
         assert_eq!(ledger.on_commit(0, LogId { term: 1, index: 4 }, &member), Ok(()));
-        assert_eq!(ledger.on_turn(0, &member), Ok(()));
+        assert_eq!(ledger.on_loop_iteration(0, &member), Ok(()));
         member.status.applied = 5;
-        assert!(ledger.on_turn(0, &member).is_err());
+        assert!(ledger.on_loop_iteration(0, &member).is_err());
         assert_eq!(ledger.on_install(0, LogId { term: 1, index: 4 }), Ok(()));
-        assert!(ledger.on_turn(0, &member).is_err(), "the snapshot is older");
+        assert!(ledger.on_loop_iteration(0, &member).is_err(), "the snapshot is older");
         ledger.on_start(0);
-        assert_eq!(ledger.on_turn(0, &member), Ok(()));
+        assert_eq!(ledger.on_loop_iteration(0, &member), Ok(()));
     }
 }

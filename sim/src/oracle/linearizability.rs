@@ -68,8 +68,8 @@ pub enum RegRet {
         /// The previous value, if the response has it; 0 for absent.
         before: Option<u64>,
     },
-    /// Refused: the comparison failed, or the key is absent or present against the condition.
-    Refused {
+    /// Nothing changed: the comparison failed, or the key's existence was not as required.
+    ConditionFailed {
         /// The store index at which the condition failed.
         at: u64,
     },
@@ -131,8 +131,8 @@ impl ModIndex {
         }
     }
 
-    /// Narrows the bounds after `op` was refused at store index `at`. `None` if no index is left.
-    fn after_refusal(mut self, op: RegOp, at: u64) -> Option<Self> {
+    /// Narrows the range after the condition of `op` failed at `at`. `None` if no index is left.
+    fn after_failed_condition(mut self, op: RegOp, at: u64) -> Option<Self> {
         if let Self::Within { floor, ceiling, excluded } = &mut self {
             *ceiling = at.min(*ceiling);
             if let RegOp::SwapIndex(index, _) = op {
@@ -156,7 +156,7 @@ impl Register {
     /// The register after an operation, or `None` if it does not explain the result. Also `None`
     /// for a no-op with an unknown outcome, which needs no position in the order.
     pub(crate) fn step(&self, operation: &Operation) -> Option<Self> {
-        // A change comes after the one that it was compared with.
+        // A swap that succeeds has a higher index than the one that it compared with.
         let min_index = match operation.op {
             RegOp::SwapIndex(index, _) => self.min_index.max(index),
             _ => self.min_index,
@@ -185,14 +185,14 @@ impl Register {
                 let explained = at > min_index && before.is_none_or(|b| b == self.value);
                 explained.then_some(Self::after_write(value, ModIndex::Exact(at), at))
             }
-            RegRet::Refused { at } => {
+            RegRet::ConditionFailed { at } => {
                 // A comparison with an unknown index may well fail.
                 let unknown = matches!(operation.op, RegOp::SwapIndex(..))
                     && matches!(self.modified, ModIndex::Within { .. });
                 if at < self.min_index || self.value_after(operation.op).is_some() && !unknown {
                     return None;
                 }
-                let modified = self.modified.clone().after_refusal(operation.op, at)?;
+                let modified = self.modified.clone().after_failed_condition(operation.op, at)?;
                 Some(Self { min_index: at, modified, ..*self })
             }
         }
@@ -219,7 +219,9 @@ impl Operation {
         match self.returned {
             None => (u64::MAX, true, self.called),
             Some((_, RegRet::Done { at, .. })) => (at, false, self.called),
-            Some((_, RegRet::Found { at, .. } | RegRet::Refused { at })) => (at, true, self.called),
+            Some((_, RegRet::Found { at, .. } | RegRet::ConditionFailed { at })) => {
+                (at, true, self.called)
+            }
         }
     }
 }

@@ -16,11 +16,11 @@ const NAME: &str = "log_matching";
 #[derive(Debug, Default)]
 pub struct LogMatching {
     /// By index; nearly always there is one term.
-    seen: Vec<Vec<Seen>>,
+    seen: Vec<Vec<SeenEntry>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Seen {
+struct SeenEntry {
     term: u64,
     digest: u64,
     before: u64,
@@ -93,7 +93,7 @@ impl LogMatching {
     }
 
     fn check_entry(&mut self, node: usize, entry: &Entry, before: u64) -> Result<(), Violation> {
-        let new = Seen { term: entry.term, digest: entry_digest(entry), before };
+        let new = SeenEntry { term: entry.term, digest: entry_digest(entry), before };
         let at = entry.index as usize;
         if self.seen.len() <= at {
             self.seen.resize(at + 1, Vec::new());

@@ -49,12 +49,12 @@ struct Received {
     matched: BTreeMap<MemberId, u64>,
     /// Whether the member received proposed changes, and may have appended them.
     got_proposal: bool,
-    /// The latest known boot of each peer.
+    /// The latest known boot (process start) of each peer.
     boots: BTreeMap<SenderId, Boot>,
 }
 
-/// A sender: a member and its incarnation. Another process may use the member's ID until the
-/// receiver knows which of the two is the real member.
+/// A sender: a member and its incarnation (the random ID of its data directory). Another process
+/// may use the member's ID until the receiver knows which of the two is the real member.
 type SenderId = (MemberId, Option<Incarnation>);
 
 impl Membership {
@@ -85,8 +85,8 @@ impl Membership {
         let boots = intro.boots;
         let peer = (from, intro.incarnation);
         let last = state.boots.entry(peer).or_default();
-        let earlier = boots.is_some_and(|boots| !boots.holds(*last));
-        *last = boots.filter(|_| !earlier).map_or(*last, |boots| boots.last());
+        let from_earlier_boot = boots.is_some_and(|boots| !boots.holds(*last));
+        *last = boots.filter(|_| !from_earlier_boot).map_or(*last, |boots| boots.last());
         match &message.body {
             Body::VoteResponse { pre: false, granted: true } => {
                 if term > state.votes.0 {
@@ -96,8 +96,9 @@ impl Membership {
                     state.votes.1.insert(from);
                 }
             }
-            // A data loss that an earlier boot reported says nothing about the current boot.
-            Body::Held { .. } if earlier => {}
+            // `Held` acknowledges entries but reports a data loss. If it comes from an earlier
+            // boot, it says nothing about the current one.
+            Body::Held { .. } if from_earlier_boot => {}
             Body::Appended { index } | Body::Held { index } => {
                 let counts = matches!(message.body, Body::Appended { .. });
                 if term > state.acks.0 {
@@ -286,8 +287,8 @@ fn check_quorum(
     Err(Violation::safety(NAME, node, detail).at(raft.applied))
 }
 
-/// Checks that a learner is promoted only after its publication was applied. Before that, the
-/// cluster cannot know that it runs with its own flags.
+/// Checks that a learner is promoted only after it has published its attributes through the log.
+/// Before that, the cluster cannot know that the learner runs with its own flags.
 fn check_published(
     node: usize,
     entry: &Entry,

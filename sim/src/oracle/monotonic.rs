@@ -115,7 +115,7 @@ mod tests {
         assert!(oracle.on_read(0, &stamp(4, 9)).is_err());
         assert!(oracle.on_read(0, &stamp(5, 8)).is_err());
         oracle.on_ack(1, &stamp(7, 12));
-        assert!(oracle.on_read(1, &stamp(6, 12)).is_err(), "less than it has acknowledged");
+        assert!(oracle.on_read(1, &stamp(6, 12)).is_err(), "member 1 has acknowledged index 7");
     }
 
     #[test]
@@ -133,7 +133,7 @@ mod tests {
     fn client_index_regression_is_detected_for_quorum_requests() {
         let mut oracle = MonotonicReads::new(2);
         assert_eq!(oracle.on_response(3, true, &stamp(7, 0)), Ok(()));
-        assert_eq!(oracle.on_response(3, false, &stamp(5, 0)), Ok(()), "a plain read may be old");
+        assert_eq!(oracle.on_response(3, false, &stamp(5, 0)), Ok(()), "a local read may be stale");
         assert_eq!(oracle.on_response(2, true, &stamp(5, 0)), Ok(()), "another client knew less");
         assert!(oracle.on_response(3, true, &stamp(6, 0)).is_err());
     }

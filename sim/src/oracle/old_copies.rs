@@ -80,7 +80,8 @@ impl OldCopies {
         *replaced && recovered_at.is_none() && loss.is_none()
     }
 
-    /// Records the evidence in the introduction of `from`, which the member is about to receive.
+    /// Records the evidence in the introduction of `from`, which the member is about to receive:
+    /// the last boot and the last acknowledgement of the member that this peer remembers.
     pub(super) fn on_intro(
         &mut self,
         node: usize,
@@ -98,10 +99,10 @@ impl OldCopies {
         let is_recovered =
             member.recovered_at.is_some_and(|recovered_at| past.boot.number <= recovered_at);
         if !boots.holds(past.boot) && !is_recovered {
-            member.record_loss(format!("it does not know its own start {}", past.boot.number));
+            member.record_loss(format!("it does not remember its own boot {}", past.boot.number));
         } else if past.acked > reached && !member.has_regained(past.acked) {
             member.record_loss(format!(
-                "a peer remembers {:?} of it, and it has {reached:?}",
+                "a peer remembers its acknowledgement {:?}, and it has only reached {reached:?}",
                 past.acked
             ));
         }
@@ -120,6 +121,7 @@ impl OldCopies {
     ) -> Result<(), Violation> {
         let member = &mut self.members[node];
         match note {
+            // `Behind` reports a data loss, and `BroughtBack` the recovery from it.
             Note::Behind { cause } if !member.replaced => {
                 let detail =
                     format!("reports an older copy, but its directory was never replaced: {cause}");

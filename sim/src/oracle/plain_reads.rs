@@ -1,5 +1,5 @@
-//! The `plain_reads` oracle: a plain read returns the key's value, index and expiry as of the store
-//! index in the response.
+//! The `plain_reads` oracle: a non-quorum v2 read returns the key's value, index and expiry as of
+//! the store index in the response.
 //!
 //! With monotonic reads, this means that the value was committed, and is not older than anything
 //! that the member has served before.
@@ -15,7 +15,7 @@ const NAME: &str = "plain_reads";
 /// How many changes are searched for the last one of a key.
 const MAX_LOOKBACK: u64 = 2000;
 
-/// Checks the response to a plain read of a key, or of a path that does not exist.
+/// Checks the response to a non-quorum read of a key, or of a path that does not exist.
 ///
 /// # Errors
 /// If it does not match the last change of the key up to the index in the response.

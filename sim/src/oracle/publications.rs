@@ -1,9 +1,9 @@
 //! The `publications` oracle: a member is ready only once it has applied its newest publication.
 //!
 //! After each start, a member publishes its name and client URLs through the log. When it applies
-//! that entry, it has applied everything that was committed before. Only then may it serve plain
-//! reads, or count again after a data loss. An entry from an earlier start proves nothing: all
-//! entries committed in between may still be missing.
+//! that entry, it has applied everything that was committed before. Only then may it serve
+//! non-quorum reads, or count toward a quorum again after a data loss. An entry from an earlier
+//! start proves nothing: all entries committed in between may still be missing.
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
@@ -41,6 +41,7 @@ impl Publications {
     pub(super) const fn on_note(&mut self, node: usize, note: &Note, committed: u64) {
         let state = &mut self.members.as_mut_slice()[node];
         match note {
+            // The member has detected a data loss.
             Note::Behind { .. } => state.committed = committed,
             Note::Ready => state.claim = Some("is ready"),
             Note::BroughtBack => state.claim = Some("has recovered"),
@@ -126,10 +127,10 @@ mod tests {
     fn publication_from_an_earlier_boot_does_not_make_a_member_ready() {
         for note in [Note::Ready, Note::BroughtBack] {
             assert!(may_report(&note, 4, 5));
-            assert!(!may_report(&note, 4, 4), "it has only applied an older one");
-            assert!(!may_report(&note, 5, 5), "the last one was committed before");
-            assert!(may_report(&note, 0, 2), "this is its first start");
-            assert!(!may_report(&note, 0, 1), "it has not been published at all");
+            assert!(!may_report(&note, 4, 4), "the member has only applied an older publication");
+            assert!(!may_report(&note, 5, 5), "entry 5 was committed before this start");
+            assert!(may_report(&note, 0, 2), "this is the member's first start");
+            assert!(!may_report(&note, 0, 1), "the member has applied no publication");
         }
         assert!(may_report(&Note::Joined, 5, 0), "joining does not claim readiness");
     }

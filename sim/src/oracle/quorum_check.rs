@@ -79,11 +79,11 @@ impl QuorumCheck {
         peers.extend(known.map(|peer| (peer, now)));
     }
 
-    /// Checks the member `own_id` after a turn.
+    /// Checks the member `own_id` after a loop iteration.
     ///
     /// # Errors
     /// If it has led for too long without hearing from a quorum.
-    pub(super) fn on_turn<M: Machine>(
+    pub(super) fn on_loop_iteration<M: Machine>(
         &mut self,
         node: usize,
         own_id: Option<MemberId>,
@@ -183,7 +183,7 @@ mod tests {
         /// Whether it may still lead after so many election timeouts.
         fn may_lead(&mut self, timeouts: u64) -> bool {
             let now = timeouts * TIMEOUT;
-            self.check.on_turn(0, Some(OWN_ID), &self.member, now, &self.configs).is_ok()
+            self.check.on_loop_iteration(0, Some(OWN_ID), &self.member, now, &self.configs).is_ok()
         }
 
         fn receive(&mut self, peer: u64, timeouts: u64) {
@@ -209,7 +209,7 @@ mod tests {
     fn timeout_restarts_after_pause_or_voter_change() {
         let mut leader = TestLeader::new();
         leader.check.on_resume(0, 9 * TIMEOUT);
-        assert!(leader.may_lead(12), "it was paused");
+        assert!(leader.may_lead(12), "the leader was paused");
         leader.change(ConfChangeKind::AddNode, 4);
         assert!(
             leader.may_lead(20) && leader.may_lead(23) && !leader.may_lead(24),

@@ -25,7 +25,7 @@ impl Restores {
         self.latest_revision = self.latest_revision.max(revision);
         if view.ready && view.has_v3 && revision >= 2 * self.backup_revision {
             let header = BackupHeader::of(view, 0, [1; 32], WallTime::default());
-            self.backup = header.map(|header| (header, view.dump()));
+            self.backup = header.map(|header| (header, view.state_snapshot()));
             self.backup_revision = revision;
         }
     }

@@ -75,7 +75,7 @@ impl StateEquality {
         let due = index.is_multiple_of(SAMPLE_INTERVAL)
             || self.compared[node].is_none()
             || self.states.contains_key(&index);
-        // A member may have applied more by now, in the same turn.
+        // A member may have applied more by now, in the same loop iteration.
         let is_at_index = || machine.raft_status().is_some_and(|raft| raft.applied == index);
         if due && is_at_index() { self.compare(node, index, machine) } else { Ok(()) }
     }

@@ -1,6 +1,6 @@
 //! The `one_token` oracle: a discovery token forms at most one cluster, ever. It consists of
-//! exactly the first members to register, up to the cluster size. None of them is told that it is
-//! full.
+//! exactly the first members to register, up to the cluster size. None of them is told that the
+//! cluster is full.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::Violation;
 
 const NAME: &str = "one_token";
 
-/// Checks a member that has made its first log durable; `listed` are the members in that log.
+/// Checks a member that has made its bootstrap entries durable; `listed` are the members in them.
 ///
 /// # Errors
 /// If these are not the `first` to register. `first` is empty until all have registered.

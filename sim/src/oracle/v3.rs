@@ -64,7 +64,7 @@ impl V3Oracles {
     ) -> Result<(), Violation> {
         let Some(keys) = machine.keys() else { return Ok(()) };
         self.changes.on_apply(node, keys)?;
-        // A member may have applied more by now, in the same turn.
+        // A member may have applied more by now, in the same loop iteration.
         if machine.raft_status().is_some_and(|raft| raft.applied == index) {
             self.leases.on_apply(index, now, keys)?;
             self.equality.on_apply(node, index, keys)?;

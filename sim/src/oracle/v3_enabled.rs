@@ -7,12 +7,12 @@ use crate::machine::Machine;
 
 const NAME: &str = "v3_enabled";
 
-/// Checks a member after a turn.
+/// Checks a member after a loop iteration.
 ///
 /// # Errors
-/// If the leader that wrote the cluster's nonce has since applied its whole log, well beyond the
-/// nonce, without enabling v3.
-pub(super) fn on_turn<M: Machine>(
+/// If the leader that wrote the nonce (the entry that says that all members run Quorate) has since
+/// applied its whole log, well beyond the nonce, without enabling v3.
+pub(super) fn on_loop_iteration<M: Machine>(
     node: usize,
     machine: &M,
     configs: &ConfigHistory,

@@ -90,36 +90,39 @@ impl PlanBuilder<'_> {
     }
 
     fn network(&mut self) {
-        self.repeat(self.options.partition_mean_ms, |it| {
-            let side = (0..it.hosts()).filter(|_| it.rng.coin()).collect();
-            Fault::Partition { side, length_us: it.cut_us() }
+        self.repeat(self.options.partition_mean_ms, |builder| {
+            let side = (0..builder.hosts()).filter(|_| builder.rng.coin()).collect();
+            Fault::Partition { side, length_us: builder.cut_us() }
         });
-        self.repeat(self.options.one_way_mean_ms, |it| {
-            let hosts = it.hosts();
+        self.repeat(self.options.one_way_mean_ms, |builder| {
+            let hosts = builder.hosts();
             let all = (0..hosts).flat_map(|a| (0..hosts).map(move |b| (a, b)));
-            let directions = all.filter(|(a, b)| a != b && it.rng.below(3) == 0).collect();
-            Fault::OneWay { directions, length_us: it.cut_us() }
+            let directions = all.filter(|(a, b)| a != b && builder.rng.below(3) == 0).collect();
+            Fault::OneWay { directions, length_us: builder.cut_us() }
         });
-        self.repeat(self.options.isolate_mean_ms, |it| Fault::Isolate {
-            host: it.host(),
-            length_us: it.cut_us(),
+        self.repeat(self.options.isolate_mean_ms, |builder| Fault::Isolate {
+            host: builder.host(),
+            length_us: builder.cut_us(),
         });
     }
 
     fn processes(&mut self) {
-        self.repeat(self.options.power_mean_ms, |it| it.crash(Crash::Power));
-        self.repeat(self.options.kill_mean_ms, |it| it.crash(Crash::Kill));
-        self.repeat(self.options.all_mean_ms, |it| {
-            let by = if it.rng.coin() { Crash::Power } else { Crash::Kill };
-            Fault::CrashAll { by, down_us: (0..it.hosts()).map(|_| it.down_us()).collect() }
+        self.repeat(self.options.power_mean_ms, |builder| builder.crash(Crash::Power));
+        self.repeat(self.options.kill_mean_ms, |builder| builder.crash(Crash::Kill));
+        self.repeat(self.options.all_mean_ms, |builder| {
+            let by = if builder.rng.coin() { Crash::Power } else { Crash::Kill };
+            Fault::CrashAll {
+                by,
+                down_us: (0..builder.hosts()).map(|_| builder.down_us()).collect(),
+            }
         });
-        self.repeat(self.options.stop_mean_ms, |it| Fault::Stop {
-            host: it.host(),
-            down_us: it.down_us(),
+        self.repeat(self.options.stop_mean_ms, |builder| Fault::Stop {
+            host: builder.host(),
+            down_us: builder.down_us(),
         });
-        self.repeat(self.options.pause_mean_ms, |it| {
-            let length_us = it.rng.exp_delay(it.options.pause_length_ms * MS);
-            Fault::Pause { host: it.host(), length_us }
+        self.repeat(self.options.pause_mean_ms, |builder| {
+            let length_us = builder.rng.exp_delay(builder.options.pause_length_ms * MS);
+            Fault::Pause { host: builder.host(), length_us }
         });
     }
 
@@ -130,14 +133,14 @@ impl PlanBuilder<'_> {
     }
 
     fn membership(&mut self) {
-        self.repeat(self.options.change_mean_ms, |it| {
-            let count = if it.rng.below(3) == 0 { 2 } else { 1 };
+        self.repeat(self.options.change_mean_ms, |builder| {
+            let count = if builder.rng.below(3) == 0 { 2 } else { 1 };
             let changes = (0..count).map(|_| {
-                let host = it.host();
-                match it.rng.below(5) {
+                let host = builder.host();
+                match builder.rng.below(5) {
                     0 | 1 => Change::Remove { host },
-                    2 => Change::Move { host, by_name: it.rng.coin() },
-                    _ => it.addition(),
+                    2 => Change::Move { host, by_name: builder.rng.coin() },
+                    _ => builder.addition(),
                 }
             });
             Fault::Change { changes: changes.collect() }
@@ -161,32 +164,35 @@ impl PlanBuilder<'_> {
     }
 
     fn machines(&mut self) {
-        self.repeat(self.options.jump_mean_ms, |it| {
-            let max_ms = [1000, 60_000, 3_600_000, 86_400_000 * 400][it.rng.index(4)];
-            let by_ms = it.rng.between(0, 2 * max_ms) as i64 - max_ms as i64;
-            Fault::Jump { host: it.host(), by_ms }
+        self.repeat(self.options.jump_mean_ms, |builder| {
+            let max_ms = [1000, 60_000, 3_600_000, 86_400_000 * 400][builder.rng.index(4)];
+            let by_ms = builder.rng.between(0, 2 * max_ms) as i64 - max_ms as i64;
+            Fault::Jump { host: builder.host(), by_ms }
         });
-        self.repeat(self.options.full_mean_ms, |it| {
-            let length_us = it.rng.exp_delay(it.options.full_length_ms * MS);
-            Fault::Full { host: it.host(), length_us }
+        self.repeat(self.options.full_mean_ms, |builder| {
+            let length_us = builder.rng.exp_delay(builder.options.full_length_ms * MS);
+            Fault::Full { host: builder.host(), length_us }
         });
     }
 
     fn data(&mut self) {
-        self.repeat(self.options.rot_mean_ms, |it| Fault::Rot { host: it.host(), rot: it.rot() });
-        self.repeat(self.options.misread_mean_ms, |it| Fault::Misread {
-            host: it.host(),
-            rot: it.rot(),
+        self.repeat(self.options.rot_mean_ms, |builder| Fault::Rot {
+            host: builder.host(),
+            rot: builder.rot(),
         });
-        self.repeat(self.options.wipe_mean_ms, |it| Fault::Wipe {
-            host: it.host(),
-            down_us: it.down_us(),
+        self.repeat(self.options.misread_mean_ms, |builder| Fault::Misread {
+            host: builder.host(),
+            rot: builder.rot(),
+        });
+        self.repeat(self.options.wipe_mean_ms, |builder| Fault::Wipe {
+            host: builder.host(),
+            down_us: builder.down_us(),
         });
         self.repeat_from_start(self.options.wrong_list_mean_ms, Self::wrong_list);
-        self.repeat(self.options.swap_mean_ms, |it| {
-            let hosts = (it.host(), it.host());
-            let length_us = it.rng.exp_delay(it.options.wrong_list_length_ms * MS);
-            Fault::Swap { hosts, down_us: it.down_us(), length_us }
+        self.repeat(self.options.swap_mean_ms, |builder| {
+            let hosts = (builder.host(), builder.host());
+            let length_us = builder.rng.exp_delay(builder.options.wrong_list_length_ms * MS);
+            Fault::Swap { hosts, down_us: builder.down_us(), length_us }
         });
         if self.options.spares > 0 {
             self.repeat_from_start(self.options.twin_mean_ms, Self::twin);
@@ -227,8 +233,8 @@ impl PlanBuilder<'_> {
             DnsFault::Unresolved { target },
         ];
         let mut trouble = choices[self.rng.index(choices.len())];
-        // If a partial result agreed with a wrong list, the hosts would legitimately form a smaller
-        // cluster.
+        // If a partial SRV result agreed with a wrong `-initial-cluster`, the hosts would
+        // legitimately form a smaller cluster.
         if trouble == DnsFault::Partial && self.options.wrong_list_mean_ms > 0 {
             trouble = DnsFault::Absent;
         }
@@ -267,16 +273,16 @@ impl PlanBuilder<'_> {
     }
 
     fn descriptors(&mut self) {
-        self.repeat(self.options.no_files_mean_ms, |it| {
-            let length_us = it.rng.exp_delay(it.options.no_files_length_ms * MS);
-            Fault::NoFiles { host: it.host(), length_us }
+        self.repeat(self.options.no_files_mean_ms, |builder| {
+            let length_us = builder.rng.exp_delay(builder.options.no_files_length_ms * MS);
+            Fault::NoFiles { host: builder.host(), length_us }
         });
     }
 
     fn copies(&mut self) {
         let mean_ms = self.options.old_copy_mean_ms;
         let before = self.faults.len();
-        self.repeat(mean_ms, |it| Fault::Copy { host: it.host() });
+        self.repeat(mean_ms, |builder| Fault::Copy { host: builder.host() });
         for copy in before..self.faults.len() {
             let TimedFault { at_us, fault: Fault::Copy { host } } = self.faults[copy] else {
                 continue;

@@ -58,7 +58,7 @@ fn shrink_keeps_only_the_relevant_faults_and_options() {
 
 #[test]
 fn shrink_turns_off_irrelevant_discovery_and_tls() {
-    let by_records = |options| Options {
+    let with_srv = |options| Options {
         spares: 2,
         tls: 1,
         addresses: 1,
@@ -71,9 +71,9 @@ fn shrink_turns_off_irrelevant_discovery_and_tls() {
         segment_bytes: 16_384,
         ..options
     };
-    let by_token =
+    let with_discovery =
         |options| Options { spares: 0, srv: 0, discovery: 1, extra: 1, real_service: 1, ..options };
-    for scenario in [failing_with(by_records), failing_with(by_token)] {
+    for scenario in [failing_with(with_srv), failing_with(with_discovery)] {
         let shrunk = shrink(&scenario, &fake_run, 1000, &mut |_| {}).expect("it fails");
         let Options {
             spares, tls, addresses, srv, discovery, extra, real_service, wipe_most, ..
@@ -100,8 +100,8 @@ fn liveness_violations_match_by_message_without_numbers() {
         let violation = Violation { kind, ..Violation::safety("liveness", 1, detail.to_owned()) };
         Signature::of(&violation)
     };
-    let first = sig(Kind::Liveness, "healthy members [0, 2]: node 2 refuses plain reads");
-    assert!(first == sig(Kind::Liveness, "healthy members [1]: node 1 refuses plain reads"));
+    let first = sig(Kind::Liveness, "healthy members [0, 2]: node 2 refuses local reads");
+    assert!(first == sig(Kind::Liveness, "healthy members [1]: node 1 refuses local reads"));
     assert!(first != sig(Kind::Liveness, "healthy members [0, 2]: no write was acknowledged"));
     let safety = sig(Kind::Safety, "a value");
     assert!(safety == sig(Kind::Safety, "another value"));

@@ -151,8 +151,8 @@ mod tests {
         assert_eq!(check_counter(0, 0, 0), Ok(()));
         assert_eq!(check_counter(7, 7, 0), Ok(()));
         assert_eq!(check_counter(9, 7, 2), Ok(()));
-        assert!(check_counter(6, 7, 2).is_err(), "one was lost");
-        assert!(check_counter(10, 7, 2).is_err(), "one was counted twice");
+        assert!(check_counter(6, 7, 2).is_err(), "an increment was lost");
+        assert!(check_counter(10, 7, 2).is_err(), "an increment was counted twice");
     }
 
     #[test]
@@ -162,7 +162,7 @@ mod tests {
         };
         assert_eq!(check(0, 0, 3), Ok(()));
         assert_eq!(check(9, 7, 2), Ok(()));
-        assert!(check(6, 7, 2).is_err(), "two were acknowledged as one");
-        assert!(check(10, 7, 2).is_err(), "one was counted twice");
+        assert!(check(6, 7, 2).is_err(), "two acknowledged increments wrote the same value");
+        assert!(check(10, 7, 2).is_err(), "an increment was counted twice");
     }
 }

@@ -1,5 +1,5 @@
 //! The v2 register workload: all kinds of writes and quorum reads, checked for linearizability.
-//! Plain reads are mixed in.
+//! Non-quorum reads are mixed in.
 
 use bytes::Bytes;
 use quorate_core::state::v2::store::{Command, StoreError, StoreErrorCode, StoreEvent, Verb};
@@ -44,7 +44,7 @@ fn to_result(op: RegOp, result: &Result<StoreEvent, StoreError>) -> Result<RegRe
             (RegOp::Read, KeyNotFound) => Ok(RegRet::Found { value: 0, modified: 0, at: e.index }),
             (RegOp::Create(_), KeyExists)
             | (RegOp::SwapValue(..) | RegOp::SwapIndex(..), CompareFailed | KeyNotFound)
-            | (RegOp::Delete, KeyNotFound) => Ok(RegRet::Refused { at: e.index }),
+            | (RegOp::Delete, KeyNotFound) => Ok(RegRet::ConditionFailed { at: e.index }),
             _ => Err(format!("{e:?}")),
         },
     }

@@ -141,7 +141,7 @@ fn put(key: &str, value: u64, value_bytes: u64) -> PutRequest {
 }
 
 /// Compares a field of one key with the operand.
-fn equal(key: &str, operand: Operand) -> Compare {
+fn compare_equal(key: &str, operand: Operand) -> Compare {
     let target = match operand {
         Operand::Version(_) => 0,
         Operand::CreateRevision(_) => 1,
@@ -166,6 +166,6 @@ fn txn(compare: Compare, success: Vec<Operation>, failure: Vec<Operation>) -> Tx
 }
 
 /// The number in a key and its revision; zeros if it is absent.
-fn value_rev(kv: Option<&KeyValue>) -> (u64, u64) {
+fn value_and_revision(kv: Option<&KeyValue>) -> (u64, u64) {
     kv.map_or((0, 0), |kv| (decode_value(Some(&kv.value)), kv.mod_revision.unsigned_abs()))
 }

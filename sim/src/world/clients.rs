@@ -79,14 +79,14 @@ pub(super) async fn run_client(platform: SimPlatform, number: usize) {
 impl WorldState {
     /// Chooses a client's next request. Returns `None` once its work is done.
     fn next_request(&mut self, number: usize) -> Option<NextRequest> {
-        if self.progress && self.healthy.is_some() {
+        if self.write_acknowledged && self.healthy.is_some() {
             return None;
         }
         let called = self.now();
         let rng = &mut self.rngs.clients;
         let host = match &self.healthy {
             Some(healthy) => healthy[rng.index(healthy.len())],
-            None => self.host_states.next_occupied(rng.index(self.members)),
+            None => self.host_states.next_occupied(rng.index(self.member_hosts)),
         };
         let client = &mut self.clients[number];
         let op = self.workloads[client.workload].next(client.number, rng);
@@ -170,7 +170,7 @@ impl WorldState {
             V2Op::Read(_) => self.stats.plain_reads += u64::from(answered),
             V2Op::Keys(_) => {
                 let liveness = self.healthy.is_some() && pending.called >= self.liveness_since;
-                self.progress |= self.stats.count_v2(outcome) && liveness;
+                self.write_acknowledged |= self.stats.count_v2(outcome) && liveness;
             }
         }
         let Outcome::Answered { result, stamp } = outcome else { return Ok(()) };

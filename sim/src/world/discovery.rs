@@ -29,17 +29,19 @@ impl DiscoveryService {
 impl World {
     /// Starts the service. Returns whether the members have to wait for the token.
     pub(super) fn begin_discovery(&self) -> bool {
-        let by_token = self.lock().options().discovery > 0;
-        let real = self.lock().options().has_real_service();
-        let Some(platform) = self.client_platform().filter(|_| by_token) else { return false };
+        let uses_discovery = self.lock().options().discovery > 0;
+        let is_real_service = self.lock().options().has_real_service();
+        let Some(platform) = self.client_platform().filter(|_| uses_discovery) else {
+            return false;
+        };
         let spawner = platform.spawner.clone();
-        if real {
+        if is_real_service {
             self.start_discovery();
             drop(spawner.spawn(cluster::create_token(platform)));
         } else {
             drop(spawner.spawn(model::serve(platform)));
         }
-        real
+        is_real_service
     }
 }
 

@@ -107,21 +107,21 @@ impl Hosts for WorldState {
     }
 
     fn set_full(&mut self, host: usize, full: bool) -> bool {
-        let here = &mut self.hosts[host];
-        here.files.set_full(full);
-        std::mem::replace(&mut here.full, full) != full
+        let sim_host = &mut self.hosts[host];
+        sim_host.files.set_full(full);
+        std::mem::replace(&mut sim_host.full, full) != full
     }
 
     fn on_corruption(&mut self, host: usize) {
-        let here = &mut self.hosts[host];
-        if let Some(running) = &mut here.running {
-            running.reasons.on_corruption(&self.host_states[host], &here.files);
+        let sim_host = &mut self.hosts[host];
+        if let Some(running) = &mut sim_host.running {
+            running.exit_reasons.on_corruption(&self.host_states[host], &sim_host.files);
         }
     }
 
     fn has_wrong_list(&self, host: usize) -> bool {
         let running = self.hosts[host].running.as_ref();
-        running.is_some_and(|running| running.reasons.has_wrong_list())
+        running.is_some_and(|running| running.exit_reasons.has_wrong_list())
     }
 
     fn random_index(&mut self, bound: usize) -> usize {
@@ -202,7 +202,7 @@ impl WorldState {
     }
 
     fn should_fail(&mut self, process: Process, ppm: u64) -> bool {
-        let exempt = self.healthy.is_some() || process.host >= self.members;
+        let exempt = self.healthy.is_some() || process.host >= self.member_hosts;
         !exempt && self.rngs.disk.hit_ppm(ppm)
     }
 }

@@ -38,7 +38,7 @@ pub(super) struct LiveProcess {
     pub(super) paused: bool,
     /// If an operator requested a stop: the delay until the next start, in microseconds.
     pub(super) stopping: Option<u64>,
-    pub(super) reasons: ExitReasons,
+    pub(super) exit_reasons: ExitReasons,
     /// The pending requests for a member list: the target host, and its view at that time.
     pub(super) member_calls: BTreeMap<CallId, (usize, Option<Arc<View>>)>,
     /// Whether the node has halted. The process is about to exit.
@@ -79,7 +79,7 @@ impl LiveProcess {
             view: None,
             paused: false,
             stopping: None,
-            reasons,
+            exit_reasons: reasons,
             member_calls: BTreeMap::new(),
             halted: false,
             armed_crash: None,
@@ -96,8 +96,8 @@ impl LiveProcess {
 impl WorldState {
     /// The process that is running on a host.
     pub(super) fn process_on(&self, host: usize) -> Option<Process> {
-        let here = self.hosts.get(host)?;
-        here.running.as_ref().map(|_| Process { host, boot: here.boot })
+        let sim_host = self.hosts.get(host)?;
+        sim_host.running.as_ref().map(|_| Process { host, boot: sim_host.boot })
     }
 
     /// The state of `process`, if it is still running.

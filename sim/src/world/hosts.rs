@@ -35,8 +35,10 @@ impl World {
         let entropy = rng.seed();
         let seed = rng.seed();
         let configs = state.oracles.ledger().configurations();
-        let (of, first) = state.host_states.on_start(process.host, configs, &mut state.stats);
-        let config = config(&state.scenario.options, process.host, of, &first, entropy);
+        let (member_host, first_start) =
+            state.host_states.on_start(process.host, configs, &mut state.stats);
+        let config =
+            config(&state.scenario.options, process.host, member_host, &first_start, entropy);
         let queues = match state.scenario.options.queue as usize {
             0 => QueueSizes::default(),
             queue => QueueSizes { inputs: queue, stream: queue, pipeline: queue },
@@ -64,7 +66,8 @@ impl World {
 impl WorldState {
     /// Checks the exit of a process that has halted, and schedules its restart.
     fn on_exit(&mut self, process: Process, exit: &Exit) {
-        let Some(&mut LiveProcess { reasons, stopping, .. }) = self.running(process) else {
+        let Some(&mut LiveProcess { exit_reasons: reasons, stopping, .. }) = self.running(process)
+        else {
             return;
         };
         let host = process.host;
@@ -100,14 +103,14 @@ impl WorldState {
                 self.with_tcp(|tcp, wire| tcp.close_process(wire, Process { host, boot }));
             }
         }
-        let here = &mut self.hosts[host];
-        here.boot += 1;
+        let sim_host = &mut self.hosts[host];
+        sim_host.boot += 1;
         // If the tasks were still paused, `kill` would drop them at once, while the lock is held.
-        self.runtime.resume(here.id);
-        self.runtime.kill(here.id);
+        self.runtime.resume(sim_host.id);
+        self.runtime.kill(sim_host.id);
         match by {
             Crash::Power => self.crash_disk(host),
-            Crash::Kill => here.files.kill(),
+            Crash::Kill => sim_host.files.kill(),
         }
         self.stats.count_limits(&running.node().limits_reached());
         let verdict = self.oracles.on_exit(host, &*running.node());

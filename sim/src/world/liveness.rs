@@ -48,7 +48,7 @@ impl Liveness for WorldState {
     }
 
     fn progress(&self) -> (bool, bool) {
-        (self.progress, self.clients.iter().any(|client| client.is_waiting()))
+        (self.write_acknowledged, self.clients.iter().any(|client| client.is_waiting()))
     }
 
     fn missing_event(&self) -> Option<String> {

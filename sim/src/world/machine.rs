@@ -56,7 +56,7 @@ impl WorldState {
         match input {
             Input::Disk(done) => {
                 if let Some(running) = self.running(process) {
-                    running.reasons.on_disk_result(done);
+                    running.exit_reasons.on_disk_result(done);
                 }
             }
             Input::Http { call, result } => self.on_call_end(process, *call, result.as_ref().ok()),
@@ -74,7 +74,7 @@ impl WorldState {
 
     /// Records a member's call, if it requests a member list.
     fn on_call(&mut self, process: Process, call: CallId, url: &str) {
-        let hosts = self.members;
+        let hosts = self.member_hosts;
         let name = url.split(['/', ':']).find_map(|part| host_number(part, hosts));
         let resource = url.split('?').next().unwrap_or_default();
         let Some(host) = name.filter(|_| resource.ends_with("/members")) else { return };
@@ -120,9 +120,9 @@ impl WorldState {
             running.halted |= halts;
             let is_running = woken && !running.halted;
             if is_running {
-                running.reasons.on_turn();
+                running.exit_reasons.on_loop_iteration();
             }
-            is_running && running.reasons.must_halt()
+            is_running && running.exit_reasons.must_halt()
         });
         if must_halt {
             let detail = "keeps running after a failed sync".to_owned();
@@ -134,9 +134,10 @@ impl WorldState {
                 verdict = verdict.and_then(|()| self.oracles.on_note(host, node, note));
                 if self.options().uses_discovery(host) {
                     let own_id = || initial_id(self.options(), host);
-                    let first = || self.first_registered();
-                    let by_token = Oracles::on_discovery_note(host, node, note, own_id, first);
-                    verdict = verdict.and(by_token);
+                    let first_registered = || self.first_registered();
+                    let discovery_verdict =
+                        Oracles::on_discovery_note(host, node, note, own_id, first_registered);
+                    verdict = verdict.and(discovery_verdict);
                 }
             }
         }
@@ -153,7 +154,7 @@ impl WorldState {
             self.on_output(process, output);
         }
         if woken && !halts {
-            let verdict = self.oracles.on_turn(host, node);
+            let verdict = self.oracles.on_loop_iteration(host, node);
             self.check(verdict);
         }
     }
@@ -191,11 +192,11 @@ impl WorldState {
 
     /// The host on which a member runs.
     fn host_of(&self, member: MemberId) -> Option<usize> {
-        (0..self.members).find(|host| self.host_states[*host].member == Some(member))
+        (0..self.member_hosts).find(|host| self.host_states[*host].member == Some(member))
     }
 
     fn receive_event(&self, now: u64, message: &Message) -> Traced {
-        let from = self.host_of(message.from).unwrap_or(self.members);
+        let from = self.host_of(message.from).unwrap_or(self.member_hosts);
         let sent = self.recorder.last_sent(from, message).unwrap_or(now);
         Traced::Receive { from, sent, message: Box::new(message.clone()) }
     }
@@ -210,13 +211,13 @@ impl WorldState {
             }
             Note::SnapshotSaved { last } => {
                 let files = &self.hosts[process.host].files;
-                let verdict = self.oracles.on_save(process.host, *last, files);
+                let verdict = self.oracles.on_snapshot_saved(process.host, *last, files);
                 self.check(verdict);
             }
             _ => {}
         }
         let Some(running) = self.running(process) else { return };
-        running.reasons.on_note(note);
+        running.exit_reasons.on_note(note);
         match note {
             Note::BecameLeader { .. } => {
                 running.is_leader = true;

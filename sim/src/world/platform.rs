@@ -40,8 +40,8 @@ impl SimPlatform {
         let state = self.world.lock();
         match name {
             DISCOVERY_HOST if state.options().has_real_service() => Some(state.discovery_host()),
-            DISCOVERY_HOST => Some(state.members),
-            _ => host_number(name, state.members),
+            DISCOVERY_HOST => Some(state.member_hosts),
+            _ => host_number(name, state.member_hosts),
         }
     }
 
@@ -157,7 +157,7 @@ impl WorldState {
     fn resolve(&mut self, process: Process, query: &DnsQuery) -> (dns::DnsResult, u64) {
         let (answer, wrong) = self.dns.resolve(process.host, query);
         if let Some(running) = self.running(process) {
-            running.reasons.on_lookup(wrong);
+            running.exit_reasons.on_lookup(wrong);
         }
         self.stats.names_wrong += u64::from(wrong);
         let (delay, _) = self.network.delay(&mut self.rngs.network);

@@ -70,7 +70,7 @@ impl World {
         let waits_for_token = self.begin_discovery();
         let state = &mut *self.lock();
         state.oracles.set_options(&state.scenario.options);
-        for host in 0..state.members {
+        for host in 0..state.member_hosts {
             let at = state.rngs.hosts.below(1000 * MS);
             if !waits_for_token {
                 state.scheduler.push(at, Event::Start(Process { host, boot: 0 }));
@@ -108,7 +108,7 @@ impl World {
     /// The platform of the host on which all clients run.
     pub(super) fn client_platform(&self) -> Option<SimPlatform> {
         let state = self.lock();
-        let process = Process { host: state.members, boot: 0 };
+        let process = Process { host: state.member_hosts, boot: 0 };
         let spawner = state.runtime.get_node(state.hosts[process.host].id)?;
         Some(SimPlatform::new(self.clone(), process, spawner))
     }
@@ -159,7 +159,7 @@ impl World {
                 self.request_change(host, number, request);
             }
             Event::Start(process) => {
-                let is_discovery = process.host > state.members;
+                let is_discovery = process.host > state.member_hosts;
                 drop(state);
                 if is_discovery { self.start_discovery() } else { self.start(process) }
             }

@@ -1,6 +1,6 @@
 //! The whole state of a run in `world`, behind one lock.
 //!
-//! The members' tasks and the world take turns on one thread, so no task ever waits for the lock.
+//! The members' tasks and the world share one thread, so no task ever waits for the lock.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -51,7 +51,8 @@ pub(super) struct WorldState {
     pub(super) hosts: Vec<Host>,
     /// The simulator's records of the members' hosts.
     pub(super) host_states: HostStates,
-    pub(super) members: usize,
+    /// The number of hosts for members, including the spares. Also the index of the clients' host.
+    pub(super) member_hosts: usize,
     pub(super) clients: Vec<Client>,
     pub(super) workloads: Vec<Box<dyn Workload>>,
     pub(super) oracles: Oracles,
@@ -65,7 +66,7 @@ pub(super) struct WorldState {
     /// Notified when the liveness phase begins.
     pub(super) liveness_began: Arc<Notify>,
     /// Whether a write was both requested and acknowledged in the liveness phase.
-    pub(super) progress: bool,
+    pub(super) write_acknowledged: bool,
     pub(super) violation: Option<(u64, Violation)>,
     pub(super) done: bool,
 }
@@ -97,7 +98,7 @@ impl World {
             discovery: DiscoveryService::new(options),
             hosts,
             host_states: HostStates::new(options),
-            members,
+            member_hosts: members,
             clients,
             workloads,
             oracles: Oracles::new(members),
@@ -108,7 +109,7 @@ impl World {
             healthy: None,
             liveness_since: 0,
             liveness_began: Arc::default(),
-            progress: false,
+            write_acknowledged: false,
             violation: None,
             done: false,
             runtime,

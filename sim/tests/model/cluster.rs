@@ -57,14 +57,14 @@ struct Committed {
     kind: EntryKind,
     data: u8,
     /// The term in which it was committed.
-    within: u64,
+    committed_in: u64,
 }
 
 /// An input of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Action {
     at: usize,
-    stimulus: InputKey,
+    input: InputKey,
 }
 
 impl Cluster {
@@ -79,8 +79,8 @@ impl Cluster {
 
     /// Describes an action.
     pub(crate) fn describe(&self, action: Action) -> String {
-        let Action { at, stimulus } = action;
-        match stimulus {
+        let Action { at, input } = action;
+        match input {
             InputKey::Deliver(key) => {
                 let Message { from, term, body, .. } = self.table.message(key);
                 format!("{} receives from {} in term {term}: {body:?}", at + 1, from.0)
@@ -157,21 +157,23 @@ fn on_leader(state: &mut State, at: usize, member: &Member, scope: &Scope) -> Re
 fn check_commits(state: &mut State, member: &Member) -> Result<(), Violated> {
     let log = member.raft.log();
     let commit = member.raft.commit();
-    let within = log.term_at(commit).unwrap_or(0);
+    let committed_in = log.term_at(commit).unwrap_or(0);
     for index in 1..=commit {
         let Some(entry) = log.get(index) else {
             let detail = format!("{index} is committed, but not there");
             return Err((STATE_MACHINE_SAFETY, detail));
         };
         let data = entry.data.first().copied().unwrap_or(0);
-        let new = Committed { term: entry.term, kind: entry.kind, data, within };
+        let new = Committed { term: entry.term, kind: entry.kind, data, committed_in };
         match state.ledger.get(usize::try_from(index - 1).expect("entries are few")) {
             None if member.raft.leads() => state.ledger.push(new),
             None => {
                 let detail = format!("no leader has committed {:?}", entry.id());
                 return Err((STATE_MACHINE_SAFETY, detail));
             }
-            Some(first) if Committed { within: first.within, ..new.clone() } != *first => {
+            Some(first)
+                if Committed { committed_in: first.committed_in, ..new.clone() } != *first =>
+            {
                 let detail = format!("{index} is {new:?} here and {first:?} elsewhere");
                 return Err((STATE_MACHINE_SAFETY, detail));
             }
@@ -187,7 +189,7 @@ fn check_completeness(state: &State, member: &Member) -> Result<(), Violated> {
         return Ok(());
     }
     let term = member.raft.term();
-    for (index, first) in (1..).zip(&state.ledger).filter(|(_, first)| first.within < term) {
+    for (index, first) in (1..).zip(&state.ledger).filter(|(_, first)| first.committed_in < term) {
         let actual = member.raft.log().term_at(index);
         if actual != Some(first.term) {
             let id = member.raft.id().0;
@@ -231,7 +233,7 @@ impl Model for Cluster {
                 .iter()
                 .all(|member| member.raft.term() == scope.first_term() && !member.raft.campaigns());
         for (at, node) in state.nodes.iter().enumerate() {
-            let mut enable = |stimulus| actions.push(Action { at, stimulus });
+            let mut enable = |input| actions.push(Action { at, input });
             for key in &node.inbox {
                 enable(InputKey::Deliver(*key));
             }
@@ -262,9 +264,9 @@ impl Model for Cluster {
     }
 
     fn next_state(&self, state: &State, action: Action) -> Option<State> {
-        let Action { at, stimulus } = action;
+        let Action { at, input } = action;
         let before = &state.nodes[at];
-        let transition = self.table.transition(before.member, stimulus, &self.scope);
+        let transition = self.table.transition(before.member, input, &self.scope);
         let is_known = |(to, key): &(_, Key)| {
             let node = state.nodes.get(position(*to));
             node.is_none_or(|node| node.inbox.binary_search(key).is_ok())
@@ -283,7 +285,7 @@ impl Model for Cluster {
             }
         }
         self.drop_dead_messages(&mut next);
-        match stimulus {
+        match input {
             InputKey::Propose(_) => next.proposed += 1,
             InputKey::Change => next.changed = true,
             _ => {}

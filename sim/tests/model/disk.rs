@@ -68,7 +68,7 @@ impl Disk {
     }
 }
 
-/// The number of tickets makes no difference.
+/// Tickets only number the writes, so states that differ only in tickets hash alike.
 impl Hash for Disk {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { hard, entries, writes, last: _ } = self;

@@ -5,7 +5,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// Messages leave before the data that they depend on is durable.
-    NoGates,
+    SendsBeforeSync,
     /// A crash loses the vote, but not the term.
     ForgetsVote,
     /// A crash loses the last durable entry.

@@ -101,7 +101,7 @@ impl Member {
 
     /// Tells Raft that the writes up to `ticket` are durable.
     fn report_durable(&mut self, ticket: Ticket) {
-        for batch in self.durability.ended(ticket) {
+        for batch in self.durability.mark_durable(ticket) {
             if let Some(hard) = batch.hard {
                 self.raft.hard_durable(NOW, hard);
             }
@@ -218,7 +218,7 @@ impl Outcome {
             let Member { disk, durability, .. } = &mut self.member;
             let ticket = disk.write(&batch);
             let hard = batch.hard_changed.then_some(batch.hard);
-            durability.began(ticket, hard, batch.written);
+            durability.record_submitted(ticket, hard, batch.written);
             if scope.fault == Some(Fault::LyingDisk) {
                 self.member.report_durable(ticket);
                 self.record_commits();
@@ -259,7 +259,7 @@ impl Outcome {
     fn send(&mut self, scope: &Scope) {
         let Member { raft, disk, durability, .. } = &mut self.member;
         for outgoing in raft.take_messages() {
-            if scope.fault == Some(Fault::NoGates) {
+            if scope.fault == Some(Fault::SendsBeforeSync) {
                 self.sent.push(outgoing.message);
             } else {
                 durability.hold(outgoing);

@@ -38,7 +38,7 @@ pub(crate) struct Scope {
 
 impl Scope {
     /// Three voters with empty logs, elections in one term, and nothing else.
-    pub(crate) fn three() -> Self {
+    pub(crate) fn three_voters() -> Self {
         Self {
             logs: vec![Vec::new(); 3],
             voters: 3,

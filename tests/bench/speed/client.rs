@@ -31,8 +31,8 @@ pub(crate) fn send_request(address: SocketAddr, request: &[u8]) -> io::Result<Ve
         if !head.succeeded {
             return Err(io::Error::other("the server refused the request"));
         }
-        if head.end.is_some_and(|end| text.len() >= end) {
-            return Ok(text.split_off(head.body));
+        if head.end_offset.is_some_and(|end| text.len() >= end) {
+            return Ok(text.split_off(head.body_offset));
         }
     }
 }

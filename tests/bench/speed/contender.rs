@@ -28,9 +28,9 @@ enum ServerKind {
 pub(crate) struct MemberSpec {
     pub(crate) name: String,
     /// The port for clients.
-    pub(crate) client: u16,
+    pub(crate) client_port: u16,
     /// The port for other members.
-    pub(crate) peer: u16,
+    pub(crate) peer_port: u16,
     pub(crate) directory: PathBuf,
 }
 
@@ -112,25 +112,30 @@ impl Contender {
     }
 
     /// The command that starts a member. `flags` are those of etcd.
-    pub(crate) fn command(&self, spec: &MemberSpec, cluster: &str, flags: &[String]) -> Command {
+    pub(crate) fn command(
+        &self,
+        spec: &MemberSpec,
+        initial_cluster: &str,
+        flags: &[String],
+    ) -> Command {
         let mut command = Command::new(&self.binary);
         // Both servers read flags from the environment, and cargo sets options of the allocator.
         command.env_clear();
         if self.is_baseline() {
-            command.args([baseline::MODE_FLAG, &spec.client.to_string()]).arg(&spec.directory);
+            command.args([baseline::MODE_FLAG, &spec.client_port.to_string()]).arg(&spec.directory);
             return command;
         }
         if self.is_etcd() {
             command.args(["--logger=zap", "--log-level=error"]);
             command.args(self.has_v2.then_some("--enable-v2"));
         }
-        let [client, peer] = [spec.client, spec.peer].map(url);
+        let [client, peer] = [spec.client_port, spec.peer_port].map(url);
         command
             .args(["--name", &spec.name])
             .args([OsStr::new("--data-dir"), spec.directory.as_os_str()])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", cluster])
+            .args(["--initial-cluster", initial_cluster])
             .args(flags);
         command
     }

@@ -20,22 +20,22 @@ const FUTEX_EVENT: &str = "syscalls:sys_enter_futex";
 /// # Errors
 /// Neither perf nor strace can count, or the work failed.
 pub(crate) fn count<T>(
-    ids: &[u32],
+    pids: &[u32],
     directory: &Path,
     work: impl FnOnce() -> Result<T, Box<dyn Error>>,
 ) -> Result<(f64, T), Box<dyn Error>> {
-    let ids: Vec<String> = ids.iter().map(u32::to_string).collect();
+    let pids: Vec<String> = pids.iter().map(u32::to_string).collect();
     let report = directory.join("futexes");
     let has_perf = succeeds(Command::new("perf").args(["stat", "-e", FUTEX_EVENT, "true"]));
     let mut tool = if has_perf {
         let mut perf = Command::new("perf");
-        perf.args(["stat", "-x", ",", "-e", FUTEX_EVENT, "-p", &ids.join(",")]);
+        perf.args(["stat", "-x", ",", "-e", FUTEX_EVENT, "-p", &pids.join(",")]);
         perf
     } else if succeeds(Command::new("strace").arg("--version")) {
         eprint!("(strace slows the server down; perf would not) ");
         let mut strace = Command::new("strace");
         strace.args(["-f", "-c", "-e", "trace=futex"]);
-        for id in &ids {
+        for id in &pids {
             strace.args(["-p", id]);
         }
         strace

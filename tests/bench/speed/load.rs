@@ -100,8 +100,11 @@ impl Load {
         let interval = Duration::from_secs_f64(1.0 / rate);
         let max_lag: Duration = RESPONSE_TIMEOUT.try_into()?;
         let started = Instant::now();
-        let (mut due, mut end) = (started, started);
-        let (mut sent, mut failed) = (0, 0);
+        // When the next call is due, and the last time at which the run was not done yet.
+        let mut due = started;
+        let mut end = started;
+        let mut sent = 0;
+        let mut failed = 0;
         let mut latencies = Vec::new();
         let mut buffer = vec![0; 64 * 1024];
         let mut finished = Vec::new();

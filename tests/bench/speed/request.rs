@@ -177,9 +177,9 @@ pub(crate) struct ResponseLayout {
     /// Whether the status is 2xx.
     pub(crate) succeeded: bool,
     /// Where the body begins.
-    pub(crate) body: usize,
+    pub(crate) body_offset: usize,
     /// Where the response ends, or `None` without a `Content-Length`.
-    pub(crate) end: Option<usize>,
+    pub(crate) end_offset: Option<usize>,
 }
 
 impl ResponseLayout {
@@ -187,14 +187,19 @@ impl ResponseLayout {
     /// possible, because it shares the CPU with the server.
     pub(crate) fn read(text: &[u8]) -> Option<Self> {
         const CONTENT_LENGTH: &[u8] = b"content-length:";
-        let (mut at, mut length) = (0, None);
+        let mut at = 0;
+        let mut length = None;
         loop {
             let newline = at + text[at..].iter().position(|byte| *byte == b'\n')?;
             let line = text[at..newline].trim_ascii_end();
             at = newline + 1;
             if line.is_empty() {
                 let succeeded = text.get(9) == Some(&b'2');
-                return Some(Self { succeeded, body: at, end: length.map(|length| at + length) });
+                return Some(Self {
+                    succeeded,
+                    body_offset: at,
+                    end_offset: length.map(|length| at + length),
+                });
             }
             if let Some((name, value)) = line.split_at_checked(CONTENT_LENGTH.len())
                 && name.eq_ignore_ascii_case(CONTENT_LENGTH)

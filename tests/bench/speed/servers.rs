@@ -29,9 +29,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// scope, and their data is removed.
 pub(crate) struct BenchCluster {
     members: Vec<BenchMember>,
-    data: TempDir,
+    data_dir: TempDir,
     /// The value of `--initial-cluster`.
-    cluster: String,
+    initial_cluster: String,
 }
 
 struct BenchMember {
@@ -51,10 +51,10 @@ impl BenchCluster {
     ) -> Result<(Self, Duration), Box<dyn Error>> {
         let data = cleanup::directory()?;
         let specs = (0..members).map(|n| member_spec(&data, n)).collect::<io::Result<Vec<_>>>()?;
-        let peers = specs.iter().map(|spec| format!("{}={}", spec.name, url(spec.peer)));
+        let peers = specs.iter().map(|spec| format!("{}={}", spec.name, url(spec.peer_port)));
         let cluster = peers.collect::<Vec<_>>().join(",");
         let started = Instant::now();
-        let mut servers = Self { members: Vec::new(), data, cluster };
+        let mut servers = Self { members: Vec::new(), data_dir: data, initial_cluster: cluster };
         for spec in &specs {
             servers.spawn(contender, spec, flags)?;
         }
@@ -72,15 +72,15 @@ impl BenchCluster {
     /// Adds a member through the v2 API, and starts it. Returns its number.
     pub(crate) fn join(&mut self, contender: &Contender, flags: &[String]) -> io::Result<usize> {
         let number = self.members.len();
-        let spec = member_spec(&self.data, number)?;
-        let body = format!(r#"{{"peerURLs":["{}"]}}"#, url(spec.peer));
+        let spec = member_spec(&self.data_dir, number)?;
+        let body = format!(r#"{{"peerURLs":["{}"]}}"#, url(spec.peer_port));
         let request = format!(
             "POST /v2/members HTTP/1.1\r\nHost: bench\r\nContent-Type: application/json\r\n\
              Content-Length: {}\r\n\r\n{body}",
             body.len()
         );
         send_request(self.address(0), request.as_bytes())?;
-        self.cluster += &format!(",{}={}", spec.name, url(spec.peer));
+        self.initial_cluster += &format!(",{}={}", spec.name, url(spec.peer_port));
         let flags = [flags, &["--initial-cluster-state=existing".into()]].concat();
         self.spawn(contender, &spec, &flags)?;
         Ok(number)
@@ -93,11 +93,11 @@ impl BenchCluster {
         flags: &[String],
     ) -> io::Result<()> {
         let log = spec.directory.with_extension("log");
-        let mut command = contender.command(spec, &self.cluster, flags);
+        let mut command = contender.command(spec, &self.initial_cluster, flags);
         let output = File::create(&log)?;
         command.stdout(output.try_clone()?).stderr(output);
         let process = Some(Process::start(&mut command)?);
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, spec.client));
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, spec.client_port));
         self.members.push(BenchMember { address, command, process, log });
         Ok(())
     }
@@ -161,9 +161,9 @@ impl BenchCluster {
         self.members.iter().map(|member| member.address).collect()
     }
 
-    /// The data of all members.
-    pub(crate) fn data(&self) -> &Path {
-        self.data.path()
+    /// The directory that holds the data of all members.
+    pub(crate) fn data_dir(&self) -> &Path {
+        self.data_dir.path()
     }
 
     /// The IDs of the processes.
@@ -198,7 +198,7 @@ impl BenchMember {
         while !succeeds() {
             self.check_running()?;
             if started.elapsed() > START_TIMEOUT {
-                return Err(self.failure("it does not answer"));
+                return Err(self.failure("the server does not respond"));
             }
             sleep(POLL_INTERVAL);
         }
@@ -221,7 +221,7 @@ impl BenchMember {
 fn member_spec(data: &TempDir, number: usize) -> io::Result<MemberSpec> {
     let name = format!("m{number}");
     let directory = data.path().join(&name);
-    Ok(MemberSpec { name, client: free_port()?, peer: free_port()?, directory })
+    Ok(MemberSpec { name, client_port: free_port()?, peer_port: free_port()?, directory })
 }
 
 /// Returns a free port below the ephemeral range. Otherwise an outgoing connection could take the

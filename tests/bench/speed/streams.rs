@@ -37,7 +37,8 @@ fn watch(address: SocketAddr) -> io::Result<TcpStream> {
 }
 
 fn read_until(stream: &mut TcpStream, end: &[u8]) -> io::Result<()> {
-    let (mut seen, mut buffer) = (0, [0; 4096]);
+    let mut buffer = [0; 4096];
+    let mut seen = 0;
     loop {
         let read = stream.read(&mut buffer[seen..])?;
         if read == 0 {

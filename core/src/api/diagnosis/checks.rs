@@ -121,7 +121,7 @@ fn check_topology(report: &ClusterReport, found: &mut FindingList) {
             "finish the upgrade, one member after the other",
         );
     }
-    for member in report.members.iter().filter(|member| member.answers()) {
+    for member in report.members.iter().filter(|member| member.has_responded()) {
         let silent = report.silent.iter().find(|silent| member.client_urls.contains(&silent.url));
         let Some(UnavailableUrl { url, cause }) = silent else { continue };
         found.advise(
@@ -134,14 +134,14 @@ fn check_topology(report: &ClusterReport, found: &mut FindingList) {
 /// Checks whether a quorum is reachable, and how many more failures the cluster tolerates.
 fn check_quorum(report: &ClusterReport, found: &mut FindingList) {
     let voters: Vec<&MemberReport> = report.members.iter().filter(|member| member.votes).collect();
-    let present = voters.iter().filter(|member| member.is_there()).count();
+    let present = voters.iter().filter(|member| member.is_reachable()).count();
     let majority = voters.len() / 2 + 1;
-    let (what, is_lost) = match report.leader.is_empty() {
+    let (what, writes_fail) = match report.leader.is_empty() {
         _ if !report.formed => ("the cluster has not formed yet", true),
         true => ("there is no leader, so writes fail", true),
         false => ("there is no quorum, so writes fail", present < majority),
     };
-    if is_lost {
+    if writes_fail {
         let mut what = format!("{what}: {present} of {} voters are there", voters.len());
         for member in &report.members {
             let waits_for = member.condition.iter().flat_map(|condition| &condition.waits_for);
@@ -150,7 +150,7 @@ fn check_quorum(report: &ClusterReport, found: &mut FindingList) {
                 what.push_str(&format!(". {} waits for {}", member.label(), waits_for.join("; ")));
             }
         }
-        let missing = voters.iter().filter(|member| !member.is_there());
+        let missing = voters.iter().filter(|member| !member.is_reachable());
         let missing: Vec<&str> = missing.map(|member| member.label()).collect();
         found.add(Severity::Error, what, quorum_remedy(report, &missing, present < majority));
     }
@@ -159,6 +159,7 @@ fn check_quorum(report: &ClusterReport, found: &mut FindingList) {
         let Some(UnavailableUrl { cause, .. }) = silent else { continue };
         let what = format!("{} does not answer at {}: {cause}", member.label(), member.url);
         if member.heard {
+            // The leader is in contact with the member, so only this client cannot reach it.
             found.advise(
                 format!("{what}. The leader hears from it"),
                 "look for a firewall between this machine and its client port",
@@ -166,7 +167,7 @@ fn check_quorum(report: &ClusterReport, found: &mut FindingList) {
             continue;
         }
         let impact = match present.saturating_sub(majority) {
-            _ if is_lost || !member.votes => String::new(),
+            _ if writes_fail || !member.votes => String::new(),
             0 => ". If one more voter fails, writes stop".to_string(),
             spare => format!(". {spare} more voters may fail before writes stop"),
         };

@@ -163,13 +163,13 @@ pub struct MemberReport {
 impl MemberReport {
     /// Returns whether the member responded. While it fetches its first snapshot, a new member
     /// responds only to the leader.
-    pub fn answers(&self) -> bool {
+    pub fn has_responded(&self) -> bool {
         !matches!(self.role, MemberRole::Silent | MemberRole::Unstarted)
     }
 
     /// Returns whether the member responded to the survey or is in contact with the leader.
-    pub fn is_there(&self) -> bool {
-        self.answers() || self.heard
+    pub fn is_reachable(&self) -> bool {
+        self.has_responded() || self.heard
     }
 
     /// The name, or the ID of a member without one.

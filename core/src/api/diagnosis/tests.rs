@@ -146,7 +146,7 @@ fn endpoints_are_named_if_no_member_responds() {
 }
 
 #[test]
-fn each_condition_gets_its_severity() {
+fn each_member_condition_gets_its_severity() {
     let certificate = |expiry| json!({"certificates": [{"flag": "cert-file", "subject": "CN=a", "ends": expiry}]});
     let refused = |at| json!({"refusedPeers": [{"at": at, "cause": "another cluster"}]});
     let disk = |free: u64| json!({"disks": [{"path": "/d", "free": free, "size": 100_u64 << 30}]});

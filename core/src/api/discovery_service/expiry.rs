@@ -20,14 +20,16 @@ pub fn activity(token: &str) -> LocalRead {
     read(&format!("{ACTIVITY_DIR}/{token}"))
 }
 
-/// Removes tokens that are idle in two consecutive sweeps. All their polls end between the two.
+/// Removes tokens that are idle in two consecutive sweeps. A token's long polls all end between
+/// those two sweeps.
 #[derive(Debug, Default)]
 pub struct TokenSweeper {
     idle: BTreeSet<String>,
 }
 
 impl TokenSweeper {
-    /// Returns a sweep's reads, in order. Activity is written first, so no new token looks idle.
+    /// Returns a sweep's reads, in order. A new token's activity key is written before its
+    /// directory and read after it, so the token never looks idle.
     pub fn reads() -> [LocalRead; 2] {
         [REGISTRY_DIR, ACTIVITY_DIR].map(read)
     }

@@ -31,12 +31,12 @@ struct TokenCounts {
 
 impl RateLimiter {
     /// Counts a new token. Returns false if the address has reached its limit.
-    pub fn token(&mut self, address: Option<IpAddr>, now: Instant) -> bool {
+    pub fn admit_token(&mut self, address: Option<IpAddr>, now: Instant) -> bool {
         address.is_none_or(|address| self.tokens.count(address, now))
     }
 
     /// Counts a new long poll. Returns false, without counting, if the address has too many.
-    pub fn poll(&mut self, address: Option<IpAddr>) -> bool {
+    pub fn admit_poll(&mut self, address: Option<IpAddr>) -> bool {
         let Some(address) = address else { return true };
         let open = self.polls.entry(address).or_default();
         let is_allowed = *open < MAX_POLLS;
@@ -45,7 +45,7 @@ impl RateLimiter {
     }
 
     /// Records the end of a long poll.
-    pub fn polled(&mut self, address: Option<IpAddr>) {
+    pub fn end_poll(&mut self, address: Option<IpAddr>) {
         let Some(address) = address else { return };
         if let Some(open) = self.polls.get_mut(&address) {
             *open = open.saturating_sub(1);
@@ -89,14 +89,14 @@ mod tests {
         let one = Some(IpAddr::from([10, 0, 0, 1]));
         let other = Some(IpAddr::from([10, 0, 0, 2]));
         let now = Instant::default();
-        assert!((0..MAX_TOKENS).all(|_| limiter.token(one, now)));
-        assert!(!limiter.token(one, now));
-        assert!(limiter.token(other, now));
-        assert!(limiter.token(one, now + WINDOW), "an hour later");
-        assert!((0..MAX_POLLS).all(|_| limiter.poll(one)));
-        assert!(!limiter.poll(one) && limiter.poll(other));
-        limiter.polled(one);
-        assert!(limiter.poll(one) && !limiter.poll(one));
+        assert!((0..MAX_TOKENS).all(|_| limiter.admit_token(one, now)));
+        assert!(!limiter.admit_token(one, now));
+        assert!(limiter.admit_token(other, now));
+        assert!(limiter.admit_token(one, now + WINDOW), "an hour later");
+        assert!((0..MAX_POLLS).all(|_| limiter.admit_poll(one)));
+        assert!(!limiter.admit_poll(one) && limiter.admit_poll(other));
+        limiter.end_poll(one);
+        assert!(limiter.admit_poll(one) && !limiter.admit_poll(one));
     }
 
     #[test]
@@ -104,11 +104,11 @@ mod tests {
         let mut limiter = RateLimiter::default();
         let now = Instant::default();
         let busy = Some(IpAddr::from([10, 0, 0, 1]));
-        assert!((0..MAX_TOKENS).all(|_| limiter.token(busy, now)));
+        assert!((0..MAX_TOKENS).all(|_| limiter.admit_token(busy, now)));
         let many = u32::try_from(MAX_ADDRESSES).unwrap() + 1000;
         let mut others = (0..many).map(|number| IpAddr::from((0x0b00_0000 + number).to_be_bytes()));
-        assert!(others.all(|other| limiter.token(Some(other), now)));
-        assert!(!limiter.token(busy, now), "a limited address must not be evicted");
+        assert!(others.all(|other| limiter.admit_token(Some(other), now)));
+        assert!(!limiter.admit_token(busy, now), "a limited address must not be evicted");
         let TokenCounts { counts, by_count, .. } = &limiter.tokens;
         assert_eq!((counts.len(), by_count.len()), (MAX_ADDRESSES, MAX_ADDRESSES));
     }

@@ -49,7 +49,7 @@ impl LeaseQuery {
     }
 
     /// Returns the request for the node.
-    pub fn ask(self) -> NodeRequest {
+    pub fn node_request(self) -> NodeRequest {
         NodeRequest::Forwarded(Box::new(match self {
             Self::KeepAlive(id) => NodeRequest::KeepAlive(id),
             Self::TimeToLive(id) => NodeRequest::TimeToLive(id),

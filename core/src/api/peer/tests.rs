@@ -1,14 +1,14 @@
 use alloc::string::ToString as _;
 use alloc::vec;
 
-use super::{confirmation_reply, handle, wants_confirmation};
+use super::{handle, quorum_check_reply, requests_quorum_check};
 use crate::api::v2::fixture::{head, header, text, view, with_cluster};
 use crate::base::http::{Method, Reply};
 use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::base::time::WallTime;
 use crate::base::url::Url;
-use crate::interface::{Confirmation, RequestFailure, Response, View};
+use crate::interface::{MembershipConfirmation, RequestFailure, Response, View};
 use crate::peer::members::CONFIRM_QUERY;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 
@@ -49,19 +49,19 @@ fn forming_member_reports_state_and_incarnation() {
 }
 
 #[test]
-fn member_list_reports_quorum_confirmation_on_request() {
+fn member_list_reports_quorum_check_if_the_query_asks_for_it() {
     let mut request = head(Method::Get, "/members");
-    assert!(!wants_confirmation(&request, &view()));
+    assert!(!requests_quorum_check(&request, &view()));
     request.query = CONFIRM_QUERY.to_string();
-    assert!(wants_confirmation(&request, &view()));
-    assert!(!wants_confirmation(&request, &View { formed: false, ..view() }));
+    assert!(requests_quorum_check(&request, &view()));
+    assert!(!requests_quorum_check(&request, &View { formed: false, ..view() }));
     let plain = send(Method::Get, "/members", &view()).unwrap();
     for (response, status) in [
-        (Response::Confirmed(Confirmation::Quorum), "quorum"),
-        (Response::Confirmed(Confirmation::Mixed), "mixed"),
+        (Response::Confirmed(MembershipConfirmation::Quorum), "quorum"),
+        (Response::Confirmed(MembershipConfirmation::Mixed), "mixed"),
         (Response::Failed(RequestFailure::TimedOut), "etcdserver: request timed out"),
     ] {
-        let mut reply = confirmation_reply(&view(), &response);
+        let mut reply = quorum_check_reply(&view(), &response);
         assert_eq!(reply.headers.pop(), Some(("X-Quorate-Confirmed", status.to_string())));
         assert_eq!(reply, plain, "nothing else differs");
     }

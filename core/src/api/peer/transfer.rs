@@ -20,7 +20,7 @@ pub(super) fn status(view: &View) -> Reply {
 /// Serves a chunk of the file `name`, but only to a follower to which the file was offered.
 pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply, Reply> {
     let not_offered = || reply::text(404, "this file is not offered\n");
-    let from = view.local().ok_or_else(not_offered)?.check_download(head)?;
+    let from = view.local_member().ok_or_else(not_offered)?.check_download(head)?;
     let transfers = view.transfers();
     let offered = transfers.offered.as_ref().filter(|_| transfers.outgoing(from).is_some());
     let file = offered.and_then(|files| files.get(name)).ok_or_else(not_offered)?;

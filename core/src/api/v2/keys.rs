@@ -34,7 +34,7 @@ pub struct KeyTarget {
 /// A parsed `/v2/keys` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// A plain read, which is served from the view.
+    /// A non-quorum read, which is served from the view.
     Read(LocalRead),
     /// A watch.
     Watch(Watch),

@@ -1,4 +1,4 @@
-//! Plain reads of `/v2/keys`, which are served from the published view.
+//! Non-quorum reads of `/v2/keys`, which are served from the published view.
 
 use alloc::format;
 use alloc::string::String;
@@ -29,14 +29,14 @@ impl LocalRead {
     }
 
     /// Executes the read. The response carries the indexes of the same view.
-    pub fn answer(&self, view: &View) -> Response {
+    pub fn execute(&self, view: &View) -> Response {
         let result = view.store.read(&self.path, self.recursive);
         Response::Keys { result, stamp: view.stamp }
     }
 }
 
-/// Returns whether plain reads are served. Until then they wait, so that a restarted member never
-/// returns older data than it returned before the restart.
+/// Returns whether non-quorum reads are served yet. They wait until the member is ready, so that a
+/// restarted member never returns older data than it returned before the restart.
 pub const fn admit(view: &View) -> bool {
     view.ready
 }

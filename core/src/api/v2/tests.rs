@@ -149,7 +149,7 @@ impl TestServer {
         let mut no_value_on_success = false;
         let response = match parsed {
             Err(reply) => return reply,
-            Ok(KeyAction::Read(read)) => read.answer(&self.view()),
+            Ok(KeyAction::Read(read)) => read.execute(&self.view()),
             Ok(KeyAction::Watch(watch)) => return self.watch(&watch, stamp),
             Ok(KeyAction::Command { command, no_value_on_success: no_value }) => {
                 no_value_on_success = no_value;

@@ -3,6 +3,7 @@
 use super::error::RpcError;
 use super::method::RpcMethod;
 use crate::api::is_learner;
+pub use crate::compat::api::v3::admission::*;
 use crate::interface::View;
 
 /// These methods describe the member itself, so they are served in any cluster state.
@@ -19,21 +20,21 @@ pub const fn is_ready(method: RpcMethod, view: &View) -> bool {
     }
 }
 
-/// Returns whether a new or restored cluster has yet to confirm that all members run Quorate.
-/// Requests wait for that instead of being refused.
-pub fn is_undecided(method: RpcMethod, view: &View) -> bool {
-    let is_new = view.cluster.version.is_none() || view.has_v3;
-    view.cluster.nonce.is_none() && is_new && !is_always_served(method)
+/// Returns whether a new or restored cluster has yet to confirm that all members run Quorate. The
+/// leader confirms that by logging the cluster's nonce. Requests wait instead of being refused.
+pub fn is_v3_support_undecided(method: RpcMethod, view: &View) -> bool {
+    let is_new_or_restored = view.cluster.version.is_none() || view.has_v3;
+    view.cluster.nonce.is_none() && is_new_or_restored && !is_always_served(method)
 }
 
-/// Checks that this member can serve a request now. `is_local_read` marks a serializable range;
-/// `needs_leader` means that the client prefers an error to a response without a leader.
+/// Checks that this member can serve a request now. `needs_leader` means that the client prefers an
+/// error to a response from a member without a leader.
 ///
 /// # Errors
 /// Some members may not support the v3 API, this member is a learner, or there is no leader.
 pub fn admit(
     method: RpcMethod,
-    is_local_read: bool,
+    is_serializable_read: bool,
     view: &View,
     needs_leader: bool,
 ) -> Result<(), RpcError> {
@@ -43,7 +44,7 @@ pub fn admit(
     if view.cluster.nonce.is_none() {
         return Err(RpcError::NotCapable);
     }
-    if !is_local_read && is_learner(view) {
+    if !is_serializable_read && is_learner(view) {
         return Err(RpcError::NotForLearners);
     }
     if needs_leader && view.leader.is_none() {
@@ -62,8 +63,8 @@ mod tests {
     fn admission_refuses_mixed_cluster_learner_and_missing_leader() {
         let mixed = fixture::view();
         let mut view = with_cluster(&mixed, |cluster| cluster.nonce = Some(Nonce::new(&[1; 32])));
-        let range = |is_local_read, view: &View, needs_leader| {
-            admit(RpcMethod::Range, is_local_read, view, needs_leader)
+        let range = |is_serializable_read, view: &View, needs_leader| {
+            admit(RpcMethod::Range, is_serializable_read, view, needs_leader)
         };
         assert_eq!(range(false, &mixed, false), Err(RpcError::NotCapable));
         assert_eq!(range(false, &view, true), Ok(()));

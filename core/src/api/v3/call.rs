@@ -96,13 +96,13 @@ pub struct Continuation(Awaiting);
 #[derive(Debug)]
 enum Awaiting {
     /// An up-to-date view, to serve a linearizable read.
-    Latest(ViewRead),
+    ViewForRead(ViewRead),
     /// An up-to-date view, to authorize a call that a possibly stale view has denied.
-    Call(Box<RpcRequest>),
-    /// The same for a write, together with the state in which it continues.
-    Write(Box<(Proposal, Self)>),
+    ViewForCall(Box<RpcRequest>),
+    /// An up-to-date view, to authorize a denied write again, and the state in which it continues.
+    ViewForWrite(Box<(Proposal, Self)>),
     /// An up-to-date view with the user's password hash.
-    Login(AuthenticateRequest),
+    ViewForLogin(AuthenticateRequest),
     /// The verification of the password, against its hash at this auth revision.
     Verified { request: AuthenticateRequest, revision: u64 },
     /// The commit of the login entry.
@@ -133,17 +133,17 @@ enum Awaiting {
 
 /// Admits, validates and authorizes a call, and returns its first step.
 pub fn begin(request: RpcRequest, context: CallContext<'_>) -> CallStep {
-    let is_local_read = matches!(&request, RpcRequest::Range(range) if range.serializable);
+    let is_serializable_read = matches!(&request, RpcRequest::Range(range) if range.serializable);
     // A renewal waits for the next leader. Its stream is closed separately if none is elected.
     let needs_leader = context.needs_leader && !matches!(request, RpcRequest::LeaseKeepAlive(_));
-    let admitted = admit(request.method(), is_local_read, context.view, needs_leader);
+    let admitted = admit(request.method(), is_serializable_read, context.view, needs_leader);
     admitted
         .map_err(Status::from)
         .and_then(|()| check::fields(&request, &context.settings.limits))
         .and_then(|()| match access::check(&request, context) {
             // This member may not have applied the grant of the permission yet.
             Err(error) if error.is_denial() => {
-                Ok(ask_node(NodeRequest::Latest, Awaiting::Call(Box::new(request))))
+                Ok(ask_node(NodeRequest::Latest, Awaiting::ViewForCall(Box::new(request))))
             }
             checked => checked.map_err(Status::from).and_then(|()| dispatch(request, context)),
         })
@@ -224,7 +224,7 @@ fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, S
 
 /// Waits until the view has all acknowledged writes, then serves `read` from it.
 fn linearizable(read: ViewRead) -> CallStep {
-    ask_node(NodeRequest::Latest, Awaiting::Latest(read))
+    ask_node(NodeRequest::Latest, Awaiting::ViewForRead(read))
 }
 
 fn ask_node(request: NodeRequest, awaiting: Awaiting) -> CallStep {
@@ -264,7 +264,8 @@ impl Continuation {
         let reply = match response {
             Response::V3(NodeResponse::Refused(refused)) => return self.handle_refusal(refused),
             Response::V3(reply) => reply,
-            // The leader may have space, and etcd's clients try another member only on this code.
+            // The leader's disk may have space. etcd's clients try another member only if the code
+            // is `Unavailable`.
             Response::Failed(failure @ (RequestFailure::NoSpace | RequestFailure::NoFiles))
                 if view.leader.is_some() && view.leader != view.member =>
             {
@@ -278,17 +279,19 @@ impl Continuation {
             _ => return Err(unexpected()),
         };
         match (self.0, reply) {
-            (Awaiting::Latest(read), NodeResponse::Latest) => read.step(context),
-            (Awaiting::Call(request), NodeResponse::Latest) => {
+            (Awaiting::ViewForRead(read), NodeResponse::Latest) => read.step(context),
+            (Awaiting::ViewForCall(request), NodeResponse::Latest) => {
                 access::check(&request, context)?;
                 dispatch(*request, context)
             }
-            (Awaiting::Write(refused), NodeResponse::Latest) => {
+            (Awaiting::ViewForWrite(refused), NodeResponse::Latest) => {
                 let (proposal, awaiting) = *refused;
                 retry_write(proposal, awaiting, context)
             }
             (Awaiting::Promotion(id), NodeResponse::Latest) => cluster::promote(id, view),
-            (Awaiting::Login(request), NodeResponse::Latest) => auth::check_login(request, context),
+            (Awaiting::ViewForLogin(request), NodeResponse::Latest) => {
+                auth::check_login(request, context)
+            }
             (
                 Awaiting::LoggedIn(_),
                 NodeResponse::Written { outcome: WriteOutcome::Authenticate(response), revision },
@@ -330,7 +333,7 @@ impl Continuation {
         match (self.0, refused) {
             // The password has changed since it was verified, so verify it again.
             (Awaiting::LoggedIn(request), NodeError::Users(AuthError::OldAuthRevision)) => {
-                Ok(ask_node(NodeRequest::Latest, Awaiting::Login(request)))
+                Ok(ask_node(NodeRequest::Latest, Awaiting::ViewForLogin(request)))
             }
             (_, refused) => Err(refused.into()),
         }

@@ -106,7 +106,7 @@ impl Credentials<'_> {
         }
         let now = view.clock.read(now);
         if let Some(claims) = self.signed {
-            let user = view.users.identify_signed(claims, now);
+            let user = view.users.identify_jwt(claims, now);
             return Identification { is_early, ..identified(user) };
         }
         let found = view.users.identify(Some(token), None, now, ttl);
@@ -175,13 +175,13 @@ impl Caller {
         view: &'a View,
     ) -> Result<UserPermissions<'a>, AuthError> {
         if view.auth.enabled && !view.users.enabled() {
-            return self.v2_identity.rights(&view.auth);
+            return self.v2_identity.v3_permissions(&view.auth);
         }
-        view.users.rights(self.header(&view.users)?)
+        view.users.permissions_of(self.header(&view.users)?)
     }
 
     /// Returns the caller's permissions for membership and leadership, which both APIs share. While
-    /// v2 auth is on, v3 users do not count: any client may have created them before that.
+    /// v2 auth is on, v3 users do not count: any client may have created them before auth was on.
     ///
     /// # Errors
     /// The credentials are invalid or have been revoked.
@@ -189,7 +189,11 @@ impl Caller {
         &'a self,
         view: &'a View,
     ) -> Result<UserPermissions<'a>, AuthError> {
-        if view.auth.enabled { self.v2_identity.rights(&view.auth) } else { self.permissions(view) }
+        if view.auth.enabled {
+            self.v2_identity.v3_permissions(&view.auth)
+        } else {
+            self.permissions(view)
+        }
     }
 }
 
@@ -249,7 +253,7 @@ impl StreamGuard {
         match &self.caller.token {
             None => Ok(None),
             Some(CallerToken::Signed(claims)) => {
-                Ok(users.identify_signed(claims, now).map(|_| None)?)
+                Ok(users.identify_jwt(claims, now).map(|_| None)?)
             }
             Some(CallerToken::Session(token)) => {
                 users.identify(Some(token.expose()), None, now, ttl)?;
@@ -269,12 +273,12 @@ impl StreamGuard {
     /// Cancels the watches whose ranges the client may no longer read.
     pub fn review(&mut self, stream: &mut WatchStream, view: &View) {
         let Some(permissions) = self.changed_permissions(view) else { return };
-        stream.end_refused(&view.keys, |key, range_end| {
+        stream.cancel_denied(&view.keys, |key, range_end| {
             let error = match &permissions {
                 Ok(permissions) => permissions.may_read(key, range_end).err()?,
                 Err(error) => *error,
             };
-            Some(Status::from(error).in_go())
+            Some(Status::from(error).to_go_string())
         });
     }
 

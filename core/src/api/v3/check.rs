@@ -41,7 +41,8 @@ impl Default for RequestLimits {
 }
 
 impl RequestLimits {
-    /// The maximum message size. It exceeds the entry limit, whose error is clearer to clients.
+    /// The maximum message size. It exceeds the limit on log entries, so that most oversized
+    /// requests get that limit's clearer error.
     pub const fn message_bytes(&self) -> usize {
         self.request_bytes.saturating_add(512 << 10)
     }

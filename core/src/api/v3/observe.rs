@@ -93,6 +93,6 @@ impl StreamGuard {
         let Some(permissions) = self.changed_permissions(view) else { return Ok(()) };
         permissions
             .and_then(|permissions| permissions.may_watch(&observer.watched()))
-            .map_err(|error| Status::from(error).sent_by(RpcMethod::Observe))
+            .map_err(|error| Status::from(error).for_method(RpcMethod::Observe))
     }
 }

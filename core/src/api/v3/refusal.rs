@@ -16,7 +16,7 @@ impl Status {
     /// have another prefix. Maintenance methods do translate an invalid token, so that clients log
     /// in again.
     #[must_use]
-    pub fn sent_by(self, method: RpcMethod) -> Self {
+    pub fn for_method(self, method: RpcMethod) -> Self {
         let is = |error: RpcError| self.message == error.text();
         match method {
             // etcd has no such errors, so no client relies on another code.

@@ -37,7 +37,7 @@ impl SessionRenewals {
         }
         let logins = self.in_flight.iter().copied().collect();
         let sessions = SessionsRequest { time: now.unix_nanos(), ttl: ttl.as_secs(), logins };
-        Some(Box::new(NodeRequest::Write(WriteRequest::by_member(Proposal::Sessions(sessions)))))
+        Some(Box::new(NodeRequest::Write(WriteRequest::internal(Proposal::Sessions(sessions)))))
     }
 }
 

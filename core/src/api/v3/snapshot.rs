@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn checksum_follows_the_database() {
-        let file = fixture::view().database().lay_out();
+        let file = fixture::view().database().compute_layout();
         let size = file.size();
         let database = file.clone().write().collect::<Vec<_>>().concat();
         let mut sent = Vec::new();

@@ -6,9 +6,8 @@ use alloc::string::{String, ToString as _};
 use alloc::vec;
 use alloc::vec::Vec;
 
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-
 pub use crate::compat::api::v3::status::*;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 /// The characters that gRPC percent-encodes in a message, besides non-ASCII ones.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
@@ -114,7 +113,7 @@ impl Status {
     }
 
     /// Formats the error as grpc-go does, which is the cancel reason of a refused watch.
-    pub fn in_go(&self) -> String {
+    pub fn to_go_string(&self) -> String {
         format!("rpc error: code = {} desc = {}", self.code.name(), self.message)
     }
 }
@@ -147,7 +146,7 @@ mod tests {
     #[test]
     fn untranslated_errors_get_code_unknown_as_in_etcd() {
         let sent = |error: RpcError, method| {
-            let status = Status::from(error).sent_by(method);
+            let status = Status::from(error).for_method(method);
             (status.code, status.message)
         };
         let denied = RpcError::PermissionDenied;
@@ -170,6 +169,6 @@ mod tests {
     #[test]
     fn watch_cancel_reason_has_go_format() {
         let text = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
-        assert_eq!(Status::from(RpcError::PermissionDenied).in_go(), text);
+        assert_eq!(Status::from(RpcError::PermissionDenied).to_go_string(), text);
     }
 }

@@ -148,10 +148,10 @@ fn failure(method: RpcMethod, request: &Result<RpcRequest, Status>, message: &st
     });
     let known = |error: &&RpcError| error.text() == message;
     match checked {
-        Err(status) => status.sent_by(method),
+        Err(status) => status.for_method(method),
         Ok(()) => {
             let error = RpcError::ALL.iter().find(known).unwrap_or_else(|| panic!("{message}"));
-            Status::from(*error).sent_by(method)
+            Status::from(*error).for_method(method)
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Replaces the content of a small file atomically.
 //!
 //! The content goes to a temporary file, which is renamed only after its sync has succeeded. If the
-//! rename were queued together with a sync that fails, the name could survive without the content.
+//! rename were queued together with the sync, it would run even if the sync failed. A crash could
+//! then leave the final name without its content.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -96,24 +97,30 @@ mod tests {
     #[test]
     fn rename_follows_file_sync_and_completes_after_all_dir_syncs() {
         let mut ops = DiskOps::default();
-        let mut replace = AtomicWrite::begin("a/b/c", Bytes::from_static(b"new"), &mut ops);
+        let mut write = AtomicWrite::begin("a/b/c", Bytes::from_static(b"new"), &mut ops);
         let content: Vec<Op> = ops.drain().collect();
         assert!(!content.iter().any(|op| matches!(op, Op::Rename { .. })), "{content:?}");
         let synced = content.iter().find_map(ticket).unwrap();
-        assert!(!replace.done(Ticket(99), &mut ops));
+        assert!(!write.done(Ticket(99), &mut ops));
         assert_eq!(ops.drain().count(), 0, "an unrelated ticket is ignored");
 
-        assert!(!replace.done(synced, &mut ops));
-        let name: Vec<Op> = ops.drain().collect();
-        assert!(matches!(&name[0], Op::Rename { to, .. } if &**to == "a/b/c"), "{name:?}");
-        let dirs: Vec<&str> = name
+        assert!(!write.done(synced, &mut ops));
+        let rename_ops: Vec<Op> = ops.drain().collect();
+        assert!(
+            matches!(&rename_ops[0], Op::Rename { to, .. } if &**to == "a/b/c"),
+            "{rename_ops:?}"
+        );
+        let dirs: Vec<&str> = rename_ops
             .iter()
             .filter_map(|op| if let Op::SyncDir { path, .. } = op { Some(&**path) } else { None })
             .collect();
         assert_eq!(dirs, ["a/b", "a", ""]);
-        let finished: Vec<bool> =
-            name.iter().filter_map(ticket).map(|ticket| replace.done(ticket, &mut ops)).collect();
+        let finished: Vec<bool> = rename_ops
+            .iter()
+            .filter_map(ticket)
+            .map(|ticket| write.done(ticket, &mut ops))
+            .collect();
         assert_eq!(finished, [false, false, true]);
-        assert!(!replace.done(synced, &mut ops), "a duplicate result is ignored");
+        assert!(!write.done(synced, &mut ops), "a duplicate result is ignored");
     }
 }

@@ -58,14 +58,15 @@ impl SmallFile {
     }
 
     /// Whether a file that [`SmallFile::decode`] has accepted has this format version.
-    pub fn is_of(&self, file: &[u8], version: u32) -> bool {
+    pub fn has_version(&self, file: &[u8], version: u32) -> bool {
         let version = version.to_le_bytes();
         file.get(self.magic.len()..).is_some_and(|rest| rest.starts_with(&version))
     }
 
     /// Returns the error for a corrupt file.
     pub fn damaged(&self) -> Refusal {
-        Refusal::new(format!("the file {} in the data directory is damaged", self.path)).of_data()
+        Refusal::new(format!("the file {} in the data directory is damaged", self.path))
+            .with_corruption_hint()
     }
 
     /// Starts an atomic write of the file.

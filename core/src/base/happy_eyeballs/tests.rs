@@ -26,7 +26,7 @@ fn attempt_schedule(texts: &[&str], timeout: Duration) -> Vec<(String, u64)> {
         let address = race.next(now).expect("an attempt is due at the deadline");
         tried.push((address.ip().to_string(), now.as_nanos() / 1_000_000));
     }
-    assert!(!race.is_lost(), "attempts are under way");
+    assert!(!race.all_failed(), "attempts are under way");
     tried
 }
 
@@ -53,15 +53,15 @@ fn next_attempt_starts_immediately_after_failure() {
     race.failed(at(3));
     assert_eq!(race.deadline(), Some(at(3)));
     assert_eq!(race.next(at(3)), Some(addresses(&["10.0.0.2"])[0]));
-    assert!(!race.is_lost());
+    assert!(!race.all_failed());
     race.failed(at(4));
-    assert!(race.is_lost());
+    assert!(race.all_failed());
 }
 
 #[test]
 fn race_fails_immediately_without_addresses() {
     let race = ConnectRace::new(&[], at(0), TIMEOUT);
-    assert!(race.is_lost() && race.deadline().is_none());
+    assert!(race.all_failed() && race.deadline().is_none());
 }
 
 #[test]
@@ -134,6 +134,6 @@ proptest! {
             }
         }
         prop_assert!(given.iter().all(|address| tried.contains(address)));
-        prop_assert_eq!(race.is_lost(), running == 0);
+        prop_assert_eq!(race.all_failed(), running == 0);
     }
 }

@@ -47,7 +47,7 @@ impl BodyFraming {
     pub const NONE: Self = Self::Length(0);
 
     /// Whether the whole body has been consumed.
-    pub const fn is_over(self) -> bool {
+    pub const fn is_complete(self) -> bool {
         matches!(self, Self::Length(0) | Self::Chunked(ChunkedState::End))
     }
 
@@ -153,7 +153,7 @@ mod tests {
             (CHUNKED, b"00A;name=\"x\"\r\n0123456789\r\n0 \r\nA: b\r\n\r\nGET /", 38),
         ] {
             assert_eq!(framing.take(bytes), Ok(len), "{}", bytes.escape_ascii());
-            assert!(framing.is_over());
+            assert!(framing.is_complete());
         }
     }
 

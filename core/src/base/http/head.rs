@@ -104,7 +104,7 @@ impl<'a> RawHead<'a> {
         let utf8 = str::from_utf8(text).ok();
         let (first, mut rest) = split_line(text);
         let (method, url, version) = split_request_line(first)?;
-        let early = is_http_10(version)?;
+        let is_http_1_0 = is_http_10(version)?;
         let (host, target) = split_target(method, url)?;
         let mut known_headers = KnownHeaders::default();
         let mut fields = Vec::with_capacity(16);
@@ -135,26 +135,27 @@ impl<'a> RawHead<'a> {
             known_headers.observe(name, value)?;
             fields.push((name, value));
         }
-        if known_headers.hosts == 0 && !early && method != "CONNECT" {
+        if known_headers.hosts == 0 && !is_http_1_0 && method != "CONNECT" {
             return Err(HeadError::NoHost);
         }
         let body = match (known_headers.chunked, known_headers.length) {
-            (true, _) if early => return Err(HeadError::EarlyEncoding),
+            (true, _) if is_http_1_0 => return Err(HeadError::EarlyEncoding),
             (true, _) => BodyFraming::Chunked(ChunkedState::Start),
             (false, length) => BodyFraming::Length(length.unwrap_or(0)),
         };
-        // A proxy in front of this server may have framed the body by its length (RFC 9112, 6.1).
+        // With both headers, a proxy in front of this server may have framed the body by its length
+        // instead. So the connection must not be reused (RFC 9112, 6.1).
         let is_ambiguous = known_headers.chunked && known_headers.length.is_some();
-        let keep_alive = !known_headers.close && (!early || known_headers.keep_alive);
+        let keep_alive = !known_headers.close && (!is_http_1_0 || known_headers.keep_alive);
         Ok(Self {
             method,
             target,
             host,
-            early,
+            early: is_http_1_0,
             fields,
             body,
             persistent: keep_alive && !is_ambiguous,
-            waits_to_send: known_headers.expects_100 && !early,
+            waits_to_send: known_headers.expects_100 && !is_http_1_0,
         })
     }
 
@@ -173,8 +174,10 @@ impl<'a> RawHead<'a> {
         let mut headers = Vec::with_capacity(self.fields.len() + 1);
         headers.extend(self.host.map(|host| ("host".to_owned(), text(host))));
         for (name, value) in &self.fields {
-            let is = |other: &&str| name.eq_ignore_ascii_case(other);
-            if !CONNECTION_HEADERS.iter().any(is) && (self.host.is_none() || !is(&"host")) {
+            let is_named = |other: &&str| name.eq_ignore_ascii_case(other);
+            if !CONNECTION_HEADERS.iter().any(is_named)
+                && (self.host.is_none() || !is_named(&"host"))
+            {
                 headers.push((name.to_ascii_lowercase(), text(value)));
             }
         }
@@ -213,33 +216,33 @@ struct KnownHeaders {
 
 impl KnownHeaders {
     fn observe(&mut self, name: &str, value: &[u8]) -> Result<(), HeadError> {
-        let is = |known: &str| name.eq_ignore_ascii_case(known);
+        let is_named = |known: &str| name.eq_ignore_ascii_case(known);
         match name.len() {
-            4 if is("host") => {
+            4 if is_named("host") => {
                 self.hosts += 1;
                 if self.hosts > 1 {
                     return Err(HeadError::Hosts);
                 }
                 check_host(value)?;
             }
-            6 if is("expect") => {
+            6 if is_named("expect") => {
                 if !value.eq_ignore_ascii_case(b"100-continue") {
                     return Err(HeadError::Expectation(excerpt(value)));
                 }
                 self.expects_100 = true;
             }
-            10 if is("connection") => {
+            10 if is_named("connection") => {
                 for option in value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii) {
                     self.close |= option.eq_ignore_ascii_case(b"close");
                     self.keep_alive |= option.eq_ignore_ascii_case(b"keep-alive");
                 }
             }
-            14 if is("content-length") => {
+            14 if is_named("content-length") => {
                 let length =
                     parse_length(value).filter(|&n| self.length.is_none_or(|old| old == n));
                 self.length = Some(length.ok_or_else(|| HeadError::Length(excerpt(value)))?);
             }
-            17 if is("transfer-encoding") => {
+            17 if is_named("transfer-encoding") => {
                 if self.chunked || !value.eq_ignore_ascii_case(b"chunked") {
                     return Err(HeadError::Encoding(excerpt(value)));
                 }
@@ -309,12 +312,12 @@ fn split_target<'a>(
         return Err(relative());
     }
     let rest = &url[colon + 1..];
-    let begin = |text: &[u8], stop: &[u8]| text.iter().position(|byte| stop.contains(byte));
+    let find_any = |text: &[u8], stop: &[u8]| text.iter().position(|byte| stop.contains(byte));
     let Some(rest) = rest.strip_prefix(b"//") else {
         // Go calls such a URL opaque: it has a query, but no path.
-        return Ok((None, &rest[begin(rest, b"?").unwrap_or(rest.len())..]));
+        return Ok((None, &rest[find_any(rest, b"?").unwrap_or(rest.len())..]));
     };
-    let (authority, target) = rest.split_at(begin(rest, b"/?").unwrap_or(rest.len()));
+    let (authority, target) = rest.split_at(find_any(rest, b"/?").unwrap_or(rest.len()));
     let user = authority.iter().rposition(|byte| *byte == b'@').map_or(0, |at| at + 1);
     let host = &authority[user..];
     check_host(host)?;

@@ -51,11 +51,11 @@ pub fn accept(head: &RequestHead) -> Result<Reply, Reply> {
         return Err(refusal);
     }
     let key = head.header(KEY_HEADER).unwrap_or_default();
-    let proof = STANDARD.encode(Sha1::new().chain_update(key).chain_update(GUID).finalize());
+    let accept_key = STANDARD.encode(Sha1::new().chain_update(key).chain_update(GUID).finalize());
     let mut headers = Vec::from([
         ("Upgrade", "websocket".into()),
         ("Connection", "Upgrade".into()),
-        ("Sec-WebSocket-Accept", proof),
+        ("Sec-WebSocket-Accept", accept_key),
     ]);
     headers.extend(bearer_token(head).map(|_| ("Sec-WebSocket-Protocol", "Bearer".into())));
     Ok(Reply { status: 101, headers, body: Bytes::new() })
@@ -142,7 +142,7 @@ impl WebSocketDecoder {
         if !is_valid || second & MASKED == 0 {
             return Some(WebSocketEvent::Close(frame(CLOSE, &1002_u16.to_be_bytes())));
         }
-        let (mut long, rest) = rest.split_at_checked(match short_len {
+        let (mut extended_len, rest) = rest.split_at_checked(match short_len {
             126 => 2,
             127 => 8,
             _ => 0,
@@ -150,8 +150,11 @@ impl WebSocketDecoder {
         let (mask, payload) = rest.split_first_chunk()?;
         self.mask = *mask;
         if !is_control {
-            self.remaining =
-                if long.is_empty() { short_len.into() } else { long.get_uint(long.len()) };
+            self.remaining = if extended_len.is_empty() {
+                short_len.into()
+            } else {
+                extended_len.get_uint(extended_len.len())
+            };
             self.partial.clear();
             return None;
         }

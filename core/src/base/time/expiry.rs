@@ -11,9 +11,9 @@
 //!    time, so clock skew between members does not affect a TTL.
 //! 4. The leader logs its time before it stamps the first TTL, and as long as any TTL exists.
 //!    Followers set their clocks by it, so a new leader continues where the last one stopped.
-//! 5. A member starts from the wall clock, which alone covers its downtime. It adds the offset
-//!    between the two clocks that a leader logged, unless only that leader's wall clock was
-//!    stepped. It never starts before the last logged time. Snapshots hold the offset and the time.
+//! 5. A member starts from the wall clock, because no other clock measures its downtime. It adds
+//!    the offset between the two clocks that a leader logged, unless only that leader's wall clock
+//!    was stepped. It never starts before the last logged time. Snapshots hold both values.
 //!
 //! In a mixed cluster, this clock is always the wall clock, because etcd stamps requests with it.
 
@@ -39,12 +39,12 @@ impl ExpiryClock {
         Self { offset: offset(now.mono, now.wall), monotonic: false }
     }
 
-    /// Updates the clock. `needed` says whether any key has a TTL.
-    pub const fn tick(&mut self, now: Now, needed: bool) {
-        if !needed {
+    /// Updates the clock. `has_ttls` says whether any key has a TTL.
+    pub const fn tick(&mut self, now: Now, has_ttls: bool) {
+        if !has_ttls {
             self.offset = offset(now.mono, now.wall);
         }
-        self.monotonic = needed;
+        self.monotonic = has_ttls;
     }
 
     /// The time on this clock, as of the last [`tick`](Self::tick).
@@ -58,7 +58,7 @@ impl ExpiryClock {
     }
 
     /// Whether the clock follows the monotonic clock.
-    pub const fn runs(&self) -> bool {
+    pub const fn is_monotonic(&self) -> bool {
         self.monotonic
     }
 
@@ -68,7 +68,7 @@ impl ExpiryClock {
     }
 
     /// Advances the clock to `time` if it is earlier.
-    pub fn reach(&mut self, mono: Instant, time: WallTime) {
+    pub fn advance_to(&mut self, mono: Instant, time: WallTime) {
         if self.at(mono) < time {
             self.set(mono, time);
         }
@@ -132,11 +132,11 @@ mod tests {
     }
 
     #[test]
-    fn reach_only_moves_the_clock_forward() {
+    fn advance_to_only_moves_the_clock_forward() {
         let mut clock = ExpiryClock::new(now(0, 0));
-        clock.reach(now(0, 0).mono, now(0, -HOUR).wall);
+        clock.advance_to(now(0, 0).mono, now(0, -HOUR).wall);
         assert_eq!(clock.at(now(0, 0).mono), now(0, 0).wall);
-        clock.reach(now(0, 0).mono, now(0, HOUR).wall);
+        clock.advance_to(now(0, 0).mono, now(0, HOUR).wall);
         assert_eq!(clock.at(now(5, 0).mono), now(5, HOUR).wall);
     }
 }

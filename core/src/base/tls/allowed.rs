@@ -37,7 +37,9 @@ impl AllowedCerts {
                     .map_or_else(|| "none".to_string(), |presented| format!("{presented:?}"));
                 Err(format!("its common name is {presented}, but only {name:?} is allowed here"))
             }
-            Self::Host(hosts) if hosts.split(',').any(|host| certificate.names_host(host)) => {
+            Self::Host(hosts)
+                if hosts.split(',').any(|host| certificate.is_valid_for_host(host)) =>
+            {
                 Ok(())
             }
             Self::Host(host) => {

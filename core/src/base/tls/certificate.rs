@@ -23,12 +23,12 @@ impl Certificate {
     pub fn is_valid_for(&self, url: &Url) -> bool {
         match url.ip() {
             Some(ip) => self.has_ip(ip),
-            None => self.names_host(&url.canonical_host()),
+            None => self.is_valid_for_host(&url.canonical_host()),
         }
     }
 
     /// Whether the certificate is valid for a host name, or an address with or without brackets.
-    pub fn names_host(&self, host: &str) -> bool {
+    pub fn is_valid_for_host(&self, host: &str) -> bool {
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         if let Ok(ip) = bare.parse() {
             return self.has_ip(ip);

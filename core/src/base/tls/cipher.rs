@@ -116,8 +116,9 @@ impl CipherSuites {
         if id >> 8 == 0x13 {
             return Some(0);
         }
-        let on = self.listed.iter().position(|suite| suite.id == id && suite.standing == Chosen);
-        on.map(|position| position + 1)
+        let position =
+            self.listed.iter().position(|suite| suite.id == id && suite.standing == Chosen);
+        position.map(|position| position + 1)
     }
 
     /// The names of the suites that `-cipher-suites` lists, but that Quorate never enables.
@@ -126,7 +127,7 @@ impl CipherSuites {
     }
 
     /// The names of the configurable suites.
-    pub(crate) fn choices() -> impl Iterator<Item = &'static str> {
+    pub(crate) fn configurable_names() -> impl Iterator<Item = &'static str> {
         SUITES.iter().filter(|(.., standing)| *standing == Chosen).map(|(name, ..)| *name)
     }
 }

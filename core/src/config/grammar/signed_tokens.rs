@@ -67,7 +67,7 @@ impl JwtConfig {
     }
 
     /// The options with which this member issues and verifies tokens.
-    pub fn terms(&self) -> JwtOptions {
+    pub fn options(&self) -> JwtOptions {
         let Self { algorithm, ttl, ref private_key, .. } = *self;
         JwtOptions { algorithm, ttl, issues: private_key.is_some() }
     }
@@ -98,7 +98,7 @@ mod tests {
         assert_eq!(read.private_key.as_deref(), Some("/k/a=b.key"));
         assert_eq!(read.ttl, Duration::from_secs(600));
         let read = JwtConfig::parse(" JWT , Sign-Method = es384, pub-key=a ").unwrap().unwrap();
-        assert_eq!((read.ttl, read.terms().issues), (DEFAULT_TTL, false));
+        assert_eq!((read.ttl, read.options().issues), (DEFAULT_TTL, false));
         assert!(JwtConfig::parse("jwt,sign-method=HS512,priv-key=a").unwrap().is_some());
     }
 

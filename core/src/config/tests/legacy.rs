@@ -128,6 +128,6 @@ fn ignored_flags_accept_any_value() {
     let ignored: Vec<_> = flags::all().filter(|flag| flag.scope == Scope::Ignored).collect();
     assert_eq!(ignored.len(), 15);
     for flag in ignored {
-        assert_eq!(message(self::flag(flag.name, "%%%")), "", "{}", flag.name);
+        assert_eq!(refusal_message(self::flag(flag.name, "%%%")), "", "{}", flag.name);
     }
 }

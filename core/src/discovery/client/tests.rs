@@ -179,14 +179,14 @@ fn failures_are_reported_and_retried_with_backoff() {
     // A proxy retries every second, because its clients wait for it.
     let member = member("a=http://a:1", None);
     let proxy = new_client(1);
-    for (mut client, low) in [(member, [1, 2, 4, 8, 16, 32, 32, 32]), (proxy, [1; 8])] {
-        for low in low {
+    for (mut client, min_delays_secs) in [(member, [1, 2, 4, 8, 16, 32, 32, 32]), (proxy, [1; 8])] {
+        for min_secs in min_delays_secs {
             let now = client.deadline().unwrap();
             let call = client.ask(now, || CallId(1)).unwrap().0;
-            let verdict = client.answered(now, call, Err("connection refused".to_owned()));
-            assert_eq!(verdict, Ok(DiscoveryStatus::Wait));
+            let status = client.answered(now, call, Err("connection refused".to_owned()));
+            assert_eq!(status, Ok(DiscoveryStatus::Wait));
             let pause = client.deadline().unwrap().since(now).as_millis();
-            assert!((low * 1000..=low * 1500).contains(&pause), "{pause} {low}");
+            assert!((min_secs * 1000..=min_secs * 1500).contains(&pause), "{pause} {min_secs}");
             let [Note::DiscoveryFailed { service, cause, .. }] = &client.take_notes()[..] else {
                 panic!("expected a DiscoveryFailed event");
             };
@@ -196,7 +196,7 @@ fn failures_are_reported_and_retried_with_backoff() {
     let mut client = new_client(1);
     let mut now = Instant::default();
     // A successful listing resets the backoff.
-    let mut at = |client: &mut DiscoveryClient, result: Result<&str, &str>| {
+    let mut delay_after = |client: &mut DiscoveryClient, result: Result<&str, &str>| {
         now = client.deadline().unwrap();
         let call = client.ask(now, || CallId(1)).unwrap().0;
         let response = |body: &str| CallResponse {
@@ -207,12 +207,12 @@ fn failures_are_reported_and_retried_with_backoff() {
         client.answered(now, call, result.map(response).map_err(str::to_owned)).unwrap();
         client.deadline().unwrap().since(now)
     };
-    assert_eq!(at(&mut client, Ok(SIZE)), Duration::ZERO);
-    assert_eq!(at(&mut client, Ok(EMPTY_DIR)), Duration::ZERO);
+    assert_eq!(delay_after(&mut client, Ok(SIZE)), Duration::ZERO);
+    assert_eq!(delay_after(&mut client, Ok(EMPTY_DIR)), Duration::ZERO);
     client.take_notes();
-    assert!(at(&mut client, Err("closed")) >= RETRY_DELAY);
+    assert!(delay_after(&mut client, Err("closed")) >= RETRY_DELAY);
     assert_eq!(client.take_notes(), [], "a closed watch is not reported");
-    assert!(at(&mut client, Err("closed")) < RETRY_DELAY * 2);
+    assert!(delay_after(&mut client, Err("closed")) < RETRY_DELAY * 2);
     assert_eq!(client.take_notes().len(), 1, "a failed read is reported");
 }
 
@@ -353,7 +353,7 @@ proptest! {
             other => panic!("{other:?}"),
         }).collect();
         prop_assert_eq!(lists.len(), 1, "{:?}", results);
-        let inside = results.iter().flatten().filter(|result| matches!(result, Ok(DiscoveryStatus::Complete(_)))).count();
-        prop_assert_eq!(inside, size);
+        let member_count = results.iter().flatten().filter(|result| matches!(result, Ok(DiscoveryStatus::Complete(_)))).count();
+        prop_assert_eq!(member_count, size);
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct EventHistory {
 
 impl EventHistory {
     pub(super) fn note(&mut self, now: Now, note: &Note, local: Option<MemberId>) {
-        start::note(&mut self.condition.start, note, &self.condition.waits_for);
+        start::update_summary(&mut self.condition.start, note, &self.condition.waits_for);
         match note {
             Note::Campaigned { term, pre: true } => self.pre_vote = Some(*term),
             Note::QuorumLost { .. } => {

@@ -64,12 +64,12 @@ impl RecentStats {
     }
 
     /// Records the latency of a request that needed the cluster.
-    pub fn answered(&mut self, now: Instant, latency: Duration) {
+    pub fn record_request(&mut self, now: Instant, latency: Duration) {
         self.bucket_at(now).requests.add(latency);
     }
 
     /// Records the latency of a WAL sync.
-    pub fn synced(&mut self, now: Instant, latency: Duration) {
+    pub fn record_sync(&mut self, now: Instant, latency: Duration) {
         self.bucket_at(now).syncs.add(latency);
     }
 
@@ -124,9 +124,9 @@ mod tests {
         let ms = Duration::from_millis;
         recent.note(at(1_000), &committed(500));
         recent.note(at(1_001), &committed(510));
-        recent.answered(at(1_001), ms(2));
-        recent.answered(at(1_004), ms(5));
-        recent.synced(at(1_011), Duration::from_micros(1_234));
+        recent.record_request(at(1_001), ms(2));
+        recent.record_request(at(1_004), ms(5));
+        recent.record_sync(at(1_011), Duration::from_micros(1_234));
         recent.note(at(1_011), &committed(511));
         let series = recent.series(at(1_015));
         assert_eq!(series.step, 5);

@@ -11,7 +11,7 @@ const MAX_REASONS: usize = 8;
 const EMPTY_DIR_REASON: &str = "its data directory held no member";
 
 /// Updates the summary from a log event. `waited_for` is what the member last waited for.
-pub(super) fn note(start: &mut StartSummary, note: &Note, waited_for: &[String]) {
+pub(super) fn update_summary(start: &mut StartSummary, note: &Note, waited_for: &[String]) {
     match note {
         Note::BootDecided { restart: true, .. } => {
             let reason =
@@ -81,7 +81,7 @@ mod tests {
     fn summarize(notes: &[Note], waited_for: &[String]) -> StartSummary {
         let mut start = StartSummary::default();
         for event in notes {
-            note(&mut start, event, waited_for);
+            update_summary(&mut start, event, waited_for);
         }
         start
     }

@@ -60,14 +60,14 @@ fn follower_latency_counts_from_first_unacknowledged_append() {
     let mut stats = new_stats();
     become_leader(&mut stats, 0);
     let ack = message(PEER, LOCAL, Body::Appended { index: 5 });
-    stats.sent(at(100), &append(LOCAL, PEER, 10));
-    stats.sent(at(101), &append(LOCAL, PEER, 10));
-    stats.received(at(104), &ack);
-    stats.received(at(105), &ack);
-    stats.sent(at(200), &append(LOCAL, PEER, 10));
-    stats.received(at(202), &ack);
-    stats.sent(at(300), &append(LOCAL, PEER, 10));
-    stats.lost(PEER);
+    stats.record_sent(at(100), &append(LOCAL, PEER, 10));
+    stats.record_sent(at(101), &append(LOCAL, PEER, 10));
+    stats.record_received(at(104), &ack);
+    stats.record_received(at(105), &ack);
+    stats.record_sent(at(200), &append(LOCAL, PEER, 10));
+    stats.record_received(at(202), &ack);
+    stats.record_sent(at(300), &append(LOCAL, PEER, 10));
+    stats.record_lost(PEER);
     let (member, follower) = stats.followers().next().unwrap();
     assert_eq!((member, follower.success, follower.fail), (PEER, 3, 1));
     let Latency { current, minimum, maximum, .. } = follower.latency;
@@ -83,7 +83,7 @@ fn follower_latency_counts_from_first_unacknowledged_append() {
 fn rates_cover_only_recent_messages() {
     let mut stats = new_stats();
     for number in 0..300 {
-        stats.received(at(number * 10), &append(PEER, LOCAL, 100));
+        stats.record_received(at(number * 10), &append(PEER, LOCAL, 100));
     }
     assert_eq!(stats.received.count, 300);
     let (messages, bytes) = stats.received.rates(at(3_000).mono);
@@ -99,19 +99,21 @@ fn rates_cover_only_recent_messages() {
 fn follower_is_healthy_from_first_response_until_a_loss() {
     let mut stats = new_stats();
     become_leader(&mut stats, 10);
-    stats.sent(at(10), &append(LOCAL, PEER, 1));
+    stats.record_sent(at(10), &append(LOCAL, PEER, 1));
     let since = |stats: &MemberStats| {
         let mut followers = stats.followers();
         followers.next().and_then(|(_, follower)| follower.well_since)
     };
     assert_eq!(since(&stats), None);
-    stats.received(at(20), &message(PEER, LOCAL, Body::Appended { index: 5 }));
-    stats.received(at(30), &message(PEER, LOCAL, Body::Appended { index: 6 }));
+    stats.record_received(at(20), &message(PEER, LOCAL, Body::Appended { index: 5 }));
+    stats.record_received(at(30), &message(PEER, LOCAL, Body::Appended { index: 6 }));
     assert_eq!(since(&stats), Some(at(20)));
-    stats.lost(PEER);
+    stats.record_lost(PEER);
     assert_eq!(since(&stats), None);
-    stats
-        .received(at(40), &message(PEER, LOCAL, Body::HeartbeatResponse { context: Bytes::new() }));
+    stats.record_received(
+        at(40),
+        &message(PEER, LOCAL, Body::HeartbeatResponse { context: Bytes::new() }),
+    );
     assert_eq!(since(&stats), Some(at(40)));
 }
 

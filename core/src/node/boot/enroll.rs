@@ -3,7 +3,7 @@
 //! Joining takes two steps that must match: the cluster adds the member, and the member starts with
 //! the full member list. This module does both, given the client URL of any one member. The data
 //! directory is not touched before the cluster knows the member. If a response is lost or this
-//! start is interrupted, the next start finds the member on the list and resumes from there.
+//! start is interrupted, the next start finds the member in the cluster and resumes from there.
 //!
 //! `-replace` replaces a member that has lost its data. That member cannot return under its old ID,
 //! because it has forgotten its votes and acknowledgements. So it is removed, and this process is
@@ -165,7 +165,7 @@ impl Enrollment {
             return Ok(());
         }
         let cause = match result {
-            Ok(response) => format!("it answered with {}", response.outline()),
+            Ok(response) => format!("it answered with {}", response.summary()),
             Err(cause) => cause,
         };
         self.try_next_endpoint(&cause, fx)
@@ -259,7 +259,7 @@ impl Enrollment {
     fn request_refusal(&self, action: &str, response: &CallResponse) -> Refusal {
         let cause = match response.header("x-quorate-cause") {
             Some(cause) => cause.into(),
-            None => response.outline(),
+            None => response.summary(),
         };
         let refusal = Refusal::new(format!(
             "{} refused to {action}: {cause}",
@@ -295,7 +295,7 @@ fn parse_members(response: &CallResponse) -> Result<Vec<ListedMember>, String> {
         members: Vec<ListedMember>,
     }
     if response.status != 200 {
-        return Err(format!("it answered with {}", response.outline()));
+        return Err(format!("it answered with {}", response.summary()));
     }
     let body: Body = serde_json::from_slice(&response.body)
         .map_err(|error| format!("its answer is not a list of members: {error}"))?;

@@ -18,7 +18,7 @@ use crate::storage::wal::{self, Wal};
 
 /// The initial log of a member, while it is being made durable.
 #[derive(Debug)]
-pub(super) struct FirstLog {
+pub(super) struct InitialWal {
     wal: Wal,
     ticket: Ticket,
     pub(super) owner: LogOwner,
@@ -33,7 +33,7 @@ pub(super) struct FirstLog {
     max_snapshots: usize,
 }
 
-impl FirstLog {
+impl InitialWal {
     /// Starts writing the log of a new cluster. The member with the lowest ID campaigns at once.
     pub(super) fn begin(
         config: &Config,
@@ -56,9 +56,9 @@ impl FirstLog {
         identity: Identity,
         ops: &mut DiskOps,
     ) -> Self {
-        let first =
+        let initial_wal =
             Self::write(config, joined.owner, identity, HardState::default(), Vec::new(), ops);
-        Self { members: joined.members, joined: true, ..first }
+        Self { members: joined.members, joined: true, ..initial_wal }
     }
 
     fn write(
@@ -105,7 +105,7 @@ impl FirstLog {
         let fault = match self.wal.handle(done, ops) {
             wal::WalEvent::Durable(ticket) if ticket == self.ticket => return Ok(true),
             wal::WalEvent::Fault(error) => Some(error),
-            _ => self.wal.full().cloned(),
+            _ => self.wal.space_error().cloned(),
         };
         fault.map_or(Ok(false), |error| Err(refusals::disk(&config.data_dir, &error)))
     }
@@ -114,9 +114,9 @@ impl FirstLog {
         BootOutcome {
             owner: self.owner,
             identity: self.identity,
-            fresh: true,
+            is_first_start: true,
             wal: self.wal,
-            snap_dir: SnapshotDir::keeping(self.max_snapshots, &[], &[], ops),
+            snap_dir: SnapshotDir::with_max_files(self.max_snapshots, &[], &[], ops),
             segments: SegmentFiles::default(),
             hard: self.hard,
             log: self.log,

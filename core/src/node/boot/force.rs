@@ -81,7 +81,7 @@ impl ForceNewCluster {
         let fault = match self.loaded.wal.handle(done, ops) {
             wal::WalEvent::Durable(ticket) if ticket >= self.ticket => return Ok(true),
             wal::WalEvent::Fault(error) => Some(error),
-            _ => self.loaded.wal.full().cloned(),
+            _ => self.loaded.wal.space_error().cloned(),
         };
         fault.map_or(Ok(false), |error| Err(refusals::disk(&config.data_dir, &error)))
     }
@@ -173,7 +173,7 @@ mod tests {
     use crate::state::cluster::list::InitialCluster;
     use crate::state::cluster::record::NONCE_PATH;
 
-    /// The first entries of a cluster of three, and the IDs of its members.
+    /// The bootstrap entries of a cluster of three, and the IDs of its members.
     fn three_members() -> (Vec<Entry>, Vec<MemberId>) {
         let list = InitialCluster::parse("a=http://a:1,b=http://b:1,c=http://c:1").unwrap();
         let members = list.members("t").into_iter().map(|member| member.id).collect();

@@ -1,20 +1,21 @@
 //! Queries the peers before a new cluster is formed, so that it is never formed twice.
 //!
-//! A member with an empty data directory polls all peers on its list. It forms the cluster only
-//! when every peer has reported that it is also empty and has the same list. So no second cluster
-//! forms while one reachable member still has its data. All members poll concurrently, and respond
-//! while they poll.
+//! A member with an empty data directory polls all peers on its *list*, the initial cluster. It
+//! forms the cluster only when every peer has reported that it is also empty and has the same list.
+//! So no second cluster forms while one reachable member still has its data. All members poll
+//! concurrently, and respond while they poll.
 //!
 //! A *late* member starts after its peers have formed the cluster. It also waits for responses from
-//! all of them, and from the voters added since: any of them may know that it has run before.
+//! all of them, and from the voters added since: any of them may know that the member has run
+//! before.
 //!
 //! A member that was added at run time is on no list, so it is never polled. But it keeps
 //! contacting its peers. Such a contact proves that the cluster was formed before, so the contacted
 //! member does not form it again. That member reports the contact in its responses, which stops the
 //! other members too.
 //!
-//! The responses also carry the incarnation of each member's data directory. From then on, a
-//! process with the same flags but another directory is not accepted as that member.
+//! The responses also carry each member's incarnation (the random ID of its data directory). From
+//! then on, a process with the same flags but another directory is not accepted as that member.
 
 mod evaluate;
 mod unlisted;
@@ -182,7 +183,7 @@ impl ClusterFormation {
 
     /// Lets this member join a running cluster to which it was added.
     #[must_use]
-    pub const fn or_join(mut self, may_join: bool) -> Self {
+    pub const fn with_may_join(mut self, may_join: bool) -> Self {
         self.local.may_join = may_join;
         self
     }
@@ -206,7 +207,7 @@ impl ClusterFormation {
     }
 
     /// Returns the requests that are due, each with an ID from `next_call`.
-    pub fn ask(
+    pub fn due_requests(
         &mut self,
         now: Instant,
         mut next_call: impl FnMut() -> CallId,
@@ -226,12 +227,12 @@ impl ClusterFormation {
         calls
     }
 
-    /// When [`ClusterFormation::ask`] is due next.
+    /// When [`ClusterFormation::due_requests`] has the next request.
     pub fn deadline(&self) -> Option<Instant> {
         self.peers.values().filter_map(|peer| peer.due).min()
     }
 
-    /// Returns a note on the missing peers and the causes, if a report is due and has changed.
+    /// Returns a log event with the missing peers and the causes, if one is due and has changed.
     pub fn report(&mut self, now: Instant) -> Option<Note> {
         if now < self.report_due {
             return None;
@@ -274,7 +275,7 @@ impl ClusterFormation {
     }
 
     /// Handles the result of an HTTP call.
-    pub fn answered(
+    pub fn handle_response(
         &mut self,
         now: Instant,
         call: CallId,
@@ -300,14 +301,14 @@ impl ClusterFormation {
                     peer.url_index += 1;
                 }
                 peer.state = state;
-                self.verdict(now)
+                self.decision(now)
             }
             ResponseOutcome::Late(members) => {
                 peer.state = PeerState::Formed;
                 peer.incarnation = incarnation;
                 peer.voters = members.iter().filter(|member| !member.learner).cloned().collect();
                 self.update_peers(&members, now);
-                self.verdict(now)
+                self.decision(now)
             }
             ResponseOutcome::Final(decision) => decision,
         }
@@ -335,7 +336,7 @@ impl ClusterFormation {
 
     /// Decides from the responses so far. For a late member, one running peer is not enough: the
     /// member may have lost its data, and any peer may be the one that remembers it.
-    pub fn verdict(&self, now: Instant) -> FormDecision {
+    pub fn decision(&self, now: Instant) -> FormDecision {
         let count =
             |state: &PeerState| self.peers.values().filter(|peer| peer.state == *state).count();
         let ready = count(&PeerState::Ready);

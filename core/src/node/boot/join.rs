@@ -1,12 +1,14 @@
 //! Joins a running cluster (`-initial-cluster-state existing`).
 //!
-//! This member requests the cluster's member list from the listed peers. A response must match the
-//! local list, and show that this member has never started. The cluster version must be supported.
+//! This member requests the cluster's member list from the peers in its initial cluster (the list).
+//! A response must match that list, and show that this member has never started. The cluster
+//! version must be supported.
 //! A lagging peer may not know yet that this member was added, so the start is refused only if no
 //! response matches. Nothing is written until then, so a refusal leaves no trace.
 //!
 //! A lagging peer may also not know that this member has started before and lost its data since. So
-//! each peer has a quorum confirm its response (see `round`). This member retries until one does.
+//! each peer asks a quorum to confirm that its member list is current (see `round`). This member
+//! retries until the responses suffice.
 
 mod locator;
 mod response;
@@ -51,7 +53,7 @@ pub struct JoinInfo {
     pub owner: LogOwner,
     /// The members of the cluster, including this one.
     pub members: Vec<Member>,
-    /// The incarnations by which the peers know this member.
+    /// The incarnations (data directory IDs) by which the peers know this member.
     pub known: Vec<Incarnation>,
 }
 
@@ -88,7 +90,7 @@ pub(super) struct ClusterJoin {
     responses: VecDeque<(String, ClusterInfo)>,
     round: JoinRound,
     /// The incarnations by which the peers know this member.
-    known: Vec<Incarnation>,
+    known_incarnations: Vec<Incarnation>,
     /// When the next round begins.
     retry_at: Option<Instant>,
     step: JoinStep,
@@ -130,7 +132,7 @@ impl ClusterJoin {
     pub(super) fn begin_found(config: &Config, joined: JoinInfo, fx: &mut Effects<'_>) -> Self {
         let JoinInfo { owner, members, known } = joined;
         let locator = MemberLocator::Found { owner, name: config.name.clone(), members };
-        Self { known, ..Self::start(locator, config, fx) }
+        Self { known_incarnations: known, ..Self::start(locator, config, fx) }
     }
 
     /// The member ID and cluster ID, if already known. This member publishes them while it joins,
@@ -150,7 +152,7 @@ impl ClusterJoin {
             calls: BTreeMap::new(),
             responses: VecDeque::new(),
             round: JoinRound::default(),
-            known: Vec::new(),
+            known_incarnations: Vec::new(),
             retry_at: None,
             step: JoinStep::Querying,
         };
@@ -261,14 +263,14 @@ impl ClusterJoin {
                     let name = self.locator.name();
                     return Err(refusals::already_bootstrapped(owner, name, &self.data_dir));
                 }
-                self.known.extend(running.known_as(local.id));
+                self.known_incarnations.extend(running.incarnation_of(local.id));
                 if !self.round.record_match(&peer, local, &running) {
                     return self.advance(now, fx);
                 }
                 let peers = running.members.iter().filter(|member| member.id != owner.member);
                 let mut versions = VersionCheck::new(peers, now);
                 versions.poll(now, fx);
-                let known = core::mem::take(&mut self.known);
+                let known = core::mem::take(&mut self.known_incarnations);
                 let joined = JoinInfo { owner, members: running.members, known };
                 self.step = JoinStep::CheckingVersion(joined, versions);
             }

@@ -1,7 +1,7 @@
 //! The definition of a new cluster, on which all of its members agree.
 //!
-//! The definition is fixed once, wherever the list comes from, and does not change until the first
-//! log is written. The IDs and the first log entries are derived from it alone.
+//! The definition is fixed once, wherever the member list comes from, and does not change until the
+//! WAL is created. The IDs and the bootstrap entries are derived from the definition alone.
 
 use alloc::string::String;
 use alloc::vec::Vec;

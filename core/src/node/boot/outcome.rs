@@ -19,7 +19,7 @@ pub(crate) struct BootOutcome {
     pub(crate) owner: LogOwner,
     pub(crate) identity: Identity,
     /// Whether this start created the log, so no data can have been lost.
-    pub(crate) fresh: bool,
+    pub(crate) is_first_start: bool,
     pub(crate) wal: Wal,
     pub(crate) snap_dir: SnapshotDir,
     pub(crate) segments: SegmentFiles,

@@ -15,7 +15,7 @@ pub(super) struct DirProbe {
     /// The default WAL location in the data directory. Listed only if `-wal-dir` is set.
     default_wal: Option<Listing>,
     /// The read of the file that records the WAL location. Issued only if no WAL is found.
-    record: Option<Ticket>,
+    location_read: Option<Ticket>,
 }
 
 impl DirProbe {
@@ -24,7 +24,7 @@ impl DirProbe {
         let wal = list_dir(disk_state::WAL, ops);
         let default_wal =
             config.storage.wal_dir.as_ref().map(|_| list_dir(location::IN_DATA_DIR, ops));
-        Self { root, wal, default_wal, record: None }
+        Self { root, wal, default_wal, location_read: None }
     }
 
     /// Handles the result of a disk operation. Returns the directory's state once it is known.
@@ -37,9 +37,11 @@ impl DirProbe {
         done: OpResult,
         ops: &mut DiskOps,
     ) -> Result<Option<DiskState>, Refusal> {
-        let is_record = self.record == Some(done.ticket);
+        let is_location_read = self.location_read == Some(done.ticket);
         let found = match done.result {
-            Err(error) if is_record && error.kind == DiskErrorKind::NotFound => OpOutput::Nothing,
+            Err(error) if is_location_read && error.kind == DiskErrorKind::NotFound => {
+                OpOutput::Nothing
+            }
             result => result.map_err(|error| refusals::disk(&config.data_dir, &error))?,
         };
         let data_dir = &config.data_dir;
@@ -52,10 +54,10 @@ impl DirProbe {
                     listing.1 = Some(entries);
                 }
             }
-            OpOutput::Bytes(file) if is_record => {
+            OpOutput::Bytes(file) if is_location_read => {
                 return Err(location::wal_not_found(data_dir, wal_dir, &location::decode(&file)?));
             }
-            OpOutput::Nothing if is_record => return Ok(Some(DiskState::Empty)),
+            OpOutput::Nothing if is_location_read => return Ok(Some(DiskState::Empty)),
             OpOutput::Bytes(_) | OpOutput::Nothing => {}
         }
         let (Some(root), Some(wal)) = (self.root.1.as_deref(), self.wal.1.as_deref()) else {
@@ -73,8 +75,8 @@ impl DirProbe {
         }
         let state = disk_state::classify(root, wal);
         let has_root = root.iter().any(|entry| entry.name == disk_state::ROOT);
-        if state == DiskState::Empty && has_root && self.record.is_none() {
-            self.record = Some(read_file(location::LOCATION_FILE.into(), ops));
+        if state == DiskState::Empty && has_root && self.location_read.is_none() {
+            self.location_read = Some(read_file(location::LOCATION_FILE.into(), ops));
             return Ok(None);
         }
         Ok(Some(state))

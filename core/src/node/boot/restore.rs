@@ -103,7 +103,7 @@ impl LoadedMember {
         BootOutcome {
             owner: self.owner,
             identity,
-            fresh: false,
+            is_first_start: false,
             wal: self.wal,
             snap_dir: self.snap_dir,
             segments: self.segments,
@@ -161,10 +161,11 @@ impl MemberLoader {
     }
 
     fn read_refusal(&self, error: &DiskError) -> Refusal {
-        if error.kind.is_lack() {
+        if error.kind.is_resource_exhausted() {
             return refusals::disk(&self.data_dir, error);
         }
-        Refusal::new(format!("cannot read the data directory: {}", error.message)).of_data()
+        Refusal::new(format!("cannot read the data directory: {}", error.message))
+            .with_corruption_hint()
     }
 
     fn handle_disk(
@@ -255,7 +256,7 @@ impl MemberLoader {
         }
         let recovered = replay.finish()?.ok_or_else(|| {
             Refusal::new(format!("{}: the log disappeared while it was being read", wal::DIR))
-                .of_data()
+                .with_corruption_hint()
         })?;
         let snapshots = self.listings[1].1.as_deref().unwrap_or_default();
         let is_marked = |candidate: &SnapshotCandidate| recovered.marks.contains(&candidate.id);
@@ -341,7 +342,7 @@ impl MemberLoader {
         let marks = recovered.marks.clone();
         let wal = recovered.into_wal(self.entropy, self.segment_bytes, ops);
         let listing = self.listings[1].1.as_deref().unwrap_or_default();
-        let snap_dir = SnapshotDir::keeping(self.storage.snapshots, listing, &marks, ops);
+        let snap_dir = SnapshotDir::with_max_files(self.storage.snapshots, listing, &marks, ops);
         let listing = self.listings[2].1.as_deref().unwrap_or_default();
         let catalog = snapshot.as_ref().and_then(|restored| restored.content.catalog.as_ref());
         let mut segments = SegmentFiles::new(listing, catalog, ops);
@@ -419,7 +420,7 @@ fn restore_state(
             "the snapshot at entry {} cannot be read: {cause}",
             snapshot.last.index
         ))
-        .of_data()
+        .with_corruption_hint()
     })?;
     Ok(RestoredSnapshot { last: snapshot.last, conf: snapshot.conf, content, clock: Vec::new() })
 }
@@ -430,7 +431,7 @@ fn clock_at(entries: &[Entry], index: u64) -> Vec<ClockUpdate> {
     let mut time = None;
     let mut distance = None;
     for entry in entries[..until].iter().rev().filter(|entry| entry.kind == EntryKind::Normal) {
-        match Command::decode(&entry.data).ok().and_then(|request| request.clock_news()) {
+        match Command::decode(&entry.data).ok().and_then(|request| request.clock_update()) {
             Some(update @ ClockUpdate::Time(_)) => time = time.or(Some(update)),
             Some(update @ ClockUpdate::Distance(_)) => distance = distance.or(Some(update)),
             None => {}

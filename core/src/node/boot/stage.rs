@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::discovering::DiscoveryBoot;
 use super::enroll::Enrollment;
-use super::first_log::FirstLog;
+use super::first_log::InitialWal;
 use super::force::ForceNewCluster;
 use super::forming::ClusterFormation;
 use super::join::{ClusterJoin, JoinInfo};
@@ -29,13 +29,13 @@ pub(super) enum BootStage {
     Probing(DirProbe),
     /// Looks up the member list in DNS.
     SearchingSrv(Box<SrvSearch>, ClusterParams),
-    /// Checks the list, and compares its URLs by address.
+    /// Checks the initial cluster against the advertised peer URLs, resolving host names.
     CheckingList(ListCheck),
     /// Asks a running cluster to add this member.
     Enrolling(Box<Enrollment>),
-    /// Requests the members of a running cluster, and compares them with the list.
+    /// Requests the members of a running cluster, and compares them with the initial cluster.
     Joining(Box<ClusterJoin>),
-    /// Gets the list from a discovery service.
+    /// Gets the member list from a discovery service.
     Discovering(Box<DiscoveryBoot>),
     Listening(BootPath),
     Locking(Ticket, BootPath),
@@ -44,11 +44,11 @@ pub(super) enum BootStage {
     ReadingIdentity(Ticket, BootPath),
     WritingIdentity(AtomicWrite, Identity, BootPath),
     Forming(NewCluster, ClusterFormation),
-    /// Records the incarnations of the other members.
+    /// Records the incarnations (data directory IDs) of the other members.
     WritingPeers(AtomicWrite, NewCluster),
     /// Records the members of the cluster that this member joins.
     WritingMembers(AtomicWrite, Identity, JoinInfo),
-    CreatingLog(Box<FirstLog>),
+    CreatingLog(Box<InitialWal>),
     Restoring(Box<MemberLoader>),
     /// Rewrites the log for `-force-new-cluster`.
     Forcing(Box<ForceNewCluster>),
@@ -73,7 +73,7 @@ pub(super) enum BootPath {
 
 impl BootPath {
     /// Whether this member is known to be the only one.
-    pub(super) fn is_alone(&self) -> bool {
+    pub(super) fn is_single_member(&self) -> bool {
         matches!(self, Self::Form(cluster) if cluster.list.len() == 1)
     }
 }
@@ -97,7 +97,7 @@ impl BootStage {
             Self::Forming(cluster, _) | Self::WritingPeers(_, cluster) => Some(cluster.owner()),
             Self::Joining(join) => join.owner(),
             Self::WritingMembers(_, _, joined) => Some(joined.owner),
-            Self::CreatingLog(first) => Some(first.owner),
+            Self::CreatingLog(initial_wal) => Some(initial_wal.owner),
             _ => None,
         }
     }
@@ -107,7 +107,7 @@ impl BootStage {
         match self {
             Self::Forming(cluster, _) | Self::WritingPeers(_, cluster) => cluster.members(),
             Self::WritingMembers(_, _, joined) => joined.members.clone(),
-            Self::CreatingLog(first) => first.members.clone(),
+            Self::CreatingLog(initial_wal) => initial_wal.members.clone(),
             _ => Vec::new(),
         }
     }

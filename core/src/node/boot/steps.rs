@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::discovering::DiscoveryBoot;
 use super::enroll::Enrollment;
-use super::first_log::FirstLog;
+use super::first_log::InitialWal;
 use super::forming::{ClusterFormation, FormDecision};
 use super::join::ClusterJoin;
 use super::list_check::ListCheck;
@@ -124,7 +124,7 @@ impl Boot {
         path: BootPath,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
-        if !self.bound {
+        if !self.is_bound_and_locked {
             return self.listen(path, fx);
         }
         self.stage = match (path, self.identity) {
@@ -157,13 +157,13 @@ impl Boot {
         let Config { listen_peer_urls: peer, listen_client_urls: client, security, .. } =
             &*self.config;
         security.check_listeners(peer, client)?;
-        for (flag, url) in security.unused(peer, client) {
+        for (flag, url) in security.plaintext_urls_with_certificate(peer, client) {
             fx.note(Note::CertificateUnused { flag, url: url.clone() });
         }
         // A proxy has no peers.
         let peer = if matches!(path, BootPath::Proxy(_)) { Vec::new() } else { peer.clone() };
-        let plain = |url: &&Url| url.scheme() == Scheme::Http && !url.is_loopback();
-        for url in peer.iter().filter(plain).filter(|_| !path.is_alone()) {
+        let is_plaintext = |url: &&Url| url.scheme() == Scheme::Http && !url.is_loopback();
+        for url in peer.iter().filter(is_plaintext).filter(|_| !path.is_single_member()) {
             fx.note(Note::PlainPeers { url: url.clone() });
         }
         fx.out.push(Output::Listen { peer, client: client.clone() });
@@ -202,15 +202,15 @@ impl Boot {
         let NewCluster { local, params, may_join, .. } = &new_cluster;
         let directory = (self.config.data_dir.clone(), identity.incarnation);
         let forming = ClusterFormation::new(local.clone(), members, owner.cluster, directory, now)
-            .or_join(*may_join)
+            .with_may_join(*may_join)
             .with_srv_token(self.srv_refresh.is_some().then(|| params.token.clone()));
-        let alone = forming.verdict(now) == FormDecision::Form;
+        let alone = forming.decision(now) == FormDecision::Form;
         if alone || params.form == FormPolicy::Majority && !may_join {
-            let mut first = FirstLog::begin(&self.config, &new_cluster, identity, fx.ops);
+            let mut initial_wal = InitialWal::begin(&self.config, &new_cluster, identity, fx.ops);
             // This member has not polled its peers, which may be forming the cluster too. Unless it
             // is alone, it waits for its election timeout.
-            first.campaign &= alone;
-            return BootStage::CreatingLog(Box::new(first));
+            initial_wal.campaign &= alone;
+            return BootStage::CreatingLog(Box::new(initial_wal));
         }
         BootStage::Forming(new_cluster, forming)
     }
@@ -220,7 +220,7 @@ impl Boot {
         let LogOwner { member, cluster } = owner;
         fx.note(Note::BootDecided { member, cluster, restart: false });
         let peers = members.iter().filter(|peer| peer.id != member);
-        fx.notes(self.config.environment_proxy.unused(peers));
+        fx.notes(self.config.environment_proxy.bypass_note(peers));
     }
 
     /// The stage that follows a peer's response during cluster formation.

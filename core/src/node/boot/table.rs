@@ -66,15 +66,15 @@ pub enum StartMode {
 /// The action to take: a cell of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BootAction {
-    /// Form the cluster of the list.
+    /// Form the cluster that `-initial-cluster` lists.
     Form,
-    /// Join the cluster of the list.
+    /// Join the cluster that `-initial-cluster` lists.
     Join,
     /// Join the cluster that runs at the listed URLs, or form one.
     FormOrJoin,
     /// Find the members through the discovery service, and form their cluster.
     Discover,
-    /// Look up the list in DNS, then form or join the cluster.
+    /// Look up the members in DNS, then form or join the cluster.
     LookUp,
     /// Forward requests to a cluster, without being a member.
     Proxy,

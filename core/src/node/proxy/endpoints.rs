@@ -66,7 +66,7 @@ impl ProxyEndpoints {
     }
 
     /// The endpoints that are up, and those that are down.
-    pub(super) fn split(&self) -> (Vec<Url>, Vec<Url>) {
+    pub(super) fn up_and_down(&self) -> (Vec<Url>, Vec<Url>) {
         let urls = |down: bool| {
             let matching =
                 self.all.iter().filter(move |endpoint| endpoint.down_until.is_some() == down);
@@ -77,7 +77,7 @@ impl ProxyEndpoints {
 }
 
 /// Whether a request to `url` would come back to a process that listens on `listeners`.
-pub(super) fn is_self(url: &Url, listeners: &[Url]) -> bool {
+pub(super) fn is_own_address(url: &Url, listeners: &[Url]) -> bool {
     listeners.iter().any(|local| {
         local.port() == url.port()
             && (local.canonical_host() == url.canonical_host()
@@ -113,16 +113,16 @@ mod tests {
         let urls: Vec<Url> = ["http://a:1", "http://b:1", "http://c:1"].map(url).into();
         assert!(endpoints.set(urls.clone(), &mut rng));
         assert!(!endpoints.set(urls, &mut rng));
-        let first = endpoints.split().0;
+        let first = endpoints.up_and_down().0;
         assert!(endpoints.mark_down(&first[0], at(0), Duration::from_secs(5)));
         assert!(!endpoints.mark_down(&first[0], at(1), Duration::from_secs(5)), "already down");
-        assert_eq!(endpoints.split(), (first[1..].to_vec(), first[..1].to_vec()));
+        assert_eq!(endpoints.up_and_down(), (first[1..].to_vec(), first[..1].to_vec()));
         assert!(!endpoints.clear_expired(at(5)));
         assert_eq!(endpoints.deadline(), Some(at(6)));
         assert!(endpoints.clear_expired(at(6)));
-        assert_eq!(endpoints.split().0, first);
+        assert_eq!(endpoints.up_and_down().0, first);
         assert!(endpoints.set(first[1..].to_vec(), &mut rng));
-        assert_eq!(endpoints.split().0, first[1..]);
+        assert_eq!(endpoints.up_and_down().0, first[1..]);
     }
 
     #[test]
@@ -131,7 +131,7 @@ mod tests {
             let mut endpoints = ProxyEndpoints::default();
             let urls = ["http://a:1", "http://b:1", "http://c:1"].map(url).into();
             endpoints.set(urls, &mut Rng::new([seed; 32], RngStream::Boot));
-            endpoints.split().0[0].clone()
+            endpoints.up_and_down().0[0].clone()
         });
         assert_eq!(firsts.collect::<alloc::collections::BTreeSet<_>>().len(), 3);
     }
@@ -154,7 +154,7 @@ mod tests {
             ("http://10.0.0.1:2379", "http://0.0.0.0:2379", false),
         ] {
             assert_eq!(
-                is_self(&url(endpoint), &[url(listener)]),
+                is_own_address(&url(endpoint), &[url(listener)]),
                 expected,
                 "{listener} {endpoint}"
             );

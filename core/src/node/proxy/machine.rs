@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::endpoints::{ProxyEndpoints, is_self};
+use super::endpoints::{ProxyEndpoints, is_own_address};
 use super::members::{MemberPoller, PollResult};
 use super::source::{PeerSearch, PeerSource, peer_urls};
 use super::{reasons, record};
@@ -38,7 +38,7 @@ pub(crate) struct Proxy {
     config: Arc<Config>,
     seed: [u8; 32],
     rng: Rng,
-    record: ProxyFile,
+    proxy_file: ProxyFile,
     source: PeerSource,
     poller: Option<MemberPoller>,
     endpoints: ProxyEndpoints,
@@ -83,7 +83,7 @@ impl Proxy {
         fx.out.push(Output::Route(Arc::new(routes.clone())));
         Self {
             rng: Rng::new(seed, RngStream::Proxy),
-            record: ProxyFile::Reading(ticket, peer_urls(members)),
+            proxy_file: ProxyFile::Reading(ticket, peer_urls(members)),
             source: PeerSource::Unusable,
             poller: None,
             endpoints: ProxyEndpoints::default(),
@@ -120,24 +120,24 @@ impl Proxy {
 
     /// Handles the result of a disk operation.
     pub(crate) fn handle_disk(&mut self, now: Instant, done: OpResult, fx: &mut Effects<'_>) {
-        let result = match core::mem::replace(&mut self.record, ProxyFile::Absent) {
+        let result = match core::mem::replace(&mut self.proxy_file, ProxyFile::Absent) {
             ProxyFile::Reading(ticket, seeds) if ticket == done.ticket => {
-                self.handle_record(now, done.result, seeds, fx)
+                self.handle_file_read(now, done.result, seeds, fx)
             }
             ProxyFile::Writing(mut file, content) => match done.result {
                 Ok(_) if file.done(done.ticket, fx.ops) => {
-                    self.record = ProxyFile::Written(content);
+                    self.proxy_file = ProxyFile::Written(content);
                     self.save_peers(fx);
                     Ok(())
                 }
                 Ok(_) => {
-                    self.record = ProxyFile::Writing(file, content);
+                    self.proxy_file = ProxyFile::Writing(file, content);
                     Ok(())
                 }
                 Err(error) => Err(refusals::disk(&self.config.data_dir, &error)),
             },
             record => {
-                self.record = record;
+                self.proxy_file = record;
                 Ok(())
             }
         };
@@ -146,7 +146,7 @@ impl Proxy {
         }
     }
 
-    fn handle_record(
+    fn handle_file_read(
         &mut self,
         now: Instant,
         result: Result<OpOutput, DiskError>,
@@ -155,7 +155,7 @@ impl Proxy {
     ) -> Result<(), Refusal> {
         if let Some(file) = optional_file(&self.config, result)? {
             let known = record::decode(&file)?;
-            self.record = ProxyFile::Written(known.clone());
+            self.proxy_file = ProxyFile::Written(known.clone());
             // The saved peers are enough to run, so errors in the bootstrap flags are ignored.
             self.source = PeerSource::from_config(&self.config).unwrap_or(PeerSource::Unusable);
             fx.note(Note::ProxyAgain { data_dir: self.config.data_dir.clone() });
@@ -190,14 +190,14 @@ impl Proxy {
     fn save_peers(&mut self, fx: &mut Effects<'_>) {
         let Some(poller) = &self.poller else { return };
         let peers = poller.peers();
-        let same = match &self.record {
+        let same = match &self.proxy_file {
             ProxyFile::Written(content) => sorted(content) == sorted(peers),
             ProxyFile::Absent => false,
             // Changes that come during a write are written after it.
             ProxyFile::Reading(..) | ProxyFile::Writing(..) => true,
         };
         if !same {
-            self.record = ProxyFile::Writing(record::write(peers, fx.ops), peers.to_vec());
+            self.proxy_file = ProxyFile::Writing(record::write(peers, fx.ops), peers.to_vec());
         }
     }
 
@@ -306,7 +306,7 @@ impl Proxy {
         let texts = members.iter().flat_map(|member| &member.client_urls);
         texts
             .filter_map(|text| Url::parse(text).ok())
-            .filter(|url| !is_self(url, &self.config.listen_client_urls))
+            .filter(|url| !is_own_address(url, &self.config.listen_client_urls))
             .collect()
     }
 
@@ -321,7 +321,7 @@ impl Proxy {
     }
 
     fn publish(&mut self, fx: &mut Effects<'_>) {
-        let (available, down) = self.endpoints.split();
+        let (available, down) = self.endpoints.up_and_down();
         let routes =
             Routes { proxying: self.routes.proxying, available, down, why: self.why.clone() };
         if routes != self.routes {

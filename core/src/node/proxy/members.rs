@@ -250,7 +250,7 @@ mod tests {
         assert_eq!((again.since(start), hosts(&second).as_str()), (FAST_INTERVAL, "ac"));
         let PollResult::AllFailed(causes) = poller.handle_response(again, first[1].1, refused())
         else {
-            panic!("all have failed");
+            panic!("every peer should have failed");
         };
         assert_eq!(causes.iter().map(|(url, _)| url.clone()).collect::<Vec<_>>(), peers);
         assert!(causes[2].1.contains("no member serves clients yet"), "{causes:?}");

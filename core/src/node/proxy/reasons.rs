@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::endpoints::is_self;
+use super::endpoints::is_own_address;
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::secret::redact;
@@ -14,7 +14,7 @@ use crate::node::boot::name_or_id;
 /// The message until the first search has a result.
 pub(super) const SEARCHING: &str = "this proxy is still looking for the members of its cluster";
 
-/// Describes what the discovery is waiting for, if `note` is about that.
+/// Describes what the discovery is waiting for, if the log event `note` is about that.
 pub(super) fn search_status(note: &Note) -> Option<String> {
     match note {
         Note::Discovered { registered, missing } if *missing > 0 => Some(format!(
@@ -54,7 +54,7 @@ fn url_problem(member: &Member, text: &str, listeners: &[Url]) -> Option<String>
     };
     let redacted = url.without_userinfo();
     let remote = member.peer_urls.iter().find(|url| !url.is_local());
-    if url.is_local() && (remote.is_some() || is_self(&url, listeners)) {
+    if url.is_local() && (remote.is_some() || is_own_address(&url, listeners)) {
         let remedy = remote.map_or_else(
             || "and an address that other machines can reach".into(),
             |peer| peer.with_port(url.scheme(), url.port()),
@@ -64,7 +64,8 @@ fn url_problem(member: &Member, text: &str, listeners: &[Url]) -> Option<String>
              {remedy}"
         ));
     }
-    is_self(&url, listeners).then(|| format!("{redacted}, which is the address of this proxy"))
+    is_own_address(&url, listeners)
+        .then(|| format!("{redacted}, which is the address of this proxy"))
 }
 
 #[cfg(test)]

@@ -47,7 +47,8 @@ impl Replica {
             assert_eq!(index, raft.applied_index() + 1, "entries are applied in log order");
             raft.applied(index);
             let wants_response = |id, proposal: &Proposal, keys: &KeyspaceImage| {
-                // The driver has reserved memory for the response, but by a possibly stale view.
+                // The driver has reserved memory for the response, but it sized the reservation
+                // from a view that may be stale.
                 let fits = |limit| keys.write_cost(proposal, limit) <= limit;
                 self.clients.proposals.contains(id)
                     && (fits(SMALL_RESPONSE_BYTES)
@@ -87,7 +88,7 @@ impl Replica {
                     clients.proposals.complete(
                         cx,
                         id,
-                        Response::Keys { result, stamp: cx.stamp() },
+                        Response::Keys { result, stamp: cx.index_stamp() },
                     );
                 }
             }

@@ -45,7 +45,7 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Whether `request` fits within the bounds. The waiting `lease_requests` count too.
+    /// Whether the queues have capacity for `request`. The waiting `lease_requests` count too.
     pub(super) fn has_capacity(
         &self,
         bounds: &Bounds,
@@ -72,9 +72,9 @@ impl Clients {
     ) {
         if planted!(ReadWithoutQuorum) && command.verb == Verb::Get && cx.raft.leads() {
             let result = cx.state.store.as_image().read(&command.path, command.recursive);
-            return cx.reply(client, Response::Keys { result, stamp: cx.stamp() });
+            return cx.reply(client, Response::Keys { result, stamp: cx.index_stamp() });
         }
-        // In a mixed cluster, quorum reads go through the log, as in etcd.
+        // In a mixed cluster (one without a nonce), quorum reads go through the log, as in etcd.
         if command.verb == Verb::Get && cx.state.cluster.nonce.is_some() {
             return self.reads.add(cx.now, client, ReadKind::Key(command));
         }
@@ -131,7 +131,7 @@ impl Clients {
             NodeResponse::Refused(NodeError::NotLeader)
         } else if to == cx.owner.member {
             NodeResponse::Moved
-        } else if !cx.raft.hand_to(cx.now, to) {
+        } else if !cx.raft.transfer_leadership_to(cx.now, to) {
             NodeResponse::Refused(NodeError::BadTransferee)
         } else {
             return self.transfers.push((cx.now + cx.config.election_timeout * 2, client, to));

@@ -43,7 +43,7 @@ pub(crate) struct Context {
     /// Whether this member has applied everything that clients may have read before its restart.
     pub(crate) ready: bool,
     last_request_id: u64,
-    /// The bounds that were reached, apart from Raft's.
+    /// Which internal limits this member has reached, apart from Raft's.
     pub(super) bounds_reached: BoundsReached,
     /// Whether readers need a new view.
     pub(super) view_dirty: bool,
@@ -107,9 +107,9 @@ impl Context {
         }
     }
 
-    /// The bounds that this member has reached since its start.
+    /// Which of its internal limits this member has reached since it started.
     pub(crate) const fn bounds_reached(&self) -> BoundsReached {
-        BoundsReached { raft: self.raft.reached(), ..self.bounds_reached }
+        BoundsReached { raft: self.raft.limits_reached(), ..self.bounds_reached }
     }
 
     pub(super) fn request_timeout(&self) -> Duration {
@@ -160,7 +160,7 @@ impl Context {
     }
 
     /// The indexes in the headers of a v2 response.
-    pub(super) fn stamp(&self) -> IndexStamp {
+    pub(super) fn index_stamp(&self) -> IndexStamp {
         IndexStamp {
             store_index: self.state.store.as_image().index(),
             raft_index: self.raft.commit(),

@@ -1,9 +1,10 @@
 //! Detects whether this member has lost data that it had acknowledged.
 //!
 //! Its data directory may have been truncated, or replaced by an older copy, which the member
-//! cannot detect alone. But each peer records its last boot ID and its last acknowledgement, and
-//! sends that record on every connection. A restarted member neither votes nor acknowledges until
-//! all voters have connected, or an election timeout has passed.
+//! cannot detect alone. But each peer records this member's last boot ID (which identifies one
+//! start) and last acknowledgement, and sends that record on every connection. A restarted member
+//! is [unverified](Integrity::Unsure): it neither votes nor acknowledges until all voters have
+//! connected, or an election timeout has passed.
 //!
 //! After [data loss](Integrity::Behind), the member stays out of the quorum until it has applied an
 //! entry that it proposed afterwards. That state is durable. Later reports of older boot IDs are
@@ -168,7 +169,7 @@ impl DataLossDetector {
     }
 
     /// Compares a peer's record of this member with the local data. Describes the loss, if any.
-    pub(super) fn check_evidence(
+    pub(super) fn check_peer_record(
         &mut self,
         cx: &Context,
         peer: MemberId,
@@ -181,7 +182,10 @@ impl DataLossDetector {
             intro.evidence.filter(|known| known.incarnation == identity.incarnation)?.past;
         let cause = self.find_loss(peer, evidence)?;
         if !identity.boots.holds(evidence.boot) {
-            self.set_identity(Identity { boots: identity.boots.with(evidence.boot), ..identity });
+            self.set_identity(Identity {
+                boots: identity.boots.with_boot(evidence.boot),
+                ..identity
+            });
         }
         let name = cx.state.cluster.display_name(peer);
         Some(format!("member {name} remembers that {cause}"))
@@ -189,12 +193,12 @@ impl DataLossDetector {
 
     /// Takes this member out of the quorum. Returns false if its data loss was already known.
     pub(super) fn mark_data_lost(&mut self, cx: &mut Context) -> bool {
-        let is_new = cx.raft.integrity() != Integrity::Behind;
-        if is_new {
+        let is_first_report = cx.raft.integrity() != Integrity::Behind;
+        if is_first_report {
             self.set_identity(Identity { behind: true, ..self.identity });
             cx.raft.set_integrity(cx.now, Integrity::Behind);
         }
-        is_new
+        is_first_report
     }
 
     /// Ends the wait after a restart, once all other voters have connected or the time is up.
@@ -217,7 +221,7 @@ impl DataLossDetector {
         }
         let identity = self.identity;
         // The log now covers the acknowledgements of all earlier runs, even of unknown ones.
-        let boots = identity.boots.settled();
+        let boots = identity.boots.with_earlier_boots_expired();
         self.set_identity(Identity { behind: false, boots, ..identity });
         self.baseline = AckPosition::from_log(cx.raft.term(), cx.raft.log().last());
         self.sent_acks.clear();
@@ -246,7 +250,7 @@ impl DataLossDetector {
         ops: &mut DiskOps,
     ) -> bool {
         match (core::mem::replace(&mut self.file, IdentityFile::Dirty), &done.result) {
-            (_, Err(error)) if error.kind.is_lack() => {
+            (_, Err(error)) if error.kind.is_resource_exhausted() => {
                 release_reserve(ops);
                 self.retry_at = cx.now + RETRY_INTERVAL;
             }
@@ -303,9 +307,9 @@ mod tests {
             let acked = AckPosition { term, index };
             local.find_loss(PEER, PeerHistory { boot: local.identity.boots.last(), acked })
         };
-        assert_eq!(evidence(4, 900), None, "a later leader may have cut that off");
-        assert_eq!(evidence(5, 0), None, "it has the term of its vote");
-        assert!(evidence(5, 175).is_some(), "entry 175 is of term 5 there");
+        assert_eq!(evidence(4, 900), None, "a later leader may have truncated those entries");
+        assert_eq!(evidence(5, 0), None, "the member has the term of its vote");
+        assert!(evidence(5, 175).is_some(), "the acknowledged entry 175 was of term 5");
         assert_eq!(log(5, 177), AckPosition { term: 5, index: 177 });
     }
 
@@ -343,7 +347,7 @@ mod tests {
             (before, acked(6, 0), true),
             (local.identity.boots.last(), acked(7, 120), false),
             (local.identity.boots.last(), acked(7, 121), true),
-            // This member has promised something in a higher term since, but not to this peer.
+            // This member has since sent an acknowledgement in a higher term, but to another peer.
             (local.identity.boots.last(), acked(8, 1), true),
             (after_boots(4).identity.boots.last(), acked(0, 0), true),
             (Boot::default(), acked(0, 0), false),

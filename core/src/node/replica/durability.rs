@@ -38,7 +38,12 @@ pub struct PendingBatch {
 
 impl Durability {
     /// Records that a batch was submitted to the disk under `ticket`.
-    pub fn began(&mut self, ticket: Ticket, hard: Option<HardState>, written: Option<WriteId>) {
+    pub fn record_submitted(
+        &mut self,
+        ticket: Ticket,
+        hard: Option<HardState>,
+        written: Option<WriteId>,
+    ) {
         assert!(ticket > self.log, "tickets ascend");
         self.log = ticket;
         if hard.is_some() {
@@ -48,7 +53,7 @@ impl Durability {
     }
 
     /// Records that all batches up to `ticket` are durable, and returns them in order.
-    pub fn ended(&mut self, ticket: Ticket) -> Vec<PendingBatch> {
+    pub fn mark_durable(&mut self, ticket: Ticket) -> Vec<PendingBatch> {
         self.durable = self.durable.max(ticket);
         let ready = self.batches.iter().take_while(|batch| batch.ticket <= ticket).count();
         self.batches.drain(..ready).collect()

@@ -37,21 +37,25 @@ pub(crate) struct DurableLog {
 impl DurableLog {
     /// Retains `segments` WAL files even if they are obsolete, as long as the disk has space.
     pub(super) fn new(mut wal: Wal, segments: usize) -> Self {
-        wal.keep(segments);
+        wal.set_min_segments(segments);
         let durability = Durability::default();
         Self { wal, durability, retry_at: None, rejected: false, stalled: None }
     }
 
     /// Zeroes the data that waits to be written.
-    pub(super) fn zero(&mut self) {
-        self.wal.zero();
+    pub(super) fn zero_pending_writes(&mut self) {
+        self.wal.zero_pending_data();
     }
 
     pub(super) fn write(&mut self, batch: &WriteBatch, ops: &mut DiskOps) {
         let record =
             wal::WalBatch { hard_state: Some(batch.hard), entries: &batch.entries, mark: None };
         let ticket = self.wal.append(&record, ops);
-        self.durability.began(ticket, batch.hard_changed.then_some(batch.hard), batch.written);
+        self.durability.record_submitted(
+            ticket,
+            batch.hard_changed.then_some(batch.hard),
+            batch.written,
+        );
     }
 
     /// Writes the mark that makes a snapshot valid for recovery. Returns the ticket of the write.
@@ -63,7 +67,7 @@ impl DurableLog {
     ) -> Ticket {
         let batch = wal::WalBatch { hard_state: Some(hard), entries: &[], mark: Some(mark) };
         let ticket = self.wal.append(&batch, ops);
-        self.durability.began(ticket, Some(hard), None);
+        self.durability.record_submitted(ticket, Some(hard), None);
         ticket
     }
 
@@ -76,7 +80,7 @@ impl DurableLog {
     ) -> WalEvent {
         let event = self.wal.handle(done, ops);
         if let WalEvent::Durable(ticket) = event {
-            for batch in self.durability.ended(ticket) {
+            for batch in self.durability.mark_durable(ticket) {
                 if let Some(hard) = batch.hard {
                     cx.raft.hard_durable(cx.now, hard);
                 }
@@ -99,7 +103,7 @@ impl DurableLog {
     }
 
     fn is_full(&self) -> bool {
-        self.wal.full().is_some()
+        self.wal.space_error().is_some()
     }
 
     /// Whether a full disk was reported, and has space again.
@@ -109,7 +113,7 @@ impl DurableLog {
 
     /// The resource that has run out, if any.
     fn shortage(&self) -> Option<DiskErrorKind> {
-        self.wal.full().map(|error| error.kind)
+        self.wal.space_error().map(|error| error.kind)
     }
 
     /// Whether not even one more entry fits.
@@ -119,14 +123,14 @@ impl DurableLog {
 
     /// Logs that the disk has become full, or has space again.
     pub(super) fn check_space(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        let full = self.wal.full().map(|error| (error.kind, error.message.clone()));
+        let full = self.wal.space_error().map(|error| (error.kind, error.message.clone()));
         match (full, self.retry_at) {
             (Some((DiskErrorKind::NoFiles, cause)), None) => fx.note(Note::NoFiles { cause }),
             (Some((_, cause)), None) => fx.note(Note::DiskFull { cause }),
             (None, Some(_)) => fx.note(Note::DiskRecovered),
             _ => {}
         }
-        self.retry_at = self.wal.full().map(|_| now + retry_interval());
+        self.retry_at = self.wal.space_error().map(|_| now + retry_interval());
     }
 
     pub(super) const fn deadline(&self) -> Option<Instant> {
@@ -171,8 +175,8 @@ impl DurableLog {
                         && self.reserve(&cx.raft, entries.len(), bytes, fx.ops);
                 // Forwarded proposals have no index yet.
                 let last = cx.raft.log().last().index;
-                let is_new = entries.last().is_some_and(|entry| entry.index > last);
-                if let Some(shortage) = self.shortage().filter(|_| !fits && is_new) {
+                let extends_log = entries.last().is_some_and(|entry| entry.index > last);
+                if let Some(shortage) = self.shortage().filter(|_| !fits && extends_log) {
                     self.stall(cx, shortage);
                 }
                 fits
@@ -218,7 +222,7 @@ impl DurableLog {
     pub(super) fn transfer_if_full(&mut self, cx: &mut Context) {
         let full = self.is_exhausted();
         let rejected = core::mem::take(&mut self.rejected);
-        cx.raft.set_full(cx.now, full);
+        cx.raft.set_disk_full(cx.now, full);
         if full || rejected {
             cx.raft.transfer(cx.now);
         }

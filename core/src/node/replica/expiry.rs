@@ -51,7 +51,7 @@ impl KeyExpiry {
     /// Advances the clock, and tells it whether any TTL depends on it.
     pub(super) fn tick(&mut self, cx: &Context, peers: &KnownPeers, now: Now) {
         let needed = self.needs_clock(cx, peers);
-        if needed && !self.clock.runs() && !self.has_synced_time(cx) {
+        if needed && !self.clock.is_monotonic() && !self.has_synced_time(cx) {
             self.resume_clock();
         }
         self.clock.tick(now, needed);
@@ -78,11 +78,11 @@ impl KeyExpiry {
         }
         let wall = time_at_start(cx, now.wall);
         if let Some(log_clock) = &mut self.log_clock {
-            log_clock.reach(now.mono, wall);
+            log_clock.advance_to(now.mono, wall);
         }
         self.tick(cx, peers, now);
-        if self.clock.runs() {
-            self.clock.reach(now.mono, wall);
+        if self.clock.is_monotonic() {
+            self.clock.advance_to(now.mono, wall);
         }
     }
 
@@ -91,7 +91,7 @@ impl KeyExpiry {
         match self.arrivals.get(index) {
             Some(arrived) => self.clock.set(arrived, time),
             // The entry predates this process, so the running clock is more recent.
-            None if self.clock.runs() => self.clock.reach(cx.now, time),
+            None if self.clock.is_monotonic() => self.clock.advance_to(cx.now, time),
             None => self.clock.set(cx.now, time),
         }
     }
@@ -100,7 +100,7 @@ impl KeyExpiry {
     fn take_over_clock(&mut self, cx: &Context) {
         match last_unapplied_time(cx) {
             Some((index, time)) => self.sync_clock(cx, index, time),
-            None if self.clock.runs() => {}
+            None if self.clock.is_monotonic() => {}
             None => {
                 if unapplied_commands(cx).any(|(_, command)| command.expiry != Expiry::Never) {
                     self.resume_clock();
@@ -143,7 +143,7 @@ impl KeyExpiry {
 
     /// Returns the data to propose for a local client. Its TTL starts now, unless a Quorate leader
     /// will restart it.
-    pub(super) fn stamp_local(
+    pub(super) fn stamp_local_ttl(
         &mut self,
         cx: &mut Context,
         peers: &KnownPeers,
@@ -155,7 +155,7 @@ impl KeyExpiry {
     }
 
     /// On the leader, restarts the TTLs in forwarded entries from now.
-    pub(super) fn stamp_forwarded(
+    pub(super) fn stamp_forwarded_ttls(
         &mut self,
         cx: &mut Context,
         peers: &KnownPeers,
@@ -226,8 +226,8 @@ impl KeyExpiry {
         cx.propose(Command { time, ..Command::new(Verb::Sync, "") });
     }
 
-    /// Logs the offset between the leader's expiry clock and its wall clock. Otherwise a member
-    /// that starts later could not know that the wall clock was stepped while TTLs were running.
+    /// Logs the offset (`distance`) between the leader's expiry clock and its wall clock. Otherwise
+    /// a member that starts later could not know that the wall clock was stepped while TTLs ran.
     fn propose_skew(&self, cx: &mut Context, now: Now) {
         let clock = self.clock.at(now.mono).unix_nanos();
         let distance = clock.saturating_sub(now.wall.unix_nanos());
@@ -255,7 +255,7 @@ fn time_at_start(cx: &Context, wall: WallTime) -> WallTime {
 
 /// The last leader time in the unapplied entries, with the index of its entry.
 fn last_unapplied_time(cx: &Context) -> Option<(u64, WallTime)> {
-    unapplied_commands(cx).rev().find_map(|(index, command)| match command.clock_news()? {
+    unapplied_commands(cx).rev().find_map(|(index, command)| match command.clock_update()? {
         ClockUpdate::Time(time) => Some((index, WallTime::from_unix_nanos(time))),
         ClockUpdate::Distance(_) => None,
     })

@@ -52,9 +52,9 @@ impl Replica {
         let from = message.from;
         self.versions.record_peer(&mut self.cx, from, intro);
         match self.peers.check_message(&self.cx, &message, intro) {
-            Admission::Accepted => self.check_evidence(from, intro, fx),
+            Admission::Accepted => self.check_for_data_loss(from, intro, fx),
             Admission::Deferred => return self.peers.hold(&mut self.cx, message, intro),
-            Admission::StaleBoot => return self.check_evidence(from, intro, fx),
+            Admission::StaleBoot => return self.check_for_data_loss(from, intro, fx),
             Admission::Refused(cause) => return self.peers.refuse(&self.cx, from, cause, fx),
         }
         self.peers.record_peer_ack(&mut self.cx, &message);
@@ -71,7 +71,7 @@ impl Replica {
                 if transfer_if_any_removes(cx, entries) {
                     return;
                 }
-                self.expiry.stamp_forwarded(cx, &self.peers, entries);
+                self.expiry.stamp_forwarded_ttls(cx, &self.peers, entries);
                 promote::approve_forwarded(cx, entries);
             }
             Body::Snapshot(_) => self.snapshots.record_sender(cx, from, message.term),
@@ -80,7 +80,8 @@ impl Replica {
         cx.raft.step(cx.now, message);
     }
 
-    /// Handles the handshake of a peer. Followers exchange nothing else with each other.
+    /// Handles a peer's handshake, its *introduction*. Followers exchange nothing else with each
+    /// other.
     fn handle_intro(&mut self, peer: MemberId, intro: Introduction, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
         self.versions.record_peer(cx, peer, intro);
@@ -91,12 +92,12 @@ impl Replica {
         cx.view_dirty = true;
         match self.peers.check(cx.now, peer, intro, cx.state.cluster.nonce) {
             Admission::Refused(cause) => self.peers.refuse(cx, peer, cause, fx),
-            _ => self.check_evidence(peer, intro, fx),
+            _ => self.check_for_data_loss(peer, intro, fx),
         }
     }
 
-    fn check_evidence(&mut self, peer: MemberId, intro: Introduction, fx: &mut Effects<'_>) {
-        if let Some(cause) = self.data_loss.check_evidence(&self.cx, peer, intro) {
+    fn check_for_data_loss(&mut self, peer: MemberId, intro: Introduction, fx: &mut Effects<'_>) {
+        if let Some(cause) = self.data_loss.check_peer_record(&self.cx, peer, intro) {
             self.handle_data_loss(cause, fx);
         }
     }
@@ -117,7 +118,7 @@ impl Replica {
         // When the peer reconnects, a new view gives it this member's current record of it.
         cx.view_dirty = true;
         match event {
-            LinkEvent::Closed => cx.raft.closed(cx.now, peer),
+            LinkEvent::Closed => cx.raft.handle_peer_closed(cx.now, peer),
             LinkEvent::Unreachable => cx.raft.unreachable(peer),
             LinkEvent::SnapshotDelivered => cx.raft.snapshot_ended(peer, true),
             LinkEvent::SnapshotFailed => cx.raft.snapshot_ended(peer, false),
@@ -169,7 +170,7 @@ impl Replica {
             SmallFile::WalLocation => {
                 // If the disk is full, the next start writes the file.
                 if let Err(error) = &done.result
-                    && !error.kind.is_lack()
+                    && !error.kind.is_resource_exhausted()
                 {
                     cx.exit_on_disk_error("recording the location of the log failed", error);
                 }

@@ -1,12 +1,13 @@
 //! Records the data directory of each peer, to detect wiped and replaced directories.
 //!
-//! A peer is identified by the incarnation of its directory, and its messages are held until that
-//! is durable here. A member whose directory was wiped has lost its votes and acknowledgements, and
-//! must not participate under its old ID.
+//! A peer is identified by its incarnation (the random ID of its data directory), and its messages
+//! are held until that ID is durable here. A member whose directory was wiped has lost its votes
+//! and acknowledgements, and must not participate under its old member ID.
 //!
-//! The peer's last boot ID and acknowledgement are recorded too, but written lazily. A peer that
-//! lacks its own last boot ID runs on an older copy. It receives the record on every connection,
-//! and its messages are ignored until it has stored that boot ID.
+//! The peer's last boot ID (which identifies one start) and acknowledgement are recorded too, but
+//! written lazily. A peer that lacks its own last boot ID runs on an older copy of its directory.
+//! It receives the record on every connection, and its messages are ignored until it has stored
+//! that boot ID.
 
 pub(super) mod connections;
 mod refusals;
@@ -48,9 +49,9 @@ pub(crate) struct KnownPeers {
     file: PeersFile,
     write_due: Option<Instant>,
     /// Peers that have introduced themselves to this process as Quorate.
-    quorate: BTreeSet<MemberId>,
+    quorate_peers: BTreeSet<MemberId>,
     /// Peers that have introduced themselves as etcd.
-    etcd: BTreeSet<MemberId>,
+    etcd_peers: BTreeSet<MemberId>,
     /// Messages of peers whose incarnations are not durable yet.
     pub(super) held: VecDeque<(Message, Introduction)>,
     refusals: RefusalLimiter,
@@ -95,27 +96,28 @@ impl KnownPeers {
         }
     }
 
-    /// Checks a peer's introduction against its record, and against the `local` cluster nonce.
+    /// Checks a peer's introduction (its handshake) against its record, and against `local_nonce`:
+    /// the random ID that the cluster adopts once all members run Quorate.
     pub(super) fn check(
         &mut self,
         now: Instant,
         from: MemberId,
         intro: Introduction,
-        local: Option<Nonce>,
+        local_nonce: Option<Nonce>,
     ) -> Admission {
         if !self.is_loaded() {
             return Admission::Deferred;
         }
         let Some(incarnation) = intro.incarnation else {
-            return match (self.check_etcd(from, intro), local) {
+            return match (self.check_etcd(from, intro), local_nonce) {
                 (Admission::Accepted, Some(_)) => Admission::Refused(
                     "it does not run Quorate, but all members of this cluster do".into(),
                 ),
                 (admission, _) => admission,
             };
         };
-        self.etcd.remove(&from);
-        if let (Some(local), Some(remote)) = (local, intro.nonce)
+        self.etcd_peers.remove(&from);
+        if let (Some(local), Some(remote)) = (local_nonce, intro.nonce)
             && local != remote
         {
             return Admission::Refused(format!(
@@ -146,14 +148,14 @@ impl KnownPeers {
         if intro.boots.is_some_and(|boots| boots.last() != before) {
             self.update(now, from, |past| past.boot = last_boot(intro.boots));
         }
-        self.quorate.insert(from);
+        self.quorate_peers.insert(from);
         Admission::Accepted
     }
 
     /// Checks the version of an etcd member. The version is known before anything is sent to that
     /// member, because etcd connects to its peers before it listens.
     fn check_etcd(&mut self, from: MemberId, intro: Introduction) -> Admission {
-        self.etcd.insert(from);
+        self.etcd_peers.insert(from);
         match intro.server.and_then(Version::incompatibility) {
             Some(cause) => {
                 self.incompatible.insert(from);
@@ -242,10 +244,10 @@ impl KnownPeers {
         cx: &mut Context,
         done: &OpResult,
     ) -> VecDeque<(Message, Introduction)> {
-        let mut knows_more = !self.is_loaded();
+        let mut has_new_records = !self.is_loaded();
         match (core::mem::replace(&mut self.file, PeersFile::Idle), &done.result) {
-            (PeersFile::Writing(records), Ok(_)) => knows_more = self.mark_durable(&records),
-            (PeersFile::Writing(_), Err(error)) if error.kind.is_lack() => {
+            (PeersFile::Writing(records), Ok(_)) => has_new_records = self.mark_durable(&records),
+            (PeersFile::Writing(_), Err(error)) if error.kind.is_resource_exhausted() => {
                 // The next message of a new peer adds it again.
                 self.pending.clear();
                 self.write_due = Some(cx.now + WRITE_DELAY);
@@ -262,22 +264,22 @@ impl KnownPeers {
             }
             _ => {}
         }
-        cx.view_dirty |= knows_more;
-        if knows_more { core::mem::take(&mut self.held) } else { VecDeque::new() }
+        cx.view_dirty |= has_new_records;
+        if has_new_records { core::mem::take(&mut self.held) } else { VecDeque::new() }
     }
 
     /// Whether a member is known to run etcd. A follower may know only about its leader.
     pub(super) fn is_mixed(&self, cx: &Context) -> bool {
-        cx.state.cluster.iter().any(|member| self.etcd.contains(&member.id))
+        cx.state.cluster.iter().any(|member| self.etcd_peers.contains(&member.id))
     }
 
     /// Whether a peer runs Quorate, if that is known. A recorded incarnation proves it, because
     /// etcd has none; so the peer need not have connected to this process.
     pub(super) fn runs_quorate(&self, peer: MemberId) -> Option<bool> {
-        if self.etcd.contains(&peer) && !self.quorate.contains(&peer) {
+        if self.etcd_peers.contains(&peer) && !self.quorate_peers.contains(&peer) {
             return Some(false);
         }
-        (self.quorate.contains(&peer) || self.known.contains_key(&peer)).then_some(true)
+        (self.quorate_peers.contains(&peer) || self.known.contains_key(&peer)).then_some(true)
     }
 
     pub(super) fn check_message(
@@ -314,9 +316,10 @@ impl KnownPeers {
         let term = cx.raft.term();
         // An acknowledgement refers to this log only if this member leads its term. The record of a
         // term covers only entries of that term.
-        let ours = cx.raft.leads() && acked.term == term;
-        let counts = ours && cx.raft.log().term_at(acked.index) == Some(term);
-        if matches!(message.body, Body::Appended { .. }) && !counts {
+        let leads_acked_term = cx.raft.leads() && acked.term == term;
+        let is_of_current_term =
+            leads_acked_term && cx.raft.log().term_at(acked.index) == Some(term);
+        if matches!(message.body, Body::Appended { .. }) && !is_of_current_term {
             return;
         }
         // A new term needs a new view. An index of an earlier term proves little, because the

@@ -6,7 +6,8 @@
 //!
 //! Only the leader knows whether a learner has caught up. So a client's request is proposed as a
 //! promotion that names no member, which every release rejects on apply. The leader fills in the
-//! member if it is ready. Either way, the client gets its response when the entry is applied.
+//! member if the learner is ready. Either way, the client gets its response when the entry is
+//! applied.
 
 use bytes::Bytes;
 
@@ -16,7 +17,7 @@ use crate::base::member::Member;
 use crate::interface::progress::{MemberProgress, Progress, PromotionBlocker};
 use crate::raft::{Entry, EntryKind, FollowerStatus, LagReason, ReplicationMode};
 use crate::state::cluster::json::{ConfChangeContext, encode_member};
-use crate::state::cluster::learner::{is_manual, mark_manual};
+use crate::state::cluster::learner::{add_manual_mark, needs_manual_promotion};
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 /// The member in a promotion that the leader has not approved.
@@ -33,7 +34,8 @@ pub(super) fn promotion_request(id: u64, learner: MemberId) -> ConfChange {
 /// Proposes to promote the first learner that is ready and needs no client request.
 pub(super) fn promote_learner(cx: &mut Context) {
     let store = cx.state.store.as_image();
-    let is_automatic = |id| if planted!(PromoteUnasked) { true } else { !is_manual(store, id) };
+    let is_automatic =
+        |id| if planted!(PromoteUnasked) { true } else { !needs_manual_promotion(store, id) };
     let ready = |member: &&Member| is_promotable(cx, member) && is_automatic(member.id);
     let Some(node) = cx.state.cluster.iter().find(ready).map(|member| member.id) else {
         return;
@@ -73,12 +75,13 @@ fn is_promotable(cx: &Context, member: &Member) -> bool {
 /// added it. Returns false once all are marked, so that automatic promotion can begin.
 pub(super) fn mark_learner(cx: &mut Context) -> bool {
     let store = cx.state.store.as_image();
-    let is_unmarked = |member: &&Member| member.learner && !is_manual(store, member.id);
+    let is_unmarked =
+        |member: &&Member| member.learner && !needs_manual_promotion(store, member.id);
     let Some(learner) = cx.state.cluster.iter().find(is_unmarked) else { return false };
     // This update must not undo a pending one.
     if !cx.raft.change_is_pending() {
         let node = learner.id;
-        let context = mark_manual(encode_member(learner)).into();
+        let context = add_manual_mark(encode_member(learner)).into();
         let id = cx.next_request_id();
         let change = ConfChange { id, kind: ConfChangeKind::UpdateNode, node, context };
         cx.raft.propose(EntryKind::ConfChange, change.encode());
@@ -88,6 +91,7 @@ pub(super) fn mark_learner(cx: &mut Context) -> bool {
 
 /// Why the leader does not promote a learner yet.
 fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker> {
+    // The cluster has a nonce once all members are known to run Quorate.
     if cx.state.cluster.nonce.is_none() {
         return Some(PromotionBlocker::Mixed);
     }
@@ -99,7 +103,7 @@ fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker>
         return Some(PromotionBlocker::NotStarted);
     }
     let max_lag = cx.config.bounds.raft.learner_lag;
-    match cx.raft.follower_status(learner.id).map(|followed| followed.lag_beyond(max_lag)) {
+    match cx.raft.follower_status(learner.id).map(|status| status.lag_beyond(max_lag)) {
         Some(None) if cx.raft.change_is_pending() => Some(PromotionBlocker::AnotherChange),
         Some(lag) => lag.map(PromotionBlocker::Lags),
         None => Some(PromotionBlocker::Lags(LagReason::Silent)),

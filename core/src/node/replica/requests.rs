@@ -7,7 +7,7 @@ use super::{Replica, promote};
 use crate::base::id::ClientId;
 use crate::base::time::Now;
 use crate::interface::v3::NodeRequest;
-use crate::interface::{Confirmation, Request, RequestFailure, Response};
+use crate::interface::{MembershipConfirmation, Request, RequestFailure, Response};
 
 impl Replica {
     pub(crate) fn handle_request(&mut self, now: Now, client: ClientId, request: Request) {
@@ -17,8 +17,10 @@ impl Replica {
             Request::Progress => {
                 cx.reply(client, Response::Progress(promote::progress(cx).map(Box::new)));
             }
+            // A joining member asks whether the member list is current. With etcd members in the
+            // cluster, the list is not confirmed.
             Request::Confirm if cx.state.cluster.nonce.is_none() && self.peers.is_mixed(cx) => {
-                cx.reply(client, Response::Confirmed(Confirmation::Mixed));
+                cx.reply(client, Response::Confirmed(MembershipConfirmation::Mixed));
             }
             _ if self.lifecycle.stop.is_stopping() => cx.fail(client, RequestFailure::Stopping),
             Request::Members(request) => clients.conf_changes.add(cx, now, client, request),

@@ -24,7 +24,7 @@ const RESERVE_DIVISOR: u64 = 64;
 pub(super) enum SmallFile {
     /// This member's records of its peers.
     Peers,
-    /// The incarnation and the boot IDs of the data directory.
+    /// The incarnation (random ID) of the data directory, and the IDs of its starts (boot IDs).
     Identity,
     /// The value of `-wal-dir`. A start that finds this file but no log knows that the log is lost.
     WalLocation,

@@ -55,7 +55,7 @@ pub(super) struct Snapshots {
     newest: Option<SavedSnapshot>,
     /// The snapshot that this member is saving.
     draft: Option<SnapshotDraft>,
-    /// The v3 records that were swept since the last snapshot.
+    /// The compacted v3 records that were freed since the last snapshot.
     dropped: Vec<DroppedRecord>,
     /// The segments of the last snapshot whose values are still on the heap.
     unmapped: Vec<SegmentId>,
@@ -147,7 +147,7 @@ impl Snapshots {
         state
     }
 
-    /// Records that a v3 record was swept.
+    /// Records that a compacted v3 record was freed.
     pub(super) fn record_dropped(&mut self, record: DroppedRecord) {
         self.schedule.record_dropped(record);
         self.dropped.push(record);
@@ -176,7 +176,7 @@ impl Snapshots {
 
     /// Zeroes the dropped records. The replay of a redacted recording drops them in another order,
     /// but computes nothing from them.
-    pub(super) fn zero(&mut self) {
+    pub(super) fn zero_dropped_records(&mut self) {
         self.dropped.fill(DroppedRecord::default());
     }
 
@@ -232,7 +232,7 @@ impl Snapshots {
         if !matches!(self.job, SnapshotJob::Idle) {
             return;
         }
-        match cx.raft.take_incoming() {
+        match cx.raft.take_incoming_snapshot() {
             Some(snapshot) => self.begin_install(cx, log, snapshot, incarnation, fx),
             None => self.save_if_due(cx, fx),
         }
@@ -298,7 +298,7 @@ impl Snapshots {
             return;
         }
         self.job = SnapshotJob::Idle;
-        self.dir.marked(last, fx.ops);
+        self.dir.on_mark_durable(last, fx.ops);
         let catalog = self.newest.as_ref().and_then(|newest| newest.catalog.as_deref());
         self.files.on_mark_durable(catalog, fx.ops);
         fx.note(Note::SnapshotSaved { last });

@@ -28,7 +28,7 @@ use quota::{Quota, Usage};
 /// How often a member checks whether it can disarm an alarm.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most compacted records that are swept in one turn.
+/// The most compacted records that are freed in one loop iteration.
 const SWEEP_BATCH: usize = 1000;
 
 /// How long compacted history stays readable, so that slightly lagging watches miss nothing.
@@ -90,7 +90,7 @@ impl Space {
         let starves_v3 = cx.state.users.as_image().enabled()
             && cx.state.auth.allows_guest_write(&command.path)
             && !self.quota.leaves_room_for_v3(store, v3_bytes, command);
-        !starves_v3 && self.quota.admits(store, v3_bytes, command)
+        !starves_v3 && self.quota.admits_v2(store, v3_bytes, command)
     }
 
     /// Whether a v3 write fits beside `pending_bytes`. Raises the alarm if the store is full.
@@ -128,11 +128,11 @@ impl Space {
             self.unreadable = (keys.compacted(), keys.unreadable_bytes());
             self.lingering = keys.lingering_index_bytes();
         }
-        let (unreadable, deletions) = self.lingering;
+        let (unreadable, tombstone_bytes) = self.lingering;
         let index = keys.index_bytes().saturating_sub(unreadable) + keys.lease_bytes();
         let heap = cx.state.store.as_image().bytes().saturating_add(index);
         let heap = heap.saturating_add(unsaved_bytes);
-        self.quota.observe_heap(heap, deletions, cx.config.first_start.memory());
+        self.quota.observe_heap(heap, tombstone_bytes, cx.config.first_start.memory());
         let bytes = self.quota_bytes(cx);
         let should_report = self.quota.should_report(cx.now, bytes);
         fx.out.extend(self.quota.take_note(bytes).map(Output::Note));
@@ -153,7 +153,7 @@ impl Space {
         fx: &mut Effects<'_>,
     ) {
         self.is_scanning = false;
-        if let Some(Usage { bytes, limit }) = self.quota.fullest(self.quota_bytes(cx)) {
+        if let Some(Usage { bytes, limit }) = self.quota.fullest_limit(self.quota_bytes(cx)) {
             fx.note(Note::StoreFilling { bytes, limit, largest });
         }
     }
@@ -171,8 +171,7 @@ impl Space {
         if !self.quota.has_room(bytes) {
             return;
         }
-        let is_active =
-            |member| cx.raft.follower_status(member).is_some_and(|followed| followed.heard);
+        let is_active = |member| cx.raft.follower_status(member).is_some_and(|status| status.heard);
         let can_clear = |member: &u64| {
             let member = MemberId(*member);
             let is_gone = !cx.state.cluster.members.contains_key(&member);

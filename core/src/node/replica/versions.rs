@@ -43,7 +43,7 @@ pub(super) struct Versions {
     /// Since when this member has led a cluster without a version.
     undecided_since: Option<Instant>,
     /// Whether this member has led the cluster before it had a version, just after bootstrap.
-    is_founder: bool,
+    is_first_leader: bool,
     /// The terms in which this member last proposed each of the two upgrades.
     nonce_term: Option<u64>,
     enable_v3_term: Option<u64>,
@@ -90,7 +90,7 @@ impl Versions {
         }
         let undecided = cx.state.cluster.version.is_none();
         self.poll_due = cx.now + if undecided { FAST_POLL_INTERVAL } else { POLL_INTERVAL };
-        let local = VersionProfile::among(self.release(cx)).server;
+        let local = VersionProfile::among(self.etcd_release(cx)).server;
         self.lower_version(cx);
         self.poll = VersionPoll { lowest: Some(local), ..VersionPoll::default() };
         for member in cx.other_members() {
@@ -109,7 +109,7 @@ impl Versions {
         if planted!(KeepImportedVersion) {
             return;
         }
-        let local = VersionProfile::among(self.release(cx)).cluster;
+        let local = VersionProfile::among(self.etcd_release(cx)).cluster;
         if cluster_version(&cx.state.cluster).is_some_and(|current| current > local) {
             propose_version(cx, local);
         }
@@ -145,7 +145,7 @@ impl Versions {
             self.undecided_since.is_some_and(|since| cx.now.since(since) >= DECISION_TIMEOUT);
         let wanted = match (lowest, failed) {
             (Some(lowest), false) => lowest.without_patch(),
-            (_, true) if timed_out => VersionProfile::among(self.release(cx)).min_cluster,
+            (_, true) if timed_out => VersionProfile::among(self.etcd_release(cx)).min_cluster,
             _ => return,
         };
         if cluster_version(&cx.state.cluster).is_none_or(|current| current < wanted) {

@@ -1,8 +1,10 @@
 //! Diagnoses peer requests from members of another cluster.
 //!
-//! The operator must find the wrong list or data directory, so both members log both cluster IDs,
-//! both member lists and the likely reason. A member sends its list only with such a rejection, or
-//! with its first request after one.
+//! The operator must find the wrong `-initial-cluster` or data directory, so both members log both
+//! cluster IDs, both member lists and the likely reason. A member sends its member list only when
+//! it rejects a request for its cluster ID, or with its first request after being rejected.
+//!
+//! Only members that run Quorate send an incarnation (the random ID of their data directory).
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -27,7 +29,7 @@ const MISMATCH_STATUS: u16 = 412;
 
 impl LocalMember<'_> {
     /// The member list header, for the next stream request after a cluster ID mismatch.
-    pub fn introduction(&self) -> (String, String) {
+    pub fn member_list_header(&self) -> (String, String) {
         (MEMBERS.into(), self.member_list())
     }
 
@@ -43,11 +45,11 @@ impl LocalMember<'_> {
         let urls = sender_peer_urls(head);
         let address = if urls.is_empty() { "an unknown address".into() } else { join_urls(&urls) };
         let list = list.map(|list| sanitize(&redact(list)));
-        let with = list.as_ref().map(|list| format!(" with the members {list}"));
+        let members_clause = list.as_ref().map(|list| format!(" with the members {list}"));
         let cause = format!(
             "it belongs to cluster {remote} at {address}{}, and this member to cluster {} with the \
              members {}; {}",
-            with.unwrap_or_default(),
+            members_clause.unwrap_or_default(),
             self.cluster_id,
             self.member_list(),
             self.mismatch_reason(&urls, list.as_deref())
@@ -55,7 +57,7 @@ impl LocalMember<'_> {
         Some((from, cause))
     }
 
-    /// Returns the sender and its introduction, if it is an etcd member without the v2 API.
+    /// Returns the sender and its parsed headers, if it is an etcd member without the v2 API.
     pub fn unsupported_sender(&self, head: &RequestHead) -> Option<(MemberId, Introduction)> {
         let from = sender_id(head)?;
         let intro = sender_intro(head);
@@ -65,7 +67,7 @@ impl LocalMember<'_> {
     }
 
     /// Returns the sender if it has this cluster's ID, but is not a current or removed member.
-    pub fn unlisted(&self, head: &RequestHead) -> Option<MemberId> {
+    pub fn unlisted_sender(&self, head: &RequestHead) -> Option<MemberId> {
         let from = sender_id(head)?;
         let known =
             self.cluster.members.contains_key(&from) || self.cluster.removed.contains(&from);
@@ -83,7 +85,7 @@ impl LocalMember<'_> {
             return None;
         }
         let list = header(MEMBERS).map(|list| sanitize(&redact(&list)));
-        let with = list.as_ref().map(|list| format!(" with the members {list}"));
+        let members_clause = list.as_ref().map(|list| format!(" with the members {list}"));
         let reason = match &list {
             Some(list) if same_urls(list, &self.member_list()) => SAME_LIST_REASON,
             _ => {
@@ -94,7 +96,7 @@ impl LocalMember<'_> {
         Some(format!(
             "it answered with status {status}: cluster ID mismatch: it belongs to cluster \
              {remote}{}, and this member to cluster {} with the members {}; {reason}",
-            with.unwrap_or_default(),
+            members_clause.unwrap_or_default(),
             self.cluster_id,
             self.member_list()
         ))

@@ -124,14 +124,16 @@ fn etcd_without_the_v2_api_is_rejected_and_identified() {
     let cluster = cluster();
     let local = local(&cluster);
     let path = StreamKind::MsgApp.path(PEER);
-    let of = |version| head(Method::Get, &path, &[(SERVER_VERSION, Some(version))]);
-    let reply = local.check_stream(&of("3.6.1")).unwrap_err();
+    let with_version = |version| head(Method::Get, &path, &[(SERVER_VERSION, Some(version))]);
+    let reply = local.check_stream(&with_version("3.6.1")).unwrap_err();
     assert_eq!(status_and_body(&reply), (412, "incompatible version\n"));
-    let (from, intro) = local.unsupported_sender(&of("3.6.1")).expect("the sender is identified");
+    let (from, intro) =
+        local.unsupported_sender(&with_version("3.6.1")).expect("the sender is identified");
     assert_eq!((from, intro.server), (PEER, Version::parse("3.6.1")));
-    local.check_stream(&of("3.5.9")).unwrap();
-    assert_eq!(local.unsupported_sender(&of("3.5.9")), None);
-    assert_eq!(local.unsupported_sender(&of("2.0.0")), None, "it is refused for another reason");
+    local.check_stream(&with_version("3.5.9")).unwrap();
+    assert_eq!(local.unsupported_sender(&with_version("3.5.9")), None);
+    let too_old = with_version("2.0.0");
+    assert_eq!(local.unsupported_sender(&too_old), None, "etcd 2.0 is too old, but has the v2 API");
 }
 
 #[test]
@@ -139,13 +141,13 @@ fn unlisted_sender_of_the_same_cluster_is_detected() {
     let cluster = cluster();
     let local = local(&cluster);
     let from = |from, cluster| {
-        local.unlisted(&head(Method::Post, PIPELINE_PATH, &[(SERVER_FROM, from), cluster]))
+        local.unlisted_sender(&head(Method::Post, PIPELINE_PATH, &[(SERVER_FROM, from), cluster]))
     };
     let [same, other] = ["feed", "feee"].map(|id| (CLUSTER_ID, Some(id)));
     assert_eq!(from(Some("d"), same), Some(MemberId(0xd)));
     assert_eq!(from(Some("d"), other), None);
-    assert_eq!(from(Some("b"), same), None, "it is a member");
-    assert_eq!(from(Some("c"), same), None, "it was removed");
+    assert_eq!(from(Some("b"), same), None, "b is a member");
+    assert_eq!(from(Some("c"), same), None, "c is a removed member");
     assert_eq!(from(None, same), None);
 }
 
@@ -155,17 +157,17 @@ fn streams_are_opened_to_members_only() {
     let local = local(&cluster);
     let wrong_to: &[(&str, Option<&str>)] = &[(RAFT_TO, Some("b"))];
     let no_to: &[(&str, Option<&str>)] = &[(RAFT_TO, None)];
-    let of_d: &[(&str, Option<&str>)] = &[(SERVER_FROM, Some("d"))];
-    let of_a: &[(&str, Option<&str>)] = &[(SERVER_FROM, Some("a"))];
+    let from_d: &[(&str, Option<&str>)] = &[(SERVER_FROM, Some("d"))];
+    let from_a: &[(&str, Option<&str>)] = &[(SERVER_FROM, Some("a"))];
     let table = [
         ("/raft/stream/other/b", wrong_to, 404, "invalid path\n"),
         ("/raft/stream/msgapp", wrong_to, 404, "invalid path\n"),
         ("/raft/stream/msgapp/x", wrong_to, 404, "invalid from\n"),
         ("/raft/stream/msgapp/b/b", wrong_to, 404, "invalid from\n"),
         ("/raft/stream/msgapp/c", wrong_to, 410, "removed member\n"),
-        ("/raft/stream/message/d", of_d, 404, "error sender not found\n"),
-        ("/raft/stream/message/a", of_a, 404, "error sender not found\n"),
-        ("/raft/stream/message/b", of_d, 412, "from field mismatch\n"),
+        ("/raft/stream/message/d", from_d, 404, "error sender not found\n"),
+        ("/raft/stream/message/a", from_a, 404, "error sender not found\n"),
+        ("/raft/stream/message/b", from_d, 412, "from field mismatch\n"),
         ("/raft/stream/message/b", wrong_to, 412, "to field mismatch\n"),
         ("/raft/stream/message/b", no_to, 412, "to field mismatch\n"),
     ];
@@ -245,12 +247,12 @@ fn certificate_must_match_a_peer_url_of_the_sender() {
     // Claimed URLs count only for an unknown member.
     let claimed = [Url::parse("https://other:1").unwrap()];
     assert!(local.check_certificate(PEER, &claimed, Some(&certificate("other"))).is_err());
-    let stranger = MemberId(0xd);
-    assert_eq!(local.check_certificate(stranger, &claimed, Some(&certificate("other"))), Ok(()));
-    assert!(local.check_certificate(stranger, &[], Some(&certificate("other"))).is_err());
+    let unknown = MemberId(0xd);
+    assert_eq!(local.check_certificate(unknown, &claimed, Some(&certificate("other"))), Ok(()));
+    assert!(local.check_certificate(unknown, &[], Some(&certificate("other"))).is_err());
 }
 
-/// The rejection also reports the incarnation that is on record.
+/// An incarnation is the random ID of a data directory. The rejection reports the one on record.
 #[test]
 fn sender_with_another_incarnation_is_rejected() {
     let cluster = cluster();
@@ -275,35 +277,36 @@ fn sender_with_another_incarnation_is_rejected() {
         (Some(peers[&PEER]), None)
     );
     // Members of etcd send no incarnation.
-    let silent = head(Method::Post, PIPELINE_PATH, &[]);
-    assert!(own.check_pipeline(&silent).is_ok());
+    let from_etcd = head(Method::Post, PIPELINE_PATH, &[]);
+    assert!(own.check_pipeline(&from_etcd).is_ok());
 }
 
 #[test]
 fn sender_of_another_cluster_is_detected() {
     let cluster = cluster();
     let own = local(&cluster);
-    let stranger = |changes: &[(&str, Option<&str>)]| {
+    let mismatch_cause = |changes: &[(&str, Option<&str>)]| {
         own.foreign_sender(&head(Method::Post, PIPELINE_PATH, changes)).map(|(_, cause)| cause)
     };
-    assert_eq!(stranger(&[]), None);
-    let of_etcd = [("x-etcd-cluster-id", Some("beef")), ("x-peerurls", Some("http://h:1"))];
-    let (from, cause) = own.foreign_sender(&head(Method::Post, PIPELINE_PATH, &of_etcd)).unwrap();
+    assert_eq!(mismatch_cause(&[]), None);
+    let etcd_headers = [("x-etcd-cluster-id", Some("beef")), ("x-peerurls", Some("http://h:1"))];
+    let (from, cause) =
+        own.foreign_sender(&head(Method::Post, PIPELINE_PATH, &etcd_headers)).unwrap();
     assert_eq!(from, PEER);
     assert!(cause.starts_with(
         "it belongs to cluster beef at http://h:1, and this member to cluster feed with "
     ));
     assert!(cause.contains("=http://h:1,=http://h:2") && cause.contains("it has the address of"));
     let elsewhere = [("x-etcd-cluster-id", Some("beef")), ("x-peerurls", Some("http://x:1"))];
-    let cause = stranger(&elsewhere).unwrap();
+    let cause = mismatch_cause(&elsewhere).unwrap();
     assert!(cause.contains("its -initial-cluster lists an address of this cluster"), "{cause}");
 
     // A Quorate member sends its list only after it has been rejected.
     let incarnation = Incarnation::new(&[1; 32]).to_string();
     let quorate = ("x-quorate-incarnation", Some(&*incarnation));
-    assert_eq!(stranger(&[of_etcd[0], of_etcd[1], quorate]), None);
+    assert_eq!(mismatch_cause(&[etcd_headers[0], etcd_headers[1], quorate]), None);
     let list = ("x-quorate-members", Some("a=http://h:1,b=http://z:1"));
-    let cause = stranger(&[of_etcd[0], of_etcd[1], quorate, list]).unwrap();
+    let cause = mismatch_cause(&[etcd_headers[0], etcd_headers[1], quorate, list]).unwrap();
     assert!(cause.contains("at http://h:1 with the members a=http://h:1,b=http://z:1,"), "{cause}");
     assert!(cause.contains("it has the address of"), "{cause}");
 }
@@ -311,14 +314,14 @@ fn sender_of_another_cluster_is_detected() {
 #[test]
 fn cluster_id_mismatch_names_both_clusters() {
     let theirs = cluster();
-    let refuser = local(&theirs);
-    let other = LocalMember { cluster_id: ClusterId(0xbeef), ..refuser };
-    let sent = other.introduction();
+    let receiver = local(&theirs);
+    let other = LocalMember { cluster_id: ClusterId(0xbeef), ..receiver };
+    let sent = other.member_list_header();
     assert_eq!(sent.0, MEMBERS);
     assert!(sent.1.contains("=http://h:1,=http://h:2"), "{}", sent.1);
     let request =
         head(Method::Get, &StreamKind::Message.path(PEER), &[("x-etcd-cluster-id", Some("beef"))]);
-    let refused = refuser.check_stream(&request).unwrap_err();
+    let refused = receiver.check_stream(&request).unwrap_err();
     assert_eq!(status_and_body(&refused), (412, "cluster ID mismatch\n"));
     let header = |name: &str| reply_header(&refused, name).map(String::from);
     let reported = other.explain_cluster_mismatch(refused.status, header).unwrap();
@@ -329,7 +332,7 @@ fn cluster_id_mismatch_names_both_clusters() {
     ] {
         assert!(reported.contains(part), "{part} in {reported}");
     }
-    assert_eq!(refuser.explain_cluster_mismatch(refused.status, header), None, "same cluster");
+    assert_eq!(receiver.explain_cluster_mismatch(refused.status, header), None, "same cluster");
     assert_eq!(other.explain_cluster_mismatch(404, header), None);
 }
 
@@ -339,7 +342,7 @@ fn member_list_header_is_escaped_and_bounded() {
     if let Some(member) = cluster.members.get_mut(&PEER) {
         member.name = "ü\n".repeat(1000);
     }
-    let (_, list) = local(&cluster).introduction();
+    let (_, list) = local(&cluster).member_list_header();
     assert!(list.len() <= 1024 + 3 && list.ends_with("..."), "{}", list.len());
     assert!(list.bytes().all(|byte| byte.is_ascii_graphic()), "{list}");
 }

@@ -116,8 +116,8 @@ impl<'a> Database<'a> {
     }
 
     fn decode_bucket(&self, value: &'a [u8]) -> Result<Bucket<'a>, BoltError> {
-        let short = BoltError::Page { page: self.root, what: "a bucket is cut off" };
-        let (mut header, inline) = value.split_at_checked(BUCKET_HEADER_LEN).ok_or(short)?;
+        let truncated = BoltError::Page { page: self.root, what: "a bucket is cut off" };
+        let (mut header, inline) = value.split_at_checked(BUCKET_HEADER_LEN).ok_or(truncated)?;
         let root = match header.get_u64_le() {
             0 => BucketRoot::Inline(Page::read(0, inline)?),
             page => BucketRoot::Page(page),
@@ -137,8 +137,8 @@ impl<'a> Database<'a> {
         if header.id != id {
             return Err(damaged("it has the number of another page"));
         }
-        let more = usize::try_from(header.overflow).unwrap_or(usize::MAX);
-        let len = more.checked_add(1).and_then(|pages| pages.checked_mul(self.page_size));
+        let overflow_pages = usize::try_from(header.overflow).unwrap_or(usize::MAX);
+        let len = overflow_pages.checked_add(1).and_then(|pages| pages.checked_mul(self.page_size));
         let bytes = len.and_then(|len| bytes.get(..len));
         Page::read(id, bytes.ok_or_else(|| damaged("it goes on after the end of the file"))?)
     }
@@ -147,8 +147,9 @@ impl<'a> Database<'a> {
 /// Returns the database that the meta page at offset `at` describes, if the page is intact.
 fn read_meta(file: &[u8], at: usize) -> Option<Database<'_>> {
     let meta = Meta::read(file.get(at.checked_add(HEADER_LEN)?..)?)?;
-    let usual = PAGE_SIZE_BITS.contains(&meta.page_size.trailing_zeros());
-    let page_size = Some(meta.page_size).filter(|size| usual && size.is_power_of_two())?;
+    let is_size_in_range = PAGE_SIZE_BITS.contains(&meta.page_size.trailing_zeros());
+    let page_size =
+        Some(meta.page_size).filter(|size| is_size_in_range && size.is_power_of_two())?;
     // The page count bounds every traversal, so it must not exceed the size of the file.
     let pages = meta.pages.min(file.len() as u64 / u64::from(page_size));
     let page_size = usize::try_from(page_size).ok()?;

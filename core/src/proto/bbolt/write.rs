@@ -1,8 +1,8 @@
 //! Writes a bbolt file sequentially, as a stream of chunks.
 //!
 //! The meta pages come first and name the root page, but a root is written after its children. So
-//! there are two passes over the rows: one to lay out the pages, and one to write them. Each pass
-//! keeps only one page per tree level in memory.
+//! there are two passes over the rows: one to assign page numbers, and one to write the pages. Each
+//! pass keeps only one page per tree level in memory.
 
 use alloc::collections::VecDeque;
 use alloc::vec;
@@ -51,7 +51,7 @@ pub struct BucketSource<R> {
     pub rows: R,
 }
 
-/// A file that is laid out, but not written.
+/// A file whose page numbers and size are computed, but whose bytes are not written yet.
 #[derive(Clone, Debug)]
 pub struct FileLayout<R> {
     buckets: Vec<BucketSource<R>>,
@@ -60,7 +60,7 @@ pub struct FileLayout<R> {
 }
 
 impl<R: Iterator<Item: BucketRow> + Clone> FileLayout<R> {
-    /// Lays out a file with these buckets, which must be sorted by name. This is the first pass.
+    /// Computes the layout for these buckets, which must be sorted by name. This is the first pass.
     pub fn new(buckets: Vec<BucketSource<R>>) -> Self {
         let mut body = PageStream::new(buckets.clone());
         let root = body.by_ref().last().map_or(FIRST_PAGE, |page| page.id);
@@ -168,18 +168,18 @@ impl<R: Iterator<Item: BucketRow>> BucketBuilder<R> {
         let mut rows = Vec::new();
         let mut size = HEADER_LEN;
         while let Some(row) = self.rows.peek() {
-            let more = size_of_row(row);
+            let row_size = size_of_row(row);
             // A leaf may overflow its page. Otherwise rows of 4 KiB would waste half of the file.
             let free = size.next_multiple_of(PAGE_SIZE) - size;
-            if more > free && free <= size / ROWS_PER_PADDING {
+            if row_size > free && free <= size / ROWS_PER_PADDING {
                 break;
             }
-            size += more;
+            size += row_size;
             rows.extend(self.rows.next());
         }
         let is_last = self.rows.peek().is_none();
         if is_last && self.branches.is_empty() && size <= MAX_INLINE_SIZE {
-            let mut value = value_of_bucket(0);
+            let mut value = encode_bucket_header(0);
             PageHeader { flags: LEAF, count: rows.len() as u16, ..PageHeader::default() }
                 .write(&mut value);
             write_leaf(&rows, 0, &mut value);
@@ -188,7 +188,7 @@ impl<R: Iterator<Item: BucketRow>> BucketBuilder<R> {
         let first_key = rows.first().map(|row| row.key().to_vec()).unwrap_or_default();
         let page = queue.add(size, PageContent::Leaf(rows));
         self.add(0, BranchElement { first_key, page }, queue);
-        is_last.then(|| value_of_bucket(self.finish_branches(queue)))
+        is_last.then(|| encode_bucket_header(self.finish_branches(queue)))
     }
 
     /// Adds a page to its parent. A full parent is completed, and a new one is started.
@@ -319,7 +319,7 @@ fn size_of_branch(children: &[BranchElement]) -> usize {
 }
 
 /// Encodes a bucket header. `root` is 0 for an inline bucket, whose leaf follows.
-fn value_of_bucket(root: u64) -> Vec<u8> {
+fn encode_bucket_header(root: u64) -> Vec<u8> {
     [root.to_le_bytes(), [0; 8]].concat()
 }
 

@@ -34,14 +34,14 @@ fn applied(net: &mut Network, n: u64) -> u64 {
 fn conf_change_is_applied_only_after_its_commit_is_durable() {
     let mut net = with_pending_removal();
     net.peer(1).slow_disk = true;
-    let response = net.wire.pop_front().expect("2 holds the entry");
+    let response = net.wire.pop_front().expect("member 2 acknowledges the entry");
     assert_eq!(response.body, Body::Appended { index: 2 });
     net.deliver(response);
     assert_eq!(net.raft(1).commit(), 2);
     assert_eq!(applied(&mut net, 1), 1, "the commit index is not durable yet");
     net.propose(1, "x");
     net.run_until_idle();
-    assert_eq!(applied(&mut net, 1), 1, "nothing overtakes the change");
+    assert_eq!(applied(&mut net, 1), 1, "no later entry is applied before the change");
     assert!(!net.raft(1).has_to_apply(), "the leader waits for the disk without spinning");
     net.peer(1).slow_disk = false;
     net.run_until_idle();
@@ -69,7 +69,7 @@ fn applied_removal_survives_a_restart() {
     let rng = Rng::new([7; 32], RngStream::Election);
     let now = net.now;
     let mut raft = Raft::new(settings, start, rng, now);
-    assert_eq!(raft.to_apply(usize::MAX).len(), 2, "the removal is among them");
+    assert_eq!(raft.to_apply(usize::MAX).len(), 2, "the removal is known to be committed");
     raft.applied(2);
     raft.change_conf(MemberChange::Remove(id(2)));
     raft.campaign(now);

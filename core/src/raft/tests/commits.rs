@@ -48,7 +48,7 @@ fn leader_accepts_more_proposals_once_entries_are_committed() {
         while net.raft(1).propose(EntryKind::Normal, data.clone()) == ProposeResult::Appended {
             accepted += 1;
         }
-        assert_eq!(accepted, 4, "64 MiB may wait");
+        assert_eq!(accepted, 4, "at most 64 MiB may be uncommitted");
         net.run_until_idle();
     }
 }
@@ -60,7 +60,7 @@ fn stale_write_does_not_make_replaced_entries_durable() {
     log.offer(base, entries(base, &[1, 1]), 0);
     let (_, old) = log.take_unwritten().expect("two entries");
     log.offer(base, entries(base, &[2, 2]), 0);
-    let (_, new) = log.take_unwritten().expect("two others");
+    let (_, new) = log.take_unwritten().expect("two replacement entries");
     assert!(!log.written(old));
     assert_eq!(log.durable(), 0);
     assert!(log.written(new));

@@ -106,7 +106,7 @@ fn lost_vote_request_is_retried() {
     net.flush(1);
     net.wire.clear();
     net.advance(HEARTBEAT * 2);
-    assert_eq!(net.leaders(), [1], "long before the next election timeout");
+    assert_eq!(net.leaders(), [1], "member 1 wins long before the next election timeout");
 }
 
 #[test]
@@ -143,10 +143,10 @@ fn leader_is_replaced_immediately_after_its_connections_close() {
     net.advance(HEARTBEAT);
     net.isolated.insert(id(1));
     let now = net.now;
-    net.raft(2).closed(now, id(1));
-    net.raft(3).closed(now, id(1));
+    net.raft(2).handle_peer_closed(now, id(1));
+    net.raft(3).handle_peer_closed(now, id(1));
     net.advance(HEARTBEAT * 3);
-    assert_eq!(net.leaders().len(), 2, "the old one, and a new one long before the timeout");
+    assert_eq!(net.leaders().len(), 2, "a new leader is elected before the old one steps down");
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn closed_connection_does_not_depose_a_live_leader() {
     let term = net.raft(1).term();
     for closed in [1, 3] {
         let now = net.now;
-        net.raft(2).closed(now, id(closed));
+        net.raft(2).handle_peer_closed(now, id(closed));
         net.advance(ELECTION * 2);
     }
     assert_eq!((net.leaders(), net.raft(1).term()), (alloc::vec![1], term));

@@ -1,4 +1,7 @@
 //! Tests of members that have lost votes or entries that they had acknowledged.
+//!
+//! `Integrity::Behind` marks a member that has lost data, and `Body::Held` is its acknowledgement,
+//! which does not count. `Integrity::Unsure` marks a member whose data is not verified yet.
 
 use super::harness::{ELECTION, HEARTBEAT, Network, id};
 use crate::base::id::LogId;
@@ -40,7 +43,7 @@ fn member_with_lost_data_is_replicated_to_but_not_in_quorum() {
     net.isolated.insert(id(3));
     net.propose(1, "z");
     net.advance(HEARTBEAT * 3);
-    assert_eq!(net.raft(1).commit(), last.index + 1, "it counts again");
+    assert_eq!(net.raft(1).commit(), last.index + 1, "member 2 counts for the quorum again");
 }
 
 #[test]
@@ -48,7 +51,7 @@ fn restored_member_rejoins_quorum_without_a_new_entry() {
     let mut net = with_data_loss(&[], Integrity::Behind);
     net.advance(HEARTBEAT * 3);
     let in_quorum =
-        |net: &mut Network| net.raft(1).follower_status(id(2)).expect("it leads").counts;
+        |net: &mut Network| net.raft(1).follower_status(id(2)).expect("member 1 leads").counts;
     assert!(!in_quorum(&mut net));
     let now = net.now;
     net.raft(2).set_integrity(now, Integrity::Sound);
@@ -57,7 +60,7 @@ fn restored_member_rejoins_quorum_without_a_new_entry() {
 }
 
 #[test]
-fn held_entries_commit_once_the_member_is_restored() {
+fn entries_of_member_with_lost_data_commit_once_it_is_restored() {
     let mut net = with_data_loss(&[], Integrity::Behind);
     net.isolated.insert(id(3));
     net.propose(1, "y");
@@ -122,7 +125,7 @@ fn leader_steps_down_if_its_only_active_follower_lost_data() {
     net.isolated.insert(id(3));
     net.advance(ELECTION * 3);
     assert!(net.leaders().is_empty());
-    assert_eq!(net.raft(2).hard_state().vote, Some(id(1)), "it does not vote in that term again");
+    assert_eq!(net.raft(2).hard_state().vote, Some(id(1)), "member 2 cannot vote twice in a term");
 }
 
 #[test]
@@ -138,7 +141,7 @@ fn member_with_lost_data_neither_votes_nor_campaigns() {
 }
 
 #[test]
-fn unsure_member_acknowledges_nothing() {
+fn member_with_unverified_data_acknowledges_nothing() {
     let mut net = with_data_loss(&[1, 1, 1, 1], Integrity::Unsure);
     net.delivered.clear();
     net.propose(1, "y");
@@ -157,10 +160,10 @@ fn unsure_member_acknowledges_nothing() {
 }
 
 #[test]
-fn unsure_member_is_not_flooded_with_resends() {
-    for is_new in [false, true] {
+fn member_with_unverified_data_is_not_flooded_with_resends() {
+    for is_new_leader in [false, true] {
         let mut net = with_data_loss(&[1, 1, 1, 1], Integrity::Unsure);
-        if is_new {
+        if is_new_leader {
             // This leader does not know yet where the logs match.
             net = Network::with_logs(&[&[1], &[1], &[1]]);
             net.isolated.insert(id(2));
@@ -185,7 +188,7 @@ fn unsure_member_is_not_flooded_with_resends() {
             _ => 0,
         });
         let entries: usize = entries.sum();
-        assert!((10..=22).contains(&entries), "{entries}, is_new: {is_new}");
+        assert!((10..=22).contains(&entries), "{entries} entries, new leader: {is_new_leader}");
         assert_eq!(net.raft(2).log().last(), net.raft(1).log().last());
     }
 }

@@ -151,7 +151,7 @@ fn leader_and_follower_get_read_index_for_local_reads() {
 }
 
 #[test]
-fn unsure_member_does_not_confirm_reads() {
+fn member_with_unverified_data_does_not_confirm_reads() {
     let mut net = Network::new(3);
     net.elect(1);
     net.isolated.insert(id(3));

@@ -23,13 +23,13 @@ fn etcd_2_3_rules_send_no_pre_vote_or_timeout_now() {
     net.isolated.insert(id(1));
     net.advance(ELECTION * 4);
     assert_eq!(net.leaders().iter().filter(|leader| **leader != 1).count(), 1);
-    let later = |body: &Body| {
+    let is_unknown_to_2_3 = |body: &Body| {
         matches!(
             body,
             Body::Vote { pre: true, .. } | Body::VoteResponse { pre: true, .. } | Body::TimeoutNow
         )
     };
-    assert_eq!(net.count(later), 0);
+    assert_eq!(net.count(is_unknown_to_2_3), 0);
 }
 
 #[test]

@@ -30,8 +30,8 @@ fn leader_counts_itself_only_for_durable_entries() {
     net.peer(1).slow_disk = true;
     net.propose(1, "a");
     net.run_until_idle();
-    assert_eq!(net.raft(1).commit(), 1, "only one disk has it");
-    assert_eq!(net.raft(2).log().last().index, 2, "though it was sent at once");
+    assert_eq!(net.raft(1).commit(), 1, "the entry is durable on only one member");
+    assert_eq!(net.raft(2).log().last().index, 2, "the leader sends before its own sync");
     net.peer(1).slow_disk = false;
     net.run_until_idle();
     assert_eq!(net.raft(1).commit(), 2);
@@ -169,10 +169,10 @@ fn with_compacted_log() -> (Network, Snapshot) {
 fn follower_gets_a_snapshot_if_its_entries_are_compacted() {
     let (mut net, snapshot) = with_compacted_log();
     net.raft(1).send_snapshot(&snapshot);
-    assert_eq!(net.raft(1).compaction_limit(), Some(45), "or it would need another snapshot");
+    assert_eq!(net.raft(1).compaction_limit(), Some(45), "member 3 needs the later entries");
     net.run_until_idle();
     let now = net.now;
-    let incoming = net.raft(3).take_incoming().expect("the snapshot has arrived");
+    let incoming = net.raft(3).take_incoming_snapshot().expect("the snapshot has arrived");
     net.raft(3).installed(now, &incoming);
     net.run_until_idle();
     net.advance(HEARTBEAT * 3);
@@ -232,10 +232,10 @@ fn member_with_full_disk_neither_appends_nor_campaigns() {
     let mut net = Network::new(3);
     net.elect(1);
     let now = net.now;
-    net.raft(1).set_full(now, true);
+    net.raft(1).set_disk_full(now, true);
     assert_eq!(net.propose(1, "x"), ProposeResult::Full);
-    net.raft(2).set_full(now, true);
-    net.raft(3).set_full(now, true);
+    net.raft(2).set_disk_full(now, true);
+    net.raft(3).set_disk_full(now, true);
     net.isolated.insert(id(1));
     net.advance(ELECTION * 4);
     assert!(net.leaders().is_empty());

@@ -1,8 +1,9 @@
 //! Boot IDs, by which members detect that a data directory was replaced with an older copy.
 //!
-//! A copy has the same incarnation as the original. So each start generates a random boot ID, and
-//! the directory keeps the latest ones. Peers record the last boot ID they saw, and how far the
-//! member had acknowledged. A directory that lacks that boot or those entries has lost data.
+//! A copy has the same incarnation (the directory's random ID) as the original. So each start
+//! generates a random boot ID, and the directory keeps the latest ones. Peers record the last boot
+//! ID they saw, and how far the member had acknowledged. A directory that lacks that boot or those
+//! entries has lost data.
 
 use alloc::format;
 use alloc::string::String;
@@ -104,7 +105,7 @@ impl BootHistory {
 
     /// Merges a boot that a peer has on record into the history, before the current boot.
     #[must_use]
-    pub fn with(self, boot: Boot) -> Self {
+    pub fn with_boot(self, boot: Boot) -> Self {
         let mut ids = self.ids;
         ids.copy_within(1..HISTORY_LEN - 1, 2);
         ids[1] = boot.id;
@@ -114,7 +115,7 @@ impl BootHistory {
     /// Makes all earlier boots count as too old to verify. Used once the member's data is restored,
     /// when the peers' records of those boots no longer matter.
     #[must_use]
-    pub const fn settled(self) -> Self {
+    pub const fn with_earlier_boots_expired(self) -> Self {
         Self { number: self.number.saturating_add(HISTORY_LEN as u64), ids: self.ids }
     }
 
@@ -222,25 +223,25 @@ mod tests {
         let histories = histories(6);
         let copy = histories[1].next(&[99; 32]);
         let lost = histories[5].last();
-        let merged = copy.with(lost);
+        let merged = copy.with_boot(lost);
         assert!(
             merged.holds(lost) && merged.holds(copy.last()) && merged.holds(histories[1].last())
         );
-        assert_eq!(merged.last().id, copy.last().id, "it is the same start");
+        assert_eq!(merged.last().id, copy.last().id, "the current boot keeps its ID");
         assert!(merged.last().number > lost.number);
     }
 
     #[test]
-    fn settled_history_accepts_earlier_boots_but_not_later_ones() {
+    fn history_accepts_expired_boots_but_not_later_unknown_ones() {
         let histories = histories(6);
-        let copy = histories[1].next(&[99; 32]).with(histories[5].last());
+        let copy = histories[1].next(&[99; 32]).with_boot(histories[5].last());
         assert!(!copy.holds(histories[3].last()), "no peer has reported that boot yet");
-        let settled = copy.settled();
-        assert!(histories.iter().all(|start| settled.holds(start.last())));
-        assert_eq!(settled.last().id, copy.last().id, "it is the same start");
-        let lost = settled.next(&[98; 32]);
-        let later = settled.next(&[97; 32]);
-        assert!(!settled.holds(lost.last()) && !later.holds(lost.last()));
+        let expired = copy.with_earlier_boots_expired();
+        assert!(histories.iter().all(|start| expired.holds(start.last())));
+        assert_eq!(expired.last().id, copy.last().id, "the current boot keeps its ID");
+        let lost = expired.next(&[98; 32]);
+        let later = expired.next(&[97; 32]);
+        assert!(!expired.holds(lost.last()) && !later.holds(lost.last()));
         assert!(!copy.holds(lost.last()) && !copy.next(&[96; 32]).holds(lost.last()));
     }
 

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use super::Cluster;
 use super::json::{ConfChangeContext, RaftAttributes};
-use super::learner::{is_manual, is_marked, mark_manual};
+use super::learner::{add_manual_mark, has_manual_mark, needs_manual_promotion};
 use super::record::{MEMBERS_DIR, REMOVED_DIR, raft_attributes_path};
 use crate::base::id::MemberId;
 use crate::base::member::Member;
@@ -43,7 +43,7 @@ pub enum ConfChangeError {
     Malformed(String),
 }
 
-/// The limit on learners in a mixed cluster, as in etcd 3.4.
+/// The limit on learners in a mixed cluster (one that may have etcd members), as in etcd 3.4.
 const MAX_LEARNERS_MIXED: usize = 1;
 
 /// The limit on learners otherwise. The leader sends each of them the whole state.
@@ -72,7 +72,8 @@ impl Cluster {
         if self.removed.contains(&id) {
             return Err(ConfChangeError::Removed);
         }
-        let manual = is_marked(&change.context) || is_manual(store.as_image(), id);
+        let manual =
+            has_manual_mark(&change.context) || needs_manual_promotion(store.as_image(), id);
         // No client can reach `/0`, so the records always match the members, and no write fails.
         let (raft, writes) = match change.kind {
             ConfChangeKind::RemoveNode => (Some(MemberChange::Remove(id)), self.remove(id, store)?),
@@ -88,7 +89,8 @@ impl Cluster {
                 if promote {
                     return self.promote(id, store);
                 }
-                // The proposer of a voter may not have known that the cluster had left mixed mode.
+                // The nonce is set once all members run Quorate. From then on, every new member
+                // starts as a learner, even if its proposer did not know that and proposed a voter.
                 member.learner = self.nonce.is_some() || change.kind == ConfChangeKind::AddLearner;
                 if planted!(AddAsVoter) {
                     member.learner = false;
@@ -129,7 +131,8 @@ impl Cluster {
             return Err(ConfChangeError::NotLearner);
         }
         member.learner = false;
-        let writes = update_record(id, &encode_record(member, false), store);
+        let manual = false;
+        let writes = update_record(id, &encode_record(member, manual), store);
         Ok(AppliedChange { raft: Some(MemberChange::AddVoter(id)), writes })
     }
 
@@ -140,7 +143,9 @@ impl Cluster {
     ) -> Result<Vec<StoreChange>, ConfChangeError> {
         self.members.remove(&id).ok_or(ConfChangeError::NotFound)?;
         self.removed.insert(id);
-        let deleted = store.delete(&format!("{MEMBERS_DIR}/{id}"), true, true);
+        let dir = true;
+        let recursive = true;
+        let deleted = store.delete(&format!("{MEMBERS_DIR}/{id}"), dir, recursive);
         let tombstone = store.create(&format!("{REMOVED_DIR}/{id}"), Some(b""), None);
         Ok(deleted.into_iter().chain(tombstone).collect())
     }
@@ -165,7 +170,11 @@ fn decode_context(change: &ConfChange) -> Result<ConfChangeContext, ConfChangeEr
 fn encode_record(member: &Member, manual: bool) -> String {
     let attributes =
         RaftAttributes { peer_urls: member.peer_urls.clone(), learner: member.learner };
-    if manual && member.learner { mark_manual(attributes.encode()) } else { attributes.encode() }
+    if manual && member.learner {
+        add_manual_mark(attributes.encode())
+    } else {
+        attributes.encode()
+    }
 }
 
 fn update_record(id: MemberId, record: &str, store: &mut Store) -> Vec<StoreChange> {
@@ -194,19 +203,19 @@ mod tests {
         let mut store = Store::new();
         cluster.nonce = Some(Nonce::new(&[1; 32]));
         let plain = addition(1, false);
-        let context = mark_manual(String::from_utf8(plain.context.to_vec()).unwrap()).into();
+        let context = add_manual_mark(String::from_utf8(plain.context.to_vec()).unwrap()).into();
         let add = ConfChange { kind: ConfChangeKind::AddLearner, context, ..plain };
         let update = ConfChange { kind: ConfChangeKind::UpdateNode, ..plain };
         for (change, manual) in [(add, true), (update, true), (addition(1, true), false)] {
             cluster.apply_change(&change, &mut store).unwrap();
-            assert_eq!(is_manual(store.as_image(), MemberId(1)), manual, "{change:?}");
+            assert_eq!(needs_manual_promotion(store.as_image(), MemberId(1)), manual, "{change:?}");
             assert_eq!(Cluster::from_image(store.as_image()).members, cluster.members);
         }
         cluster.apply_change(&addition(2, false), &mut store).unwrap();
-        assert!(!is_manual(store.as_image(), MemberId(2)));
+        assert!(!needs_manual_promotion(store.as_image(), MemberId(2)));
     }
 
-    /// The member that proposes an addition may have applied less than the leader has written.
+    /// The member that proposes a voter may not have applied the entry that ends mixed mode yet.
     #[test]
     fn voter_is_added_as_learner_after_leaving_mixed_mode() {
         let mut cluster = Cluster::default();

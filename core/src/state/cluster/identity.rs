@@ -12,9 +12,9 @@ use super::version::Version;
 /// What a member tells its peers about itself, in the headers of a request or a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Introduction {
-    /// The incarnation of the sender's data directory.
+    /// The random ID of the sender's data directory.
     pub incarnation: Option<Incarnation>,
-    /// The nonce of the sender's cluster, if it has one.
+    /// The random ID of the sender's cluster, which exists once all members run Quorate.
     pub nonce: Option<Nonce>,
     /// The sender's server version, which etcd sends too. It is only set in received introductions.
     pub server: Option<Version>,
@@ -29,7 +29,7 @@ pub struct Introduction {
 /// The content of the identity file in a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// Generated when the directory was created.
+    /// The random ID of the directory, generated when it was created.
     pub incarnation: Incarnation,
     /// The boot history of the directory.
     pub boots: BootHistory,

@@ -53,7 +53,7 @@ pub struct Attributes {
 /// The context of a configuration change that adds, updates or promotes a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfChangeContext {
-    /// The member; its name is set in the first entries of a cluster only.
+    /// The member; its name is set only in the bootstrap entries of a cluster.
     pub member: Member,
     /// Whether this promotes a learner. If so, the URLs are empty.
     pub promote: bool,

@@ -13,16 +13,16 @@ use crate::state::v2::store::StoreImage;
 /// The end of a marked JSON object.
 const MANUAL_MARK: &str = ",\"manualPromotion\":true}";
 
-pub(crate) fn mark_manual(mut json: String) -> String {
+pub(crate) fn add_manual_mark(mut json: String) -> String {
     json.pop();
     json + MANUAL_MARK
 }
 
-pub(super) fn is_marked(json: &[u8]) -> bool {
+pub(super) fn has_manual_mark(json: &[u8]) -> bool {
     json.ends_with(MANUAL_MARK.as_bytes())
 }
 
 /// Whether a member stays a learner until a client promotes it.
-pub(crate) fn is_manual(store: &StoreImage, id: MemberId) -> bool {
-    store.file(&raft_attributes_path(id)).is_some_and(|(json, _)| is_marked(json))
+pub(crate) fn needs_manual_promotion(store: &StoreImage, id: MemberId) -> bool {
+    store.file(&raft_attributes_path(id)).is_some_and(|(json, _)| has_manual_mark(json))
 }

@@ -1,7 +1,7 @@
 //! The list of initial members, from `-initial-cluster`, a discovery service or DNS.
 //!
-//! All members of a new cluster independently derive the same IDs and the same first log entries
-//! from this list. So it is fully validated before anything is written.
+//! All members of a new cluster independently derive the same IDs and the same bootstrap entries
+//! from this list. So it is fully validated before anything is written to the data directory.
 
 mod advertised;
 mod running;
@@ -156,7 +156,7 @@ impl InitialCluster {
         ))
     }
 
-    /// etcd accepts an empty name, but such a member cannot start: it would count as not started.
+    /// etcd accepts an empty name, but a member without a name always counts as not started.
     fn check_names(&self) -> Result<(), Refusal> {
         let Some([url, ..]) = self.urls("") else { return Ok(()) };
         Err(setup_error(&format!("a member has no name: ={url}"))

@@ -9,8 +9,8 @@ use sha1::{Digest as _, Sha1};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Incarnation([u8; 16]);
 
-/// The random ID of a cluster, which distinguishes two clusters with the same list and token. The
-/// leader writes it to the log once all members run Quorate.
+/// The random ID of a cluster, which distinguishes two clusters with the same initial members and
+/// token. The leader writes it to the log once all members run Quorate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Nonce([u8; 16]);
 

@@ -20,7 +20,8 @@ pub const MEMBERS_DIR: &str = "/0/members";
 pub const REMOVED_DIR: &str = "/0/removed_members";
 /// The key of the cluster's version.
 pub const VERSION_KEY: &str = "/0/version";
-/// The path of the command that sets the cluster's nonce. It is not a key in the store.
+/// The path of the command that sets the cluster's nonce, the random ID that it gets once all its
+/// members run Quorate. It is not a key in the store.
 pub const NONCE_PATH: &str = "nonce";
 
 /// The path of a member's name and client URLs, which the member publishes itself.
@@ -54,7 +55,7 @@ pub enum WriteEffect {
 
 impl Cluster {
     /// Classifies a write to `path`.
-    pub fn meaning(&self, path: &str) -> WriteEffect {
+    pub fn classify_write(&self, path: &str) -> WriteEffect {
         if path == VERSION_KEY {
             return WriteEffect::Version;
         }
@@ -81,7 +82,8 @@ impl Cluster {
     pub fn from_image(image: &StoreImage) -> Self {
         let members = children(image, MEMBERS_DIR);
         let removed = children(image, REMOVED_DIR);
-        let version = image.get(VERSION_KEY, false).ok().and_then(|event| event.node.value);
+        let recursive = false;
+        let version = image.get(VERSION_KEY, recursive).ok().and_then(|event| event.node.value);
         Self {
             members: members.iter().filter_map(read_member).map(|it| (it.id, it)).collect(),
             removed: removed.iter().filter_map(|it| MemberId::parse_hex(base_name(it))).collect(),
@@ -103,7 +105,8 @@ impl Cluster {
 }
 
 fn children(image: &StoreImage, path: &str) -> Vec<NodeView> {
-    image.get(path, true).map(|event| event.node.nodes).unwrap_or_default()
+    let recursive = true;
+    image.get(path, recursive).map(|event| event.node.nodes).unwrap_or_default()
 }
 
 fn read_member(node: &NodeView) -> Option<Member> {

@@ -51,7 +51,7 @@ fn change(kind: ConfChangeKind, node: u64, promote: bool, port: u8) -> ConfChang
 /// A member publishes itself under the name `number`.
 fn publish(cluster: &mut Cluster, store: &mut Store, id: MemberId, number: u8) {
     let path = attributes_path(id);
-    if cluster.meaning(&path) == WriteEffect::Published(id) {
+    if cluster.classify_write(&path) == WriteEffect::Published(id) {
         let client_urls = Vec::from([format!("http://{number}:1"), "http://0:1".into()]);
         let text = Attributes { name: number.to_string(), client_urls }.encode();
         store.apply(&Command { value: text.clone().into(), ..Command::new(Verb::Put, path) });

@@ -84,9 +84,9 @@ pub struct VersionProfile {
 impl VersionProfile {
     /// The profile among etcd 3.4 members, and if all members run Quorate.
     ///
-    /// Clients enable features by server version: Kubernetes requests watch progress since 3.4.31.
-    /// The last 3.4 release has all the fixes that Quorate follows. 3.5 uses other status codes for
-    /// some gateway requests, and would lead to a cluster version that 3.4 members refuse.
+    /// Clients enable features by server version: Kubernetes requests watch progress from 3.4.31
+    /// on. The last 3.4 release has all the fixes that Quorate follows. Reporting 3.5 would imply
+    /// other status codes in the gateway, and lead to a cluster version that 3.4 members refuse.
     pub const V3_4: Self = Self {
         server: Version::new(3, 4, 45),
         cluster: Version::new(3, 4, 0),

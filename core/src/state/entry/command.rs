@@ -93,7 +93,7 @@ impl Verb {
 
 impl Command {
     /// Returns the report on the leader's expiry clock, if the command is one.
-    pub fn clock_news(&self) -> Option<ClockUpdate> {
+    pub fn clock_update(&self) -> Option<ClockUpdate> {
         match self.verb {
             Verb::Sync => Some(ClockUpdate::Time(self.time)),
             Verb::Quorate if self.path == CLOCK_OFFSET_PATH => {
@@ -224,7 +224,7 @@ fn decode_bare(data: &Bytes) -> Result<Command, CommandError> {
     }
     match str::from_utf8(path) {
         Ok(path) => command.path = String::from(path),
-        // It may be a wrapped command, whose third field is not text.
+        // The data may be an `InternalRaftRequest` instead, whose third field is not text.
         Err(_) if command.verb == Verb::Unknown => {}
         Err(_) => return Err(CommandError::Path),
     }

@@ -15,7 +15,7 @@ pub enum ConfChangeKind {
     AddNode,
     /// Removes a member permanently.
     RemoveNode,
-    /// Changes a member's peer URLs. Raft ignores this.
+    /// Changes a member's peer URLs. Raft's own configuration is not affected.
     UpdateNode,
     /// Adds a learner, which receives the log but does not vote.
     AddLearner,
@@ -24,7 +24,7 @@ pub enum ConfChangeKind {
 /// A configuration change that affects one member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfChange {
-    /// The ID of the request; 0 in the first entries of a cluster.
+    /// The ID of the request; 0 in the bootstrap entries of a cluster.
     pub id: u64,
     /// The kind of change.
     pub kind: ConfChangeKind,

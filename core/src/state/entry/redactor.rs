@@ -52,23 +52,23 @@ const FEISTEL_ROUNDS: u8 = 8;
 #[derive(Clone, Debug)]
 pub struct Redactor {
     key: [u8; 32],
-    hides_values: bool,
+    redacts_user_data: bool,
 }
 
 impl Redactor {
-    /// Creates a redactor. `key` must be random and never stored. With `hides_values`, all keys and
-    /// values are redacted in addition to secrets.
-    pub const fn new(key: [u8; 32], hides_values: bool) -> Self {
-        Self { key, hides_values }
+    /// Creates a redactor. `key` must be random and never stored. With `redacts_user_data`, all
+    /// keys and values are redacted in addition to secrets.
+    pub const fn new(key: [u8; 32], redacts_user_data: bool) -> Self {
+        Self { key, redacts_user_data }
     }
 
     /// Whether all keys and values are redacted.
-    pub const fn hides_values(&self) -> bool {
-        self.hides_values
+    pub const fn redacts_user_data(&self) -> bool {
+        self.redacts_user_data
     }
 
     /// Replaces a secret with the same number of letters.
-    pub(crate) fn letters(&self, text: &[u8]) -> Vec<u8> {
+    pub(crate) fn replace_with_letters(&self, text: &[u8]) -> Vec<u8> {
         let letters = self.hash_nibbles(LETTERS_DOMAIN, text).map(|nibble| b'a' + nibble);
         letters.cycle().take(text.len()).collect()
     }
@@ -76,7 +76,7 @@ impl Redactor {
     /// Maps a value to another of the same length, without collisions.
     fn permute_value(&self, value: &[u8]) -> Vec<u8> {
         if value.len() >= MIN_HASHED_LEN {
-            return self.letters(value);
+            return self.replace_with_letters(value);
         }
         // A Feistel network is a permutation, so short values cannot collide.
         let mut nibbles: Vec<u8> = value.iter().flat_map(|byte| [byte >> 4, byte & 15]).collect();
@@ -99,7 +99,7 @@ impl Redactor {
 
     /// Redacts the data of an entry. Returns `None` if there is nothing to redact.
     pub(crate) fn entry(&self, data: &Bytes) -> Option<Bytes> {
-        if data.is_empty() || !self.hides_values && !has_secrets(data) {
+        if data.is_empty() || !self.redacts_user_data && !has_secrets(data) {
             return None;
         }
         match EntryRequest::decode(data).ok()? {
@@ -115,7 +115,7 @@ impl Redactor {
 
     /// Like [`entry`](Self::entry), for a v2 command.
     pub(crate) fn command(&self, command: &Command) -> Option<Command> {
-        self.hides_values.then(|| Command {
+        self.redacts_user_data.then(|| Command {
             value: self.value_at(&command.path, &command.value).into_owned().into(),
             prev_value: self.value_at(&command.path, &command.prev_value).into_owned().into(),
             path: self.path(&command.path).into_owned(),
@@ -133,7 +133,7 @@ impl Redactor {
             | Proposal::DeleteRange(_)
             | Proposal::RoleGrantPermission(_)
             | Proposal::RoleRevokePermission(_)
-                if self.hides_values => {}
+                if self.redacts_user_data => {}
             _ => return None,
         }
         let mut redacted = proposal.clone();
@@ -215,7 +215,7 @@ impl Redactor {
     pub(crate) fn message(&self, message: &Message) -> Option<Message> {
         match &message.body {
             Body::Append { entries, .. } | Body::Propose { entries } => {
-                let has_any = |entry: &Entry| self.hides_values || has_secrets(&entry.data);
+                let has_any = |entry: &Entry| self.redacts_user_data || has_secrets(&entry.data);
                 if !entries.iter().any(has_any) {
                     return None;
                 }
@@ -248,7 +248,7 @@ impl Redactor {
                 is_bcrypt_hash(rest).then(|| found + BCRYPT_HEADER_LEN..found + BCRYPT_LEN)
             };
             if let Some(secret) = secret {
-                let letters = self.letters(&bytes[secret.clone()]);
+                let letters = self.replace_with_letters(&bytes[secret.clone()]);
                 bytes[secret.clone()].copy_from_slice(&letters);
                 at = secret.end;
             }
@@ -258,24 +258,24 @@ impl Redactor {
 
 impl Redact for Redactor {
     fn value<'a>(&self, value: &'a [u8]) -> Cow<'a, [u8]> {
-        if self.hides_values { self.permute_value(value).into() } else { value.into() }
+        if self.redacts_user_data { self.permute_value(value).into() } else { value.into() }
     }
 
     fn key<'a>(&self, key: &'a [u8]) -> Cow<'a, [u8]> {
-        if self.hides_values { keys::key(&self.key, key) } else { key.into() }
+        if self.redacts_user_data { keys::key(&self.key, key) } else { key.into() }
     }
 
     fn range_end<'a>(&self, key: &[u8], end: &'a [u8]) -> Cow<'a, [u8]> {
-        if self.hides_values { keys::range_end(&self.key, key, end) } else { end.into() }
+        if self.redacts_user_data { keys::range_end(&self.key, key, end) } else { end.into() }
     }
 
     fn path<'a>(&self, path: &'a str) -> Cow<'a, str> {
-        if self.hides_values { keys::path(&self.key, path) } else { path.into() }
+        if self.redacts_user_data { keys::path(&self.key, path) } else { path.into() }
     }
 
     fn value_at<'a>(&self, path: &str, value: &'a [u8]) -> Cow<'a, [u8]> {
         match path {
-            _ if !self.hides_values => value.into(),
+            _ if !self.redacts_user_data => value.into(),
             path if path.starts_with("/1") => self.value(value),
             // A role's permissions contain keys.
             path if path.starts_with("/2/roles/") => {
@@ -286,7 +286,7 @@ impl Redact for Redactor {
     }
 
     fn secret(&self, text: &str) -> String {
-        self.letters(text.as_bytes()).into_iter().map(char::from).collect()
+        self.replace_with_letters(text.as_bytes()).into_iter().map(char::from).collect()
     }
 }
 
@@ -320,7 +320,7 @@ fn userinfo_len(rest: &[u8]) -> Option<usize> {
 
 /// Whether an entry has secrets. This runs for every entry, so it copies nothing.
 fn has_secrets(data: &[u8]) -> bool {
-    // A v2 command has none of these fields, and many others to scan.
+    // A v2 command has none of `SECRET_FIELDS`, so skip the scan of its many fields.
     if data.first() == Some(&COMMAND_TAG) {
         return false;
     }
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_redacted_only_on_request() {
+    fn values_are_redacted_only_in_strict_mode() {
         let value = || Bytes::from_static(b"secret value that is long");
         let put = |key: &'static str| PutRequest {
             key: key.into(),
@@ -396,8 +396,8 @@ mod tests {
             assert_eq!(redacted.len(), data.len());
             assert!(contains(&redacted, &String::from_utf8_lossy(&STRICT.value(&value()))));
         }
-        let of_cluster = Command { value: value(), ..Command::new(Verb::Put, "/0/version") };
-        let data = of_cluster.encode();
+        let cluster_record = Command { value: value(), ..Command::new(Verb::Put, "/0/version") };
+        let data = cluster_record.encode();
         assert_eq!(STRICT.entry(&data), Some(data));
     }
 

@@ -141,7 +141,7 @@ impl State {
             Proposal::Sessions(request) => {
                 let time = WallTime::from_unix_nanos(request.time);
                 self.users.renew_sessions(request.logins.iter().copied(), time);
-                self.users.end_sessions(time, Duration::from_secs(request.ttl));
+                self.users.expire_sessions(time, Duration::from_secs(request.ttl));
                 V3Change::Done
             }
             Proposal::AuthEnable(_)
@@ -158,7 +158,8 @@ impl State {
                 self.users.change(proposal).transpose()?;
                 V3Change::Done
             }
-            // Reads change nothing, and Quorate never logs them. Callers handle the last two.
+            // Reads change nothing, and Quorate never logs them. `LeaseCheckpoint` and `V2` are
+            // handled before this function is called.
             Proposal::Range(_)
             | Proposal::UserGet(_)
             | Proposal::UserList(_)

@@ -1,7 +1,7 @@
 //! Users, roles and permissions of the v2 API.
 //!
 //! As in etcd, they are stored below `/2`, so they are replicated like any key and etcd members
-//! understand them. [`Auth`] is their parsed form, which readers get with the view.
+//! understand them. [`Auth`] is their parsed form, which the node publishes to readers.
 
 mod http_auth;
 mod identity;

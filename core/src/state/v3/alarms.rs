@@ -1,5 +1,5 @@
 //! The alarms of the v3 API, which are replicated. An alarm stays active until a request
-//! deactivates it. A member deactivates the alarms that it raised automatically.
+//! deactivates it. If a member raised an alarm on its own initiative, it also deactivates it.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

@@ -4,7 +4,7 @@
 //! The rules are those of etcd's current releases. The v2 API has separate users.
 //!
 //! ```text
-//! token or certificate ──identify──▶ request header ──rights──▶ UserPermissions
+//! token or certificate ──identify──▶ request header ──permissions_of──▶ UserPermissions
 //! ```
 //!
 //! The member that receives a request runs both steps, which keeps unauthorized requests out of the
@@ -119,7 +119,8 @@ impl UsersImage {
         Self { state: Arc::new(state), is_provisional: false }
     }
 
-    /// Marks the image of a view as [provisional](crate::interface::View::knows_users) or not.
+    /// Sets whether the member may not yet have applied the entry that enables auth. See
+    /// [`View::knows_users`](crate::interface::View::knows_users).
     pub(crate) fn with_provisional(self, is_provisional: bool) -> Self {
         Self { is_provisional, ..self }
     }

@@ -12,8 +12,8 @@
 //!
 //! All three are persistent structures that share the records. Old versions of a key are found
 //! through the history, so a compaction takes effect for readers at once. [`Keyspace::sweep`] then
-//! frees the memory in small steps. A checkpoint writes the records into segment files, after which
-//! long values are read from there and take no heap.
+//! frees the memory in small steps. A checkpoint (an incremental snapshot) writes the records into
+//! segment files, after which long values are read from there and take no heap.
 //!
 //! Watch streams ([`watch`]) are local to a member, and read the history directly. [`watch_index`]
 //! finds the streams that a change affects.
@@ -28,8 +28,9 @@
 //! - A change links to an earlier record of the same key.
 //! - A tombstone has neither a value nor a lease.
 //! - A key is stored inline only if its length fits in the record's length byte.
-//! - During a load, all records older than the history precede the first change.
-//! - A position in the history maps to exactly one slot of a leaf of the queue.
+//! - When a keyspace is built from segments or from etcd's database, all records older than the
+//!   history are added before the first change.
+//! - The history is stored in a radix tree, in which the position of a change determines its slot.
 //! - Every watcher in a stream's read queue is marked as unsynced.
 
 mod builder;
@@ -124,7 +125,8 @@ impl Default for Keyspace {
 #[derive(Clone)]
 pub struct KeyspaceImage {
     state: Arc<KeyspaceState>,
-    /// The member's checkpoint transfers, in a published view. They are stored here because `View`
+    /// The progress of sending a checkpoint to followers, or of fetching one from the leader. It is
+    /// unrelated to the keys, and set only in a published `View`. It is stored here because `View`
     /// cannot gain a field: code written for earlier releases builds it with a struct literal.
     pub(crate) transfers: Option<Arc<Transfers>>,
 }

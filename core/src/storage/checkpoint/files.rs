@@ -1,4 +1,6 @@
 //! Manages the segment directory: tracks, writes and removes the segment files of checkpoints.
+//!
+//! A checkpoint takes effect with its *mark*, the log record that says that its files are durable.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -32,7 +34,8 @@ pub(crate) struct SegmentFiles {
 
 impl SegmentFiles {
     /// Scans the directory listing, and removes temporary files. `catalog` belongs to the loaded
-    /// checkpoint. Unlisted segments stay for now, because an interrupted transfer may reuse them.
+    /// checkpoint. Segments that it does not list stay for now, because an interrupted transfer
+    /// from the leader may reuse them.
     pub(crate) fn new(listing: &[DirEntry], catalog: Option<&Catalog>, ops: &mut DiskOps) -> Self {
         let mut files = Self::default();
         for entry in listing.iter().filter(|entry| !entry.is_dir) {
@@ -92,7 +95,8 @@ impl SegmentFiles {
         }
     }
 
-    /// Releases the existing checkpoints at the next mark, because the log no longer reaches them.
+    /// Releases the existing checkpoints at the next mark. A restart can no longer fall back to
+    /// them, because the log lacks the entries that follow them.
     pub(crate) fn drop_fallback(&mut self) {
         self.newest.clear();
     }
@@ -203,7 +207,8 @@ impl SegmentWriter {
         };
         self.syncs.remove(at);
         match &done.result {
-            Err(error) if planted!(IgnoreFullDiskInSegment) && error.kind.is_lack() => {}
+            Err(error)
+                if planted!(IgnoreFullDiskInSegment) && error.kind.is_resource_exhausted() => {}
             Err(error) => return SegmentEvent::Failed(error.clone()),
             Ok(_) => {}
         }

@@ -21,7 +21,7 @@ pub(crate) struct LoadedSnapshot {
     pub(crate) state: StateSnapshot,
     /// `None` if the file itself contains the v3 records.
     pub(crate) catalog: Option<Catalog>,
-    /// The records that were swept during the load. The catalog does not list them yet.
+    /// The compacted records that loading removed. The catalog does not list them as dropped yet.
     pub(crate) dropped: Vec<DroppedRecord>,
     /// The size of the file's data in bytes, without the segments.
     pub(crate) len: u64,

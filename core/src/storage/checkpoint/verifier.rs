@@ -15,7 +15,7 @@ const MAX_PARALLEL: usize = 4;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SegmentVerifier {
-    /// The keyspace whose values are relocated into the verified segments.
+    /// The keyspace whose long values move from the heap into the verified segments.
     relocates: Option<KeyspaceImage>,
     queue: VecDeque<SegmentId>,
     reading: BTreeMap<Ticket, SegmentId>,

@@ -39,7 +39,8 @@ pub(crate) enum TaskKind {
     Encode { rows: PendingRows, bytes: u64 },
     /// Merges the live records of several segments into one.
     Merge(Vec<(SegmentInfo, Bytes)>),
-    /// Verifies a segment. If it is intact, the values of `relocates` are relocated into it.
+    /// Verifies a segment. If it is intact, the keyspace `relocates` reads its long values from the
+    /// segment from then on, instead of from the heap.
     Verify { id: SegmentId, segment: Bytes, relocates: Option<KeyspaceImage> },
     /// Verifies a snapshot file.
     VerifySnapshot(Bytes),
@@ -63,7 +64,8 @@ pub(crate) enum ResultKind {
     Loaded(Result<LoadedSnapshot, String>),
 }
 
-/// The records that a checkpoint has yet to write. They are not recorded: a replay runs no tasks.
+/// The records that a checkpoint has yet to write. A recording of the node's inputs omits them,
+/// because its replay runs no tasks.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct PendingRows {
     #[serde(skip)]
@@ -77,7 +79,7 @@ impl CheckpointTask {
     }
 
     /// Whether this task begins a checkpoint, and so captures the current state.
-    pub fn is_first(&self) -> bool {
+    pub fn begins_checkpoint(&self) -> bool {
         matches!(*self.0, TaskKind::Plan { .. })
     }
 }

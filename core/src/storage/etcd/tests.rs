@@ -10,7 +10,7 @@ const RECORDED: &[u8] = include_bytes!("../../../tests/data/etcd-3.4.23/both/db"
 #[test]
 fn imported_keyspace_matches_etcd_hashes() {
     let found = read(&Bytes::from_static(RECORDED)).unwrap();
-    assert!(found.is_used() && found.missing_leases == 0);
+    assert!(found.has_v3_data() && found.missing_leases == 0);
     let keys = &found.v3.keys;
     assert_eq!((keys.revision(), keys.compacted(), keys.leases().count()), (198, 190, 2));
     let hash = |revision| keys.hash_kv(revision).unwrap().hash;

@@ -19,7 +19,7 @@ fn contents(keys: &Keyspace) -> DatabaseContents {
 }
 
 fn write_and_read(contents: &DatabaseContents) -> BTreeMap<String, BTreeMap<Vec<u8>, Vec<u8>>> {
-    read(&contents.lay_out().write().collect::<Vec<_>>().concat())
+    read(&contents.compute_layout().write().collect::<Vec<_>>().concat())
 }
 
 /// etcd 3.4.23 was verified to start from exactly these bytes.
@@ -47,7 +47,7 @@ fn database_has_little_padding_for_values_of_any_size() {
             let value = vec![7; len].into();
             keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
         }
-        let size = contents(&keys).lay_out().size();
+        let size = contents(&keys).compute_layout().size();
         assert!(size < 200 * len as u64 * 5 / 4, "{size} bytes for values of {len}");
         assert_eq!(write_and_read(&contents(&keys))["key"].len(), 200);
     }

@@ -17,10 +17,10 @@ pub struct SnapshotChoice {
     pub skipped: Vec<LogId>,
 }
 
-/// Chooses the newest snapshot that is marked in the log, readable, and not older than the log's
-/// base. `base` and `marks` come from [`RecoveredWal`](crate::storage::wal::RecoveredWal).
-/// `readable` holds this member's decoded snapshots, and may omit those before an intact marked
-/// one.
+/// Chooses the newest snapshot that is marked (recorded as durable) in the log, readable, and not
+/// older than the log's base. `base` and `marks` come from
+/// [`RecoveredWal`](crate::storage::wal::RecoveredWal). `readable` holds this member's decoded
+/// snapshots. It may omit those that are older than an intact, marked snapshot.
 ///
 /// # Errors
 /// No snapshot qualifies, and the log does not begin at the first entry.
@@ -47,5 +47,5 @@ pub fn choose(
     for id in skipped {
         refusal = refusal.hint(format!("{} is missing or damaged", path(id, "snap")));
     }
-    Err(refusal.of_data())
+    Err(refusal.with_corruption_hint())
 }

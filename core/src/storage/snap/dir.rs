@@ -1,4 +1,6 @@
 //! Lists the snapshot files on disk, and removes those that are no longer needed.
+//!
+//! A file counts only once the log has its [mark](crate::storage::wal::SnapshotMark).
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -50,15 +52,15 @@ pub struct SnapshotDir {
 }
 
 impl SnapshotDir {
-    /// Retains [`MAX_MARKS`] snapshots. See [`keeping`](Self::keeping).
+    /// Retains [`MAX_MARKS`] snapshots. See [`with_max_files`](Self::with_max_files).
     pub fn new(listing: &[DirEntry], marks: &[LogId], ops: &mut DiskOps) -> Self {
-        Self::keeping(MAX_MARKS, listing, marks, ops)
+        Self::with_max_files(MAX_MARKS, listing, marks, ops)
     }
 
     /// Retains up to `max_files` snapshots, given the listing of [`DIR`] and the log's marks,
     /// oldest first. Removes temporary and unmarked files, so no snapshot may be in progress. The
     /// log keeps only the newest marks, so older files are assumed to have had one.
-    pub fn keeping(
+    pub fn with_max_files(
         max_files: usize,
         listing: &[DirEntry],
         marks: &[LogId],
@@ -81,7 +83,7 @@ impl SnapshotDir {
     }
 
     /// Adds a saved snapshot whose mark is durable, and removes the oldest ones.
-    pub fn marked(&mut self, id: LogId, ops: &mut DiskOps) {
+    pub fn on_mark_durable(&mut self, id: LogId, ops: &mut DiskOps) {
         self.retained.retain(|kept| *kept != id);
         self.retained.push(id);
         self.remove_all_but(self.max_files, ops);

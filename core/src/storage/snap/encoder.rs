@@ -1,6 +1,7 @@
 //! Encodes a snapshot file in chunks, so that it is never in memory as a whole.
 //!
-//! File and section headers contain lengths, so each is written into a gap after its content.
+//! File and section headers contain lengths. So the encoder leaves a gap for each header, and fills
+//! it once the content is written.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -18,7 +19,8 @@ use crate::storage::dump::{self, SectionEncoder, StateSnapshot};
 
 /// Encodes the remaining chunks of a snapshot file.
 ///
-/// Serialization omits its state, because a replay takes each chunk from the recording.
+/// Serialization omits its state, because the replay of a recorded node reads each chunk from the
+/// recording.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct SnapshotEncoder {
     #[serde(skip)]
@@ -79,7 +81,7 @@ impl SnapshotEncoder {
     }
 
     /// Whether no part of the snapshot has been encoded yet, neither a chunk nor a segment.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_unstarted(&self) -> bool {
         self.encoder.as_ref().is_some_and(|encoder| {
             encoder.data.len + encoder.content.len == 0
                 && matches!(encoder.section, SectionEncoder::Store(_, None))

@@ -43,7 +43,7 @@ enum SaveStage {
 /// The effect of a finished disk operation on a [`SnapshotWriter`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SaveEvent {
-    /// The file is durable: its mark can be appended to the log.
+    /// The file is durable: its [mark](crate::storage::wal::SnapshotMark) can now be logged.
     Saved(LogId),
     /// The write failed, and the temporary file is removed. The log still holds all entries.
     Failed(DiskError),

@@ -164,7 +164,7 @@ fn newest_three_marked_snapshots_are_retained() {
 
     for index in [8, 9, 9] {
         save(&mut disk, &snapshot(id(1, index), b"data"));
-        dir.marked(id(1, index), &mut ops);
+        dir.on_mark_durable(id(1, index), &mut ops);
     }
     disk.submit(&mut ops);
     disk.run_all();

@@ -6,6 +6,8 @@
 //! (1), zeros (3), and the content. The CRC of the batch covers its offset, its own header, and the
 //! headers of its records with their CRCs. So every byte is covered once.
 //!
+//! The durable mark is the offset up to which the segment was known to be durable at the time.
+//!
 //! The chain is the CRC of the previous batch, or of the segment header. It detects stale batches
 //! from a truncated tail, which can reappear if the disk did not clear them as it reported.
 //!
@@ -79,7 +81,7 @@ impl UnsealedBatch {
     }
 
     /// Replaces the records by zeros, except their lengths.
-    pub(super) fn zero(&mut self) {
+    pub(super) fn zero_records(&mut self) {
         let mut rest = &mut self.0[HEADER_LEN..];
         while let Some((len, after)) = rest.split_first_chunk_mut::<4>() {
             let len = RECORD_HEADER_LEN - len.len() + u32::from_le_bytes(*len) as usize;

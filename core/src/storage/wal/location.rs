@@ -1,7 +1,8 @@
 //! Tracks the location of the log if it is outside the data directory (`-wal-dir`).
 //!
 //! Disk operations always use [`DIR`](super::DIR), which the platform maps to the real location.
-//! The data directory records it, so a member started with another `-wal-dir` is not taken for new.
+//! The data directory records that location, so that a member started with another `-wal-dir` is
+//! not mistaken for a new member.
 
 use alloc::format;
 use alloc::string::String;
@@ -53,15 +54,15 @@ pub(crate) fn duplicate_wal(data_dir: &str, wal_dir: &str) -> Refusal {
 
 /// Returns the error for a missing log. `recorded` is its last known location.
 pub(crate) fn wal_not_found(data_dir: &str, wal_dir: Option<&str>, recorded: &str) -> Refusal {
-    let here = match wal_dir {
+    let location = match wal_dir {
         Some(dir) => format!("in -wal-dir {dir}"),
         None => format!("in {data_dir}/quorate/wal"),
     };
     let refusal = if wal_dir == Some(recorded) {
-        Refusal::new(format!("the log of this member is missing: there is none {here}"))
+        Refusal::new(format!("the log of this member is missing: there is none {location}"))
             .hint("if the log is on a separate disk, mount that disk")
     } else {
-        Refusal::new(format!("there is no log {here}: it was in {recorded} before"))
+        Refusal::new(format!("there is no log {location}: it was in {recorded} before"))
             .hint(format!("start with -wal-dir {recorded}, or move the files of the log first"))
     };
     refusal.hint(format!(

@@ -57,7 +57,7 @@ impl RecoveredWal {
             let message = format!(
                 "{DIR}: the log begins after entry {base}, but the snapshot ends at entry {index}"
             );
-            return Err(Refusal::new(message).of_data());
+            return Err(Refusal::new(message).with_corruption_hint());
         };
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
         let log_term = match skip.checked_sub(1) {
@@ -68,7 +68,7 @@ impl RecoveredWal {
             return Err(Refusal::new(format!(
                 "{DIR}: entry {index} has term {log_term} in the log, but term {term} in the snapshot"
             ))
-            .of_data());
+            .with_corruption_hint());
         }
         let mut entries = core::mem::take(&mut self.entries);
         entries.drain(..skip.min(entries.len()));

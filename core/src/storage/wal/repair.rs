@@ -39,7 +39,7 @@ impl SegmentRepair {
         }
         let synced = ops.ticket();
         ops.push(Op::Sync { file, ticket: synced });
-        // Neither the file's name nor the names of its parent directories need be durable yet.
+        // The file's name and the names of its parent directories may not be durable yet.
         let mut pending = sync_dirs(&[DIR, ROOT, ""], ops);
         pending.push(synced);
         (Self { writes, pending, space_error: None }, file)

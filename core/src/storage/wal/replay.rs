@@ -86,13 +86,13 @@ impl WalReader {
             if before.sequence == after.sequence {
                 let message = format!("{}: there is a second segment with this number", after.path);
                 let hint = format!("the other one is {}", before.path);
-                return Err(Refusal::new(message).hint(hint).of_data());
+                return Err(Refusal::new(message).hint(hint).with_corruption_hint());
             }
             let next = before.sequence + 1;
             if next != after.sequence {
                 let message = format!("{DIR}: segment {next:016x} of the log is missing");
                 let hint = format!("its neighbors are {} and {}", before.path, after.path);
-                return Err(Refusal::new(message).hint(hint).of_data());
+                return Err(Refusal::new(message).hint(hint).with_corruption_hint());
             }
         }
         let temp_files =
@@ -138,7 +138,7 @@ impl WalReader {
         if (sequence, first) != (listed.sequence, listed.first) {
             return Err(Refusal::new(format!("{path}: the header does not match the file name"))
                 .hint(format!("the header has segment {sequence:016x}, first entry {first:016x}"))
-                .of_data());
+                .with_corruption_hint());
         }
         if let Some(log) = &self.log {
             log.check_continuity(path, &header)?;
@@ -194,7 +194,7 @@ impl ReplayedLog {
                      belong to member {} in cluster {}",
                     self.owner.member, self.owner.cluster
                 ))
-                .of_data());
+                .with_corruption_hint());
         }
         let LastSegment { path: before, salt, scan, .. } = &self.latest;
         // Only segment 0 lacks a predecessor, and it is always read first.
@@ -202,7 +202,7 @@ impl ReplayedLog {
         if previous.salt != *salt {
             return Err(Refusal::new(format!("{path}: the segment does not follow {before}"))
                 .hint("the two come from different copies of the data directory")
-                .of_data());
+                .with_corruption_hint());
         }
         if scan.end < previous.end {
             return Err(corrupt(before, scan.end, previous.end));
@@ -212,7 +212,7 @@ impl ReplayedLog {
             let message = format!(
                 "{path}: the segment does not continue {before}, which ends at offset {end}"
             );
-            return Err(Refusal::new(message).of_data());
+            return Err(Refusal::new(message).with_corruption_hint());
         }
         Ok(())
     }
@@ -225,7 +225,8 @@ impl ReplayedLog {
     ) -> Result<(), Refusal> {
         for record in batch.records() {
             self.apply_record(record).map_err(|cause| {
-                Refusal::new(format!("{path}: the batch at offset {at} {cause}")).of_data()
+                Refusal::new(format!("{path}: the batch at offset {at} {cause}"))
+                    .with_corruption_hint()
             })?;
         }
         Ok(())
@@ -258,7 +259,7 @@ impl ReplayedLog {
             Some(keep) => self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX)),
             None => {
                 // The overwritten entries were in a removed segment, so a snapshot covers all
-                // before.
+                // entries before this one.
                 self.entries.clear();
                 self.base = LogId { term: 0, index: before };
             }
@@ -308,7 +309,7 @@ fn header_error(path: &str, error: HeaderError) -> Refusal {
         HeaderError::Short | HeaderError::Damaged => {
             Refusal::new(format!("{path}: the header of the segment is damaged"))
                 .hint("a segment gets its name when its header is durable: a crash cannot do this")
-                .of_data()
+                .with_corruption_hint()
         }
     }
 }
@@ -316,5 +317,5 @@ fn header_error(path: &str, error: HeaderError) -> Refusal {
 fn corrupt(path: &str, at: u64, durable: u64) -> Refusal {
     Refusal::new(format!("{path}: the log is damaged at offset {at}"))
         .hint(format!("it was durable up to offset {durable}: a crash cannot do this"))
-        .of_data()
+        .with_corruption_hint()
 }

@@ -1,4 +1,6 @@
 //! Scans the batches of one WAL segment, and distinguishes a torn tail from corruption.
+//!
+//! Each batch has a *durable mark*: the offset up to which the segment was known to be durable.
 
 use core::ops::Range;
 

@@ -207,15 +207,15 @@ impl Wal {
         }
     }
 
-    /// Zeroes all pending data and the last checksum, for a recording. The log then emits the same
-    /// operations, but their content is unreadable.
-    pub(crate) fn zero(&mut self) {
+    /// Zeroes all pending data and the last checksum, to redact a recording of the node. The log
+    /// then emits the same operations, but their content is unreadable.
+    pub(crate) fn zero_pending_data(&mut self) {
         let zero = |bytes: &mut Bytes| *bytes = alloc::vec![0; bytes.len()].into();
         for flight in &mut self.inflight {
             zero(&mut flight.bytes);
         }
         for queued in &mut self.queue {
-            queued.bytes.zero();
+            queued.bytes.zero_records();
         }
         if let WalStage::Repairing(repair) = &mut self.stage {
             for (_, bytes) in &mut repair.writes {
@@ -279,7 +279,7 @@ impl Wal {
         if planted!(IgnoreFailedSync) && flight.is_some() {
             // The result is ignored.
         } else if let Err(error) = &done.result {
-            if error.kind.is_lack() && self.handle_no_space(done.ticket, error, ops) {
+            if error.kind.is_resource_exhausted() && self.handle_no_space(done.ticket, error, ops) {
                 self.advance(ops);
                 return WalEvent::RoomChanged;
             }
@@ -371,13 +371,15 @@ impl Wal {
             _ => 0,
         };
         let fits = |space: u64| waiting.saturating_add(bytes) <= space;
-        let long = bytes > self.capacity() && next > 0;
+        let is_oversized = bytes > self.capacity() && next > 0;
         !self.failed
             && match &self.stage {
                 WalStage::Repairing(repair) if repair.space_error.is_some() => false,
-                WalStage::Open | WalStage::Repairing(_) => fits(current) || fits(next) || long,
+                WalStage::Open | WalStage::Repairing(_) => {
+                    fits(current) || fits(next) || is_oversized
+                }
                 WalStage::Cutting | WalStage::WritingHeader(..) | WalStage::Renaming(..) => {
-                    fits(next) || long
+                    fits(next) || is_oversized
                 }
             }
     }
@@ -391,7 +393,7 @@ impl Wal {
     }
 
     /// Returns the disk error if there was no space for the next segment or for a batch.
-    pub const fn full(&self) -> Option<&DiskError> {
+    pub const fn space_error(&self) -> Option<&DiskError> {
         match (&self.stage, &self.spare) {
             (_, SpareSegment::Full(error)) => Some(error),
             (WalStage::Repairing(repair), _) => repair.space_error.as_ref(),
@@ -422,12 +424,12 @@ impl Wal {
     }
 
     /// Keeps at least this many segments while the disk has space.
-    pub const fn keep(&mut self, segments: usize) {
+    pub const fn set_min_segments(&mut self, segments: usize) {
         self.min_segments = segments;
     }
 
     /// Removes the segments that hold only entries below `keep_from`, except those to be
-    /// [kept](Self::keep). Never removes entries that no durable snapshot covers.
+    /// [kept](Self::set_min_segments). Never removes entries that no durable snapshot covers.
     pub fn release(&mut self, keep_from: u64, ops: &mut DiskOps) {
         self.needed_from = keep_from.min(self.durable_mark.saturating_add(1));
         self.remove_all_but(self.min_segments, ops);
@@ -468,8 +470,9 @@ impl Wal {
         if self.failed {
             return;
         }
-        let stuck = matches!(self.spare, SpareSegment::Full(_)) && self.current.is_some();
-        if matches!(self.stage, WalStage::Cutting) && stuck {
+        let has_no_space_for_spare =
+            matches!(self.spare, SpareSegment::Full(_)) && self.current.is_some();
+        if matches!(self.stage, WalStage::Cutting) && has_no_space_for_spare {
             self.stage = WalStage::Open;
         }
         if matches!(self.stage, WalStage::Open) {

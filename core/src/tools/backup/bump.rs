@@ -38,7 +38,7 @@ impl RevisionBump {
             (Ok(1..=MAX_REVISION), false) => "-bump-revision needs -mark-compacted".into(),
             _ => format!("invalid value {revisions:?} for flag -bump-revision"),
         };
-        Err(Refusal::new(refusal).hint(Self::example()).of_syntax())
+        Err(Refusal::new(refusal).hint(Self::example()).into_syntax_error())
     }
 
     fn example() -> String {
@@ -57,7 +57,7 @@ impl RevisionBump {
         if planted!(IgnoreRevisionBump) {
             return Ok(StateSnapshot { store, v3: Some(v3) });
         }
-        let keys = if by > 0 { v3.keys.raised(by) } else { v3.keys };
+        let keys = if by > 0 { v3.keys.with_bumped_revision(by) } else { v3.keys };
         Ok(StateSnapshot { store, v3: Some(V3State { keys, ..v3 }) })
     }
 

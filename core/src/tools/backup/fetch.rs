@@ -12,8 +12,8 @@ use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
 
-/// How long a member may send nothing. Before it starts, the member confirms its state with a
-/// quorum and measures its store. The transfer as a whole has no timeout.
+/// How long a member may send nothing. Before it sends, the member has a quorum confirm that its
+/// state is current, and measures its store. The transfer as a whole has no timeout.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The members to request a backup from, in the order of `-endpoints`.
@@ -35,7 +35,7 @@ impl BackupSources {
         let addresses = ServerUrl::parse_all(endpoints).map_err(|cause| {
             Refusal::new(format!("invalid value for flag -endpoints: {cause}"))
                 .hint("give client URLs of members: http://[USER:PASSWORD@]HOST:PORT,...")
-                .of_syntax()
+                .into_syntax_error()
         })?;
         Ok(Self { addresses, local, causes: Vec::new() })
     }
@@ -64,7 +64,7 @@ impl BackupSources {
                     user must be root in both"
                 .into(),
             404 => format!("it does not serve {BACKUP_PATH}, so it is not a Quorate member"),
-            _ => response.outline(),
+            _ => response.summary(),
         };
         self.failed(&cause);
     }

@@ -11,7 +11,7 @@ const UNCHANGED_HINT: &str = "nothing was restored, and no directory was created
 
 impl BackupError {
     /// Converts this error into the refusal to restore `file`.
-    pub fn of(&self, file: &str) -> Refusal {
+    pub fn to_refusal(&self, file: &str) -> Refusal {
         let refusal = Refusal::new(format!("{file} cannot be restored: {self}"));
         let refusal = match self {
             Self::Foreign => refusal.hint("use a file that 'quorate backup' has written"),
@@ -43,7 +43,7 @@ pub fn unwritable(file: &str, cause: &str) -> Refusal {
 
 /// A flag that names a file is missing.
 pub fn missing_flag(command: &str, flag: &str, what: &str) -> Refusal {
-    Refusal::new(format!("'quorate {command}' needs -{flag} FILE, {what}")).of_syntax()
+    Refusal::new(format!("'quorate {command}' needs -{flag} FILE, {what}")).into_syntax_error()
 }
 
 /// The encoded state is invalid, although all checksums match.

@@ -1,9 +1,9 @@
 //! Builds the content of a data directory from a backup.
 //!
 //! The store keeps its keys with their indexes and expiry times, its events, and its users. The old
-//! cluster's members, removed members and nonce are dropped. The new members are added by the same
-//! changes that bootstrap any new cluster. All members that are restored from one backup with the
-//! same list and token get the same result, so they need not coordinate.
+//! cluster's members, removed members and nonce (its random identity) are dropped. The new members
+//! are added by the bootstrap entries of any new cluster. All members restored from one backup with
+//! the same `-initial-cluster` and token get the same result, so they need not coordinate.
 
 use alloc::format;
 use alloc::string::String;
@@ -61,13 +61,13 @@ pub fn restore(
 
 /// Builds the data directory of the member that `config` describes: the one named by `-name` in
 /// `-initial-cluster`, with `-initial-cluster-token`. If `-initial-advertise-peer-urls` is given,
-/// it must match the list.
+/// it must match this member's URLs in `-initial-cluster`.
 ///
 /// The returned snapshot has no data. Its state is returned separately, for
 /// [`DataDirWriter::with_state`](crate::storage::directory::DataDirWriter::with_state).
 ///
 /// # Errors
-/// The list is invalid or does not match this member, or the state is invalid.
+/// `-initial-cluster` is invalid or does not match this member, or the state is invalid.
 pub fn restore_state(
     header: &BackupHeader,
     state: StateSnapshot,

@@ -24,7 +24,7 @@ use crate::state::v2::store::{Store, StoreImage, Ttl};
 use crate::state::v3::keyspace::Keyspace;
 use crate::storage::dump::StateSnapshot;
 
-const LIST: &str = "a=http://a:1,b=http://b:1,c=http://c:1";
+const INITIAL_CLUSTER: &str = "a=http://a:1,b=http://b:1,c=http://c:1";
 
 fn header(index: u64) -> BackupHeader {
     BackupHeader {
@@ -113,13 +113,13 @@ fn trailing_data_is_refused() {
     let at = file.len() as u64;
     file.push(0);
     assert_eq!(read(&file), Err(BackupError::Long { at }));
-    let refusal = BackupError::Long { at }.of("b");
+    let refusal = BackupError::Long { at }.to_refusal("b");
     assert!(refusal.message.contains(&format!("offset {at}")) && refusal.hints.len() == 2);
 }
 
-/// The store of a cluster with the same list, which has run for a while.
+/// The store of a cluster with the same `-initial-cluster`, which has run for a while.
 fn old_cluster() -> (BackupHeader, Bytes, Store, Cluster) {
-    let list = InitialCluster::parse(LIST).unwrap();
+    let list = InitialCluster::parse(INITIAL_CLUSTER).unwrap();
     let mut store = Store::new();
     let mut cluster = Cluster::default();
     for entry in list.bootstrap_entries("etcd-cluster") {
@@ -145,7 +145,7 @@ fn old_cluster() -> (BackupHeader, Bytes, Store, Cluster) {
 }
 
 fn config(name: &str, more: &[(&str, &str)]) -> Config {
-    let settings = Settings::new().flag("name", name).flag("initial-cluster", LIST);
+    let settings = Settings::new().flag("name", name).flag("initial-cluster", INITIAL_CLUSTER);
     let settings =
         more.iter().fold(settings, |settings, (flag, value)| settings.flag(flag, *value));
     Config::validate(settings, [1; 32]).unwrap()
@@ -201,7 +201,7 @@ fn restore_keeps_keys_and_replaces_membership() {
 }
 
 #[test]
-fn cluster_id_depends_on_backup_list_and_token() {
+fn cluster_id_depends_on_backup_initial_cluster_and_token() {
     let (header, dump, ..) = old_cluster();
     let other = BackupHeader { id: [0xb6; 16], ..header };
     let cluster = |header: &BackupHeader, more: &[(&str, &str)]| {

@@ -28,7 +28,7 @@ pub enum StartDecision {
     Proxy,
     /// Restart as a single-member cluster, because of `-force-new-cluster`.
     Force,
-    /// Wait for other members, or for their list.
+    /// Wait for other members, or for the initial member list.
     Wait,
     /// Refuse to start.
     Refuse,
@@ -197,7 +197,7 @@ impl Findings {
         self.lookups.push(lookup);
     }
 
-    pub(super) fn note(&mut self, note: &Note) {
+    pub(super) fn observe_note(&mut self, note: &Note) {
         match note {
             Note::BootDecided { member, cluster, .. } => self.set_identity(*member, *cluster),
             Note::Formed => self.observed.formed = true,
@@ -261,7 +261,7 @@ impl Findings {
     }
 
     /// Records that the node would register with a discovery service.
-    pub(super) fn register(&mut self) {
+    pub(super) fn mark_registering(&mut self) {
         self.decision = Some(StartDecision::Register);
         self.reason = "its data directory holds no member, and the token has a place".into();
     }

@@ -114,12 +114,13 @@ impl Survey {
 
 fn parse_members(peer: &mut PeerReport, response: &CallResponse) -> Result<Vec<Member>, String> {
     if response.status != 200 {
-        return Err(format!("it answered with {}", response.outline()));
+        return Err(format!("it answered with {}", response.summary()));
     }
     peer.cluster = response.header("x-etcd-cluster-id").unwrap_or_default().into();
     let members = json::decode_members(&response.body).map_err(|error| error.to_string())?;
     peer.members = members.iter().map(|member| display_name(&member.name, member.id)).collect();
     peer.is_forming = response.header(STATE_HEADER) == Some(STATE_FORMING);
+    // Only Quorate reports an incarnation (the random ID of its data directory).
     peer.is_quorate =
         Introduction::read(|name| response.header(name)).incarnation.is_some() || peer.is_forming;
     Ok(members)

@@ -71,7 +71,7 @@ fn explain(
     panic!("the dry run does not finish");
 }
 
-const LIST: &str = "infra0=http://10.0.1.10:2380,infra1=http://10.0.1.11:2380";
+const INITIAL_CLUSTER: &str = "infra0=http://10.0.1.10:2380,infra1=http://10.0.1.11:2380";
 
 #[test]
 fn sole_member_would_form_cluster() {
@@ -86,7 +86,7 @@ fn sole_member_would_form_cluster() {
 fn member_would_wait_for_peer_or_refuse_its_other_cluster() {
     let flags = [
         ("name", "infra0"),
-        ("initial-cluster", LIST),
+        ("initial-cluster", INITIAL_CLUSTER),
         ("initial-advertise-peer-urls", "http://10.0.1.10:2380"),
     ];
     let findings = explain(&flags, &[], |_| None);

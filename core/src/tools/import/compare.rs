@@ -21,7 +21,7 @@ pub struct ImportComparison {
     pub last: u64,
 }
 
-/// Compares an etcd member with Quorate's recovered WAL and the readable snapshots that it marks.
+/// Compares an etcd member with Quorate's recovered WAL and the readable snapshots that it names.
 pub fn compare(
     etcd: &ImportedMember,
     log: &RecoveredWal,
@@ -73,7 +73,7 @@ pub fn compare_with_state(
             None if log.base.index <= theirs.last.index && last == etcd.last_index() => {
                 differences.push(format!("the snapshot at index {} is missing", theirs.last.index));
             }
-            // Quorate has made newer snapshots since, and deleted this one.
+            // Quorate has made newer snapshots since the import, and deleted this one.
             None => {}
         }
     }

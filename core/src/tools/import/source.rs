@@ -212,7 +212,8 @@ impl EtcdDirReader {
         if hard_state.commit > last {
             return Err(refusals::truncated_log(hard_state.commit, last));
         }
-        let is_used = |found: &EtcdDatabaseState| found.is_used() || entries.iter().any(v3::is_v3);
+        let is_used =
+            |found: &EtcdDatabaseState| found.has_v3_data() || entries.iter().any(v3::is_v3);
         let database = database.filter(is_used);
         entries.iter().try_for_each(|entry| check_entry(entry, database.is_some()))?;
         let Some(database) = database else {

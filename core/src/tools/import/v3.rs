@@ -127,11 +127,13 @@ impl V2Replay {
     }
 
     fn apply_command(&mut self, command: &Command) {
-        if let Some(ClockUpdate::Time(time)) = command.clock_news() {
+        if let Some(ClockUpdate::Time(time)) = command.clock_update() {
             let clock = self.store.as_image().leader_clock();
             self.store.set_leader_clock(LeaderClock { time, ..clock });
         }
-        if command.verb != Verb::Put || self.cluster.meaning(&command.path) != WriteEffect::Stale {
+        if command.verb != Verb::Put
+            || self.cluster.classify_write(&command.path) != WriteEffect::Stale
+        {
             self.store.apply(command);
         }
     }

@@ -26,7 +26,7 @@ pub enum RecordedEvent {
     Time(Now),
     /// An input.
     Input(Box<Input>),
-    /// The end of a turn, with the lower half of the digest of all outputs so far.
+    /// The end of a loop iteration, with the lower half of the digest of all outputs so far.
     Turn(u32),
 }
 
@@ -82,12 +82,14 @@ pub(super) fn redacted(input: &Input, redactor: &Redactor) -> Option<Input> {
                 TaskResult::Checkpoint(outcome) => {
                     TaskResult::Checkpoint(outcome.redacted(redactor))
                 }
-                TaskResult::Largest(largest) if redactor.hides_values() => TaskResult::Largest(
-                    largest
-                        .iter()
-                        .map(|(prefix, bytes)| (redactor.secret(prefix), *bytes))
-                        .collect(),
-                ),
+                TaskResult::Largest(largest) if redactor.redacts_user_data() => {
+                    TaskResult::Largest(
+                        largest
+                            .iter()
+                            .map(|(prefix, bytes)| (redactor.secret(prefix), *bytes))
+                            .collect(),
+                    )
+                }
                 TaskResult::Encoded(bytes) => TaskResult::Encoded(zeros(bytes.len())),
                 TaskResult::Piece(chunk) => TaskResult::Piece(chunk.zeroed()),
                 TaskResult::Decoded(Ok(state)) => {
@@ -103,7 +105,7 @@ pub(super) fn redacted(input: &Input, redactor: &Redactor) -> Option<Input> {
         Input::Client { id, request: Request::Keys(command) } => {
             Input::Client { id: *id, request: Request::Keys(redactor.command(command)?) }
         }
-        Input::Client { id, request: Request::Watch(watch) } if redactor.hides_values() => {
+        Input::Client { id, request: Request::Watch(watch) } if redactor.redacts_user_data() => {
             let watch = Watch { path: redactor.path(&watch.path).into_owned(), ..watch.clone() };
             Input::Client { id: *id, request: Request::Watch(watch) }
         }

@@ -38,7 +38,7 @@ pub enum RecordingChunk {
 }
 
 impl Recorder {
-    /// Begins with a copy of the member, which must be taken at the end of a turn.
+    /// Begins with a copy of the member, which must be taken at the end of a loop iteration.
     pub fn begin(head: RecordingHeader, copy: MemberCopy, redactor: Redactor) -> Self {
         let chunks = Vec::from([RecordingChunk::Start(Box::new((head, copy)))]);
         Self {
@@ -70,13 +70,13 @@ impl Recorder {
         digest::add(&mut self.digest, outputs);
     }
 
-    /// Ends a turn.
-    pub fn turn(&mut self) {
+    /// Records the end of a loop iteration, with the digest of the outputs so far.
+    pub fn end_iteration(&mut self) {
         EventRef::Turn(self.digest.value() as u32).write(&mut self.events);
     }
 
     /// The number of bytes of buffered events.
-    pub fn waiting(&self) -> usize {
+    pub fn buffered_bytes(&self) -> usize {
         self.events.len()
     }
 

@@ -22,16 +22,16 @@ pub struct Replayer {
     digest: Digest,
     outputs: Vec<Output>,
     inputs: u64,
-    turns: u64,
+    iterations: u64,
 }
 
 /// The replay differs from the recording. That indicates a bug, or a different binary.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Divergence {
-    /// The outputs of a turn differ.
+    /// The outputs of a loop iteration (a "turn" in the messages) differ.
     #[error("in turn {turn}, the outputs have the digest {found:08x} and not {recorded:08x}")]
     Outputs {
-        /// The turn, counted from the start of the replay.
+        /// The loop iteration, counted from the start of the replay.
         turn: u64,
         /// The digest of the recording.
         recorded: u32,
@@ -41,7 +41,7 @@ pub enum Divergence {
     /// The replayed member differs from the copy at the start of the next file.
     #[error("after turn {turn}, the member differs from the recorded one: {part}")]
     Member {
-        /// The turn, counted from the start of the replay.
+        /// The loop iteration, counted from the start of the replay.
         turn: u64,
         /// A description of the difference.
         part: String,
@@ -69,7 +69,14 @@ impl Replayer {
     pub fn begin(recording: &Recording) -> Result<Self, RecordingError> {
         let node = decode_member(recording)?.into();
         let now = recording.head.began;
-        Ok(Self { node, now, digest: Digest::default(), outputs: Vec::new(), inputs: 0, turns: 0 })
+        Ok(Self {
+            node,
+            now,
+            digest: Digest::default(),
+            outputs: Vec::new(),
+            inputs: 0,
+            iterations: 0,
+        })
     }
 
     /// Continues with the next file of a recording.
@@ -78,11 +85,12 @@ impl Replayer {
     /// The replayed member differs from the copy at the start of that file.
     pub fn resume(&mut self, recording: &Recording) -> Result<(), Divergence> {
         self.digest = Digest::default();
-        let differs = |part: &str| Divergence::Member { turn: self.turns, part: part.into() };
+        let differs = |part: &str| Divergence::Member { turn: self.iterations, part: part.into() };
         // The recorded member was copyable at this point, so the replayed one must be too.
         let mut replayed = self.node.copy().ok_or_else(|| differs("it cannot be copied now"))?;
         let state = replayed.state();
-        if recording.head.hides_values {
+        let keys_are_redacted = recording.head.hides_values;
+        if keys_are_redacted {
             // Redacted keys sort differently, which changes the encoding of the state.
             let recorded = StateSnapshot::decode(&recording.state);
             let recorded = recorded.map_err(|_| differs("the recorded one is damaged"))?;
@@ -94,7 +102,7 @@ impl Replayer {
         } else if state.encode() != recording.state {
             return Err(differs("its replicated state"));
         }
-        replayed.zero();
+        replayed.zero_pending_writes();
         if replayed.encode() != recording.member {
             let recorded =
                 decode_member(recording).map_err(|_| differs("the recorded one is damaged"))?;
@@ -106,7 +114,7 @@ impl Replayer {
     /// Replays the next event.
     ///
     /// # Errors
-    /// The outputs of the turn differ from the recorded ones.
+    /// The outputs of the loop iteration differ from the recorded ones.
     pub fn play(&mut self, event: RecordedEvent) -> Result<(), Divergence> {
         self.outputs.clear();
         match event {
@@ -117,10 +125,10 @@ impl Replayer {
                 digest::add(&mut self.digest, &self.outputs);
             }
             RecordedEvent::Turn(recorded) => {
-                self.turns += 1;
+                self.iterations += 1;
                 let found = self.digest.value() as u32;
                 if found != recorded {
-                    return Err(Divergence::Outputs { turn: self.turns, recorded, found });
+                    return Err(Divergence::Outputs { turn: self.iterations, recorded, found });
                 }
             }
         }
@@ -142,9 +150,9 @@ impl Replayer {
         self.inputs
     }
 
-    /// How many turns were replayed.
-    pub const fn turns(&self) -> u64 {
-        self.turns
+    /// How many loop iterations were replayed.
+    pub const fn iterations(&self) -> u64 {
+        self.iterations
     }
 
     /// The member.

@@ -27,13 +27,13 @@ pub struct Chart {
     pub messages: Vec<ChartMessage>,
     /// The requests of each client.
     pub clients: Vec<Vec<ChartOperation>>,
-    /// The strings that messages and operations refer to by number.
+    /// The interned strings that messages and operations refer to by index.
     pub words: StringTable,
 }
 
 impl Chart {
     /// Shifts all times so that `first` becomes zero.
-    pub fn since(&mut self, first: u64) {
+    pub fn shift_origin(&mut self, first: u64) {
         let Self { end, calm, violation, members, cuts, messages, clients, .. } = self;
         let mut times: Vec<&mut u64> = Vec::from([end]);
         times
@@ -141,8 +141,8 @@ pub struct StringTable {
 }
 
 impl StringTable {
-    /// Interns a string, and returns its number.
-    pub fn number(&mut self, text: String) -> usize {
+    /// Interns a string, and returns its index in the table.
+    pub fn intern(&mut self, text: String) -> usize {
         let next = self.numbers.len();
         *self.numbers.entry(text).or_insert(next)
     }

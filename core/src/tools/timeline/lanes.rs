@@ -157,7 +157,7 @@ impl ChartBuilder {
     ) {
         let (from, to) = lanes;
         let (sent, at) = times;
-        let text = self.chart.words.number(describe_message(message));
+        let text = self.chart.words.intern(describe_message(message));
         let kind = message_group(&message.body);
         self.chart.messages.push(ChartMessage(kind, from, to, sent, at, lost, text));
     }

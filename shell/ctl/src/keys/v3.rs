@@ -222,13 +222,13 @@ impl<'a, P: Platform> V3Client<'a, P> {
         if response.succeeded {
             return Ok((op, revision));
         }
-        let number = revision.0.cast_unsigned();
+        let index = revision.0.cast_unsigned();
         let found = op.response_range.unwrap_or_default().kvs.first().map(KeyValue::to_node);
         Err(match found {
-            None => v2_error(100, "Key not found", key, number),
+            None => v2_error(100, "Key not found", key, index),
             Some(node) => match compare_failure(&node, previous) {
-                Some(cause) => v2_error(101, "Compare failed", &cause, number),
-                None => v2_error(105, "Key already exists", key, number),
+                Some(cause) => v2_error(101, "Compare failed", &cause, index),
+                None => v2_error(105, "Key already exists", key, index),
             },
         })
     }
@@ -288,6 +288,6 @@ fn parse_response(response: &CallResponse) -> Result<GatewayResponse, RequestErr
     let message = ["message", "error"].iter().find_map(|name| body[*name].as_str());
     Err(RequestError::new(match message {
         Some(message) => message.to_owned(),
-        None => format!("{}: the endpoint does not serve the v3 API", response.outline()),
+        None => format!("{}: the endpoint does not serve the v3 API", response.summary()),
     }))
 }

@@ -213,10 +213,12 @@ impl<P: Platform> ClusterClient<P> {
         &self,
         request: &Request,
     ) -> Result<PendingResponse, RequestError> {
-        let mut attempt = self.endpoints().begin(true);
+        let retryable = true;
+        let mut attempt = self.endpoints().begin(retryable);
         loop {
             let Some(url) = attempt.url(&self.endpoints()).map(str::to_owned) else {
-                return Err(all_failed(attempt.causes(), true, true));
+                let unreachable = true;
+                return Err(all_failed(attempt.causes(), retryable, unreachable));
             };
             let failure = match self.start_request(&url, request).await {
                 Ok(incoming) if incoming.head().status < 500 => {

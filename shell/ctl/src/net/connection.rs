@@ -86,7 +86,7 @@ impl<P: Platform> ConnectionPool<P> {
         {
             let sent = idle.try_send_request(message.clone()).await;
             match sent {
-                Ok(response) => return Ok(self.incoming(url, idle, response)),
+                Ok(response) => return Ok(self.pending_response(url, idle, response)),
                 // The server closed the idle connection before the request was sent.
                 Err(error) if error.message().is_some() => {}
                 Err(error) => return Err(transport_error(&error.into_error())),
@@ -95,10 +95,10 @@ impl<P: Platform> ConnectionPool<P> {
         let mut connection = self.connect(&address).await?;
         let response =
             connection.send_request(message).await.map_err(|error| transport_error(&error))?;
-        Ok(self.incoming(url, connection, response))
+        Ok(self.pending_response(url, connection, response))
     }
 
-    fn incoming(
+    fn pending_response(
         &self,
         url: &str,
         connection: Connection,

@@ -18,7 +18,7 @@ pub(super) async fn endpoints<P: Platform>(
 ) -> Result<Vec<String>, CliError> {
     let mut found = Vec::new();
     let mut causes = Vec::new();
-    for (scheme, name) in srv::names(domain, &settings.service) {
+    for (scheme, name) in srv::names(domain, &settings.srv_name_suffix) {
         let services = match platform.resolve(DnsQuery::Services(name.as_str().into())).await {
             Ok(DnsRecords::Services(services)) => services,
             Ok(DnsRecords::Addresses(_)) => Vec::new(),

@@ -259,15 +259,15 @@ pub(super) struct Subcommand {
     name: &'static str,
     about: &'static str,
     /// The flags that only this subcommand has.
-    pub(super) local_flags: &'static [Flag],
+    pub(super) own_flags: &'static [Flag],
     /// Whether it also accepts the member flag with this name.
     pub(super) accepts: fn(&str) -> bool,
 }
 
 impl Subcommand {
-    /// Returns the local flags, followed by the accepted member flags.
+    /// Returns the subcommand's own flags, followed by the accepted member flags.
     pub(super) fn flags(&self) -> impl Iterator<Item = &'static Flag> {
-        self.local_flags.iter().chain(flags::all().filter(|flag| (self.accepts)(flag.name)))
+        self.own_flags.iter().chain(flags::all().filter(|flag| (self.accepts)(flag.name)))
     }
 
     /// Builds the clap command, with the flags that `includes` selects.
@@ -284,21 +284,21 @@ impl Subcommand {
 pub(super) static DEV: Subcommand = Subcommand {
     name: "dev",
     about: "Run a cluster of three members on this machine, to try Quorate.",
-    local_flags: &DEV_FLAGS,
+    own_flags: &DEV_FLAGS,
     accepts: |name| DEV_MEMBER_FLAGS.contains(&name),
 };
 
 pub(super) static IMPORT: Subcommand = Subcommand {
     name: "import",
     about: "Create a data directory from that of an etcd member, with the same IDs and indexes.",
-    local_flags: &IMPORT_FLAGS,
+    own_flags: &IMPORT_FLAGS,
     accepts: |_| false,
 };
 
 pub(super) static BACKUP: Subcommand = Subcommand {
     name: "backup",
     about: "Save a backup of a running cluster to a file.",
-    local_flags: &BACKUP_FLAGS,
+    own_flags: &BACKUP_FLAGS,
     accepts: |name| BACKUP_MEMBER_FLAGS.contains(&name),
 };
 
@@ -306,7 +306,7 @@ pub(super) static RESTORE: Subcommand = Subcommand {
     name: "restore",
     about: "Create a member's data directory from a backup, for a new cluster. Restore each of \
             its members from the same file.",
-    local_flags: &RESTORE_FLAGS,
+    own_flags: &RESTORE_FLAGS,
     accepts: |name| RESTORE_MEMBER_FLAGS.contains(&name),
 };
 
@@ -314,14 +314,14 @@ pub(super) static RESET_ROOT: Subcommand = Subcommand {
     name: "reset-root",
     about: "Replace a lost root password, in the data directory of a member. The new one takes \
             effect in the whole cluster once that member is restarted.",
-    local_flags: &[],
+    own_flags: &[],
     accepts: |name| matches!(name, "name" | "data-dir" | "help"),
 };
 
 pub(super) static DISCOVERY: Subcommand = Subcommand {
     name: "discovery",
     about: "Run a public discovery service, which creates tokens for new clusters.",
-    local_flags: &DISCOVERY_FLAGS,
+    own_flags: &DISCOVERY_FLAGS,
     accepts: |name| DISCOVERY_MEMBER_FLAGS.contains(&name),
 };
 
@@ -330,7 +330,7 @@ pub(super) static EXPLAIN: Subcommand = Subcommand {
     about: "Say what a member with these flags would do if it was started now, and why. Takes the \
             flags and variables of a member. Opens no port, writes no file, and registers nothing. \
             The exit status is 0 if the member would start, and 1 if it would refuse.",
-    local_flags: &EXPLAIN_FLAGS,
+    own_flags: &EXPLAIN_FLAGS,
     // These two flags start no member.
     accepts: |name| !matches!(name, "print-config" | "version"),
 };
@@ -340,7 +340,7 @@ pub(super) static REPLAY: Subcommand = Subcommand {
     about: "Run a recorded member again, and print what it did and decided. Name the directory of \
             its recording first. Several directories are replayed one after the other, and share a \
             timeline. The exit status is 0 if the replay did the same as the member.",
-    local_flags: &REPLAY_FLAGS,
+    own_flags: &REPLAY_FLAGS,
     accepts: |_| false,
 };
 
@@ -348,7 +348,7 @@ pub(super) static JOIN: Subcommand = Subcommand {
     name: "join",
     about: "Add this member to a running cluster, and start it. If it already has data, only \
             start it.",
-    local_flags: &JOIN_FLAGS,
+    own_flags: &JOIN_FLAGS,
     accepts: |name| !JOIN_EXCLUDED_FLAGS.contains(&name),
 };
 

@@ -205,7 +205,7 @@ fn dev_accepts_only_its_own_flags() {
     let environment = [("ETCD_NAME", "infra0"), ("ETCD_LOG_FORMAT", "json")];
     let parsed = parse_with(&["dev", "-dir", "x", "-debug"], &environment).unwrap();
     assert_eq!(parsed.command, Command::Dev);
-    assert_eq!(parsed.local("dir"), Some("x"));
+    assert_eq!(parsed.subcommand_flag("dir"), Some("x"));
     assert!(parsed.settings.text("debug").is_some_and(is_true));
     assert_eq!(parsed.settings.text("log-format"), Some("json"));
     assert_eq!(parsed.settings.text("name"), None);
@@ -281,7 +281,7 @@ fn help_and_version_accept_all_common_spellings() {
 fn fish_completions_omit_flags_with_dots() {
     let script = printed(&["completions", "fish"]);
     assert!(script.contains("election-timeout=") && !script.contains("test.coverprofile"));
-    assert!(script.ends_with("2>/dev/null)'\n"), "the client completes its own words");
+    assert!(script.ends_with("2>/dev/null)'\n"), "the completions of `quorate ctl` must be last");
 }
 
 /// A command that is missing from `names` would not be suggested for a typo.

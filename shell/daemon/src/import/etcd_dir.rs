@@ -48,7 +48,8 @@ impl EtcdDir {
         Ok(etcd)
     }
 
-    /// Reads the member, and its state if it has v3 data. Files are mapped, so size is no limit.
+    /// Reads the member, and its state if it has v3 data. Files are memory-mapped, so they may be
+    /// larger than memory.
     pub(super) fn read(&self) -> Result<(ImportedMember, Option<StateSnapshot>), Refusal> {
         let mut source = EtcdDirReader::new(&list(&self.wal)?, &list(&self.snap)?)?;
         let bar = progress_bar("reading", source.len());

@@ -21,13 +21,13 @@ pub(crate) struct DiskThread {
 
 impl DiskThread {
     /// Starts the thread. It does not touch the disk before the first operation.
-    pub(super) fn start(data_dir: DataDir, reports: DiskReporter, span: Option<Span>) -> Self {
+    pub(super) fn start(data_dir: DataDir, reporter: DiskReporter, span: Option<Span>) -> Self {
         let (batches, queue) = mpsc::channel();
         let (exit_sender, exited) = oneshot::channel();
         thread::spawn(move || {
             let _entered = span.as_ref().map(Span::enter);
             let _guard = ExitOnPanic;
-            run(data_dir, &queue, &reports);
+            run(data_dir, &queue, &reporter);
             // By now, dropping the files has released the lock of the data directory.
             let _ = exit_sender.send(());
         });
@@ -48,11 +48,11 @@ impl Disk for DiskThread {
 }
 
 /// Executes all queued batches together, so that their syncs can be coalesced.
-fn run(data_dir: DataDir, queue: &mpsc::Receiver<Vec<Op>>, reports: &DiskReporter) {
+fn run(data_dir: DataDir, queue: &mpsc::Receiver<Vec<Op>>, reporter: &DiskReporter) {
     let mut executor = DiskExecutor::new(data_dir);
     while let Ok(first) = queue.recv() {
         let ops = first.into_iter().chain(queue.try_iter().flatten());
-        executor.run(ops, &mut |done| reports.done(done));
+        executor.run(ops, &mut |done| reporter.done(done));
     }
 }
 

@@ -333,8 +333,8 @@ fn file_error(operation: &str, error: &io::Error) -> DiskError {
 }
 
 fn error_kind(error: &io::Error) -> DiskErrorKind {
-    let no_files = [Errno::MFILE, Errno::NFILE].map(|errno| Some(errno.raw_os_error()));
-    if no_files.contains(&error.raw_os_error()) {
+    let out_of_descriptors = [Errno::MFILE, Errno::NFILE].map(|errno| Some(errno.raw_os_error()));
+    if out_of_descriptors.contains(&error.raw_os_error()) {
         return DiskErrorKind::NoFiles;
     }
     match error.kind() {

@@ -97,6 +97,7 @@ impl ListenerSet {
             let existing: Vec<Arc<ListenAddr>> = claims.iter().filter_map(Weak::upgrade).collect();
             match claim.availability(existing.iter().map(Arc::as_ref)) {
                 Availability::Free => {}
+                // Another listener of this member already accepts connections to this address.
                 Availability::Covered => {
                     is_local = true;
                     continue;

@@ -24,9 +24,9 @@ const CAP_NET_BIND_SERVICE: u64 = 1 << 10;
 pub(super) fn check_port(at: SocketAddr) -> io::Result<()> {
     // Binding an ephemeral port shows whether the address belongs to this machine.
     drop(UdpSocket::bind((at.ip(), 0))?);
-    let first_free =
+    let first_unprivileged =
         fs::read_to_string(UNPRIVILEGED_PORT_FILE).ok().and_then(|text| text.trim().parse().ok());
-    let is_privileged = (1..first_free.unwrap_or(PRIVILEGED_PORTS)).contains(&at.port());
+    let is_privileged = (1..first_unprivileged.unwrap_or(PRIVILEGED_PORTS)).contains(&at.port());
     if is_privileged && !can_bind_privileged() {
         return Err(Errno::ACCESS.into());
     }
@@ -71,7 +71,7 @@ mod tests {
         drop(listener);
         assert!(check_port(at).is_ok() && check_port(at).is_ok());
         let foreign = check_port("192.0.2.1:1".parse().expect("an address"))
-            .expect_err("not of this machine");
+            .expect_err("the address does not belong to this machine");
         assert_eq!(foreign.kind(), io::ErrorKind::AddrNotAvailable);
     }
 }

@@ -100,7 +100,7 @@ impl TlsManager {
         if self.loaded.load().is_none() {
             let stamps = reload::FileStamps::of(&self.security);
             self.load()?;
-            self_check::warn_of_flags(&self.security, &self.exposure);
+            self_check::warn_about_flags(&self.security, &self.exposure);
             reload::spawn_watcher(self, stamps);
         }
         Ok(())

@@ -209,7 +209,7 @@ mod tests {
         ring.write(&[7; 999]).unwrap();
         let files = list(dir.path()).unwrap();
         assert_eq!(files.iter().map(|(number, ..)| *number).collect::<Vec<_>>(), [last + 1]);
-        assert!(ring.write(&[7; 2]).is_err(), "the current file stays");
+        assert!(ring.write(&[7; 2]).is_err(), "the current file must not be evicted");
         assert_eq!(total(), 999);
     }
 }

@@ -26,27 +26,27 @@ const MAX_LATENCY_MICROS: u64 = 5_000_000;
 pub(super) struct TimelineBuilder {
     lanes: Option<ChartBuilder>,
     members: BTreeMap<MemberId, usize>,
-    /// When the recording of each member began, by both clocks.
-    began: BTreeMap<MemberId, Now>,
+    /// When the recording of each member began, by its monotonic clock and its wall clock.
+    started_at: BTreeMap<MemberId, Now>,
     /// The send times of messages, by sender lane, receiver lane and label.
     sent: BTreeMap<(usize, usize, usize), VecDeque<u64>>,
-    last: u64,
+    latest_time: u64,
 }
 
 impl TimelineBuilder {
-    /// Starts drawing a member, with a lane for every member that it knows.
-    pub(super) fn begin(&mut self, head: &RecordingHeader, node: &Node) {
-        let member_id = head.owner.member;
+    /// Starts drawing a member, with a lane (a row of the chart) for every member that it knows.
+    pub(super) fn begin(&mut self, header: &RecordingHeader, node: &Node) {
+        let member_id = header.owner.member;
         let names = node.inspect().into_iter().flat_map(|inspection| inspection.cluster.iter());
         for member in names {
             self.lane(member.id, &display_name(&member.name, member.id));
         }
-        let lane = self.lane(member_id, &display_name(&head.name, member_id));
-        if let Some(before) = self.began.insert(member_id, head.began) {
-            let at = self.last.max(unix_micros(before, before));
+        let lane = self.lane(member_id, &display_name(&header.name, member_id));
+        if let Some(before) = self.started_at.insert(member_id, header.began) {
+            let at = self.latest_time.max(unix_micros(before, before));
             self.lanes().ended(lane, at);
         }
-        let now = unix_micros(head.began, head.began);
+        let now = unix_micros(header.began, header.began);
         self.lanes().began(lane, now, "recorded".to_owned());
     }
 
@@ -64,8 +64,8 @@ impl TimelineBuilder {
     }
 
     fn time(&mut self, member: MemberId, now: Now) -> u64 {
-        let at = unix_micros(self.began.get(&member).copied().unwrap_or(now), now);
-        self.last = self.last.max(at);
+        let at = unix_micros(self.started_at.get(&member).copied().unwrap_or(now), now);
+        self.latest_time = self.latest_time.max(at);
         at
     }
 
@@ -76,7 +76,7 @@ impl TimelineBuilder {
         let from = self.lane(message.from, &message.from.to_string());
         let to = self.lane(member_id, &member_id.to_string());
         if self.lanes().chart.messages.len() < MAX_MESSAGES {
-            // `html` fills in the send time.
+            // `html` fills in the send time later. `false` means that the message was not lost.
             self.lanes().message(message, (from, to), (at, at), false);
         }
     }
@@ -100,18 +100,22 @@ impl TimelineBuilder {
         if let (Some(from), Some(to)) = (from, to)
             && self.lanes().chart.messages.len() < MAX_MESSAGES
         {
-            let label = self.lanes().chart.words.number(describe_message(message));
+            let label = self.lanes().chart.words.intern(describe_message(message));
             self.sent.entry((from, to, label)).or_default().push_back(at);
         }
     }
 
     /// Pairs each received message with its send time, and renders the page.
     pub(super) fn html(mut self) -> String {
-        let last = self.last;
+        let last = self.latest_time;
         let members: Vec<String> = self.members.keys().map(ToString::to_string).collect();
-        let recorded = self.began.len();
-        let first =
-            self.began.values().map(|began| unix_micros(*began, *began)).min().unwrap_or(last);
+        let recorded = self.started_at.len();
+        let first = self
+            .started_at
+            .values()
+            .map(|started_at| unix_micros(*started_at, *started_at))
+            .min()
+            .unwrap_or(last);
         let mut chart = self.lanes.take().map(|lanes| lanes.finish(last)).unwrap_or_default();
         chart.messages.sort_by_key(|&ChartMessage(_, _, _, _, received_at, ..)| received_at);
         for ChartMessage(_, from, to, sent_at, received_at, _, label) in &mut chart.messages {
@@ -124,7 +128,7 @@ impl TimelineBuilder {
             }
         }
         chart.end = last;
-        chart.since(first);
+        chart.shift_origin(first);
         chart.title = format!(
             "{recorded} recorded members, {:.3} s from {}",
             chart.end as f64 / 1e6,
@@ -142,8 +146,8 @@ impl TimelineBuilder {
 
 /// Converts `now` to Unix microseconds. The wall clock may be adjusted during a recording, so only
 /// its value at `began` is used.
-fn unix_micros(began: Now, now: Now) -> u64 {
-    let wall = u64::try_from(began.wall.unix_nanos()).unwrap_or(0) / 1000;
-    let since = u64::try_from(now.mono.since(began.mono).as_micros()).unwrap_or(u64::MAX);
+fn unix_micros(started_at: Now, now: Now) -> u64 {
+    let wall = u64::try_from(started_at.wall.unix_nanos()).unwrap_or(0) / 1000;
+    let since = u64::try_from(now.mono.since(started_at.mono).as_micros()).unwrap_or(u64::MAX);
     wall.saturating_add(since)
 }

@@ -56,7 +56,7 @@ impl PasswordState {
             for HashWaiter { user, .. } in &clients {
                 if !is_match {
                     self.verified.remember_wrong(&password, &hash);
-                } else if !self.verified.knows(user, &password, &hash) {
+                } else if !self.verified.is_known_correct(user, &password, &hash) {
                     self.verified.remember(user.clone(), &password, hash.clone());
                 }
             }
@@ -89,7 +89,7 @@ impl<P: Platform> ClientPort<P> {
         access: Access<'_>,
     ) -> bool {
         let granted = |view: &View| {
-            let access = self.shared.exposure.needed(view, access);
+            let access = self.shared.exposure.required_access(view, access);
             admit(view)
                 && authorize_both_apis(&view.auth, &view.users, head, common_name(caller), access)
                     == AuthVerdict::Granted
@@ -137,10 +137,10 @@ impl<P: Platform> ClientPort<P> {
                 AuthVerdict::Refused => return Ok(false),
                 AuthVerdict::Password { user, password, hash, granted } => {
                     let state = lock(&self.passwords.state);
-                    if state.verified.knows(&user, &password, &hash) {
+                    if state.verified.is_known_correct(&user, &password, &hash) {
                         return Ok(granted);
                     }
-                    if state.verified.refuses(&password, &hash) {
+                    if state.verified.is_known_wrong(&password, &hash) {
                         return Ok(false);
                     }
                     (user, password, hash)
@@ -177,8 +177,8 @@ impl<P: Platform> ClientPort<P> {
         let PasswordClaim { user, password, hash } = claim;
         {
             let state = lock(&self.passwords.state);
-            let known = state.verified.knows(&user, &password, &hash);
-            if known || state.verified.refuses(&password, &hash) {
+            let known = state.verified.is_known_correct(&user, &password, &hash);
+            if known || state.verified.is_known_wrong(&password, &hash) {
                 return Ok(known);
             }
         }
@@ -194,7 +194,7 @@ impl<P: Platform> ClientPort<P> {
         let mut salt = [0; 16];
         salt.copy_from_slice(&self.platform.entropy()[..16]);
         let cost = self.shared.options.v3.password_cost;
-        // The empty user name selects a separate queue, so password guessing cannot delay this.
+        // The empty user name selects a separate queue, so login attempts cannot delay this hash.
         let task = Task::HashPasswordAt { cost, password, salt };
         match self.compute_queued(address, String::new(), task).await? {
             TaskResult::Hashed(hash) => Ok(hash),

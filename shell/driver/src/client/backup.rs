@@ -42,7 +42,7 @@ impl<P: Platform> BodyStream for BackupBody<P> {
 
 impl<P: Platform> ClientPort<P> {
     /// Handles `/quorate/backup`. The backup holds this member's applied state. Unless the request
-    /// is local, that includes every write acknowledged before the request.
+    /// has `local=true`, that includes every write acknowledged before the request.
     pub(super) async fn handle_backup(
         &self,
         head: &RequestHead,
@@ -52,7 +52,7 @@ impl<P: Platform> ClientPort<P> {
         self.require_root(head, caller, admit).await?;
         let permit =
             Arc::clone(&self.backups).try_acquire_owned().map_err(|_| backup::busy_response())?;
-        if !backup::is_local(head) {
+        if !backup::requests_local_state(head) {
             let quorum_read = Command::new(Verb::Get, MEMBERS_DIR);
             let response = self.send_to_node(Request::Keys(quorum_read)).await;
             if matches!(response, interface::Response::Failed(_)) {

@@ -64,7 +64,7 @@ impl<P: Platform> ClientPort<P> {
         // The fast path needs no password, and avoids cloning the shared view.
         if !self.is_allowed_without_password(head, caller, access) {
             let view = self.wait_for_view(admit).await?;
-            let needed = self.shared.exposure.needed(&view, access);
+            let needed = self.shared.exposure.required_access(&view, access);
             if !self.has_access(head, caller, &view, needed).await? {
                 return Err(match needed {
                     Access::Root => v2_keys_closed(&view),
@@ -76,7 +76,7 @@ impl<P: Platform> ClientPort<P> {
             KeyAction::Read(read) => {
                 let mut read_from = |view: &View| {
                     reserve_listing(&read, view, body)
-                        .map(|()| (read.answer(view), view.cluster_id))
+                        .map(|()| (read.execute(view), view.cluster_id))
                 };
                 let found =
                     self.shared.published.with_view(|view| admit(view).then(|| read_from(view)));

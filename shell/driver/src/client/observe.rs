@@ -25,7 +25,8 @@ impl<P: Platform> ClientPort<P> {
     /// Handles `/quorate/members`.
     pub(super) async fn handle_progress(&self) -> Result<Reply, Reply> {
         let view = self.wait_for_view(|_| true).await?;
-        // Only the leader knows the progress. A node that is still booting would block the client.
+        // Only the leader knows the replication progress. Other members do not query their node,
+        // because a node that is still booting would block the client.
         let is_leader = view.leader.is_some() && view.leader == view.member;
         let response = if is_leader {
             self.send_to_node(Request::Progress).await

@@ -54,7 +54,7 @@ impl<P: Platform> ClientPort<P> {
             if let Some((_, reply)) = last.as_ref().filter(|(at, _)| now.since(*at) < REPORT_TTL) {
                 return reply.clone();
             }
-            // The survey continues if this client disconnects, because others may wait for it.
+            // The survey continues if this client disconnects: other clients may be waiting for it.
             let port = self.clone();
             self.tasks.spawn(&self.platform, async move {
                 let reply = port.survey().await;

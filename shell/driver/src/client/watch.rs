@@ -65,7 +65,7 @@ impl<P: Platform> BodyStream for WatchBody<P> {
         }
     }
 
-    /// Moves queued events into the budget. The queue is short, but its events can be large.
+    /// Charges queued events to the budget. The queue is short, but its events can be large.
     fn check_budget(&mut self) -> Result<(), BodyError> {
         // A no-op waker is safe: the task polls the queue again before it waits.
         let mut cx = Context::from_waker(Waker::noop());

@@ -50,7 +50,7 @@ impl<P: Platform> DiscoveryFrontend<P> {
         Self { platform, listen, options, resources, config, backend, stop, stopped, listener }
     }
 
-    /// Sets the resource limits for clients. The default is that of the flags.
+    /// Sets the resource limits for clients. By default, the flags' default values apply.
     #[must_use]
     pub fn with_resources(self, resources: Resources) -> Self {
         Self { resources, ..self }

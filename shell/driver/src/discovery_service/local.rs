@@ -20,7 +20,7 @@ use crate::timer::with_timeout;
 impl<P: Platform> TokenStore for ClientPort<P> {
     async fn read(&self, read: &LocalRead) -> CallResponse {
         service::to_response(match self.wait_for_view(admit).await {
-            Ok(view) => self.render_reply(&read.answer(&view)),
+            Ok(view) => self.render_reply(&read.execute(&view)),
             Err(timed_out) => timed_out,
         })
     }

@@ -1,4 +1,5 @@
-//! Defers the error of a disk operation without a ticket to the next operation that has one.
+//! Defers the error of a disk operation without a ticket (a completion ID, under which a result is
+//! reported) to the next operation that has one.
 
 use std::collections::BTreeMap;
 

@@ -42,7 +42,7 @@ pub(super) struct BufferedStream<S> {
     /// The part of [`CONTINUE_RESPONSE`] that is still to be written.
     unsent_continue: &'static [u8],
     /// Bytes of chunk extensions and trailers beyond the overhead that the content justifies.
-    framing: usize,
+    excess_framing_bytes: usize,
     /// Whether the client has closed its sending side.
     closed: bool,
 }
@@ -64,7 +64,7 @@ impl<S> BufferedStream<S> {
             searched: 0,
             body: BodyFraming::NONE,
             unsent_continue: &[],
-            framing: 0,
+            excess_framing_bytes: 0,
             closed: false,
         }
     }
@@ -115,7 +115,7 @@ impl<S> BufferedStream<S> {
         Some(match RawHead::parse(text) {
             Ok(received) => {
                 self.body = received.body;
-                self.framing = 0;
+                self.excess_framing_bytes = 0;
                 self.unsent_continue = if received.waits_to_send { CONTINUE_RESPONSE } else { &[] };
                 let options =
                     RequestOptions { is_http10: received.early, keep_alive: received.persistent };
@@ -129,7 +129,7 @@ impl<S> BufferedStream<S> {
     /// which case the start of the next request is unknown.
     pub(super) fn finish_request(&mut self) -> bool {
         let read = self.body.take(&self.buffer[self.head_len..]);
-        let is_complete = read.is_ok() && self.body.is_over();
+        let is_complete = read.is_ok() && self.body.is_complete();
         self.buffer.drain(..self.head_len + read.unwrap_or(0));
         self.head_len = 0;
         if self.buffer.is_empty() {
@@ -146,7 +146,7 @@ impl<S> BufferedStream<S> {
     /// Whether the whole body of the current request has arrived.
     pub(super) fn has_full_body(&self) -> bool {
         let mut remaining = self.body;
-        remaining.take(&self.buffer[self.head_len..]).is_ok() && remaining.is_over()
+        remaining.take(&self.buffer[self.head_len..]).is_ok() && remaining.is_complete()
     }
 }
 
@@ -178,8 +178,8 @@ impl<S: AsyncRead + Unpin> BufferedStream<S> {
         Poll::Ready(Some(data))
     }
 
-    /// Discards input until the client closes the connection. If the server closed it first, the
-    /// kernel would reset it, and the response might be lost.
+    /// Discards input until the client closes the connection. If the server closed it with input
+    /// unread, the kernel would reset the connection, and the response might be lost.
     pub(super) fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         while ready!(self.poll_read(cx)) {
             self.buffer.clear();
@@ -232,13 +232,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> RequestSource for BufferedStream<
     }
 
     fn can_upgrade(&self) -> bool {
-        self.body.is_over()
+        self.body.is_complete()
     }
 
     fn remaining(&self) -> Option<u64> {
         match self.body {
             BodyFraming::Length(remaining) => Some(remaining),
-            BodyFraming::Chunked(_) => self.body.is_over().then_some(0),
+            BodyFraming::Chunked(_) => self.body.is_complete().then_some(0),
         }
     }
 
@@ -257,7 +257,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> RequestSource for BufferedStream<
     }
 
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
-        while !self.body.is_over() {
+        while !self.body.is_complete() {
             if self.buffer.len() > self.head_len {
                 // The client has started its body without waiting for `100 Continue`.
                 self.unsent_continue = &[];
@@ -268,8 +268,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> RequestSource for BufferedStream<
                     return Poll::Ready(Some(Err(BodyError::truncated())));
                 };
                 // A one-byte chunk takes six bytes on the wire.
-                self.framing = (self.framing + read).saturating_sub(6 * content.len());
-                if self.framing > MAX_FRAMING_BYTES {
+                self.excess_framing_bytes =
+                    (self.excess_framing_bytes + read).saturating_sub(6 * content.len());
+                if self.excess_framing_bytes > MAX_FRAMING_BYTES {
                     return Poll::Ready(Some(Err(BodyError::truncated())));
                 }
                 if read == sent.len() {
@@ -292,7 +293,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> RequestSource for BufferedStream<
 
     fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         // Unread input means that the client is still connected.
-        if !self.body.is_over() || self.buffer.len() > self.head_len {
+        if !self.body.is_complete() || self.buffer.len() > self.head_len {
             return Poll::Pending;
         }
         // The raw head is no longer needed, and long polls can wait a long time.

@@ -17,7 +17,7 @@ pub(super) struct StallTimer<P: Platform> {
     timeout: Option<Duration>,
     /// When the client stopped reading.
     since: Option<Instant>,
-    /// Progress does not postpone this, so a client cannot evade the checks by reading slowly.
+    /// The next budget check. Progress does not postpone it, so slow reading cannot evade it.
     next_check: Option<Instant>,
     timer: DeadlineTimer<P>,
 }

@@ -47,7 +47,7 @@ impl OutputLogger {
         Self { name, published: PublishedView::new() }
     }
 
-    /// Logs `output` if it is a note. Must be called with all outputs, in order.
+    /// Logs `output` if it is a note (a log event). Must be called with all outputs, in order.
     pub fn log(&self, output: &Output) {
         if let Output::Publish(view) = output {
             self.published.publish(Arc::clone(view));

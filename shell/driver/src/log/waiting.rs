@@ -3,7 +3,7 @@
 use quorate_core::base::member::{Member, display_name};
 use quorate_core::base::note::Note;
 
-/// Describes what a member is waiting for. Returns `None` if the note is not about waiting.
+/// Describes what a member is waiting for. Returns `None` if the log event is not about waiting.
 #[expect(clippy::wildcard_enum_match_arm, reason = "`note_with_names` logs the other notes")]
 pub(crate) fn describe_wait(note: &Note) -> Option<String> {
     Some(match note {
@@ -38,9 +38,11 @@ pub(crate) fn describe_wait(note: &Note) -> Option<String> {
         Note::ProxyEndpoints { found } if found.is_empty() => {
             "proxy: waiting for a member that serves clients".to_owned()
         }
+        // No member returned a member list.
         Note::ProxySilence { cause } => {
             format!("proxy: could not retrieve cluster information from any member: {cause}")
         }
+        // The advertised client URLs do not reach the members.
         Note::ProxyMisled { cause } => format!("proxy: cannot forward requests: {cause}"),
         Note::NoQuorum { missing, voters, .. } if missing.is_empty() => format!(
             "no leader: a majority of the {voters} members answers, but they elect no leader; see \

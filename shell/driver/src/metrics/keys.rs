@@ -52,7 +52,7 @@ pub(super) struct MvccGauges {
 impl MvccGauges {
     pub(super) fn new(factory: &MetricFactory<'_>) -> Self {
         let gauge = |name: &str, help: &str| factory.gauge(&format!("{DEBUG_PREFIX}{name}"), help);
-        let both = |name: &str, help: &str| {
+        let aliased_counters = |name: &str, help: &str| {
             let prefixes = ["etcd_mvcc_", DEBUG_PREFIX];
             prefixes.map(|prefix| factory.counter(&format!("{prefix}{name}"), help))
         };
@@ -76,9 +76,9 @@ impl MvccGauges {
                 &format!("{DEBUG_PREFIX}range_total"),
                 "Ranges of keys that clients have read.",
             ),
-            puts: both("put_total", "Keys that were written."),
-            deletions: both("delete_total", "Keys that were deleted."),
-            txns: both("txn_total", "Transactions that were carried out."),
+            puts: aliased_counters("put_total", "Keys that were written."),
+            deletions: aliased_counters("delete_total", "Keys that were deleted."),
+            txns: aliased_counters("txn_total", "Transactions that were carried out."),
             grants: factory
                 .counter("etcd_debugging_lease_granted_total", "Leases that were granted."),
             revocations: factory

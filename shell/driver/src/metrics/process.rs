@@ -13,8 +13,8 @@ pub(super) struct ProcessMetrics {
     virtual_bytes: IntGauge,
     virtual_max: IntGauge,
     /// etcd's own names for `open_fds` and `max_fds`.
-    used: IntGauge,
-    limit: IntGauge,
+    os_fd_used: IntGauge,
+    os_fd_limit: IntGauge,
     started: Gauge,
 }
 
@@ -32,8 +32,8 @@ impl ProcessMetrics {
                 .gauge("process_virtual_memory_bytes", "Virtual memory in bytes."),
             virtual_max: factory
                 .gauge("process_virtual_memory_max_bytes", "Maximum virtual memory in bytes."),
-            used: factory.gauge("os_fd_used", "Open file descriptors."),
-            limit: factory.gauge("os_fd_limit", "Maximum number of open file descriptors."),
+            os_fd_used: factory.gauge("os_fd_used", "Open file descriptors."),
+            os_fd_limit: factory.gauge("os_fd_limit", "Maximum number of open file descriptors."),
             started: factory.register(Gauge::new(
                 "process_start_time_seconds",
                 "Start time of the process, in seconds since 1970.",
@@ -49,8 +49,8 @@ impl ProcessMetrics {
         self.resident.set(stats.resident_bytes.cast_signed());
         self.virtual_bytes.set(stats.virtual_bytes.cast_signed());
         self.virtual_max.set(stats.virtual_bytes_max.cast_signed());
-        self.used.set(stats.descriptors.cast_signed());
-        self.limit.set(stats.descriptors_max.cast_signed());
+        self.os_fd_used.set(stats.descriptors.cast_signed());
+        self.os_fd_limit.set(stats.descriptors_max.cast_signed());
         self.started.set(stats.started_seconds);
     }
 }

@@ -70,12 +70,13 @@ impl StreamDecoder {
     }
 }
 
-/// Reads the peer's introduction from the response headers.
+/// Reads the peer's introduction, which identifies its data directory, from the response headers.
 pub(super) fn read_intro<B>(response: &Response<B>) -> Introduction {
     Introduction::read(|name| response.headers().get(name)?.to_str().ok())
 }
 
-/// Returns the event for a response that says that this member was removed or replaced.
+/// Returns the event for a response that says that this member was removed or replaced. It was
+/// replaced if the peer knows it under another incarnation (the random ID of a data directory).
 pub(super) fn removal_event<B>(response: &Response<B>) -> Option<LinkEvent> {
     match response.status() {
         StatusCode::FORBIDDEN | StatusCode::GONE => Some(LinkEvent::SaysRemoved),

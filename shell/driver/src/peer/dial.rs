@@ -29,7 +29,7 @@ enum DialOutcome {
     /// The stream was open, and the peer closed it.
     Closed(HttpError),
     /// The peer does not know this member yet, or is still forming the cluster.
-    TooEarly(HttpError),
+    PeerNotReady(HttpError),
     /// The peer says that this member was removed or replaced.
     Removed(LinkEvent),
     /// The peer belongs to another cluster.
@@ -48,16 +48,16 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
         };
         mismatched = matches!(outcome, DialOutcome::ClusterMismatch(_));
         let delay = match outcome {
-            DialOutcome::TooEarly(cause) if errors.tolerate_early() => {
+            DialOutcome::PeerNotReady(cause) if errors.tolerate_not_ready() => {
                 debug!(peer = %link.peer, stream = ?kind, cause, "stream not opened yet");
                 picker.advance();
                 REDIAL_DELAY
             }
             DialOutcome::Failed(cause)
             | DialOutcome::ClusterMismatch(cause)
-            | DialOutcome::TooEarly(cause) => {
+            | DialOutcome::PeerNotReady(cause) => {
                 // Both streams of a peer fail for the same causes, so only one of them logs.
-                if kind == StreamKind::Message && errors.is_new(&cause) {
+                if kind == StreamKind::Message && errors.should_log(&cause) {
                     warn!(peer = %link.peer, "cannot reach peer {}: {cause}", link.label());
                 }
                 debug!(peer = %link.peer, stream = ?kind, cause, "stream not opened");
@@ -84,7 +84,7 @@ impl DialOutcome {
         match self {
             Self::Failed(cause) => Self::Failed(format!("{url}: {cause}")),
             Self::ClusterMismatch(cause) => Self::ClusterMismatch(format!("{url}: {cause}")),
-            Self::TooEarly(cause) => Self::TooEarly(format!("{url}: {cause}")),
+            Self::PeerNotReady(cause) => Self::PeerNotReady(format!("{url}: {cause}")),
             other => other,
         }
     }
@@ -94,30 +94,30 @@ impl DialOutcome {
 #[derive(Default)]
 struct DialErrors {
     logged: BTreeSet<HttpError>,
-    /// Attempts that ended with [`DialOutcome::TooEarly`].
-    early_attempts: u32,
+    /// Attempts that ended with [`DialOutcome::PeerNotReady`].
+    not_ready_attempts: u32,
 }
 
 /// Maximum number of remembered causes per peer. There are usually one or two for each URL.
 const MAX_CAUSES: usize = 16;
 
-/// Early attempts that are tolerated before a warning is logged. They take a few seconds.
-const MAX_EARLY_ATTEMPTS: u32 = 50;
+/// Attempts at a peer that is not ready before a warning is logged. They take a few seconds.
+const MAX_NOT_READY_ATTEMPTS: u32 = 50;
 
 impl DialErrors {
-    fn is_new(&mut self, cause: &HttpError) -> bool {
+    fn should_log(&mut self, cause: &HttpError) -> bool {
         self.logged.len() < MAX_CAUSES && self.logged.insert(cause.clone())
     }
 
-    /// Counts an early attempt. Returns whether it is still tolerated.
-    const fn tolerate_early(&mut self) -> bool {
-        self.early_attempts += 1;
-        self.early_attempts < MAX_EARLY_ATTEMPTS
+    /// Counts an attempt at a peer that is not ready. Returns whether it is still tolerated.
+    const fn tolerate_not_ready(&mut self) -> bool {
+        self.not_ready_attempts += 1;
+        self.not_ready_attempts < MAX_NOT_READY_ATTEMPTS
     }
 }
 
-/// Opens a stream and reads it to its end. If the last attempt found a cluster mismatch, this
-/// member introduces itself.
+/// Opens a stream and reads it to its end. If the last attempt found a cluster mismatch, the
+/// request includes the local member list, so that the peer can explain the mismatch.
 async fn attempt<P: Platform>(
     link: &LinkHandle<P>,
     kind: StreamKind,
@@ -125,7 +125,7 @@ async fn attempt<P: Platform>(
     mismatched: bool,
 ) -> DialOutcome {
     let view = link.context.shared.published.wait_identified().await;
-    let Some(local) = view.local() else {
+    let Some(local) = view.local_member() else {
         return DialOutcome::Failed("no member ID yet".to_owned());
     };
     let self_id = local.member;
@@ -133,7 +133,7 @@ async fn attempt<P: Platform>(
     let opening = async {
         let mut connection = link.connect(url).await?;
         let mut headers = local.stream_headers(link.peer);
-        headers.extend(mismatched.then(|| local.introduction()));
+        headers.extend(mismatched.then(|| local.member_list_header()));
         let request =
             build_request(url, Method::GET, &kind.path(self_id), headers, ClientBody::empty())?;
         let response = connection.send(request).await?;
@@ -168,7 +168,11 @@ async fn attempt<P: Platform>(
             let body = with_timeout(platform, READ_TIMEOUT, body).await;
             let detail = body.as_ref().map(reason).unwrap_or_default();
             let cause = format!("it answered with status {status}{detail}");
-            if status == 404 { DialOutcome::TooEarly(cause) } else { DialOutcome::Failed(cause) }
+            if status == 404 {
+                DialOutcome::PeerNotReady(cause)
+            } else {
+                DialOutcome::Failed(cause)
+            }
         }
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct Links<P: Platform> {
 }
 
 /// A cluster member that is not in this member's log yet, and so has only a pipeline. A new member
-/// must respond to the leader before it has read the leader's entry in the log.
+/// must respond to the leader before it has received the log entry that added the leader.
 struct UnknownPeer {
     pipeline: mpsc::Sender<Message>,
     _urls: WatchSender<Arc<[Url]>>,

@@ -55,7 +55,7 @@ async fn post<P: Platform>(
     let url = picker.url(&link.urls.get()).ok_or_else(|| "the peer has no known URL".to_owned())?;
     let body = encode_message(message);
     link.context.shared.metrics.registry.record_peer_sent(link.peer, body.len());
-    let local = view.local().ok_or_else(|| "no member ID yet".to_owned())?;
+    let local = view.local_member().ok_or_else(|| "no member ID yet".to_owned())?;
     loop {
         let idle = connection.take().filter(ClientConnection::is_open);
         let reused = idle.is_some();

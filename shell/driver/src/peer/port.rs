@@ -60,21 +60,21 @@ impl<P: Platform> Service for PeerPort<P> {
 }
 
 impl<P: Platform> PeerPort<P> {
-    /// Responds from the published view. Some queries first wait for confirmation by a quorum.
+    /// Responds from the published view. Some queries wait until a quorum confirms the member list.
     async fn handle_query(&self, head: &RequestHead) -> Option<Reply> {
         let Shared { published, node, .. } = &self.context.shared;
         let view = published.view()?;
-        if !api::peer::wants_confirmation(head, &view) {
+        if !api::peer::requests_quorum_check(head, &view) {
             return api::peer::handle(head, &view, self.context.platform.wall());
         }
         let response = node.request(None, interface::Request::Confirm).await;
-        Some(api::peer::confirmation_reply(&*published.view()?, &response))
+        Some(api::peer::quorum_check_reply(&*published.view()?, &response))
     }
 
     /// Serves a chunk of a checkpoint to the follower that it was offered to.
     fn handle_chunk(&self, head: &RequestHead, caller: &ConnectInfo) -> Result<Reply, Reply> {
         let view = self.context.shared.published.view().ok_or_else(not_found)?;
-        let local = view.local().ok_or_else(not_found)?;
+        let local = view.local_member().ok_or_else(not_found)?;
         self.check_certificate(&local, head, local.check_download(head)?, caller)?;
         api::peer::handle(head, &view, self.context.platform.wall()).ok_or_else(not_found)
     }
@@ -94,7 +94,7 @@ impl<P: Platform> PeerPort<P> {
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
         let query = LeaseQuery::read(head, &self.read_query(body).await?)?;
-        let request = interface::Request::V3(Box::new(query.ask()));
+        let request = interface::Request::V3(Box::new(query.node_request()));
         Ok(query.reply(&self.context.shared.node.request(None, request).await))
     }
 
@@ -127,7 +127,7 @@ impl<P: Platform> PeerPort<P> {
         caller: &ConnectInfo,
     ) -> Option<Reply> {
         let view = self.wait_identified(body).await?;
-        let Some(local) = view.local() else { return Some(not_found()) };
+        let Some(local) = view.local_member() else { return Some(not_found()) };
         let is_snapshot = head.path == SNAPSHOT_PATH;
         let checked =
             if is_snapshot { local.check_snapshot(head) } else { local.check_pipeline(head) };
@@ -149,7 +149,7 @@ impl<P: Platform> PeerPort<P> {
                 if let Err(refusal) = checked_cert {
                     return Some(refusal);
                 }
-                self.remember_unknown(&local, head, message.from);
+                self.remember_unknown_peer(&local, head, message.from);
                 self.deliver(&local, message, sender_intro(head), is_snapshot).await
             }
             Err(reply) => reply,
@@ -162,7 +162,7 @@ impl<P: Platform> PeerPort<P> {
         self.context.shared.metrics.registry.record_peer_refusal();
         let foreign = local.foreign_sender(head);
         let foreign = foreign.map(|(from, cause)| Input::Stranger { from, cause });
-        let unlisted = || local.unlisted(head).map(|from| Input::Unlisted { from });
+        let unlisted = || local.unlisted_sender(head).map(|from| Input::Unlisted { from });
         let incompatible =
             || local.unsupported_sender(head).map(|(peer, intro)| Input::Met { peer, said: intro });
         if let Some(input) = foreign.or_else(unlisted).or_else(incompatible) {
@@ -187,7 +187,7 @@ impl<P: Platform> PeerPort<P> {
     }
 
     /// Remembers the URLs of a sender that passed all checks, but is not a known member yet.
-    fn remember_unknown(&self, local: &LocalMember<'_>, head: &RequestHead, from: MemberId) {
+    fn remember_unknown_peer(&self, local: &LocalMember<'_>, head: &RequestHead, from: MemberId) {
         let known = local.cluster.members.contains_key(&from);
         let urls = sender_peer_urls(head);
         if !known && !urls.is_empty() && !local.cluster.removed.contains(&from) {
@@ -224,7 +224,7 @@ impl<P: Platform> PeerPort<P> {
         caller: &ConnectInfo,
     ) -> Option<ServerResponse> {
         let view = self.wait_identified(body).await?;
-        let Some(local) = view.local() else { return Some(not_found().into()) };
+        let Some(local) = view.local_member() else { return Some(not_found().into()) };
         let request = match local.check_stream(head) {
             Ok(request) => request,
             Err(refusal) => {
@@ -235,7 +235,8 @@ impl<P: Platform> PeerPort<P> {
         if let Err(refusal) = self.check_certificate(&local, head, request.from, caller) {
             return Some(refusal.into());
         }
-        // The node must learn what the peer remembers of this member before any response is sent.
+        // The node must get the peer's introduction (its identity, and what it remembers of this
+        // member) before any response is sent.
         self.context.notify(Input::Met { peer: request.from, said: sender_intro(head) });
         // Without a link to this peer yet, refuse the stream. The peer will dial again.
         let Some(slots) = self.registry.find(request.from) else {

@@ -52,7 +52,7 @@ impl StreamRegistry {
         lock(&self.peers).insert(peer, slots);
     }
 
-    /// Remembers the URLs of a cluster member that this member's lagging log does not contain yet.
+    /// Remembers the URLs of a cluster member that is not in this member's log yet.
     pub(super) fn insert_unknown(&self, member: MemberId, urls: Vec<Url>) {
         let mut unknown_peers = lock(&self.unknown_peers);
         if unknown_peers.len() < MAX_UNKNOWN_PEERS || unknown_peers.contains_key(&member) {

@@ -61,7 +61,7 @@ async fn post<P: Platform>(
 ) -> Result<(StatusCode, Option<LinkEvent>), HttpError> {
     let view = link.context.shared.published.wait_identified().await;
     let url = picker.url(&link.urls.get()).ok_or_else(|| "the peer has no known URL".to_owned())?;
-    let local = view.local().ok_or_else(|| "no member ID yet".to_owned())?;
+    let local = view.local_member().ok_or_else(|| "no member ID yet".to_owned())?;
     let by_pipeline = local.takes_snapshots_by_pipeline(message.to);
     let channel = Channel::choose(&message.body, OpenStreams::default(), by_pipeline);
     let (path, headers, body) = if matches!(channel, Channel::Pipeline) {

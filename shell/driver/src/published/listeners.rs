@@ -19,7 +19,7 @@ pub(crate) struct KeyListeners(Arc<Mutex<ListenerTable>>);
 #[derive(Debug, Default)]
 struct ListenerTable {
     /// The watched key ranges of all listeners. `None` while there are no listeners.
-    interest: Option<WatchIndex<u64>>,
+    watch_index: Option<WatchIndex<u64>>,
     wakers: BTreeMap<u64, Arc<Mutex<Option<Waker>>>>,
     last_id: u64,
 }
@@ -44,11 +44,11 @@ impl KeyListeners {
         KeyListener { all: self.clone(), id, waker_slot }
     }
 
-    /// Wakes the listeners whose keys changed up to `keys`. Call it after `keys` is published.
+    /// Wakes the listeners whose keys changed up to the revision of `keys`, once that is published.
     pub(super) fn notify(&self, keys: &KeyspaceImage) {
         let mut state = lock(&self.0);
-        let Some(interest) = &mut state.interest else { return };
-        let changed = interest.changed(keys);
+        let Some(watch_index) = &mut state.watch_index else { return };
+        let changed = watch_index.streams_to_wake(keys);
         let woken: Vec<_> = changed.iter().filter_map(|id| state.wakers.get(id).cloned()).collect();
         drop(state);
         wake(woken);
@@ -65,12 +65,12 @@ impl KeyListener {
     /// because `keys` may already be outdated.
     pub(crate) fn listen(&self, watch: i64, to: &WatchCreateRequest, keys: &KeyspaceImage) {
         let mut state = lock(&self.all.0);
-        state.interest.get_or_insert_with(|| WatchIndex::new(keys)).add(self.id, watch, to);
+        state.watch_index.get_or_insert_with(|| WatchIndex::new(keys)).add(self.id, watch, to);
     }
 
     pub(crate) fn unlisten(&self, watch: i64) {
-        if let Some(interest) = &mut lock(&self.all.0).interest {
-            interest.remove(self.id, watch);
+        if let Some(watch_index) = &mut lock(&self.all.0).watch_index {
+            watch_index.remove(self.id, watch);
         }
     }
 
@@ -88,9 +88,9 @@ impl Drop for KeyListener {
         let mut state = lock(&self.all.0);
         state.wakers.remove(&self.id);
         if state.wakers.is_empty() {
-            state.interest = None;
-        } else if let Some(interest) = &mut state.interest {
-            interest.remove_stream(self.id);
+            state.watch_index = None;
+        } else if let Some(watch_index) = &mut state.watch_index {
+            watch_index.remove_stream(self.id);
         }
     }
 }
@@ -132,7 +132,7 @@ mod tests {
             keys.put(&request).unwrap();
             listeners.notify(&keys.image());
         };
-        let to = |key: &'static str| {
+        let listen_to = |key: &'static str| {
             let listener = listeners.add();
             let to = WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
             listener.listen(0, &to, &Keyspace::new().image());
@@ -141,8 +141,8 @@ mod tests {
             (listener, move || woken.0.load(Ordering::SeqCst))
         };
         put("a");
-        let (a, a_woken) = to("a");
-        let (b, b_woken) = to("b");
+        let (a, a_woken) = listen_to("a");
+        let (b, b_woken) = listen_to("b");
         put("c");
         // Both started listening with a keyspace from before the first change.
         assert_eq!((a_woken(), b_woken()), (1, 0));
@@ -152,6 +152,6 @@ mod tests {
         assert_eq!((a_woken(), b_woken()), (1, 1));
         a.unlisten(0);
         drop((a, b));
-        assert!(lock(&listeners.0).interest.is_none());
+        assert!(lock(&listeners.0).watch_index.is_none());
     }
 }

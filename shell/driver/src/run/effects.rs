@@ -97,7 +97,7 @@ impl<P: Platform> Effects<P> {
         !self.feedback.is_empty()
     }
 
-    /// Whether stream items are waiting for the next turn.
+    /// Whether stream items are waiting for the next loop iteration.
     pub(super) fn has_backlog(&self) -> bool {
         self.replies.has_backlog()
     }
@@ -116,13 +116,13 @@ impl<P: Platform> Effects<P> {
         if !self.ops.is_empty() {
             self.disk.submit(std::mem::take(&mut self.ops));
         }
-        // The loop records these for all connections, which would contend for the lock.
+        // The loop records these metrics, because the connection tasks would contend for the lock.
         let pending = self.replies.pending_count();
         self.shared.metrics.record_responses(now.mono, pending, self.replies.ready_start_times());
         // Responses go out last, so the disk is already working when the clients wake up.
         match exit {
             Some(_) => self.replies.flush(),
-            None => self.replies.end_turn(&mut self.feedback),
+            None => self.replies.end_iteration(&mut self.feedback),
         }
         exit
     }

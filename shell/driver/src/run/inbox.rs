@@ -23,7 +23,7 @@ pub(super) fn channels(capacity: usize) -> (Mailbox, Inbox) {
     (mailbox, Inbox { control: controls, peers: messages, clients: requests })
 }
 
-/// The inputs of one turn.
+/// The inputs of one loop iteration.
 #[derive(Default)]
 pub(super) struct InputBatch {
     pub(super) control: Vec<Input>,

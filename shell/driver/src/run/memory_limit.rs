@@ -1,7 +1,7 @@
-//! Logs the notes about the memory limit, which bounds the in-memory part of the store.
+//! Logs the notes (log events) about the memory limit, which caps the in-memory part of the store.
 //!
-//! The core uses the same notes for the quota. Only the limit tells them apart, but the remedy
-//! differs.
+//! The core reports the same notes for the storage quota, but the remedy differs. A note is about
+//! the memory limit if its `limit` is not the quota.
 
 use quorate_core::base::note::Note;
 use tracing::{error, warn};

@@ -16,11 +16,12 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::mailbox::{ReplyTo, StreamItem, StreamMessage};
 
-/// Maximum number of stream items sent per turn of the loop. The rest wait for later turns.
-const MAX_PER_TURN: usize = 1024;
-/// The lower limit for a turn that starts without a backlog, because the writer's task can run only
-/// after the turn. With buffer reuse, this cuts write latency by a seventh with 1,000 watchers.
-const MAX_FIRST_TURN: usize = 64;
+/// Maximum number of stream items sent per loop iteration. The rest wait for later iterations.
+const MAX_ITEMS_PER_ITERATION: usize = 1024;
+/// A smaller limit for an iteration that starts without a backlog, because the task of the client
+/// that wrote can run only after the iteration. With buffer reuse, this cuts write latency by a
+/// seventh with 1,000 watchers.
+const MAX_ITEMS_FIRST_ITERATION: usize = 64;
 /// Maximum number of waiting stream items. Beyond it, each new item pushes out the oldest, which is
 /// sent at once.
 const MAX_BACKLOG: usize = 65_536;
@@ -30,11 +31,11 @@ const MAX_BACKLOG: usize = 65_536;
 pub(super) struct ReplyRouter {
     unary: BTreeMap<ClientId, UnaryWaiter>,
     streams: BTreeMap<ClientId, mpsc::Sender<StreamMessage>>,
-    /// The unary responses of this turn.
+    /// The unary responses of this iteration.
     ready: Vec<(UnaryWaiter, Box<Response>)>,
-    /// Stream items that wait for the end of this turn or a later one, in sending order.
+    /// Stream items that wait for the end of this iteration or a later one, in sending order.
     backlog: VecDeque<(ClientId, StreamMessage)>,
-    /// Whether the last turn left a backlog.
+    /// Whether the last iteration left a backlog.
     had_backlog: bool,
     events: EventCache,
 }
@@ -69,7 +70,7 @@ impl ReplyRouter {
         self.unary.remove(&id).is_some() || self.streams.remove(&id).is_some()
     }
 
-    /// Queues a response or stream item for the end of this turn or a later one. `now` gives the
+    /// Queues a response or stream item for the end of this iteration or a later one. `now` is the
     /// time for computing TTLs. If a lagging reader is dropped, returns the input that reports it.
     pub(super) fn enqueue(
         &mut self,
@@ -102,16 +103,17 @@ impl ReplyRouter {
         self.unary.len()
     }
 
-    /// Returns the arrival times of the requests that complete in this turn.
+    /// Returns the arrival times of the requests that complete in this iteration.
     pub(super) fn ready_start_times(&self) -> impl Iterator<Item = Instant> {
         self.ready.iter().filter_map(|(waiter, _)| waiter.started)
     }
 
-    /// Sends all unary responses, and then one turn's share of the stream items. Reports dropped
-    /// readers in `feedback`.
-    pub(super) fn end_turn(&mut self, feedback: &mut Vec<Input>) {
+    /// Sends all unary responses, and then one iteration's share of the stream items. Reports
+    /// dropped readers in `feedback`.
+    pub(super) fn end_iteration(&mut self, feedback: &mut Vec<Input>) {
         self.send_ready();
-        let limit = if self.had_backlog { MAX_PER_TURN } else { MAX_FIRST_TURN };
+        let limit =
+            if self.had_backlog { MAX_ITEMS_PER_ITERATION } else { MAX_ITEMS_FIRST_ITERATION };
         for _ in 0..limit {
             let Some((id, message)) = self.backlog.pop_front() else { break };
             feedback.extend(self.deliver(id, message));
@@ -123,7 +125,7 @@ impl ReplyRouter {
         !self.backlog.is_empty()
     }
 
-    /// Sends everything, after the last turn.
+    /// Sends everything, after the last iteration.
     pub(super) fn flush(&mut self) {
         self.send_ready();
         while let Some((id, message)) = self.backlog.pop_front() {
@@ -203,10 +205,10 @@ mod tests {
         gone.is_some()
     }
 
-    /// Ends a turn. Returns the clients that were dropped.
-    fn turn(replies: &mut ReplyRouter) -> Vec<ClientId> {
+    /// Ends a loop iteration. Returns the clients that were dropped.
+    fn finish_iteration(replies: &mut ReplyRouter) -> Vec<ClientId> {
         let mut feedback = Vec::new();
-        replies.end_turn(&mut feedback);
+        replies.end_iteration(&mut feedback);
         let gone = |input: Input| match input {
             Input::Gone { id } => id,
             other => panic!("unexpected: {other:?}"),
@@ -231,10 +233,10 @@ mod tests {
         let (sender, mut receiver) = oneshot::channel();
         assert!(replies.register(ID, None, ReplyTo::Unary(sender)));
         enqueue(&mut replies, ClientId(2), failed(), true);
-        turn(&mut replies);
+        finish_iteration(&mut replies);
         assert!(receiver.try_recv().is_err());
         enqueue(&mut replies, ID, failed(), true);
-        turn(&mut replies);
+        finish_iteration(&mut replies);
         assert_eq!(receiver.try_recv().unwrap(), failed());
         assert!(!replies.remove(ID), "the client already has its response");
     }
@@ -247,7 +249,7 @@ mod tests {
         for _ in 0..4 {
             enqueue(&mut replies, ID, failed(), false);
         }
-        assert_eq!(turn(&mut replies), [ID]);
+        assert_eq!(finish_iteration(&mut replies), [ID]);
         assert!(receiver.try_recv().is_ok() && receiver.try_recv().is_ok());
         assert!(receiver.is_closed());
     }
@@ -265,7 +267,8 @@ mod tests {
     #[test]
     fn unary_response_does_not_wait_for_watch_events() {
         let mut replies = ReplyRouter::default();
-        let mut readers = watchers(&mut replies, MAX_FIRST_TURN + MAX_PER_TURN + 10);
+        let mut readers =
+            watchers(&mut replies, MAX_ITEMS_FIRST_ITERATION + MAX_ITEMS_PER_ITERATION + 10);
         let (sender, mut writer) = oneshot::channel();
         assert!(replies.register(ID, None, ReplyTo::Unary(sender)));
         for number in 2..readers.len() + 2 {
@@ -273,13 +276,13 @@ mod tests {
         }
         enqueue(&mut replies, ID, failed(), true);
         let mut deliver = |replies: &mut ReplyRouter| {
-            turn(replies);
+            finish_iteration(replies);
             let received = readers.iter_mut().filter_map(|reader| reader.try_recv().ok()).count();
             (received, replies.has_backlog())
         };
-        assert_eq!(deliver(&mut replies), (MAX_FIRST_TURN, true));
-        assert!(writer.try_recv().is_ok(), "the unary response is sent in the first turn");
-        assert_eq!(deliver(&mut replies), (MAX_PER_TURN, true));
+        assert_eq!(deliver(&mut replies), (MAX_ITEMS_FIRST_ITERATION, true));
+        assert!(writer.try_recv().is_ok(), "the unary response is sent in the first iteration");
+        assert_eq!(deliver(&mut replies), (MAX_ITEMS_PER_ITERATION, true));
         assert_eq!(deliver(&mut replies), (10, false));
     }
 
@@ -291,7 +294,7 @@ mod tests {
         let ended = Box::new(Response::WatchEnded);
         enqueue(&mut replies, id, failed(), false);
         enqueue(&mut replies, id, ended.clone(), true);
-        assert!(reader.try_recv().is_err(), "the turn has not ended");
+        assert!(reader.try_recv().is_err(), "the iteration has not ended");
         replies.flush();
         assert_eq!(reader.try_recv().unwrap().item, StreamItem::Other(failed()));
         assert_eq!(reader.try_recv().unwrap().item, StreamItem::Other(ended));

@@ -19,38 +19,38 @@ fn disk_with_log(entries: u64) -> Disk {
 /// Like [`disk_with_log`], with snapshots at the given indexes.
 fn disk_with_snapshots(entries: u64, snapshots: &[u64]) -> Disk {
     let mut disk = Disk::default();
-    let mut script = DiskOps::default();
+    let mut disk_ops = DiskOps::default();
     let owner = LogOwner { member: MemberId(1), cluster: ClusterId(2) };
     let hard = HardState::default();
     let base = LogId::default();
-    let mut wal = Wal::create(owner, 7, MIN_SEGMENT_BYTES, hard, base, &mut script);
-    run(&mut disk, &mut script, |done, script| drop(wal.handle(done, script)));
+    let mut wal = Wal::create(owner, 7, MIN_SEGMENT_BYTES, hard, base, &mut disk_ops);
+    run(&mut disk, &mut disk_ops, |done, disk_ops| drop(wal.handle(done, disk_ops)));
     for index in 1..=entries {
         let data = Bytes::from(vec![index as u8; 600]);
         let entry = Entry { term: 1, index, kind: EntryKind::Normal, data };
-        wal.append(&WalBatch { entries: &[entry], ..WalBatch::default() }, &mut script);
-        run(&mut disk, &mut script, |done, script| drop(wal.handle(done, script)));
+        wal.append(&WalBatch { entries: &[entry], ..WalBatch::default() }, &mut disk_ops);
+        run(&mut disk, &mut disk_ops, |done, disk_ops| drop(wal.handle(done, disk_ops)));
         if snapshots.contains(&index) {
             let last = LogId { term: 1, index };
             let snapshot = Snapshot { last, conf: ConfState::default(), data: Bytes::new() };
-            let mut saver = SnapshotWriter::start(owner, &snapshot, &mut script);
-            run(&mut disk, &mut script, |done, script| drop(saver.handle(done, script)));
+            let mut saver = SnapshotWriter::start(owner, &snapshot, &mut disk_ops);
+            run(&mut disk, &mut disk_ops, |done, disk_ops| drop(saver.handle(done, disk_ops)));
             let mark = Some(SnapshotMark::Saved(last));
-            wal.append(&WalBatch { mark, ..WalBatch::default() }, &mut script);
-            run(&mut disk, &mut script, |done, script| drop(wal.handle(done, script)));
+            wal.append(&WalBatch { mark, ..WalBatch::default() }, &mut disk_ops);
+            run(&mut disk, &mut disk_ops, |done, disk_ops| drop(wal.handle(done, disk_ops)));
         }
     }
     disk
 }
 
-fn run(disk: &mut Disk, script: &mut DiskOps, mut handle: impl FnMut(&OpResult, &mut DiskOps)) {
+fn run(disk: &mut Disk, disk_ops: &mut DiskOps, mut handle: impl FnMut(&OpResult, &mut DiskOps)) {
     loop {
-        let ops: Vec<Op> = script.drain().collect();
+        let ops: Vec<Op> = disk_ops.drain().collect();
         if ops.is_empty() {
             return;
         }
         for done in ops.into_iter().filter_map(|op| disk.perform(op)) {
-            handle(&done, script);
+            handle(&done, disk_ops);
         }
     }
 }
@@ -72,7 +72,7 @@ fn durable_len_covers_all_but_the_newest_batch() {
     let mut disk = disk_with_log(10);
     let file = disk.files().read("quorate/wal/0000000000000000-0000000000000001.wal");
     let file = file.expect("the first segment");
-    let end = file.iter().rposition(|byte| *byte != 0).expect("something") + 1;
+    let end = file.iter().rposition(|byte| *byte != 0).expect("the segment has data") + 1;
     let durable = durable_len(FileKind::Log, &file, None);
     assert!((end - 2 * 700..end - 600).contains(&durable), "{durable} of {end}");
 }
@@ -109,10 +109,10 @@ fn recovery_refuses_corruption_of_durable_log_bytes() {
 #[test]
 fn start_is_refused_only_if_both_newest_snapshots_are_corrupt() {
     let rot = |file, age| Rot { file, age, place_ppm: 500_000, damage: Corruption::Flip };
-    let refused = |hits: &[Rot]| {
-        // The marks are in different segments.
+    let refused = |corruptions: &[Rot]| {
+        // The log records these snapshots in different segments.
         let mut disk = disk_with_snapshots(60, &[3, 20, 40]);
-        for rot in hits {
+        for rot in corruptions {
             assert!(disk.files().corrupt(rot));
         }
         disk.files().may_refuse_start()

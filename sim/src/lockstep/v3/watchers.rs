@@ -25,11 +25,11 @@ impl<M: Machine> World<M> {
         let delay = self.v3.rng.exp_delay(self.options.think_mean_ms * MS);
         self.queue.push(self.time + delay, Event::V3(V3Event::PollWatcher(number)));
         let limit = [1, 5, 1000][self.v3.rng.index(3)];
-        let moves = self.v3.rng.below(100) == 0;
+        let switches_member = self.v3.rng.below(100) == 0;
         let Some((process, mut stream)) = self.v3.watchers[number].attached.take() else {
             return self.begin_watch(number);
         };
-        if moves || self.hosts[process.host].process(process).is_none() {
+        if switches_member || self.hosts[process.host].process(process).is_none() {
             self.stats.watches_moved += 1;
             return;
         }

@@ -14,8 +14,8 @@ const fn id(number: usize) -> MemberId {
     MemberId(number as u64 + 1)
 }
 
-/// A member with the first log of a cluster of three.
-fn first_log() -> FakeNode {
+/// A member whose log has the bootstrap entries of a cluster of three.
+fn with_bootstrap_entries() -> FakeNode {
     let mut member = FakeNode::default();
     for node in 0..3 {
         let kind = ConfChangeKind::AddNode;
@@ -37,27 +37,28 @@ fn booted() -> Bootstrap {
 }
 
 /// A peer tells node 0 whether it has formed, and whether it lists node 0 as started.
-fn reply(bootstrap: &mut Bootstrap, by: usize, cluster: ClusterId, formed: bool, started: bool) {
+fn reply(bootstrap: &mut Bootstrap, peer: usize, cluster: ClusterId, formed: bool, started: bool) {
     let members = (0..3).map(|node| {
-        let here = if node == 0 && started { vec!["http://n0:2379".to_owned()] } else { vec![] };
+        let client_urls =
+            if node == 0 && started { vec!["http://n0:2379".to_owned()] } else { vec![] };
         let id = id(node);
         let peer_urls = Vec::new();
-        (id, Member { id, name: String::new(), peer_urls, client_urls: here, learner: false })
+        (id, Member { id, name: String::new(), peer_urls, client_urls, learner: false })
     });
     let members = members.collect();
     let view = View {
-        member: Some(id(by)),
+        member: Some(id(peer)),
         cluster_id: Some(cluster),
         formed,
         cluster: Arc::new(Cluster { members, ..Cluster::default() }),
         ..View::new([])
     };
-    bootstrap.on_members_reply(0, CallId(by as u64), &view);
-    bootstrap.on_call_end(0, CallId(by as u64), true);
+    bootstrap.on_members_reply(0, CallId(peer as u64), &view);
+    bootstrap.on_call_end(0, CallId(peer as u64), true);
 }
 
 fn form(bootstrap: &mut Bootstrap) -> Result<(), Violation> {
-    bootstrap.on_formed(0, &first_log())
+    bootstrap.on_formed(0, &with_bootstrap_entries())
 }
 
 #[test]
@@ -68,7 +69,7 @@ fn forming_without_all_replies_is_detected() {
     let mut bootstrap = booted();
     reply(&mut bootstrap, 1, CLUSTER, false, false);
     reply(&mut bootstrap, 2, ClusterId(8), false, false);
-    assert!(form(&mut bootstrap).is_err(), "node 2 has another list");
+    assert!(form(&mut bootstrap).is_err(), "node 2 has a different initial cluster");
     let mut bootstrap = booted();
     reply(&mut bootstrap, 1, CLUSTER, false, false);
     reply(&mut bootstrap, 2, CLUSTER, false, false);
@@ -83,7 +84,7 @@ fn second_cluster_is_detected_while_a_member_has_data() {
     assert_eq!(form(&mut bootstrap), Ok(()));
     // Node 1 restarts while node 0 has data, and does not learn of that.
     bootstrap.on_start(1);
-    assert!(bootstrap.on_formed(1, &first_log()).is_err());
+    assert!(bootstrap.on_formed(1, &with_bootstrap_entries()).is_err());
 }
 
 #[test]
@@ -100,17 +101,17 @@ fn late_starter_needs_all_replies_and_no_earlier_refusal() {
     let mut bootstrap = booted();
     reply(&mut bootstrap, 1, CLUSTER, true, true);
     reply(&mut bootstrap, 2, CLUSTER, true, false);
-    assert!(form(&mut bootstrap).is_err(), "it is listed as started");
+    assert!(form(&mut bootstrap).is_err(), "node 1 lists node 0 as started");
     let mut bootstrap = booted();
     reply(&mut bootstrap, 1, ClusterId(8), true, false);
-    assert!(form(&mut bootstrap).is_err(), "it is another cluster");
+    assert!(form(&mut bootstrap).is_err(), "node 1 belongs to a different cluster");
     reply(&mut bootstrap, 2, CLUSTER, true, false);
-    assert!(form(&mut bootstrap).is_err(), "it had been refused before");
+    assert!(form(&mut bootstrap).is_err(), "node 1 refused node 0 before node 2 accepted it");
     let mut bootstrap = booted();
     reply(&mut bootstrap, 1, CLUSTER, true, false);
     reply(&mut bootstrap, 2, CLUSTER, true, false);
     reply(&mut bootstrap, 2, CLUSTER, true, true);
-    assert_eq!(form(&mut bootstrap), Ok(()), "the refusal came too late");
+    assert_eq!(form(&mut bootstrap), Ok(()), "node 2 refused only after both peers had accepted");
 }
 
 #[test]

@@ -66,7 +66,7 @@ impl SequentialSpec for Reference {
             let indexes = self.index..=MAX_INDEX;
             self.modified = if self.value == 0 { BTreeSet::from([0]) } else { indexes.collect() };
         }
-        RegRet::Refused { at: self.index }
+        RegRet::ConditionFailed { at: self.index }
     }
 
     fn is_valid_step(&mut self, op: &RegOp, ret: &RegRet) -> bool {
@@ -85,7 +85,7 @@ impl SequentialSpec for Reference {
                 self.index = at;
                 valid
             }
-            RegRet::Refused { at } => {
+            RegRet::ConditionFailed { at } => {
                 let valid =
                     self.may_fail(*op) && self.retain_indexes(|i| i <= at) && at >= self.index;
                 self.index = at;

@@ -50,7 +50,7 @@ fn concurrent_creates_cannot_both_succeed() {
     assert_eq!(check(&history, BUDGET), Verdict::Violated);
     let history = [
         op(0, 9, RegOp::Create(1), done(1)),
-        op(0, 9, RegOp::Create(2), RegRet::Refused { at: 1 }),
+        op(0, 9, RegOp::Create(2), RegRet::ConditionFailed { at: 1 }),
     ];
     assert_eq!(check(&history, BUDGET), Verdict::Linearizable);
 }
@@ -67,8 +67,8 @@ fn wrong_compare_and_swap_result_is_a_violation() {
     let swap = |old| op(2, 3, RegOp::SwapValue(old, 9), done(2));
     assert_eq!(check(&[base, swap(1)], BUDGET), Verdict::Linearizable);
     assert_eq!(check(&[base, swap(5)], BUDGET), Verdict::Violated);
-    let refused = op(2, 3, RegOp::SwapValue(1, 9), RegRet::Refused { at: 1 });
-    assert_eq!(check(&[base, refused], BUDGET), Verdict::Violated);
+    let failed_swap = op(2, 3, RegOp::SwapValue(1, 9), RegRet::ConditionFailed { at: 1 });
+    assert_eq!(check(&[base, failed_swap], BUDGET), Verdict::Violated);
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn operation() -> impl Strategy<Value = Operation> {
             let result = match (op, kind) {
                 (_, 0) => None,
                 (RegOp::Read, _) => Some(found(value, modified, at)),
-                (_, 1) => Some(RegRet::Refused { at }),
+                (_, 1) => Some(RegRet::ConditionFailed { at }),
                 (_, 2) => Some(RegRet::Done { at, before: Some(value) }),
                 _ => Some(done(at)),
             };
@@ -204,7 +204,7 @@ fn execute(ops: Vec<(Operation, u64)>) -> Vec<Operation> {
         } else if o.op == RegOp::Read {
             found(value, if value == 0 { 0 } else { modified }, index)
         } else {
-            RegRet::Refused { at: index }
+            RegRet::ConditionFailed { at: index }
         };
         let returned = o.returned.map(|(r, _)| (when + r % 20, result));
         history.push(Operation { returned, ..o });
@@ -225,10 +225,10 @@ fn assert_agreement(history: &[Operation]) -> Result<(), TestCaseError> {
 #[test]
 fn unknown_write_has_one_consistent_index() {
     let write = unknown(0, RegOp::Set(7));
-    let refused = op(1, 2, RegOp::SwapIndex(1, 8), RegRet::Refused { at: 3 });
+    let failed_swap = op(1, 2, RegOp::SwapIndex(1, 8), RegRet::ConditionFailed { at: 3 });
     let swapped = |index| op(3, 4, RegOp::SwapIndex(index, 9), done(4));
-    assert_eq!(check(&[write, refused, swapped(2)], BUDGET), Verdict::Linearizable);
-    assert_eq!(check(&[write, refused, swapped(1)], BUDGET), Verdict::Violated);
+    assert_eq!(check(&[write, failed_swap, swapped(2)], BUDGET), Verdict::Linearizable);
+    assert_eq!(check(&[write, failed_swap, swapped(1)], BUDGET), Verdict::Violated);
 }
 
 proptest! {

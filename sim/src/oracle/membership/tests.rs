@@ -71,10 +71,10 @@ fn election_without_majority_is_detected() {
         membership.on_handled(0, &member, &configs)
     };
     assert_eq!(lead(&[(2, 2), (4, 2)]), Ok(()));
-    assert!(lead(&[(2, 2)]).is_err(), "two of four");
-    assert!(lead(&[(2, 2), (2, 2)]).is_err(), "one of them twice");
-    assert!(lead(&[(2, 2), (7, 2)]).is_err(), "one of them is not in the configuration");
-    assert!(lead(&[(2, 2), (3, 1)]).is_err(), "one of another term");
+    assert!(lead(&[(2, 2)]).is_err(), "two of four votes are no majority");
+    assert!(lead(&[(2, 2), (2, 2)]).is_err(), "member 2 voted twice");
+    assert!(lead(&[(2, 2), (7, 2)]).is_err(), "member 7 is not in the configuration");
+    assert!(lead(&[(2, 2), (3, 1)]).is_err(), "member 3 voted in another term");
 }
 
 #[test]
@@ -89,8 +89,8 @@ fn commit_without_majority_is_detected() {
     };
     assert_eq!(commit(&[(2, 5), (3, 9)]), Ok(()));
     assert!(commit(&[(2, 5)]).is_err());
-    assert!(commit(&[(2, 5), (3, 4)]).is_err(), "one of them lacks the entry");
-    assert!(commit(&[(2, 5), (9, 5)]).is_err(), "one of them is not in the configuration");
+    assert!(commit(&[(2, 5), (3, 4)]).is_err(), "member 3 lacks the entry");
+    assert!(commit(&[(2, 5), (9, 5)]).is_err(), "member 9 is not in the configuration");
 }
 
 #[test]
@@ -131,8 +131,8 @@ fn configuration_differing_from_the_log_is_detected() {
         configs.on_commit(entry);
     }
     member.status.applied = 6;
-    assert!(Membership::on_apply(0, &member, &configs).is_err(), "the removed one is still there");
-    // It stays removed, whatever follows.
+    assert!(Membership::on_apply(0, &member, &configs).is_err(), "member 4 is still a voter");
+    // Member 4 stays removed, even if a later entry adds it again.
     let entry = Entry { index: 7, ..member.entries[3].clone() };
     configs.on_commit(&entry);
     assert!(configs.at(7).is_some_and(|config| !config.voters.contains(&id(4))));
@@ -262,5 +262,6 @@ fn messages_from_another_incarnation_are_tracked_separately() {
     membership.on_deliver(0, &Message { from: id(2), to: id(1), term: 2, body }, intro);
     deliver(&mut membership, 3, 2, Body::Appended { index: 5 });
     leader.status.commit = 5;
-    assert_eq!(membership.on_handled(0, &leader, &configs), Ok(()), "it holds 5 and counts again");
+    let verdict = membership.on_handled(0, &leader, &configs);
+    assert_eq!(verdict, Ok(()), "member 2 holds index 5, and counts toward the quorum again");
 }

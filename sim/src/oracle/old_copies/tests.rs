@@ -63,7 +63,7 @@ fn member_with_lost_data_counts_only_after_recovery() {
     let elected = Note::BecameLeader { term: 3, last: LogId::default() };
     assert!(oracle.on_note(0, &node, &elected).is_err());
     for body in [Body::Held { index: 7 }, Body::Appended { index: 0 }] {
-        assert_eq!(send(&mut oracle, &node, body), Ok(()), "that does not count");
+        assert_eq!(send(&mut oracle, &node, body), Ok(()), "this message counts toward no quorum");
     }
     oracle.on_start(0);
     assert!(send(&mut oracle, &node, vote()).is_err(), "the data loss was persisted");
@@ -131,7 +131,8 @@ fn boot_id_from_before_recovery_is_not_data_loss() {
     assert_eq!(oracle.on_note(0, &node, &Note::BroughtBack), Ok(()));
     oracle.on_start(0);
     oracle.on_handled(0, &node);
-    let own_intro = Introduction { boots: Some(boots.with(start(5)).next(&[4; 32])), ..own_intro };
+    let own_intro =
+        Introduction { boots: Some(boots.with_boot(start(5)).next(&[4; 32])), ..own_intro };
     let earlier = peer_intro(own_intro, Boot { number: 4, id: 78 }, AckPosition::default());
     oracle.on_intro(0, own_intro, PEER, earlier);
     assert_eq!(send(&mut oracle, &node, Body::Appended { index: 1 }), Ok(()));
@@ -174,7 +175,7 @@ fn evidence_from_a_mismatched_incarnation_is_ignored() {
     let incarnation = |byte| Incarnation::new(&[byte; 32]);
     let verdict = |known: Option<u8>| {
         let mut oracles = Oracles::new(1);
-        oracles.copies = restored(&node);
+        oracles.old_copies = restored(&node);
         let known = known.map(|byte| {
             (PEER, KnownPeer { incarnation: incarnation(byte), past: PeerHistory::default() })
         });
@@ -183,7 +184,7 @@ fn evidence_from_a_mismatched_incarnation_is_ignored() {
         let intro = peer_intro(own_intro, unknown, AckPosition::default());
         let intro = Introduction { incarnation: Some(incarnation(2)), ..intro };
         oracles.on_intro(0, Some(&view), PEER, intro);
-        send(&mut oracles.copies, &node, Body::Appended { index: 1 })
+        send(&mut oracles.old_copies, &node, Body::Appended { index: 1 })
     };
     assert!(verdict(None).is_err(), "the peer is new, so its evidence counts");
     assert!(verdict(Some(2)).is_err());

@@ -119,6 +119,6 @@ fn unrequested_or_missing_expiry_is_detected() {
         oracle().on_write(0, ttl_s, 0, &event).is_ok()
     };
     assert!(written(None, None) && written(Some(5), Some(WALL)));
-    assert!(!written(None, Some(WALL)), "it kept the expiry of an earlier write");
+    assert!(!written(None, Some(WALL)), "the key kept the expiry of an earlier write");
     assert!(!written(Some(5), None));
 }

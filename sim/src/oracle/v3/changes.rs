@@ -232,7 +232,7 @@ mod tests {
         assert!(changes.on_apply(1, keys(&["1", "3"]).as_image()).is_err());
         assert_eq!(changes.on_write(0, 3, true), Ok(()));
         assert_eq!(changes.on_write(1, 3, false), Ok(()));
-        assert!(changes.on_write(1, 3, true).is_err(), "two requests took it");
+        assert!(changes.on_write(1, 3, true).is_err(), "two requests wrote at revision 3");
     }
 
     #[test]
@@ -240,8 +240,8 @@ mod tests {
         let mut changes = Revisions::new(1);
         assert_eq!(changes.on_apply(0, keys(&["1", "2"]).as_image()), Ok(()));
         assert_eq!(read(&mut changes, 0, &keys(&["1"])), Ok(()));
-        assert!(read(&mut changes, 0, &keys(&["1", "3"])).is_err(), "it was never written");
-        assert!(read(&mut changes, 0, &keys(&["1"])).is_err(), "it goes back");
+        assert!(read(&mut changes, 0, &keys(&["1", "3"])).is_err(), "value 3 was never written");
+        assert!(read(&mut changes, 0, &keys(&["1"])).is_err(), "the revision goes back");
     }
 
     #[test]
@@ -254,6 +254,6 @@ mod tests {
         assert_eq!((changes.at(3), changes.last()), (None, 5));
         assert_eq!(read(&mut changes, 0, &late), Ok(()));
         assert_eq!(changes.on_apply(1, keys(&["1", "2", "3", "4"]).as_image()), Ok(()));
-        assert!(changes.at(3).is_some(), "another member knows it");
+        assert!(changes.at(3).is_some(), "another member still has the changes of revision 3");
     }
 }

@@ -119,7 +119,7 @@ impl KeyspaceEquality {
         check_equal(self.leases.entry(index), node, leases)
             .map_err(|diff| fail(format!("the leases are {diff}")))?;
         let current = image.revision();
-        // 0 is the current one, which has a checksum even right after a compaction.
+        // Revision 0 means the current one, which has a checksum even right after a compaction.
         for revision in [0, current - current % SAMPLE_INTERVAL as i64] {
             let Ok(result) = image.hash_kv(revision) else { continue };
             let entry = self.hashes.entry((result.revision, result.compacted));

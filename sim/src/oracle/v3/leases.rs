@@ -89,7 +89,7 @@ impl LeaseOracle {
             _ => return Ok(()),
         };
         let ttl = ttl.unsigned_abs() * SECOND;
-        // One more for rounding.
+        // One more part per million allows for rounding.
         let drift = ttl / 1_000_000 * (self.drift_ppm + 1);
         let lease = self.leases.entry(id).or_default();
         lease.until = lease.until.max(called + ttl - drift);

@@ -11,7 +11,8 @@ use super::Violation;
 
 const NAME: &str = "renewals";
 
-/// The shortest request timeout, in nanoseconds. The response to a timeout comes after the view.
+/// The shortest request timeout, in nanoseconds. An older renewal may have timed out although it
+/// still seems pending, because a member publishes its view before it sends that response.
 const MIN_REQUEST_TIMEOUT: u64 = 5_000_000_000;
 
 /// The leader state and the pending renewals of each member.
@@ -19,7 +20,7 @@ const MIN_REQUEST_TIMEOUT: u64 = 5_000_000_000;
 pub(crate) struct Renewals {
     members: Vec<RenewalState>,
     /// The longest time without a leader that counts as an election, in nanoseconds.
-    election: u64,
+    max_election_time: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -40,11 +41,11 @@ struct Renewal {
 
 impl Renewals {
     pub(super) fn new(members: usize) -> Self {
-        Self { members: vec![RenewalState::default(); members], election: 0 }
+        Self { members: vec![RenewalState::default(); members], max_election_time: 0 }
     }
 
     pub(super) const fn set_election_timeout(&mut self, nanos: u64) {
-        self.election = 2 * nanos;
+        self.max_election_time = 2 * nanos;
     }
 
     pub(super) fn on_start(&mut self, node: usize) {
@@ -85,7 +86,7 @@ impl Renewals {
         let since = member.leaderless_since;
         match response {
             Response::V3(NodeResponse::Refused(why))
-                if since.is_none_or(|at| now < at + self.election) =>
+                if since.is_none_or(|at| now < at + self.max_election_time) =>
             {
                 let detail =
                     format!("refuses {renewal:?} with '{why}'; leaderless since {since:?}");

@@ -59,7 +59,7 @@ fn repeated_event_is_detected() {
     assert!(watches.on_event(0, &events[3], &history).is_err());
     let mut watches = watch("/1", false, 4, 3);
     assert_eq!(watches.on_event(0, &events[3], &history), Ok(()));
-    assert!(watches.on_event(0, &events[4], &history).is_err(), "it asked for one");
+    assert!(watches.on_event(0, &events[4], &history).is_err(), "the client asked for one event");
     let mut watches = watch("/1", true, 5, 6);
     assert!(watches.on_event(0, &events[3], &history).is_err(), "before the index asked for");
 }
@@ -79,7 +79,7 @@ fn error_401_is_accepted_only_for_cleared_history() {
     let cleared =
         |index| StoreError { code: StoreErrorCode::EventIndexCleared, cause: String::new(), index };
     assert_eq!(watch("/1", true, 5, 0).on_error(0, &cleared(1005)), Ok(()));
-    assert!(watch("/1", true, 5, 0).on_error(0, &cleared(1004)).is_err(), "5 is kept still");
+    assert!(watch("/1", true, 5, 0).on_error(0, &cleared(1004)).is_err(), "event 5 is retained");
     assert!(watch("/1", true, 0, 2000).on_error(0, &cleared(2000)).is_err());
     assert_eq!(watch("/1", true, 2, 0).missing(0, 3, &history), Some(2));
     assert_eq!(watch("/1", true, 4, 0).missing(0, 3, &history), None);

@@ -7,7 +7,7 @@ use quorate_core::proto::kv::{self, Operand, Operation};
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
-use super::{Outcome, V3Op, Workload, equal, put, range, txn, value_rev};
+use super::{Outcome, V3Op, Workload, compare_equal, put, range, txn, value_and_revision};
 use crate::options::Options;
 use crate::oracle::Violation;
 use crate::rng::SimRng;
@@ -46,7 +46,7 @@ impl Workload for Counter {
         state.is_increment = read.is_some();
         let Some((value, revision)) = read else { return V3Op::Read(range(KEY)) };
         let increment = Operation::Put(put(KEY, value + 1, self.value_bytes));
-        let compare = equal(KEY, Operand::ModRevision(revision.cast_signed()));
+        let compare = compare_equal(KEY, Operand::ModRevision(revision.cast_signed()));
         let otherwise = Operation::Range(range(KEY));
         V3Op::Write(Proposal::Txn(txn(compare, vec![increment], vec![otherwise])))
     }
@@ -60,13 +60,15 @@ impl Workload for Counter {
     ) -> Result<(), Violation> {
         let state = &mut self.clients[client];
         match outcome {
-            Outcome::Read { response, .. } => state.read = Some(value_rev(response.kvs.first())),
+            Outcome::Read { response, .. } => {
+                state.read = Some(value_and_revision(response.kvs.first()));
+            }
             Outcome::Written { outcome: v3::WriteOutcome::Txn(response), .. } => {
                 self.acknowledged += u64::from(response.succeeded);
                 // The response has the current value if another client was faster.
                 let part = response.responses.first().and_then(|part| part.response.as_ref());
                 if let Some(kv::OpResponse::Range(read)) = part {
-                    state.read = Some(value_rev(read.kvs.first()));
+                    state.read = Some(value_and_revision(read.kvs.first()));
                 }
             }
             Outcome::Unknown => self.unknown += u64::from(state.is_increment),
@@ -81,7 +83,7 @@ impl Workload for Counter {
         keys: Option<&KeyspaceImage>,
     ) -> Result<(), Violation> {
         let Some(Ok(read)) = keys.map(|keys| keys.range(&range(KEY))) else { return Ok(()) };
-        let (value, _) = value_rev(read.kvs.first());
+        let (value, _) = value_and_revision(read.kvs.first());
         let Self { acknowledged, unknown, .. } = *self;
         if (acknowledged..=acknowledged + unknown).contains(&value) {
             return Ok(());

@@ -24,7 +24,7 @@ impl HistoryReaders {
 impl Workload for HistoryReaders {
     fn next(&mut self, client: usize, rng: &mut SimRng) -> V3Op {
         let seen = self.seen[client];
-        // Often near, sometimes far.
+        // The revision is usually recent, and sometimes far in the past.
         let max_age = [1, 10, 100, 1000][rng.index(4)];
         let revision = (seen - rng.below(max_age).cast_signed()).max(0);
         if seen > 0 && rng.below(16) == 0 {

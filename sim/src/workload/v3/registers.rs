@@ -1,8 +1,8 @@
 //! The v3 register workload: puts, deletions, compare-and-swap transactions and linearizable reads,
 //! checked for linearizability. The revision takes the place of the store index.
 //!
-//! Some transactions contain a nested one with the same comparison. Its result must be the same,
-//! although the key has changed by then.
+//! Some transactions put the key and then run a nested transaction with the same comparison. That
+//! comparison must hold too: etcd evaluates all comparisons before it executes any operation.
 
 use bytes::Bytes;
 use quorate_core::interface::v3;
@@ -10,7 +10,9 @@ use quorate_core::proto::kv::{self, Compare, DeleteRangeRequest, Operand, Operat
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
-use super::{Outcome, V3Op, Workload, encode_value, equal, put, range, txn, value_rev};
+use super::{
+    Outcome, V3Op, Workload, compare_equal, encode_value, put, range, txn, value_and_revision,
+};
 use crate::options::Options;
 use crate::oracle::Violation;
 use crate::oracle::linearizability::{RegOp, RegRet};
@@ -45,12 +47,13 @@ impl Registers {
         match op {
             RegOp::Read => V3Op::Read(range(&key)),
             RegOp::Set(value) => V3Op::Write(Proposal::Put(put(&key, value, value_bytes))),
-            RegOp::Create(value) => swap(equal(&key, Operand::ModRevision(0)), value),
-            RegOp::SwapValue(old, value) => {
-                swap(equal(&key, Operand::Value(encode_value(old, value_bytes).into())), value)
-            }
+            RegOp::Create(value) => swap(compare_equal(&key, Operand::ModRevision(0)), value),
+            RegOp::SwapValue(old, value) => swap(
+                compare_equal(&key, Operand::Value(encode_value(old, value_bytes).into())),
+                value,
+            ),
             RegOp::SwapIndex(revision, value) => {
-                swap(equal(&key, Operand::ModRevision(revision.cast_signed())), value)
+                swap(compare_equal(&key, Operand::ModRevision(revision.cast_signed())), value)
             }
             RegOp::Delete => V3Op::Write(Proposal::DeleteRange(DeleteRangeRequest {
                 key: Bytes::from(key),
@@ -66,19 +69,19 @@ fn to_result(op: RegOp, outcome: &Outcome) -> Result<RegRet, String> {
     let describe = || format!("{outcome:?}");
     match outcome {
         Outcome::Read { response, revision } if op == RegOp::Read => {
-            let (value, modified) = value_rev(response.kvs.first());
+            let (value, modified) = value_and_revision(response.kvs.first());
             Ok(RegRet::Found { value, modified, at: revision.unsigned_abs() })
         }
         Outcome::Written { outcome, revision } => {
             let at = revision.unsigned_abs();
-            let done = |before| RegRet::Done { at, before: Some(value_rev(before).0) };
+            let done = |before| RegRet::Done { at, before: Some(value_and_revision(before).0) };
             match (op, outcome) {
                 (RegOp::Set(_), v3::WriteOutcome::Put(response)) => {
                     Ok(done(response.prev_kv.as_ref()))
                 }
                 (RegOp::Delete, v3::WriteOutcome::DeleteRange(response)) => {
                     match response.deleted {
-                        0 => Ok(RegRet::Refused { at }),
+                        0 => Ok(RegRet::ConditionFailed { at }),
                         _ => Ok(done(response.prev_kvs.first())),
                     }
                 }
@@ -99,19 +102,20 @@ fn txn_result(value: u64, response: &TxnResponse, at: u64) -> Option<RegRet> {
     let mut parts = response.responses.iter().map(|part| part.response.as_ref());
     if !response.succeeded {
         return matches!(parts.next()??, kv::OpResponse::Range(_))
-            .then_some(RegRet::Refused { at });
+            .then_some(RegRet::ConditionFailed { at });
     }
     let Some(Some(kv::OpResponse::Put(put))) = parts.next() else { return None };
     if let Some(nested) = parts.next() {
         let Some(kv::OpResponse::Txn(nested)) = nested else { return None };
         let read = nested.responses.first()?.response.as_ref()?;
         let kv::OpResponse::Range(read) = read else { return None };
-        // The comparison is older than the write, and the read is newer.
-        if !nested.succeeded || value_rev(read.kvs.first()) != (value, at) {
+        // The nested comparison was evaluated before the put, so it must have succeeded. The nested
+        // read ran after the put, so it must return the new value.
+        if !nested.succeeded || value_and_revision(read.kvs.first()) != (value, at) {
             return None;
         }
     }
-    Some(RegRet::Done { at, before: Some(value_rev(put.prev_kv.as_ref()).0) })
+    Some(RegRet::Done { at, before: Some(value_and_revision(put.prev_kv.as_ref()).0) })
 }
 
 impl Workload for Registers {
@@ -141,7 +145,8 @@ impl Workload for Registers {
     fn finish(&mut self, stats: &mut Stats, keys: Option<&KeyspaceImage>) -> Result<(), Violation> {
         self.set.check(stats, |key| {
             Ok(keys.and_then(|keys| {
-                let (value, modified) = value_rev(keys.range(&range(key)).ok()?.kvs.first());
+                let (value, modified) =
+                    value_and_revision(keys.range(&range(key)).ok()?.kvs.first());
                 Some(RegRet::Found { value, modified, at: keys.revision().unsigned_abs() })
             }))
         })

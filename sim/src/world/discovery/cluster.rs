@@ -91,14 +91,14 @@ impl World {
         }
         state.tcp.power_up(host);
         let rng = &mut state.rngs.hosts;
-        let here = &mut state.hosts[host];
-        here.clock.restart(time, rng.below(1 << 50));
+        let service_host = &mut state.hosts[host];
+        service_host.clock.restart(time, rng.below(1 << 50));
         let config = config(&state.scenario.options, rng.seed());
         let options = DriverOptions::of(&config);
-        let node = Node::new(config, rng.seed(), here.clock.now(time));
-        let process = Process { host, boot: here.boot };
-        state.runtime.restart(here.id);
-        let Some(spawner) = state.runtime.get_node(here.id) else { return };
+        let node = Node::new(config, rng.seed(), service_host.clock.now(time));
+        let process = Process { host, boot: service_host.boot };
+        state.runtime.restart(service_host.id);
+        let Some(spawner) = state.runtime.get_node(service_host.id) else { return };
         let platform = SimPlatform::new(self.clone(), process, spawner.clone());
         let driver = Driver::new(platform, DiscoveryNode { world: self.clone(), node }, options);
         drop(spawner.spawn(async move {
@@ -111,7 +111,7 @@ impl World {
 impl WorldState {
     /// The host of the service, after the clients' host.
     pub(in super::super) const fn discovery_host(&self) -> usize {
-        self.members + 1
+        self.member_hosts + 1
     }
 
     /// Schedules the start of the service.
@@ -167,7 +167,7 @@ pub(super) async fn create_token(platform: SimPlatform) {
     }
     let state = &mut *platform.world.lock();
     state.discovery.cluster.has_token = true;
-    for host in 0..state.members {
+    for host in 0..state.member_hosts {
         let after = state.rngs.hosts.below(START_DELAY);
         state.schedule(after, Event::Start(Process { host, boot: 0 }));
     }

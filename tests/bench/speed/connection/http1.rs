@@ -75,6 +75,6 @@ impl LoadConnection for Http1Client {
 fn parse_outcome(text: &[u8]) -> io::Result<Option<bool>> {
     let Some(head) = ResponseLayout::read(text) else { return Ok(None) };
     let no_length = || io::Error::other("an answer has no length");
-    let end = head.end.ok_or_else(no_length)?;
+    let end = head.end_offset.ok_or_else(no_length)?;
     Ok((text.len() >= end).then_some(head.succeeded))
 }

@@ -34,7 +34,7 @@ fn measure(contender: &Contender, _: &BenchSettings) -> MeasureResult {
     let [leader] = leaders[..] else { return Err("the members do not agree on a leader".into()) };
     let (sender, acks) = mpsc::channel();
     let started = Instant::now();
-    let mut killed = None;
+    let mut acks_before_kill = None;
     let mut acked_at = Vec::new();
     for (number, address) in (0..).zip(followers.into_iter().cycle()) {
         let sender = sender.clone();
@@ -46,10 +46,10 @@ fn measure(contender: &Contender, _: &BenchSettings) -> MeasureResult {
         });
         thread::sleep(WRITE_INTERVAL);
         acked_at.extend(acks.try_iter());
-        match killed {
+        match acks_before_kill {
             None if started.elapsed() > WARMUP => {
                 servers.kill(leader);
-                killed = Some(acked_at.len());
+                acks_before_kill = Some(acked_at.len());
             }
             Some(before) if acked_at.len() > before + RECOVERY_WRITES => break,
             _ if started.elapsed() > RECOVERY_TIMEOUT => {
@@ -58,7 +58,7 @@ fn measure(contender: &Contender, _: &BenchSettings) -> MeasureResult {
             _ => {}
         }
     }
-    let before = killed.unwrap_or_default().saturating_sub(1);
+    let before = acks_before_kill.unwrap_or_default().saturating_sub(1);
     let gaps = acked_at[before..].windows(2).map(|pair| pair[1] - pair[0]);
     Ok(vec![gaps.max().unwrap_or_default().as_secs_f64()])
 }

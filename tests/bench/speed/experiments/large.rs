@@ -1,6 +1,6 @@
 //! Measures time and memory for catch-up, join, restart and snapshots with gigabytes of data.
 //!
-//! Loading takes minutes, so one load serves all measurements of a contender.
+//! Filling a store takes minutes, so several measurements of a contender share one store.
 
 use std::error::Error;
 use std::process::{Command, Stdio};
@@ -169,7 +169,7 @@ fn measure_size(
     store.await_idle(settings)?;
     let snapshot_save = store.save_snapshot(leader)?;
 
-    // This follower took the load, so it also has a log to replay.
+    // This follower was running while the store was filled, so it also has a log to replay.
     let follower = (0..MEMBERS).find(|member| ![leader, stopped].contains(member));
     let follower = follower.ok_or("there is no third member")?;
     store.servers.stop(follower)?;
@@ -266,8 +266,8 @@ impl LargeStore {
 
     /// The seconds that `etcdctl snapshot save` takes.
     fn save_snapshot(&self, member: usize) -> BenchResult<f64> {
-        let file = self.servers.data().join("saved");
-        let log = self.servers.data().join("saved.log");
+        let file = self.servers.data_dir().join("saved");
+        let log = self.servers.data_dir().join("saved.log");
         let mut command = Command::new(etcdctl());
         command.args(["--endpoints", &url(self.servers.address(member).port())]);
         command.args(["snapshot", "save"]).arg(&file);
@@ -290,8 +290,8 @@ impl LargeStore {
 }
 
 fn flags(bytes: u64) -> [String; 2] {
-    // The count is the default of Quorate and etcd 3.6. With its own default, etcd 3.5 keeps ten
-    // times as many entries in memory, and sends those instead of a snapshot.
+    // The snapshot count is the default of Quorate and etcd 3.6. With its own default, etcd 3.5
+    // keeps ten times as many entries in memory, and sends those instead of a snapshot.
     let quota = 3 * bytes + (2 << 30);
     [format!("--quota-backend-bytes={quota}"), "--snapshot-count=10000".into()]
 }

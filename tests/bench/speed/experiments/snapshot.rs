@@ -53,31 +53,33 @@ pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
 fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
     let keys = settings.keys;
     let quiet_writes = keys / 10;
-    // Members write a few internal entries, so the quiet phase ends a little early.
-    let due = keys + quiet_writes;
+    // The phase without a snapshot ends `margin` writes early, because members also write a few
+    // internal entries, which count towards `--snapshot-count`.
+    let snapshot_count = keys + quiet_writes;
     let margin = quiet_writes / 20;
-    let (servers, _) = BenchCluster::start(contender, 1, &[format!("--snapshot-count={due}")])?;
+    let (servers, _) =
+        BenchCluster::start(contender, 1, &[format!("--snapshot-count={snapshot_count}")])?;
     let addresses = servers.addresses();
     Load::fill(RequestKind::Put, &addresses, 0..keys)?;
     let load = Load { kind: RequestKind::Put, concurrency: CONNECTIONS, keys: 0..keys };
-    // Snapshots of fewer keys do not count.
+    // Wait for snapshots that began while the store was filled: they have too few keys to count.
     run_until(&load, &servers, |files| files.iter().all(|file| !file.is_open))?;
     let old = snapshots(&servers)?;
-    let is_new = |file: &SnapshotOnDisk| old.iter().all(|old| old.path != file.path);
-    let without = if contender.is_quorate() {
-        run_until(&load, &servers, |files| files.iter().any(is_new))?
+    let is_new_snapshot = |file: &SnapshotOnDisk| old.iter().all(|old| old.path != file.path);
+    let before = if contender.is_quorate() {
+        run_until(&load, &servers, |files| files.iter().any(is_new_snapshot))?
     } else {
         load.run(&addresses, LoadLimit::Completed(quiet_writes - margin))?
     };
     let min_bytes = keys * VALUE_BYTES as u64;
     let is_complete =
-        |file: &SnapshotOnDisk| is_new(file) && file.bytes >= min_bytes && !file.is_open;
+        |file: &SnapshotOnDisk| is_new_snapshot(file) && file.bytes >= min_bytes && !file.is_open;
     let during = run_until(&load, &servers, |files| files.iter().any(is_complete))?;
-    eprint!("({} writes before the snapshot, {} during it) ", without.succeeded, during.succeeded);
+    eprint!("({} writes before the snapshot, {} during it) ", before.succeeded, during.succeeded);
     let slowest = during.quantile(1.0);
-    let without = without.quantile(QUANTILE);
+    let before = before.quantile(QUANTILE);
     let during = during.quantile(QUANTILE);
-    Ok(vec![without, during, during / without, slowest])
+    Ok(vec![before, during, during / before, slowest])
 }
 
 /// Runs the load until the snapshot files satisfy `condition`.
@@ -123,7 +125,7 @@ fn snapshots(servers: &BenchCluster) -> io::Result<Vec<SnapshotOnDisk>> {
         open.extend(entries.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok()));
     }
     let mut found = Vec::new();
-    each_file(servers.data(), &mut |path, bytes| {
+    each_file(servers.data_dir(), &mut |path, bytes| {
         if path.extension().is_some_and(|extension| extension == "snap" || extension == "tmp") {
             let is_open = open.iter().any(|other| other == path);
             found.push(SnapshotOnDisk { path: path.to_owned(), bytes, is_open });

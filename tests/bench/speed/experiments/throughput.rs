@@ -104,7 +104,7 @@ fn futex_calls() -> Experiment {
         let addresses = servers.addresses();
         load.run(&addresses, LoadLimit::Elapsed(WARMUP))?;
         let run = || load.run(&addresses, LoadLimit::Elapsed(settings.duration));
-        let (calls, outcome) = futexes::count(&servers.pids(), servers.data(), run)?;
+        let (calls, outcome) = futexes::count(&servers.pids(), servers.data_dir(), run)?;
         Ok(vec![calls / outcome.succeeded])
     };
     Experiment::new("futex", rows, measure).with_baseline()

@@ -47,7 +47,8 @@ fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
     let mut streams = V2Watchers::open(address, settings.watchers)?;
     sleep(SETTLE_DELAY);
     let memory = (servers.memory()? - before) / settings.watchers as f64;
-    let (mut acked, mut delivered) = (Vec::new(), Vec::new());
+    let mut acked = Vec::new();
+    let mut delivered = Vec::new();
     let mut request = RequestKind::Put.request();
     for key in 0..WRITES {
         let started = Instant::now();

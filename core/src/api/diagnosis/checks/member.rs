@@ -64,6 +64,7 @@ pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
         );
     }
     if !member.hurdle.is_empty() {
+        // `hurdle` is what blocks the promotion of this learner.
         found.advise(
             format!("{name} has no vote yet"),
             format!("before it gets one, {}", member.hurdle),
@@ -86,7 +87,7 @@ pub(super) fn check_transfer(
 ) {
     let (severity, verb, remedy) = if transfer.failure.is_some() {
         (Severity::Warning, "cannot fetch", "fix the cause; the transfer is retried by itself")
-    } else if member.is_there() {
+    } else if member.is_reachable() {
         (Severity::Advice, "is fetching", "wait: it catches up once the transfer is complete")
     } else {
         (Severity::Warning, "has stopped fetching", "start it, or check its network and its log")

@@ -1,4 +1,4 @@
-//! Changes v2 users and roles without losing concurrent updates, as etcd can.
+//! Changes v2 users and roles. Unlike etcd, this never loses a concurrent update.
 //!
 //! A change is a small state machine, because it may have to create directories and hash a
 //! password, and its writes depend on the stored state. It begins with a quorum read, so that it
@@ -297,7 +297,8 @@ fn enable(auth: &Auth, enabled: bool) -> Command {
     replace(auth::ENABLED_KEY, Bytes::from_static(value.as_bytes()), auth.enabled_index)
 }
 
-/// Creates the missing ones of the directories and the flag that etcd sets up on its first write.
+/// Returns the writes that create the auth directories and the `enabled` key, where they are
+/// missing. etcd creates them on its first auth write.
 fn missing_directories(auth: &Auth) -> impl Iterator<Item = Command> {
     let paths =
         [auth::AUTH_DIR, auth::USERS_DIR, auth::ROLES_DIR].into_iter().zip(auth.directories);

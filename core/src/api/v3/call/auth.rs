@@ -26,7 +26,7 @@ pub(super) fn begin(request: RpcRequest, context: CallContext<'_>) -> Result<Cal
     let query_users = |query| Ok(linearizable(ViewRead::Users(query)));
     let mut proposal = match request {
         RpcRequest::Authenticate(request) => {
-            return Ok(ask_node(NodeRequest::Latest, Awaiting::Login(request)));
+            return Ok(ask_node(NodeRequest::Latest, Awaiting::ViewForLogin(request)));
         }
         RpcRequest::AuthStatus(_) => return Ok(linearizable(ViewRead::AuthStatus)),
         RpcRequest::UserGet(request) => return query_users(Proposal::UserGet(request)),
@@ -88,7 +88,7 @@ impl Continuation {
         let view = context.view;
         let time = view.clock.read(now);
         if let Some(options) = context.settings.signed_tokens {
-            return match view.users.confirm(&request.name, revision) {
+            return match view.users.check_password_unchanged(&request.name, revision) {
                 Ok(()) => {
                     let claims =
                         Claims::new(request.name, view.users.revision(), time, options.ttl);
@@ -96,13 +96,13 @@ impl Continuation {
                     CallStep::Sign(text.clone(), Self(Awaiting::Signed(text)))
                 }
                 Err(auth::AuthError::OldAuthRevision) => {
-                    ask_node(NodeRequest::Latest, Awaiting::Login(request))
+                    ask_node(NodeRequest::Latest, Awaiting::ViewForLogin(request))
                 }
                 Err(error) => refuse(error.into()),
             };
         }
         let ttl = context.settings.session_ttl;
-        if view.users.confirm(&request.name, revision).is_ok()
+        if view.users.check_password_unchanged(&request.name, revision).is_ok()
             && let Some(token) = view.users.shared_token(&request.name, time, ttl)
         {
             let header = Some(header(view, view.keys.revision()));

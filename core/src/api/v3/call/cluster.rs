@@ -28,10 +28,10 @@ pub(super) enum MemberChange {
 /// also waits for [`promote`]; as in etcd, it can be added only while there is no other learner.
 pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<CallStep, Status> {
     let peer_urls = urls(&request.peer_ur_ls)?;
-    let is_known =
+    let is_url_in_use =
         view.cluster.iter().any(|one| one.peer_urls.iter().any(|url| peer_urls.contains(url)));
     // For a duplicate URL, the node's error is more helpful.
-    if request.is_learner && !is_known && view.cluster.iter().any(|member| member.learner) {
+    if request.is_learner && !is_url_in_use && view.cluster.iter().any(|member| member.learner) {
         return Err(RpcError::TooManyLearners.into());
     }
     let request = if request.is_learner {
@@ -48,7 +48,7 @@ pub(super) fn promote(id: MemberId, view: &View) -> Result<CallStep, Status> {
     if !member.learner {
         return Err(RpcError::NotALearner.into());
     }
-    // Installers poll while the learner starts, so refuse them without a log entry.
+    // Installers poll while the learner starts, so refuse their requests without a log entry.
     if member.name.is_empty() {
         return Err(RpcError::LearnerNotReady.into());
     }

@@ -60,11 +60,11 @@ pub(super) struct Contender {
     lease: i64,
     /// The contender's key and its create revision, once they are known.
     key: Bytes,
-    created: i64,
+    create_revision: i64,
     /// The revision at which this call created or found the key.
-    entered: i64,
+    entry_revision: i64,
     /// The revision at which this call has last written the key; 0 if it has not.
-    written: i64,
+    write_revision: i64,
 }
 
 impl Contender {
@@ -76,7 +76,16 @@ impl Contender {
         context: CallContext<'_>,
     ) -> Result<CallStep, Status> {
         let key = Bytes::new();
-        let contender = Self { kind, name, value, lease, key, created: 0, entered: 0, written: 0 };
+        let contender = Self {
+            kind,
+            name,
+            value,
+            lease,
+            key,
+            create_revision: 0,
+            entry_revision: 0,
+            write_revision: 0,
+        };
         if lease != 0 {
             return contender.enter(context);
         }
@@ -118,7 +127,7 @@ impl Contender {
         context: CallContext<'_>,
     ) -> Result<CallStep, Status> {
         if stage == ContenderStage::Entering {
-            self.entered = revision;
+            self.entry_revision = revision;
         }
         match (stage, outcome) {
             (ContenderStage::Leasing, WriteOutcome::LeaseGrant(granted)) => {
@@ -126,28 +135,29 @@ impl Contender {
                 self.enter(context)
             }
             (ContenderStage::Entering, WriteOutcome::Txn(response)) if response.succeeded => {
-                self.created = revision;
-                self.written = revision;
+                self.create_revision = revision;
+                self.write_revision = revision;
                 self.poll(context.view)
             }
             (ContenderStage::Entering, WriteOutcome::Txn(response)) => {
                 let own_key = first_kv(response).ok_or_else(unexpected)?;
-                self.created = own_key.create_revision;
-                // No call deletes a key that never had to wait, so this call need not rewrite it
-                // and, as in etcd, takes no revision. For a compacted creation, see `abandon`.
+                self.create_revision = own_key.create_revision;
+                // An earlier call created the key. If the key never had to wait, no canceled call
+                // will delete it. This call then need not rewrite it and, as in etcd, creates no
+                // revision. If the creation has been compacted, see `abandon`.
                 let has_waited = |at| matches!(self.predecessor(context.view, at), Ok(Some(_)));
-                let is_shared = [self.created, 0].into_iter().any(has_waited);
+                let is_shared = [self.create_revision, 0].into_iter().any(has_waited);
                 if self.kind == ContenderKind::Lock {
                     self.value = own_key.value.clone();
                 }
                 if own_key.value == self.value && !is_shared {
                     return self.poll(context.view);
                 }
-                let txn = if_created(&self.key, self.created, self.put(), None);
+                let txn = if_created(&self.key, self.create_revision, self.put(), None);
                 self.propose(txn, ContenderStage::Claiming, context)
             }
             (ContenderStage::Claiming, WriteOutcome::Txn(response)) if response.succeeded => {
-                self.written = revision;
+                self.write_revision = revision;
                 self.poll(context.view)
             }
             // The earlier call has deleted the key in the meantime.
@@ -161,7 +171,7 @@ impl Contender {
         let own_key =
             RangeRequest { key: self.key.clone(), keys_only: true, ..RangeRequest::default() };
         let own_key = view.keys.range(&own_key)?;
-        if own_key.kvs.first().is_none_or(|kv| kv.create_revision != self.created) {
+        if own_key.kvs.first().is_none_or(|kv| kv.create_revision != self.create_revision) {
             // The lease has expired, or a client has deleted the key.
             return Err(match self.kind {
                 ContenderKind::Lock => Status::LOST_LOCK,
@@ -183,7 +193,7 @@ impl Contender {
             sort_order: SortOrder::Descend.into(),
             sort_target: SortTarget::Create.into(),
             keys_only: true,
-            max_create_revision: self.created - 1,
+            max_create_revision: self.create_revision - 1,
             ..contenders(&self.name)
         };
         Ok(view.keys.range(&older)?.kvs.into_iter().next().map(|kv| kv.key))
@@ -192,13 +202,13 @@ impl Contender {
     /// Builds the response, with a revision at which this contender is the holder. The revisions of
     /// successive holders thus increase, and clients can use them as fencing tokens.
     fn acquired_response(self, view: &View) -> RpcResponse {
-        let won_at_once = matches!(self.predecessor(view, self.entered), Ok(None));
-        let mut revision = if won_at_once { self.entered } else { view.keys.revision() };
+        let won_at_once = matches!(self.predecessor(view, self.entry_revision), Ok(None));
+        let mut revision = if won_at_once { self.entry_revision } else { view.keys.revision() };
         if planted!(LockRevisionOfEntry) {
-            revision = self.entered;
+            revision = self.entry_revision;
         }
         let header = Some(header(view, revision));
-        let Self { kind, name, key, lease, created: rev, .. } = self;
+        let Self { kind, name, key, lease, create_revision: rev, .. } = self;
         match kind {
             ContenderKind::Lock => LockResponse { header, key }.into(),
             ContenderKind::Leadership => {
@@ -213,24 +223,33 @@ impl Contender {
     pub(super) fn abandon(&self) -> NodeRequest {
         let key = &self.key;
         let deletion = if planted!(AbandonSharedLock) {
-            if_created(key, self.created, delete(key), None)
+            if_created(key, self.create_revision, delete(key), None)
         } else {
             let is_holder = Compare {
                 result: CompareResult::Greater.into(),
                 range_end: contenders(&self.name).range_end,
-                ..compare(&contenders(&self.name).key, Operand::CreateRevision(self.created - 1))
+                ..compare(
+                    &contenders(&self.name).key,
+                    Operand::CreateRevision(self.create_revision - 1),
+                )
             };
-            // The call that created the key wins without a write, so only it knows that no other
-            // call relies on a holder's key. Once the creation is compacted, a retry cannot tell
-            // that the key had to wait; this read then fails the transaction.
-            let revision = self.created;
+            // If the key now holds the lock, another call may have won with it without a write. So
+            // only the call that created the key deletes it: a retry would have rewritten the key.
+            // But once the creation is compacted, a retry cannot tell that the key had to wait, and
+            // skips the rewrite. The read of the creation then fails the transaction.
+            let revision = self.create_revision;
             let creation = RangeRequest { key: key.clone(), revision, ..RangeRequest::default() };
             let as_creator = [Operation::Range(creation), delete(key)];
-            let as_holder = as_creator.into_iter().filter(|_| self.written == self.created);
+            let as_holder =
+                as_creator.into_iter().filter(|_| self.write_revision == self.create_revision);
             let by_role = txn(is_holder, as_holder, [delete(key)]);
-            txn(compare(key, Operand::ModRevision(self.written)), [Operation::Txn(by_role)], [])
+            txn(
+                compare(key, Operand::ModRevision(self.write_revision)),
+                [Operation::Txn(by_role)],
+                [],
+            )
         };
-        NodeRequest::Write(WriteRequest::by_member(Proposal::Txn(deletion)))
+        NodeRequest::Write(WriteRequest::internal(Proposal::Txn(deletion)))
     }
 }
 
@@ -276,8 +295,8 @@ fn if_created(
 
 /// Compares a key's create or mod revision with `operand` for equality.
 fn compare(key: &Bytes, operand: Operand) -> Compare {
-    let is_change = matches!(operand, Operand::ModRevision(_));
-    let target = if is_change { CompareTarget::Mod } else { CompareTarget::Create };
+    let is_mod_revision = matches!(operand, Operand::ModRevision(_));
+    let target = if is_mod_revision { CompareTarget::Mod } else { CompareTarget::Create };
     Compare {
         target: target.into(),
         key: key.clone(),

@@ -14,6 +14,7 @@ pub(super) fn grant(
     awaiting: Awaiting,
     context: CallContext<'_>,
 ) -> Result<CallStep, Status> {
+    // `chance` is a random number.
     let id = match request.id {
         0 => i64::try_from(context.chance >> 1).unwrap_or(i64::MAX).max(1),
         id => id,

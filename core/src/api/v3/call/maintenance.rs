@@ -36,8 +36,8 @@ pub(super) fn status(CallContext { view, settings, .. }: CallContext<'_>) -> Sta
     }
 }
 
-/// The checksum that a client has requested. Both hash only the keys: that of the whole database
-/// need not be equal on all members, so any checksum will do.
+/// The checksum that a client has requested. Both kinds hash only the keys. The checksum of etcd's
+/// whole database may differ between members, so clients cannot rely on its value.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum HashKind {
     Database,

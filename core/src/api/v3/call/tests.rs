@@ -396,7 +396,8 @@ fn uncontended_campaign_has_the_revision_at_which_it_began() {
     assert_eq!(["a", "b", "b"].map(&mut revision), [2, 2, 3]);
 }
 
-/// Later member lists show it as a learner again. etcd 3.4 does not, and never promotes it.
+/// Later member lists show the member as a learner again. etcd 3.4 keeps showing it as a voter,
+/// and never promotes it.
 #[test]
 fn member_update_response_shows_learner_as_voter() {
     let mut server = TestServer::new();

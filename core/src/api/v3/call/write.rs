@@ -41,9 +41,10 @@ pub(super) fn write(
     check::entry_size(size, &context.settings.limits)?;
     match authorize(&proposal, context) {
         // This member may not have applied the grant of the permission yet.
-        Err(error) if error.is_denial() => {
-            Ok(ask_node(NodeRequest::Latest, Awaiting::Write(Box::new((proposal, awaiting)))))
-        }
+        Err(error) if error.is_denial() => Ok(ask_node(
+            NodeRequest::Latest,
+            Awaiting::ViewForWrite(Box::new((proposal, awaiting))),
+        )),
         authorized => Ok(propose(proposal, awaiting, authorized?)),
     }
 }

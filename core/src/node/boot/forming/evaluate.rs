@@ -42,7 +42,7 @@ impl LocalMember {
     /// Evaluates a response, or returns why it is unusable.
     pub(super) fn evaluate(&self, response: &CallResponse) -> Result<ResponseOutcome, String> {
         if response.status != 200 {
-            return Err(format!("it answered with {}", response.outline()));
+            return Err(format!("it answered with {}", response.summary()));
         }
         let header = response.header("x-etcd-cluster-id").ok_or("its answer has no cluster ID")?;
         let remote = ClusterId(
@@ -53,10 +53,10 @@ impl LocalMember {
         Ok(if response.header(STATE_HEADER) == Some(STATE_FORMING) {
             ResponseOutcome::State(self.compare_forming(remote, &members))
         } else {
-            let verdict = self.compare_formed(remote, &members);
-            match self.check_incarnation(verdict, remote, response) {
+            let decision = self.compare_formed(remote, &members);
+            match self.check_incarnation(decision, remote, response) {
                 FormDecision::Late => ResponseOutcome::Late(members),
-                verdict => ResponseOutcome::Final(verdict),
+                decision => ResponseOutcome::Final(decision),
             }
         })
     }
@@ -81,9 +81,9 @@ impl LocalMember {
     /// Evaluates the response of a running cluster.
     fn compare_formed(&self, remote: ClusterId, members: &[Member]) -> FormDecision {
         if self.may_join
-            && let Some(verdict) = self.try_join(remote, members)
+            && let Some(decision) = self.try_join(remote, members)
         {
-            return verdict;
+            return decision;
         }
         let mut same_cluster = remote == self.cluster;
         if planted!(IgnoreOtherList) {
@@ -113,52 +113,53 @@ impl LocalMember {
         }
     }
 
-    /// Returns `verdict`, unless the cluster lists this member as started. Its data directory is
+    /// Returns `decision`, unless the cluster lists this member as started. Its data directory is
     /// empty, so in that case it has lost its data.
     fn unless_started(
         &self,
         listed: &Member,
         cluster: ClusterId,
-        verdict: FormDecision,
+        decision: FormDecision,
     ) -> FormDecision {
         if listed.client_urls.is_empty() {
-            return verdict;
+            return decision;
         }
-        self.refuse_wiped(LogOwner { member: listed.id, cluster }, verdict)
+        self.refuse_wiped(LogOwner { member: listed.id, cluster }, decision)
     }
 
-    /// Returns `verdict`, unless the peer knows this member by another incarnation. A member may
-    /// have taken part before the log recorded its start, and no other directory may replace it.
+    /// Returns `decision`, unless the peer knows this member by another incarnation (data directory
+    /// ID). A member may have voted or acknowledged entries before the log recorded its start, so
+    /// no other directory may take its place.
     fn check_incarnation(
         &self,
-        verdict: FormDecision,
+        decision: FormDecision,
         cluster: ClusterId,
         response: &CallResponse,
     ) -> FormDecision {
-        let member = match &verdict {
+        let member = match &decision {
             FormDecision::Late | FormDecision::Earlier(_) => self.member.id,
             FormDecision::Join(joined) => joined.owner.member,
-            FormDecision::Wait | FormDecision::Form | FormDecision::Refuse(_) => return verdict,
+            FormDecision::Wait | FormDecision::Form | FormDecision::Refuse(_) => return decision,
         };
         let known =
             response.header(KNOWN_HEADER).and_then(|header| find_incarnation(member, header));
         if known.is_none_or(|known| known == self.incarnation) {
-            return verdict;
+            return decision;
         }
-        self.refuse_wiped(LogOwner { member, cluster }, verdict)
+        self.refuse_wiped(LogOwner { member, cluster }, decision)
     }
 
-    /// Overrides `verdict` with the refusal for a member that has lost its data.
-    fn refuse_wiped(&self, owner: LogOwner, verdict: FormDecision) -> FormDecision {
+    /// Overrides `decision` with the refusal for a member that has lost its data.
+    fn refuse_wiped(&self, owner: LogOwner, decision: FormDecision) -> FormDecision {
         if planted!(AcceptWiped) {
-            return verdict;
+            return decision;
         }
         let refusal = refusals::already_bootstrapped(owner, &self.member.name, &self.data_dir);
         FormDecision::Refuse(refusal)
     }
 
     /// Decides to join if this member was added to a running cluster. That cluster then lists this
-    /// member's peer URLs, but under an ID that is not derived from the local list.
+    /// member's peer URLs, but under an ID that is not derived from the local initial cluster.
     fn try_join(&self, remote: ClusterId, members: &[Member]) -> Option<FormDecision> {
         if remote == self.cluster && members.iter().any(|member| member.id == self.member.id) {
             return None;
@@ -266,15 +267,15 @@ mod tests {
         ];
         let body = Bytes::from(json::encode_members(&members));
         match local.evaluate(&CallResponse { status: 200, headers, body }) {
-            Ok(ResponseOutcome::Final(verdict)) => verdict,
+            Ok(ResponseOutcome::Final(decision)) => decision,
             _ => panic!("expected a final decision"),
         }
     }
 
-    fn expect_refusal(verdict: FormDecision) -> Refusal {
-        match verdict {
+    fn expect_refusal(decision: FormDecision) -> Refusal {
+        match decision {
             FormDecision::Refuse(refusal) => refusal,
-            verdict => panic!("{verdict:?}"),
+            decision => panic!("{decision:?}"),
         }
     }
 

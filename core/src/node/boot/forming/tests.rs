@@ -36,17 +36,18 @@ impl Harness {
         let forming =
             ClusterFormation::new(own, list.members(TOKEN), cluster, data_dir, Instant::default());
         let mut harness = Self { forming, calls: BTreeMap::new(), last_call: 0 };
-        harness.ask();
+        harness.send_due_requests();
         harness
     }
 
-    fn ask(&mut self) {
+    fn send_due_requests(&mut self) {
         let Self { forming, calls, last_call } = self;
         let next_call = || {
             *last_call += 1;
             CallId(*last_call)
         };
-        let due = forming.ask(Instant::default() + MIN_LISTEN_TIME + RETRY_INTERVAL * 2, next_call);
+        let due = forming
+            .due_requests(Instant::default() + MIN_LISTEN_TIME + RETRY_INTERVAL * 2, next_call);
         calls.extend(due.into_iter().map(|(call, request)| (request.url, call)));
     }
 
@@ -67,7 +68,7 @@ impl Harness {
     fn respond(&mut self, name: &str, now: Instant, response: CallResponse) -> FormDecision {
         let call =
             self.calls.remove(&format!("http://{name}:1/members")).expect("a pending request");
-        self.forming.answered(now, call, Ok(response))
+        self.forming.handle_response(now, call, Ok(response))
     }
 
     /// The peers that block formation, with the causes.
@@ -79,12 +80,17 @@ impl Harness {
     }
 
     /// Responds as the running member `by`, at the URL of `name`.
-    fn respond_formed(&mut self, name: &str, by: MemberId, members: &[Member]) -> FormDecision {
+    fn respond_formed(
+        &mut self,
+        name: &str,
+        responder: MemberId,
+        members: &[Member],
+    ) -> FormDecision {
         let header = |name: &str, value: String| (name.to_owned(), value);
         let headers = vec![
             header("x-etcd-cluster-id", self.forming.owner().cluster.to_string()),
             header(STATE_HEADER, STATE_FORMED.to_owned()),
-            header(MEMBER_HEADER, by.to_string()),
+            header(MEMBER_HEADER, responder.to_string()),
         ];
         let body = Bytes::from(json::encode_members(members));
         self.respond(name, Instant::default(), CallResponse { status: 200, headers, body })
@@ -95,11 +101,11 @@ fn members() -> Vec<Member> {
     InitialCluster::parse(LIST).unwrap().members(TOKEN)
 }
 
-fn added(name: &str, by: u64, learner: bool) -> Member {
+fn added(name: &str, id: u64, learner: bool) -> Member {
     let peer_urls = Vec::from([Url::parse(&format!("http://{name}:1")).unwrap()]);
     let client_urls = vec!["http://x:2".to_owned()];
     let name = String::new();
-    Member { id: MemberId(by), name, peer_urls, client_urls, learner }
+    Member { id: MemberId(id), name, peer_urls, client_urls, learner }
 }
 
 /// The end of the minimum listen time.
@@ -112,7 +118,7 @@ fn cluster_forms_once_all_are_empty_and_listen_time_is_over() {
     let mut harness = Harness::begin();
     assert_eq!(harness.respond_empty("a", Instant::default(), ""), FormDecision::Wait);
     assert_eq!(harness.respond_empty("b", Instant::default(), ""), FormDecision::Wait);
-    harness.ask();
+    harness.send_due_requests();
     assert_eq!(harness.respond_empty("a", after_listen(), ""), FormDecision::Form);
 }
 
@@ -131,7 +137,7 @@ fn contact_from_unlisted_member_blocks_forming() {
     }
     assert_eq!(harness.forming.unlisted().len(), 16, "the set is bounded");
     // A response from the formed cluster overrides the unlisted contacts.
-    harness.ask();
+    harness.send_due_requests();
     assert_eq!(harness.respond_formed("a", id("a"), &members()), FormDecision::Late);
 }
 
@@ -142,7 +148,7 @@ fn unlisted_contact_reported_by_peer_blocks_forming() {
     assert_eq!(harness.respond_empty("b", after_listen(), ""), FormDecision::Wait);
     let missing = harness.missing();
     assert_eq!(missing, [("a".to_owned(), "d contacted it without being on the list".to_owned())]);
-    harness.ask();
+    harness.send_due_requests();
     assert_eq!(
         harness.respond_empty("a", after_listen(), ""),
         FormDecision::Form,
@@ -190,7 +196,7 @@ fn late_start_waits_for_added_voters() {
     let current = [members(), vec![added("d", 0xd, false), added("e", 0xe, true)]].concat();
     assert_eq!(harness.respond_formed("a", id("a"), &current), FormDecision::Wait);
     assert_eq!(harness.respond_formed("b", id("b"), &current), FormDecision::Wait);
-    harness.ask();
+    harness.send_due_requests();
     assert!(!harness.calls.contains_key("http://e:1/members"), "learners are not polled");
     assert_eq!(harness.respond_formed("d", MemberId(0xd), &current), FormDecision::Late);
 }
@@ -201,7 +207,7 @@ fn added_voter_is_awaited_while_any_peer_lists_it() {
     let current = [members(), vec![added("d", 0xd, false)]].concat();
     assert_eq!(harness.respond_formed("a", id("a"), &current), FormDecision::Wait);
     assert_eq!(harness.respond_formed("b", id("b"), &members()), FormDecision::Wait, "b may lag");
-    harness.ask();
+    harness.send_due_requests();
     assert_eq!(harness.respond_formed("a", id("a"), &members()), FormDecision::Late);
 }
 
@@ -218,6 +224,6 @@ fn member_without_url_is_not_queried() {
     let without_url = Member { peer_urls: Vec::new(), ..added("d", 0xd, false) };
     let current = [members(), vec![without_url]].concat();
     assert_eq!(harness.respond_formed("a", id("a"), &current), FormDecision::Wait);
-    harness.ask();
+    harness.send_due_requests();
     assert_eq!(harness.respond_formed("b", id("b"), &current), FormDecision::Late);
 }

@@ -1,4 +1,5 @@
-//! Blocks cluster formation after a contact from a member that is not on the list.
+//! Blocks cluster formation after a contact from an *unlisted* member: one that is not in the
+//! initial cluster (the list).
 //!
 //! The cluster ID is derived from the list. So an unlisted member with this cluster ID was added
 //! after the cluster had formed. It may be the last member that has the data.
@@ -17,7 +18,8 @@ use crate::peer::members::UNLISTED_HEADER;
 /// The maximum number of unlisted members to remember. One is enough to block formation.
 const MAX_UNLISTED: usize = 16;
 
-/// Why this response blocks formation, if it does. A late start is never blocked.
+/// Why this response blocks formation, if it does. It never blocks a member that starts after its
+/// peers have formed the cluster.
 pub(super) fn unlisted_cause(response: &CallResponse) -> Option<String> {
     let members = response.header(UNLISTED_HEADER).filter(|members| !members.is_empty())?;
     Some(format!("{members} contacted it without being on the list"))

@@ -16,7 +16,7 @@ use crate::state::cluster::list::{InitialCluster, ResolvedHosts, describe_member
 /// The way in which the joining member is identified.
 #[derive(Debug)]
 pub(super) enum MemberLocator {
-    /// By its name on the configured list, which must match the cluster's list.
+    /// By its name in the initial cluster (`list`), which must match the running cluster's members.
     Listed { list: InitialCluster, name: String },
     /// By its ID, which was found among these members of a running cluster.
     Found { owner: LogOwner, name: String, members: Vec<Member> },
@@ -63,8 +63,8 @@ impl MemberLocator {
         match self {
             Self::Listed { list, name } => list.match_running(&info.members, name, resolved),
             Self::Found { owner, name, .. } => {
-                let same = info.cluster == owner.cluster;
-                let mut members = info.members.iter().filter(|_| same);
+                let is_same_cluster = info.cluster == owner.cluster;
+                let mut members = info.members.iter().filter(|_| is_same_cluster);
                 members.find(|member| member.id == owner.member).ok_or_else(|| {
                     let LogOwner { member, cluster } = owner;
                     let members = describe_members(&info.members);

@@ -22,8 +22,8 @@ pub(super) struct ClusterInfo {
     pub(super) cluster: ClusterId,
     pub(super) members: Vec<Member>,
     pub(super) confirmed_by: ConfirmedBy,
-    /// The raw header with the incarnations by which the responder knows its peers.
-    pub(super) known: String,
+    /// The raw header with the incarnations (data directory IDs) of the responder's peers.
+    pub(super) incarnations_header: String,
 }
 
 /// A response that a joining member can use.
@@ -37,11 +37,11 @@ pub(super) enum MembersResponse {
     },
 }
 
-/// The confirmation that backs a response.
+/// Which members have confirmed that the member list in a response is current.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ConfirmedBy {
     Quorum,
-    /// None, because the cluster is mixed. As in etcd, the first response is trusted.
+    /// None, because the cluster has etcd members. As in etcd, the first response is trusted.
     Mixed,
     /// Only the responder, which may lag. Holds the reason why no quorum confirmed.
     Responder(String),
@@ -51,7 +51,7 @@ impl MembersResponse {
     /// Parses a response, or returns why it is unusable.
     pub(super) fn parse(response: &CallResponse) -> Result<Self, String> {
         if response.status != 200 {
-            return Err(format!("it answered with {}", response.outline()));
+            return Err(format!("it answered with {}", response.summary()));
         }
         let header = response.header("x-etcd-cluster-id").ok_or("its answer has no cluster ID")?;
         let cluster = ClusterId::parse_hex(header);
@@ -72,7 +72,13 @@ impl MembersResponse {
             (_, None) => ConfirmedBy::Responder("it reports no confirmation".to_string()),
         };
         let known = response.header(KNOWN_HEADER).unwrap_or_default().to_string();
-        Ok(Self::Running(ClusterInfo { responder, cluster, members, confirmed_by, known }))
+        Ok(Self::Running(ClusterInfo {
+            responder,
+            cluster,
+            members,
+            confirmed_by,
+            incarnations_header: known,
+        }))
     }
 }
 
@@ -86,7 +92,7 @@ impl ClusterInfo {
     }
 
     /// The incarnation by which the responder knows `member`.
-    pub(super) fn known_as(&self, member: MemberId) -> Option<Incarnation> {
-        members::find_incarnation(member, &self.known)
+    pub(super) fn incarnation_of(&self, member: MemberId) -> Option<Incarnation> {
+        members::find_incarnation(member, &self.incarnations_header)
     }
 }

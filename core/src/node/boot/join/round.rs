@@ -3,14 +3,14 @@
 //! A lagging peer may list this member as never started, although it has since taken part and lost
 //! its data. So one accepting response is not enough:
 //! * A learner needs a response that a quorum has confirmed. A learner is promoted only after the
-//!   log records its start. If no quorum has seen that start, it has never counted towards one.
+//!   log records its start. If no quorum has seen that start, the learner has never been a voter.
 //! * A member added as a voter may have counted towards a quorum before the log recorded its start,
 //!   and there may be no quorum without it. But every peer that counted it had first recorded its
-//!   incarnation. So all peers must accept it, as with a late member. A response counts for the
+//!   incarnation (data directory ID). So all peers must accept it. A response counts for the
 //!   responder, not for the member listed at that URL. A peer without data has counted no member,
 //!   so it accepts by waiting for the same cluster. Learners need not respond if a quorum has
 //!   confirmed that they are learners: a learner with a wrong URL might never respond.
-//! * A mixed cluster confirms nothing, so etcd's rule applies: the first response is trusted.
+//! * A cluster with etcd members confirms no response, so as in etcd the first one is trusted.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -159,7 +159,13 @@ mod tests {
         let members = Vec::from([local(false), member(2, false), member(3, false)]);
         let responder = Some(MemberId(responder));
         let cluster = ClusterId(1);
-        ClusterInfo { responder, cluster, members, confirmed_by, known: String::new() }
+        ClusterInfo {
+            responder,
+            cluster,
+            members,
+            confirmed_by,
+            incarnations_header: String::new(),
+        }
     }
 
     fn unconfirmed(responder: u64) -> ClusterInfo {

@@ -1,4 +1,4 @@
-//! Repeats the SRV lookup while the forming members disagree on the list.
+//! Repeats the SRV lookup while the forming members disagree on the member list.
 //!
 //! Records do not reach all resolvers at once. A member whose peer reports a different list queries
 //! DNS again, and adopts the result. So late records reach all members before the cluster forms. If

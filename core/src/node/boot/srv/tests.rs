@@ -206,7 +206,7 @@ fn unresolved_target_is_retried_not_skipped() {
         assert!(member.retry(&partial).is_none());
     }
     let line = "infra2.example.com:2380 → not resolved: no such name";
-    assert_eq!(member.notes.len(), 1, "the note is not repeated");
+    assert_eq!(member.notes.len(), 1, "the log event is not repeated");
     assert_eq!(member.notes[0][2], line);
     let listed = member.retry(&Zone::guide()).unwrap().unwrap();
     assert_eq!(listed.list.len(), 3);
@@ -363,7 +363,7 @@ proptest! {
                 zone = zone.host(host, &[&format!("10.0.{}.{}", port / 256, port % 256)]);
             }
         }
-        let whole = resolves.iter().take(targets.len()).all(|resolves| *resolves);
+        let all_resolve = resolves.iter().take(targets.len()).all(|resolves| *resolves);
         let scheme = if ssl { Scheme::Https } else { Scheme::Http };
         let mut lists = Vec::new();
         for (host, port) in &targets {
@@ -373,20 +373,20 @@ proptest! {
             for url in [by_name, by_address] {
                 match first_round(&zone, &url) {
                     Ok(Ok(listed)) => {
-                        prop_assert!(whole);
+                        prop_assert!(all_resolve);
                         prop_assert_eq!(&listed.local_name, &format!("{host}:{port}"));
                         lists.push(listed.list);
                     }
                     Ok(Err(refusal)) => prop_assert!(false, "{:?}", refusal),
                     Err(table) => {
-                        prop_assert!(!whole);
+                        prop_assert!(!all_resolve);
                         prop_assert!(table.len() >= targets.len());
                     }
                 }
             }
         }
         lists.dedup();
-        let expected = usize::from(whole);
+        let expected = usize::from(all_resolve);
         prop_assert_eq!(lists.len(), expected);
         if let Some(list) = lists.first() {
             prop_assert_eq!(list.len(), targets.len());

@@ -23,15 +23,16 @@ use crate::node::replica::promote;
 use crate::raft::{Entry, EntryKind, MemberChange, ProposeResult};
 use crate::state::cluster::change::ConfChangeError;
 use crate::state::cluster::json::{ConfChangeContext, encode_member};
-use crate::state::cluster::learner::mark_manual;
+use crate::state::cluster::learner::add_manual_mark;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 /// The most queued changes; more are refused.
 const MAX_WAITING: usize = 64;
 
-/// How long an addition waits after an election for the cluster to leave mixed mode, which takes a
-/// message from each member and one entry. After that, the new member joins as a voter, as in etcd.
-const NONCE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long an addition waits after an election for the cluster to leave mixed mode (in which
+/// members may run etcd). Leaving takes a message from each member, and one entry that sets the
+/// cluster nonce. After this time, the new member joins as a voter, as in etcd.
+const MIXED_MODE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The requested changes, in the order in which they are proposed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -53,8 +54,8 @@ struct QueuedChange {
 
 impl QueuedChange {
     /// When an addition stops waiting for the cluster to leave mixed mode.
-    fn nonce_deadline(&self, leader_since: Instant) -> Instant {
-        self.since.max(leader_since) + NONCE_TIMEOUT
+    fn mixed_mode_deadline(&self, leader_since: Instant) -> Instant {
+        self.since.max(leader_since) + MIXED_MODE_TIMEOUT
     }
 
     fn adds_voter(&self) -> bool {
@@ -98,7 +99,7 @@ impl ConfChanges {
         let first = self.queue.front()?;
         let at = match first.proposed {
             Some((_, retry_at)) if first.is_retryable() => retry_at,
-            None if first.adds_voter() => first.nonce_deadline(leader_since),
+            None if first.adds_voter() => first.mixed_mode_deadline(leader_since),
             _ => return None,
         };
         (at > now).then_some(at)
@@ -163,13 +164,13 @@ impl ConfChanges {
             return;
         }
         let term = cx.raft.term();
-        let all_quorate = cx.state.cluster.nonce.is_some();
+        let all_run_quorate = cx.state.cluster.nonce.is_some();
         let leader_since = cx.leadership.since();
         while let Some(first) = self.next_due(cx.now, term) {
             if first.adds_voter() {
-                if all_quorate {
+                if all_run_quorate {
                     first.make_learner();
-                } else if !peers.is_mixed(cx) && cx.now < first.nonce_deadline(leader_since) {
+                } else if !peers.is_mixed(cx) && cx.now < first.mixed_mode_deadline(leader_since) {
                     return;
                 }
             }
@@ -260,7 +261,7 @@ fn build_change(
         MembersRequest::AddLearner { peer_urls } => {
             let node = new_member_id(cx, now, &peer_urls);
             let member = Member { learner: true, ..new_member(node, peer_urls) };
-            let context = mark_manual(encode_member(&member)).into();
+            let context = add_manual_mark(encode_member(&member)).into();
             (ConfChange { id, kind: ConfChangeKind::AddLearner, node, context }, Some(member))
         }
         MembersRequest::Promote { id: learner } => (promote::promotion_request(id, learner), None),

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::id::ClientId;
 use crate::base::time::{Duration, Instant};
 use crate::config::Bounds;
-use crate::interface::{Confirmation, Effects, RequestFailure, Response};
+use crate::interface::{Effects, MembershipConfirmation, RequestFailure, Response};
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_log::DurableLog;
 use crate::raft::{EntryKind, ProposeResult};
@@ -19,8 +19,9 @@ use crate::state::cluster::record::MEMBERS_DIR;
 use crate::state::entry::redactor::Redactor;
 use crate::state::v2::store::{Command, Verb};
 
-/// How long a barrier waits for a quorum. It must be shorter than the client's own timeout.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a barrier (a read through the log) waits for a quorum. It must be shorter than the
+/// client's own timeout.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The requests that wait for their entries to be applied.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -76,7 +77,7 @@ impl PendingRequests {
         let id = cx.next_request_id();
         let data = Command { id, ..Command::new(Verb::Get, MEMBERS_DIR) }.encode();
         let request = PendingRequest { client, since: cx.now, is_barrier: true, reused_bytes: 0 };
-        self.insert(id, request, EntryDraft { data, has_ttl: false }, cx.now + CONFIRM_TIMEOUT);
+        self.insert(id, request, EntryDraft { data, has_ttl: false }, cx.now + BARRIER_TIMEOUT);
     }
 
     fn insert(&mut self, id: u64, request: PendingRequest, draft: EntryDraft, deadline: Instant) {
@@ -136,7 +137,7 @@ impl PendingRequests {
     /// Responds to the client of an applied request, if that client waits at this member.
     pub(crate) fn complete(&mut self, cx: &mut Context, id: u64, response: Response) {
         if let Some(request) = self.take(id) {
-            let confirmed = Response::Confirmed(Confirmation::Quorum);
+            let confirmed = Response::Confirmed(MembershipConfirmation::Quorum);
             cx.reply(request.client, if request.is_barrier { confirmed } else { response });
         }
     }

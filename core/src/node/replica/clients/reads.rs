@@ -1,7 +1,8 @@
 //! Linearizable reads by Raft's ReadIndex protocol, which needs no log entry.
 //!
-//! The reads of one turn form a *round*. The leader confirms its leadership with a majority, and
-//! returns its commit index. The round completes once this member has applied that index.
+//! The reads of one loop iteration form a *round*. The leader confirms its leadership with a
+//! majority, and returns its commit index. The round completes once this member has applied that
+//! index.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -169,10 +170,10 @@ impl ReadQueue {
                         continue;
                     }
                     ReadKind::Key(Command { path, recursive, .. }) => {
-                        // Plain reads must not show an older stamp after this one.
+                        // Later non-quorum reads must not report older indexes than this read.
                         cx.view_dirty = true;
                         let result = cx.state.store.as_image().read(&path, recursive);
-                        Response::Keys { result, stamp: cx.stamp() }
+                        Response::Keys { result, stamp: cx.index_stamp() }
                     }
                     ReadKind::View => Response::V3(NodeResponse::Latest),
                     ReadKind::Lease(request) => {

@@ -27,7 +27,7 @@ impl Watches {
             Ok(start) => start,
             Err(error) => return cx.reply(client, Response::WatchRefused(error)),
         };
-        let response = Box::new(Response::Watching { stamp: cx.stamp() });
+        let response = Box::new(Response::Watching { stamp: cx.index_stamp() });
         cx.replies.push(Output::Reply { id: client, response, last: false });
         if let WatchStart::Found(event) = start {
             let response = Box::new(Response::Event((*event).clone()));

@@ -118,7 +118,7 @@ impl Leadership {
 }
 
 impl Context {
-    /// Returns a note that names the missing voters once an election has taken too long, and
+    /// Returns a log event that names the missing voters once an election has taken too long, and
     /// another when there is a leader again.
     pub(crate) fn check_quorum(&mut self) -> Option<Note> {
         if self.leadership.leader.is_some() {

@@ -39,7 +39,7 @@ const LEADERLESS_TIMEOUTS: u32 = 3;
 /// The waiting requests, apart from those in the read queue.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct LeaseRequests {
-    /// Requests that wait for a leader, or for their turn to be forwarded.
+    /// Requests that wait for a leader, or for capacity to be forwarded.
     queued: Vec<LeaseRequest>,
     forwarded: BTreeMap<CallId, LeaseRequest>,
     /// The term of the leader to which they were forwarded.
@@ -173,9 +173,10 @@ impl Leases {
         let term = cx.raft.term();
         let requests = &mut self.requests;
         requests.url_index += usize::from(requests.retry_at.take_if(|at| *at <= cx.now).is_some());
-        let is_new = cx.raft.leader().is_some() && mem::replace(&mut requests.term, term) != term;
-        let is_new = if planted!(RenewAtFormerLeader) { false } else { is_new };
-        if is_new {
+        let has_new_leader =
+            cx.raft.leader().is_some() && mem::replace(&mut requests.term, term) != term;
+        let has_new_leader = if planted!(RenewAtFormerLeader) { false } else { has_new_leader };
+        if has_new_leader {
             requests.queued.splice(..0, mem::take(&mut requests.forwarded).into_values());
             requests.retry_at = None;
         }
@@ -196,7 +197,7 @@ impl Leases {
     }
 
     fn expire_requests(&mut self, cx: &mut Context) {
-        // An entry that was applied in this turn may have removed the leader.
+        // An entry that was applied in this loop iteration may have removed the leader.
         cx.observe_leader();
         if self.leaderless_deadline(cx).is_some_and(|at| at <= cx.now) {
             for request in self.requests.remove_if(|_| true) {

@@ -49,7 +49,7 @@ impl FlagCheck {
     }
 }
 
-/// Returns a note for each way in which a member's flags contradict its cluster.
+/// Returns a log event for each way in which a member's flags contradict its cluster.
 fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: bool) -> Vec<Note> {
     let given = |flag| config.first_start.text(flag).filter(|text| !text.is_empty());
     // A restart ignores malformed bootstrap flags too.
@@ -89,8 +89,8 @@ fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: b
     };
     if !flags.is_empty() && !may_be_same(&flags, &local.peer_urls) {
         let client = config.advertise_client_urls.first().cloned();
-        let moved = PeerUrlMismatch { member: local.clone(), flags, client, quorum: has_quorum };
-        notes.push(Note::PeerUrlsDiffer(Box::new(moved)));
+        let mismatch = PeerUrlMismatch { member: local.clone(), flags, client, quorum: has_quorum };
+        notes.push(Note::PeerUrlsDiffer(Box::new(mismatch)));
     }
     notes
 }
@@ -150,9 +150,9 @@ mod tests {
             [("initial-cluster", "a=http://10.9.0.1:1"), ("initial-cluster-state", "new")],
         ] {
             let notes = notes_for(&flags, &cluster);
-            let [Note::PeerUrlsDiffer(moved)] = &notes[..] else { panic!("{notes:?}") };
-            assert_eq!(moved.member.peer_urls, [Url::parse("http://10.0.0.1:1").unwrap()]);
-            assert_eq!(moved.flags, [Url::parse("http://10.9.0.1:1").unwrap()]);
+            let [Note::PeerUrlsDiffer(mismatch)] = &notes[..] else { panic!("{notes:?}") };
+            assert_eq!(mismatch.member.peer_urls, [Url::parse("http://10.0.0.1:1").unwrap()]);
+            assert_eq!(mismatch.flags, [Url::parse("http://10.9.0.1:1").unwrap()]);
         }
     }
 

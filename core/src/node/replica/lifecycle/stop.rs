@@ -1,4 +1,4 @@
-//! Shuts a member down, on request or after its removal from the cluster.
+//! Shuts a member down, when it is asked to stop or after its removal from the cluster.
 
 use alloc::vec::Vec;
 

@@ -65,9 +65,9 @@ mod tests {
         };
         let both = cluster(["a", "b"]);
         assert_eq!(find_name_conflict(&both, one, "a"), None);
-        assert_eq!(find_name_conflict(&both, one, "c"), None, "it was renamed");
+        assert_eq!(find_name_conflict(&both, one, "c"), None, "the member was renamed");
         assert_eq!(find_name_conflict(&both, one, "b"), Some(("a".into(), two)));
-        assert_eq!(find_name_conflict(&both, MemberId(3), "b"), None, "it is no member");
+        assert_eq!(find_name_conflict(&both, MemberId(3), "b"), None, "ID 3 is not a member");
         assert_eq!(
             find_name_conflict(&cluster(["x", "x"]), one, "x"),
             None,
@@ -76,7 +76,7 @@ mod tests {
         assert_eq!(
             find_name_conflict(&cluster(["", "b"]), one, "b"),
             None,
-            "it was never published"
+            "the local member has never published its name"
         );
     }
 }

@@ -63,7 +63,7 @@ mod tests {
         for from in 3..100 {
             assert_eq!(logs(2, from, "a"), from < 3 + 13, "{from}");
         }
-        assert!(logs(61, 99, "a"), "it was suppressed, and a new window has begun");
+        assert!(logs(61, 99, "a"), "the refusal was suppressed, and a new window has begun");
         assert!(!logs(61, 2, "a"));
     }
 }

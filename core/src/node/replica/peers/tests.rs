@@ -30,11 +30,11 @@ fn messages_are_deferred_until_incarnation_is_durable() {
     assert!(matches!(check(&mut known_peers, 1, intro(1)), Admission::Deferred));
     let mut known_peers = loaded(&[]);
     assert!(matches!(check(&mut known_peers, 1, intro(1)), Admission::Deferred));
-    assert!(known_peers.quorate.is_empty());
+    assert!(known_peers.quorate_peers.is_empty());
     known_peers.begin_write(NOW, &BTreeSet::new());
     let PeersFile::Writing(content) = core::mem::replace(&mut known_peers.file, PeersFile::Idle)
     else {
-        panic!("nothing is written");
+        panic!("the peers file is not being written");
     };
     assert_eq!(content.len(), 1);
     assert!(matches!(check(&mut known_peers, 1, intro(1)), Admission::Deferred));
@@ -62,9 +62,9 @@ fn replacement_is_confirmed_by_majority_or_by_lost_data() {
     };
     assert!(!confirmed(&[], false) && !confirmed(&[], true));
     assert!(!confirmed(&[2], false), "this peer may have met a copy first");
-    assert!(confirmed(&[2], true), "the other may have met only the new directory");
+    assert!(confirmed(&[2], true), "the other peer may have met only the new directory");
     assert!(confirmed(&[2, 3], false));
-    assert!(!confirmed(&[4], true), "it is no voter");
+    assert!(!confirmed(&[4], true), "member 4 is not a voter");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn older_copy_is_ignored_until_it_records_missing_boot() {
     );
     let copy = first.next(&[3; 32]);
     assert!(matches!(check(&mut known_peers, 1, with(copy)), Admission::StaleBoot));
-    let repaired = copy.with(second.last());
+    let repaired = copy.with_boot(second.last());
     assert!(matches!(check(&mut known_peers, 1, with(repaired)), Admission::Accepted));
     assert!(matches!(check(&mut known_peers, 1, with(second)), Admission::StaleBoot));
 }
@@ -127,7 +127,9 @@ fn etcd_member_without_v2_api_is_refused_and_sent_nothing() {
         panic!("the peer was accepted")
     };
     assert!(cause.contains("etcd 3.6.1"), "{cause}");
-    assert!(!known_peers.is_compatible(MemberId(2)) && known_peers.etcd.contains(&MemberId(2)));
+    assert!(
+        !known_peers.is_compatible(MemberId(2)) && known_peers.etcd_peers.contains(&MemberId(2))
+    );
     assert!(matches!(check(&mut known_peers, 2, etcd("3.5.9")), Admission::Accepted));
-    assert!(known_peers.is_compatible(MemberId(2)), "it was replaced");
+    assert!(known_peers.is_compatible(MemberId(2)), "the peer now runs a compatible version");
 }

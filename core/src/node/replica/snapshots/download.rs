@@ -162,7 +162,7 @@ impl Download {
     pub(super) fn deadline(&self) -> Option<Instant> {
         // A short file does not keep the disk busy until the next chunk is here.
         let buffered: u64 = self.arrived.iter().map(|(_, chunk)| chunk.len() as u64).sum();
-        let has_room = buffered < self.pacer.chunk() / 2;
+        let has_room = buffered < self.pacer.chunk_bytes() / 2;
         let can_request = self.request.is_none() && has_room && !self.missing.is_empty();
         can_request.then(|| self.pacer.next_at())
     }
@@ -176,7 +176,7 @@ impl Download {
         }
         let DownloadSource { owner, incarnation, timeout, .. } = self.source;
         // A short remainder would cost a request and a sync of its own.
-        let chunk = self.pacer.chunk();
+        let chunk = self.pacer.chunk_bytes();
         let rest = file.len - self.offset;
         let len = if rest <= chunk + chunk / 2 { rest } else { chunk };
         let url = &self.offer.urls[self.failures % self.offer.urls.len()];
@@ -201,7 +201,7 @@ impl Download {
         };
         let failure = match result {
             Ok(response) if response.status == 404 => return Err(DownloadError::OfferWithdrawn),
-            Ok(response) if response.status != 200 => Some(response.outline()),
+            Ok(response) if response.status != 200 => Some(response.summary()),
             Ok(response) if response.body.len() as u64 != request.len => {
                 Some("a chunk has a wrong length".into())
             }

@@ -29,7 +29,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct Pacer {
     min_chunk: u64,
     timeout: Duration,
-    chunk: u64,
+    chunk_bytes: u64,
     next_at: Instant,
     /// When the window began, and the bytes that the leader had applied by then.
     window: Option<(Instant, u64)>,
@@ -40,11 +40,18 @@ pub(super) struct Pacer {
 impl Pacer {
     /// `timeout` is that of each request.
     pub(super) const fn new(now: Instant, min_chunk: u64, timeout: Duration) -> Self {
-        Self { min_chunk, timeout, chunk: min_chunk, next_at: now, window: None, write_rate: 0 }
+        Self {
+            min_chunk,
+            timeout,
+            chunk_bytes: min_chunk,
+            next_at: now,
+            window: None,
+            write_rate: 0,
+        }
     }
 
-    pub(super) const fn chunk(&self) -> u64 {
-        self.chunk
+    pub(super) const fn chunk_bytes(&self) -> u64 {
+        self.chunk_bytes
     }
 
     pub(super) const fn next_at(&self) -> Instant {
@@ -66,20 +73,20 @@ impl Pacer {
             self.next_at = now.max(sent_at + Duration::from_micros(len * 1_000_000 / rate));
         }
         let latency = now.since(sent_at);
-        self.chunk = if self.next_at > now {
-            self.chunk.saturating_mul(2).min(BUSY_CHUNK)
+        self.chunk_bytes = if self.next_at > now {
+            self.chunk_bytes.saturating_mul(2).min(BUSY_CHUNK)
         } else if latency > self.timeout / 2 {
-            self.chunk / 2
-        } else if latency < self.timeout / 8 && len >= self.chunk {
-            self.chunk.saturating_mul(2).min(MAX_CHUNK)
+            self.chunk_bytes / 2
+        } else if latency < self.timeout / 8 && len >= self.chunk_bytes {
+            self.chunk_bytes.saturating_mul(2).min(MAX_CHUNK)
         } else {
-            self.chunk
+            self.chunk_bytes
         }
         .max(self.min_chunk);
     }
 
     pub(super) fn record_failure(&mut self, now: Instant) {
-        self.chunk = self.min_chunk;
+        self.chunk_bytes = self.min_chunk;
         self.next_at = now + RETRY_INTERVAL;
     }
 
@@ -107,14 +114,14 @@ mod tests {
         let mut received = 0;
         while pacer.next_at() < start + Duration::from_secs(60) {
             let sent_at = pacer.next_at();
-            let len = pacer.chunk();
+            let len = pacer.chunk_bytes();
             let latency = Duration::from_micros(1000 + len * 1_000_000 / link_rate);
             assert!(latency < timeout, "a chunk of {len} bytes times out");
             let applied = (sent_at + latency).since(start).as_millis() as u64 * write_rate / 1000;
             pacer.record_chunk(sent_at, sent_at + latency, len, applied);
             received += len;
         }
-        (received / pacer.next_at().since(start).as_secs(), pacer.chunk())
+        (received / pacer.next_at().since(start).as_secs(), pacer.chunk_bytes())
     }
 
     #[test]

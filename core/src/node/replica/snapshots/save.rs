@@ -183,13 +183,14 @@ impl Snapshots {
         let schedule = &self.schedule;
         let index = cx.raft.applied_index();
         let grown = self.applied_bytes - schedule.applied_bytes;
-        let is_large = grown >= bounds.log_bytes.max(schedule.size);
-        let small = schedule.size + schedule.segment_bytes <= bounds.small_snapshot;
-        let due = small && index >= schedule.due;
-        cx.bounds_reached.log_bytes |= is_large && !due;
-        let is_new = self.newest.as_ref().is_none_or(|newest| index > newest.last.index);
+        let is_log_large = grown >= bounds.log_bytes.max(schedule.size);
+        let is_small_snapshot = schedule.size + schedule.segment_bytes <= bounds.small_snapshot;
+        let due = is_small_snapshot && index >= schedule.due;
+        cx.bounds_reached.log_bytes |= is_log_large && !due;
+        let has_new_entries = self.newest.as_ref().is_none_or(|newest| index > newest.last.index);
         if due
-            || is_new && (is_large || self.lacks_checkpoint_to_offer(cx) || self.must_convert(cx))
+            || has_new_entries
+                && (is_log_large || self.lacks_checkpoint_to_offer(cx) || self.must_convert(cx))
         {
             return true;
         }
@@ -197,11 +198,11 @@ impl Snapshots {
             return false;
         }
         // A snapshot is named after its last entry, so an idle cluster needs a no-op entry first.
-        if !is_new && self.schedule.propose_at.is_none() {
+        if !has_new_entries && self.schedule.propose_at.is_none() {
             self.schedule.propose_at = Some(cx.now + RETRY_INTERVAL);
             cx.propose(Proposal::LeaseCheckpoint(LeaseCheckpointRequest::default()));
         }
-        is_new
+        has_new_entries
     }
 
     /// Whether the last snapshot holds many v3 records in its own file, as after an upgrade from an
@@ -450,13 +451,13 @@ impl Snapshots {
         error: &DiskError,
         fx: &mut Effects<'_>,
     ) -> bool {
-        if error.kind.is_lack() {
+        if error.kind.is_resource_exhausted() {
             log.free_space(fx.ops);
             self.dir.free_space(fx.ops);
         } else {
             cx.exit_on_disk_error("writing a snapshot failed", error);
         }
-        error.kind.is_lack()
+        error.kind.is_resource_exhausted()
     }
 
     fn abort_save(

@@ -237,7 +237,7 @@ impl Snapshots {
         cx.view_dirty |= uploads.followers.len() != before;
         for id in targets {
             match uploads.followers.get_mut(&id) {
-                // Its download has failed, or the offer was lost.
+                // The follower's download has failed, or the offer was lost.
                 Some(follower) if matches!(follower.stage, UploadStage::Fetching(_)) => {
                     follower.stage = UploadStage::Unknown;
                 }
@@ -398,7 +398,7 @@ impl Snapshots {
             local.into_iter().flat_map(|local| &local.peer_urls).map(|url| url.as_str().into());
         let is_usable = match &done.result {
             Ok(OpOutput::Bytes(file)) => checkpoint.add(segment, file, urls),
-            Err(error) if error.kind.is_lack() => {
+            Err(error) if error.kind.is_resource_exhausted() => {
                 self.uploads.checkpoint = None;
                 return self.fail_offers(cx, &error.message, fx);
             }
@@ -480,6 +480,6 @@ fn parse_report(
             Err(error) => Err(error.to_string()),
         },
         404 => Ok(None),
-        _ => Err(response.outline()),
+        _ => Err(response.summary()),
     }
 }

@@ -39,7 +39,7 @@ const HEAP_PERCENT: u64 = 40;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Quota {
     limit: Option<u64>,
-    /// The heap usage as of the last turn. `None` if the usable memory is unknown.
+    /// The heap usage as of the last loop iteration. `None` if the usable memory is unknown.
     heap: Option<Usage>,
     state: QuotaState,
     /// When the largest prefixes were last reported: for any reason, and for a full store.
@@ -79,12 +79,12 @@ impl Quota {
 
     /// Records the `bytes` of the store on the heap, and the `memory` that the process may use.
     ///
-    /// `deletions` of those bytes are tombstones of the compacted revision. Only a later write and
-    /// compaction can free them, so they are discounted just enough to admit that write.
-    pub(super) fn observe_heap(&mut self, bytes: u64, deletions: u64, memory: Option<u64>) {
+    /// `tombstone_bytes` of them are tombstones of the compacted revision. Only a later write and
+    /// compaction can free those, so they are discounted just enough to admit that write.
+    pub(super) fn observe_heap(&mut self, bytes: u64, tombstone_bytes: u64, memory: Option<u64>) {
         self.heap = memory.map(|memory| {
             let limit = memory / 100 * HEAP_PERCENT;
-            Usage { bytes: bytes.saturating_sub(deletions.min(limit / 5)), limit }
+            Usage { bytes: bytes.saturating_sub(tombstone_bytes.min(limit / 5)), limit }
         });
     }
 
@@ -94,7 +94,7 @@ impl Quota {
     }
 
     /// The limit with the highest utilization.
-    pub(super) fn fullest(&self, bytes: u64) -> Option<Usage> {
+    pub(super) fn fullest_limit(&self, bytes: u64) -> Option<Usage> {
         let share =
             |usage: &Usage| (u128::from(usage.bytes) << 32) / u128::from(usage.limit.max(1));
         self.usages(bytes).max_by_key(share)
@@ -128,7 +128,12 @@ impl Quota {
     }
 
     /// Whether a v2 request may be proposed. `v3_bytes` is the size of the v3 keys.
-    pub(super) fn admits(&mut self, store: &StoreImage, v3_bytes: u64, command: &Command) -> bool {
+    pub(super) fn admits_v2(
+        &mut self,
+        store: &StoreImage,
+        v3_bytes: u64,
+        command: &Command,
+    ) -> bool {
         let value: &[u8] = if command.dir { &[] } else { &command.value };
         let bytes = store.bytes().saturating_add(v3_bytes);
         if self.fits(
@@ -199,7 +204,7 @@ impl Quota {
         fits
     }
 
-    /// Returns a note when the store has become full, and when it has room again.
+    /// Returns a log event when the store has become full, and when it has room again.
     pub(super) fn take_note(&mut self, bytes: u64) -> Option<Note> {
         match self.state {
             QuotaState::Reached => {
@@ -209,7 +214,7 @@ impl Quota {
                 let Usage { bytes, limit } = self.usages(bytes).min_by_key(free)?;
                 Some(Note::StoreFull { bytes, limit })
             }
-            // The margin of 10 % avoids a note each time a key is deleted and written again.
+            // The margin of 10 % avoids a log event each time a key is deleted and written again.
             QuotaState::Reported if self.has_room(bytes) => {
                 self.state = QuotaState::Within;
                 Some(Note::StoreHasRoom)
@@ -250,7 +255,7 @@ mod tests {
         let mut store = Store::new();
         store.set("/1/there", Some(&[b'x'; 5000]), Ttl::default()).unwrap();
         let mut quota = Quota::new(Some(store.image().bytes()));
-        let mut admits = |command: &Command| quota.admits(store.as_image(), 0, command);
+        let mut admits = |command: &Command| quota.admits_v2(store.as_image(), 0, command);
         assert!(!admits(&command(Verb::Put, "/1/new", 0)));
         assert!(!admits(&command(Verb::Post, "/1", 0)));
         assert!(!admits(&command(Verb::Put, "/1/there", 5001)));
@@ -259,7 +264,7 @@ mod tests {
         assert!(admits(&command(Verb::Delete, "/1/there", 0)));
         let refresh = Some(true);
         assert!(admits(&Command { refresh, ..command(Verb::Put, "/1/new", 0) }));
-        assert!(Quota::new(None).admits(
+        assert!(Quota::new(None).admits_v2(
             store.as_image(),
             0,
             &command(Verb::Put, "/1/new", 1 << 20)
@@ -289,8 +294,8 @@ mod tests {
         let mut store = Store::new();
         store.set("/1/there", Some(b"x"), Ttl::default()).unwrap();
         let command = command(Verb::Put, "/1/new", 0);
-        assert!(quota.admits(store.as_image(), 0, &command));
-        assert!(!quota.admits(store.as_image(), 10_000, &command));
+        assert!(quota.admits_v2(store.as_image(), 0, &command));
+        assert!(!quota.admits_v2(store.as_image(), 10_000, &command));
     }
 
     #[test]
@@ -329,7 +334,7 @@ mod tests {
         assert!(!quota.should_report(at(6), 1000));
         assert_eq!(quota.take_note(500), Some(Note::StoreHasRoom));
         assert!(!quota.record_result(false));
-        assert!(!quota.should_report(at(7), 1000), "it was full just before");
+        assert!(!quota.should_report(at(7), 1000), "a full store was reported just before");
         assert!(!quota.should_report(at(70), 500), "one large write did not fit");
         assert!(quota.should_report(at(3605), 900));
         assert!(!Quota::new(None).should_report(at(1), u64::MAX));
@@ -343,16 +348,16 @@ mod tests {
         let mut quota = Quota::new(Some(limit));
         assert_eq!(quota.take_note(store.as_image().bytes()), None);
         for _ in 0..2 {
-            assert!(!quota.admits(store.as_image(), 0, &command(Verb::Put, "/1/new", 0)));
+            assert!(!quota.admits_v2(store.as_image(), 0, &command(Verb::Put, "/1/new", 0)));
         }
         assert_eq!(
             quota.take_note(store.as_image().bytes()),
             Some(Note::StoreFull { bytes: limit, limit })
         );
-        assert!(!quota.admits(store.as_image(), 0, &command(Verb::Put, "/1/new", 0)));
+        assert!(!quota.admits_v2(store.as_image(), 0, &command(Verb::Put, "/1/new", 0)));
         assert_eq!(quota.take_note(store.as_image().bytes()), None);
         store.delete("/1/there", false, false).unwrap();
-        assert!(quota.admits(store.as_image(), 0, &command(Verb::Put, "/1/new", 0)));
+        assert!(quota.admits_v2(store.as_image(), 0, &command(Verb::Put, "/1/new", 0)));
         assert_eq!(quota.take_note(store.as_image().bytes()), Some(Note::StoreHasRoom));
         assert_eq!(quota.take_note(store.as_image().bytes()), None);
     }
@@ -372,10 +377,10 @@ mod tests {
 
             quota.observe_heap(40_000, 0, memory);
             assert!(!quota.admits_v3(total, &put) && !quota.has_room(total));
-            assert!(!quota.admits(&store, total, &command(Verb::Put, "/1/new", 0)));
+            assert!(!quota.admits_v2(&store, total, &command(Verb::Put, "/1/new", 0)));
             assert!(quota.admits_v3(total, &delete));
             assert!(quota.should_report(Instant::default(), total));
-            assert_eq!(quota.fullest(total), Some(Usage { bytes: 40_000, limit: 40_000 }));
+            assert_eq!(quota.fullest_limit(total), Some(Usage { bytes: 40_000, limit: 40_000 }));
             assert_eq!(
                 quota.take_note(total),
                 Some(Note::StoreFull { bytes: 40_000, limit: 40_000 })
@@ -398,9 +403,9 @@ mod tests {
         keys.delete_range(&DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() });
         keys.compact(&CompactionRequest { revision: 102, physical: false }).unwrap();
         while keys.sweep(100) {}
-        let (unreadable, deletions) = keys.as_image().lingering_index_bytes();
+        let (unreadable, tombstone_bytes) = keys.as_image().lingering_index_bytes();
         let mut quota = Quota::new(None);
-        quota.observe_heap(keys.as_image().index_bytes() - unreadable, deletions, memory);
+        quota.observe_heap(keys.as_image().index_bytes() - unreadable, tombstone_bytes, memory);
         assert!(quota.has_room(0));
     }
 }

@@ -10,21 +10,22 @@ use crate::state::cluster::Cluster;
 use crate::state::cluster::version::{Version, VersionProfile};
 
 impl Versions {
-    pub(crate) fn release(&self, cx: &Context) -> EtcdRelease {
+    pub(crate) fn etcd_release(&self, cx: &Context) -> EtcdRelease {
         let from_peers = if self.has_v2_peer { EtcdRelease::V2_3 } else { EtcdRelease::V3_4 };
         agreed_release(&cx.state.cluster).unwrap_or(from_peers)
     }
 
     /// The versions that this member reports.
     pub(crate) fn profile(&self, cx: &Context) -> VersionProfile {
-        match (self.release(cx), agreed_release(&cx.state.cluster)) {
+        match (self.etcd_release(cx), agreed_release(&cx.state.cluster)) {
             (EtcdRelease::V3_4, None) => VersionProfile::UNDECIDED,
             (release, _) => VersionProfile::among(release),
         }
     }
 }
 
-/// The release that the cluster has agreed on. If all members run Quorate, that is 3.4.
+/// The release that the cluster has agreed on. If all members run Quorate, which the cluster nonce
+/// shows, that is 3.4.
 fn agreed_release(cluster: &Cluster) -> Option<EtcdRelease> {
     if cluster.nonce.is_some() {
         return Some(EtcdRelease::V3_4);
@@ -51,7 +52,7 @@ mod tests {
         assert_eq!(agreed_release(&at("2.3.0")), Some(EtcdRelease::V2_3));
         assert_eq!(agreed_release(&at("3.0.0")), Some(EtcdRelease::V3_4));
         assert_eq!(agreed_release(&at("3.4.0")), Some(EtcdRelease::V3_4));
-        let all_quorate = Cluster { nonce: Some(Nonce::new(&[1; 32])), ..at("2.3.0") };
-        assert_eq!(agreed_release(&all_quorate), Some(EtcdRelease::V3_4));
+        let all_run_quorate = Cluster { nonce: Some(Nonce::new(&[1; 32])), ..at("2.3.0") };
+        assert_eq!(agreed_release(&all_run_quorate), Some(EtcdRelease::V3_4));
     }
 }

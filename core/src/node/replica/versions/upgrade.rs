@@ -1,7 +1,8 @@
 //! The two irreversible upgrades of a cluster. Each is a log entry that the leader proposes.
 //!
-//! 1. **Leaving mixed mode.** etcd knows neither the cluster nonce nor that new members start as
-//!    learners. Both are used only once all members run Quorate, and etcd is refused from then on.
+//! 1. **Leaving mixed mode.** etcd knows neither the cluster nonce (a random ID of the cluster) nor
+//!    that new members start as learners. Both are used only once all members run Quorate, and etcd
+//!    is refused from then on.
 //! 2. **Enabling the v3 API.** Earlier releases cannot apply v3 requests, so every member must
 //!    first have announced its support.
 
@@ -23,10 +24,10 @@ impl Versions {
         if cx.state.cluster.nonce.is_some() || self.nonce_term == Some(term) {
             return;
         }
-        let presumed = expects_no_etcd(cx);
-        let all_quorate =
-            cx.other_members().all(|peer| peers.runs_quorate(peer.id).unwrap_or(presumed));
-        if !all_quorate || promote::mark_learner(cx) {
+        let presume_quorate = expects_no_etcd(cx);
+        let all_run_quorate =
+            cx.other_members().all(|peer| peers.runs_quorate(peer.id).unwrap_or(presume_quorate));
+        if !all_run_quorate || promote::mark_learner(cx) {
             return;
         }
         let value = format!("{}", Nonce::new(&cx.config.entropy)).into();
@@ -41,12 +42,14 @@ impl Versions {
         let term = cx.raft.term();
         let is_leader = cx.is_established_leader();
         let is_done = cx.state.allows_v3_entries || self.enable_v3_term == Some(term);
-        self.is_founder |= is_leader && cx.state.cluster.version.is_none();
+        self.is_first_leader |= is_leader && cx.state.cluster.version.is_none();
         if !is_leader || is_done || cx.state.cluster.nonce.is_none() {
             return;
         }
-        let presumed = if planted!(V3WaitsForAll) { false } else { self.is_founder };
-        if cx.other_members().all(|peer| *self.v3_support.get(&peer.id).unwrap_or(&presumed))
+        let presume_v3_support = if planted!(V3WaitsForAll) { false } else { self.is_first_leader };
+        if cx
+            .other_members()
+            .all(|peer| *self.v3_support.get(&peer.id).unwrap_or(&presume_v3_support))
             && cx.propose(Command::new(Verb::Quorate, ENABLE_V3_PATH)).is_some()
         {
             self.enable_v3_term = Some(term);

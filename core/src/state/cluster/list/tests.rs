@@ -79,7 +79,7 @@ fn duplicate_urls_are_refused() {
 
 #[test]
 fn duplicate_ids_are_refused_with_both_names() {
-    // Without a separator the texts of two URLs can read like one with a query.
+    // URLs are hashed without a separator, so a's two URLs hash like b's one URL with a query.
     let text = "a=http://h:1?,a=http://h:2,b=http://h:1?http://h:2";
     let refusal = list(text).check("a", "t").unwrap_err();
     assert!(refusal.message.contains("member exists with identical ID"), "{refusal:?}");
@@ -139,7 +139,7 @@ fn hosts_are_resolved_only_if_urls_could_match() {
     };
     assert_eq!(hosts("http://10.0.1.10:2380"), ["infra0.example.com"]);
     assert_eq!(hosts("http://other.com:2380"), ["infra0.example.com", "other.com"]);
-    for hopeless in [
+    for never_matching in [
         "http://10.0.1.10:2381",
         "https://10.0.1.10:2380",
         "http://localhost:2380",
@@ -147,7 +147,7 @@ fn hosts_are_resolved_only_if_urls_could_match() {
         "http://10.0.1.10:2380,http://10.0.1.11:2380",
         "http://10.0.1.10:2380?x",
     ] {
-        assert!(hosts(hopeless).is_empty(), "{hopeless}");
+        assert!(hosts(never_matching).is_empty(), "{never_matching}");
     }
 }
 

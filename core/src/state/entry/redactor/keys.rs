@@ -10,7 +10,8 @@ use core::hash::Hasher as _;
 
 use siphasher::sip::SipHasher13;
 
-/// Kubernetes coordinates compactions through this key. It is exempt from the quota, so it stays.
+/// Kubernetes coordinates compactions through this key. It is not redacted, because the state
+/// machine recognizes it by name to exempt it from the quota.
 const COMPACT_REV_KEY: &[u8] = b"compact_rev_key";
 
 /// The length of the v2 store's in-order keys. A replay regenerates them, so they stay unchanged.
@@ -76,9 +77,9 @@ fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
 pub(super) fn path<'a>(secret: &[u8; 32], path: &'a str) -> Cow<'a, str> {
     match path.strip_prefix("/1") {
         Some(rest) if !rest.is_empty() => {
-            let other = String::from_utf8(substitute_path(secret, rest.as_bytes()));
-            let other = other.expect("a character is replaced by one of the same length");
-            alloc::format!("/1{other}").into()
+            let redacted = String::from_utf8(substitute_path(secret, rest.as_bytes()));
+            let redacted = redacted.expect("a character is replaced by one of the same length");
+            alloc::format!("/1{redacted}").into()
         }
         _ => path.into(),
     }
@@ -86,28 +87,28 @@ pub(super) fn path<'a>(secret: &[u8; 32], path: &'a str) -> Cow<'a, str> {
 
 /// Redacts a client's v2 path, which lacks the store's `/1` prefix.
 fn substitute_path(secret: &[u8; 32], path: &[u8]) -> Vec<u8> {
-    let mut other = substitute(hasher(secret, 2), path);
+    let mut redacted = substitute(hasher(secret, 2), path);
     let mut at = 0;
     for part in path.split(|byte| *byte == b'/') {
         if part.len() == IN_ORDER_KEY_LEN && part.iter().all(u8::is_ascii_digit) {
-            other[at..at + IN_ORDER_KEY_LEN].copy_from_slice(part);
+            redacted[at..at + IN_ORDER_KEY_LEN].copy_from_slice(part);
         }
         at += part.len() + 1;
     }
-    other
+    redacted
 }
 
 /// Redacts the paths in the JSON record of a role: all strings that start with a slash.
 pub(super) fn role_permissions(secret: &[u8; 32], record: &[u8]) -> Vec<u8> {
-    let mut other = record.to_vec();
+    let mut redacted = record.to_vec();
     let mut at = 0;
     for part in record.split(|byte| *byte == b'"') {
         if part.starts_with(b"/") {
-            other[at..at + part.len()].copy_from_slice(&substitute_path(secret, part));
+            redacted[at..at + part.len()].copy_from_slice(&substitute_path(secret, part));
         }
         at += part.len() + 1;
     }
-    other
+    redacted
 }
 
 #[cfg(test)]
@@ -124,10 +125,10 @@ mod tests {
 
     #[test]
     fn redacted_paths_keep_their_structure() {
-        let other = path(&SECRET, "/1/app/_x/00000000000000000042/größe");
-        let parts: Vec<&str> = other.split('/').collect();
+        let redacted = path(&SECRET, "/1/app/_x/00000000000000000042/größe");
+        let parts: Vec<&str> = redacted.split('/').collect();
         assert_eq!((parts.len(), parts[1], parts[4]), (6, "1", "00000000000000000042"));
-        assert!(parts[3].starts_with('_') && !other.contains("app"));
+        assert!(parts[3].starts_with('_') && !redacted.contains("app"));
         assert_eq!(path(&SECRET, "/1//app"), path(&SECRET, "/1/app").replace("/1/", "/1//"));
         assert_eq!(path(&SECRET, "/0/members"), "/0/members");
         let role = br#"{"role":"r","permissions":{"kv":{"read":["/app/*"],"write":[]}}}"#;

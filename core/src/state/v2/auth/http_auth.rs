@@ -82,7 +82,7 @@ pub fn authorize_v3_root(
     }
     let is_admin = |name: &str| {
         let header = RequestHeader { username: name.into(), ..auth::internal_header() };
-        let permissions = users.rights(&header);
+        let permissions = users.permissions_of(&header);
         permissions.is_ok_and(|permissions| permissions.may_administer().is_ok())
     };
     let header = head.header("authorization").unwrap_or_default();

@@ -17,7 +17,8 @@ const ALL_KEYS: &str = "/";
 /// The credentials that a client presents for the v2 API.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct V2Credentials<'a> {
-    /// The `Authorization` header. Only basic authentication is used, since it may hold a v3 token.
+    /// The `Authorization` header. It counts only with the scheme `Basic`, because any other value
+    /// may be a v3 token.
     pub authorization: Option<&'a str>,
     /// The common name of a required client certificate. It is used only without a password.
     pub common_name: Option<&'a str>,
@@ -78,7 +79,7 @@ impl V2Identity {
     ///
     /// # Errors
     /// The password is wrong, or has changed since it was verified.
-    pub fn rights(&self, auth: &Auth) -> Result<UserPermissions<'static>, AuthError> {
+    pub fn v3_permissions(&self, auth: &Auth) -> Result<UserPermissions<'static>, AuthError> {
         let user = match self {
             Self::Guest => None,
             Self::Certified(name) => auth.user(name),

@@ -19,7 +19,7 @@ pub const COST_MAX: u32 = 16;
 /// The encoded length of the salt, and of salt and hash together.
 const SALT_CHARS: usize = 22;
 const TEXT_CHARS: usize = SALT_CHARS + 31;
-/// bcrypt computes 24 bytes, and the last is never written.
+/// bcrypt computes 24 bytes, but the stored hash omits the last one.
 const HASH_BYTES: usize = 23;
 /// bcrypt uses only this many bytes of a password. etcd silently ignores the rest, too.
 const PASSWORD_BYTES: usize = 72;

@@ -37,13 +37,13 @@ impl PasswordCache {
     }
 
     /// Whether `password` is known to match the user's `hash`.
-    pub fn knows(&self, user: &str, password: &str, hash: &str) -> bool {
+    pub fn is_known_correct(&self, user: &str, password: &str, hash: &str) -> bool {
         let known = self.entries.get(user);
         known.is_some_and(|known| known.hash == hash && known.digest == self.digest(password))
     }
 
     /// Whether this password is known to be wrong for this hash.
-    pub fn refuses(&self, password: &str, hash: &str) -> bool {
+    pub fn is_known_wrong(&self, password: &str, hash: &str) -> bool {
         !self.wrong.is_empty() && self.wrong.contains(&self.digest_with_hash(password, hash))
     }
 
@@ -62,7 +62,7 @@ impl PasswordCache {
 
     /// Records that `password` does not match `hash`.
     pub fn remember_wrong(&mut self, password: &str, hash: &str) {
-        if self.refuses(password, hash) {
+        if self.is_known_wrong(password, hash) {
             return;
         }
         if self.wrong.len() >= MAX_WRONG_PASSWORDS {
@@ -90,23 +90,23 @@ mod tests {
     #[test]
     fn cached_password_is_tied_to_user_and_hash() {
         let mut cache = PasswordCache::new([1; 32]);
-        assert!(!cache.knows("a", "pw", "h1"));
+        assert!(!cache.is_known_correct("a", "pw", "h1"));
         cache.remember("a".to_string(), "pw", "h1".to_string());
-        assert!(cache.knows("a", "pw", "h1"));
+        assert!(cache.is_known_correct("a", "pw", "h1"));
         for (user, password, hash) in [("b", "pw", "h1"), ("a", "px", "h1"), ("a", "pw", "h2")] {
-            assert!(!cache.knows(user, password, hash), "{user} {password} {hash}");
+            assert!(!cache.is_known_correct(user, password, hash), "{user} {password} {hash}");
         }
         cache.remember("a".to_string(), "new", "h2".to_string());
-        assert!(!cache.knows("a", "pw", "h1"));
+        assert!(!cache.is_known_correct("a", "pw", "h1"));
     }
 
     #[test]
     fn wrong_password_is_cached_per_hash() {
         let mut cache = PasswordCache::new([1; 32]);
-        assert!(!cache.refuses("old", "h1"));
+        assert!(!cache.is_known_wrong("old", "h1"));
         cache.remember_wrong("old", "h1");
-        assert!(cache.refuses("old", "h1"));
-        assert!(!cache.refuses("old", "h2") && !cache.refuses("new", "h1"));
+        assert!(cache.is_known_wrong("old", "h1"));
+        assert!(!cache.is_known_wrong("old", "h2") && !cache.is_known_wrong("new", "h1"));
     }
 
     #[test]
@@ -114,15 +114,18 @@ mod tests {
         let mut cache = PasswordCache::new([1; 32]);
         for number in 0..MAX_USERS + 10 {
             cache.remember(number.to_string(), "pw", "h".to_string());
-            assert!(cache.knows(&number.to_string(), "pw", "h"));
+            assert!(cache.is_known_correct(&number.to_string(), "pw", "h"));
         }
         assert_eq!(cache.entries.len(), MAX_USERS);
-        assert!(!cache.knows("9", "pw", "h") && cache.knows("10", "pw", "h"), "oldest first");
+        assert!(
+            !cache.is_known_correct("9", "pw", "h") && cache.is_known_correct("10", "pw", "h"),
+            "oldest first"
+        );
         for number in 0..MAX_WRONG_PASSWORDS + 10 {
             cache.remember_wrong(&number.to_string(), "h");
         }
         assert_eq!(cache.wrong.len(), MAX_WRONG_PASSWORDS);
-        assert!(!cache.refuses("9", "h") && cache.refuses("10", "h"));
-        assert!(cache.knows("10", "pw", "h"), "wrong passwords evict no correct one");
+        assert!(!cache.is_known_wrong("9", "h") && cache.is_known_wrong("10", "h"));
+        assert!(cache.is_known_correct("10", "pw", "h"), "wrong passwords evict no correct one");
     }
 }

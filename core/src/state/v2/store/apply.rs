@@ -55,7 +55,7 @@ pub enum Verb {
     Delete,
     /// Remove expired nodes.
     Sync,
-    /// Data that members of Quorate exchange. The store ignores it.
+    /// Internal data that members running Quorate exchange. The store ignores it.
     Quorate,
     /// An unknown verb. It changes nothing.
     Unknown,

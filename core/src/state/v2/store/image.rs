@@ -42,7 +42,7 @@ pub(super) struct StoreState {
     pub(super) stats: StoreStats,
     pub(super) identity: Bytes,
     pub(super) clock: LeaderClock,
-    /// Counts the local reads of all images of this store.
+    /// Counts this member's non-quorum reads, across all images of this store.
     reads: Arc<ReadCounters>,
 }
 
@@ -121,12 +121,12 @@ impl StoreImage {
         children.filter_map(|node| Some((node.name(), node.value()?, node.modified)))
     }
 
-    /// Returns the counters, including this member's local reads.
+    /// Returns the counters, including this member's non-quorum reads.
     pub fn stats(&self) -> StoreStats {
         let mut stats = self.0.stats;
-        let plain = self.0.reads.load();
-        stats.gets.success = stats.gets.success.saturating_add(plain.success);
-        stats.gets.fail = stats.gets.fail.saturating_add(plain.fail);
+        let local_reads = self.0.reads.load();
+        stats.gets.success = stats.gets.success.saturating_add(local_reads.success);
+        stats.gets.fail = stats.gets.fail.saturating_add(local_reads.fail);
         stats
     }
 

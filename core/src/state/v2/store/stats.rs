@@ -72,7 +72,7 @@ impl OpCounts {
     }
 }
 
-/// Counts local reads, which are not replicated. All images of a store share it across threads.
+/// Counts non-quorum reads, which are not replicated. All images of a store share the counters.
 #[derive(Debug, Default)]
 pub(crate) struct ReadCounters {
     success: AtomicU64,

@@ -138,7 +138,7 @@ impl NodeTree {
     }
 
     /// Inserts a file, or a directory if there is no value, and creates missing parents. Returns
-    /// the new node and the replaced file. `path` must be clean; the root panics.
+    /// the new node and the replaced file. `path` must be clean. Panics if it is the root.
     pub(crate) fn insert(
         &mut self,
         path: &str,

@@ -217,7 +217,7 @@ impl<W: Copy + Ord> WatchHub<W> {
         }
     }
 
-    /// Returns the watched paths below a directory. They form one range, since `0` follows `/`.
+    /// Returns the watched paths below a directory. They form one range: in ASCII, `0` follows `/`.
     fn paths_below(&self, directory: &str) -> Vec<Arc<str>> {
         let first = format!("{directory}/");
         let end = format!("{directory}0");

@@ -157,7 +157,7 @@ impl UsersImage {
     ///
     /// # Errors
     /// A record is malformed.
-    pub fn of_etcd<'a>(
+    pub fn from_etcd_records<'a>(
         enabled: bool,
         revision: u64,
         users: impl IntoIterator<Item = &'a [u8]>,

@@ -152,7 +152,7 @@ impl Claims {
     }
 
     /// Whether the token is valid at this time.
-    pub fn hold_at(&self, now: WallTime) -> bool {
+    pub fn is_valid_at(&self, now: WallTime) -> bool {
         let now = unix_seconds(now);
         self.begin.is_none_or(|begin| begin <= now) && self.end.is_none_or(|end| now < end)
     }
@@ -229,11 +229,7 @@ impl UsersImage {
     /// # Errors
     /// The token has expired, its user was deleted, or the password has changed. Or the token names
     /// an auth revision that this image has not reached.
-    pub fn identify_signed(
-        &self,
-        claims: &Claims,
-        now: WallTime,
-    ) -> Result<RequestHeader, AuthError> {
+    pub fn identify_jwt(&self, claims: &Claims, now: WallTime) -> Result<RequestHeader, AuthError> {
         if !self.enabled() {
             return Ok(RequestHeader::ANONYMOUS);
         }
@@ -242,7 +238,7 @@ impl UsersImage {
         let is_current = user.is_some_and(|user| {
             (user.password_revision..=self.revision()).contains(&claims.revision)
         });
-        if !is_current || !claims.hold_at(now) {
+        if !is_current || !claims.is_valid_at(now) {
             return Err(AuthError::InvalidAuthToken);
         }
         Ok(RequestHeader { id: 0, username: claims.user.clone(), auth_revision: claims.revision })

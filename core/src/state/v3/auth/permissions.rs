@@ -32,7 +32,7 @@ impl UsersImage {
     /// # Errors
     /// - The request has no user.
     /// - The user's password has changed since `caller` was identified.
-    pub fn rights<'a>(
+    pub fn permissions_of<'a>(
         &'a self,
         caller: &'a RequestHeader,
     ) -> Result<UserPermissions<'a>, AuthError> {
@@ -58,7 +58,7 @@ impl UsersImage {
     /// Checks that `caller` may make a proposal. `keys_of` returns the keys of a lease.
     ///
     /// # Errors
-    /// Those of [`rights`](Self::rights), and [`AuthError::PermissionDenied`].
+    /// Those of [`permissions_of`](Self::permissions_of), and [`AuthError::PermissionDenied`].
     pub fn authorize<K>(
         &self,
         caller: &RequestHeader,
@@ -71,7 +71,7 @@ impl UsersImage {
         match proposal {
             // The v2 API has separate users. Logins and lease checkpoints come from members.
             Proposal::V2(_) | Proposal::Authenticate(_) | Proposal::LeaseCheckpoint(_) => Ok(()),
-            _ => self.rights(caller)?.may_propose(proposal, keys_of),
+            _ => self.permissions_of(caller)?.may_propose(proposal, keys_of),
         }
     }
 }
@@ -116,8 +116,8 @@ impl UserPermissions<'_> {
             Proposal::Alarm(request) if request.action == AlarmAction::Get as i32 => {
                 self.may_list()
             }
-            // Compaction only drops history, and this client may delete all keys. Kubernetes needs
-            // it.
+            // Kubernetes needs to compact. That only drops history, and this client may already
+            // delete all keys.
             Proposal::Compaction(_)
                 if matches!(self.0, PermissionScope::ByV2 { write: true, .. }) =>
             {

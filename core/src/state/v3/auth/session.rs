@@ -21,7 +21,7 @@ use crate::proto::log::{LoginRequest, RequestHeader};
 /// The maximum number of sessions. Beyond it, the least recently renewed session is evicted.
 pub const MAX_SESSIONS: usize = 1 << 16;
 
-/// The number of sessions from which logins of the same user share a token. This keeps a flood of
+/// Once there are this many sessions, logins of the same user share a token. This keeps a flood of
 /// logins from reaching [`MAX_SESSIONS`] and evicting the sessions of other users.
 const TOKEN_SHARING_THRESHOLD: usize = MAX_SESSIONS / 4;
 
@@ -123,7 +123,7 @@ impl UsersImage {
     /// Identifies the client of a request, and returns the header for its log entry. The caller
     /// adds the request ID. The header is empty if auth is disabled.
     ///
-    /// - `token` is a session token. For a JWT, use [`identify_signed`](Self::identify_signed).
+    /// - `token` is a session token. For a JWT, use [`identify_jwt`](Self::identify_jwt).
     /// - `common_name` comes from a required and verified client certificate, and is used only
     ///   without a token. If no such user exists, the client has no permissions.
     /// - `now` is the time on the leader's TTL clock, and `ttl` is the idle timeout of a session.
@@ -168,7 +168,7 @@ impl UsersImage {
     /// - Auth is disabled.
     /// - There is no such user, or it has no password.
     /// - The password has changed. The caller should verify it again.
-    pub fn confirm(&self, name: &str, checked: u64) -> Result<(), AuthError> {
+    pub fn check_password_unchanged(&self, name: &str, checked: u64) -> Result<(), AuthError> {
         self.password_hash(name)?;
         let password_revision = self.state().user(name)?.password_revision;
         // Entries from etcd have no revision, because etcd retries such logins itself.
@@ -196,7 +196,7 @@ impl UsersImage {
     }
 
     /// Returns when the next session expires, unless it is renewed first.
-    pub fn first_session_end(&self, ttl: Duration) -> Option<WallTime> {
+    pub fn next_session_expiry(&self, ttl: Duration) -> Option<WallTime> {
         let (renewed, _) = self.state().sessions.by_renewal.first()?;
         Some(expires_at(*renewed, ttl))
     }
@@ -219,7 +219,7 @@ impl Users {
         index: u64,
         now: WallTime,
     ) -> Result<AuthenticateResponse, AuthError> {
-        self.as_image().confirm(&request.name, header.auth_revision)?;
+        self.as_image().check_password_unchanged(&request.name, header.auth_revision)?;
         let state = self.state_mut();
         if request.simple_token.is_empty() {
             return Ok(AuthenticateResponse::default());
@@ -248,7 +248,7 @@ impl Users {
 
     /// Removes the sessions that have expired by `now`. All members must call this at the same log
     /// entry, with the same arguments.
-    pub fn end_sessions(&mut self, now: WallTime, ttl: Duration) {
+    pub fn expire_sessions(&mut self, now: WallTime, ttl: Duration) {
         let sessions = &mut self.state_mut().sessions;
         while let Some(&(renewed, index)) = sessions.by_renewal.first()
             && expires_at(renewed, ttl) <= now

@@ -14,7 +14,7 @@ pub(super) struct KeyspaceBuilder {
 }
 
 pub(super) struct RecordDraft<'a> {
-    /// The builder sets the position and the depth.
+    /// The builder sets its `position` and `depth`.
     pub(super) meta: RecordMeta,
     pub(super) key: &'a [u8],
     pub(super) value: Payload<'a>,

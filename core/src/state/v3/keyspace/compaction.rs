@@ -6,7 +6,7 @@ use super::record::{KeyRecord, RecordId};
 use super::{Keyspace, KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::proto::kv::{CompactionRequest, CompactionResponse};
 
-/// A record that was swept.
+/// A record that was swept: removed from memory after a compaction.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct DroppedRecord {
     pub(crate) id: RecordId,
@@ -70,7 +70,7 @@ impl Keyspace {
 impl KeyspaceImage {
     /// Bumps the revision by `by`, and compacts the keyspace to the new revision.
     #[must_use]
-    pub fn raised(mut self, by: i64) -> Self {
+    pub fn with_bumped_revision(mut self, by: i64) -> Self {
         let state = self.state_mut();
         state.revision = state.revision.saturating_add(by);
         state.compacted = state.revision;

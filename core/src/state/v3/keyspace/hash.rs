@@ -38,7 +38,7 @@ impl KeyspaceImage {
             // As in etcd, a negative revision covers no record.
             return Ok(KvHash { hash: digest.finalize(), revision, compacted: state.compacted });
         }
-        // That revision is readable, but the compaction has removed some of its records.
+        // The compacted revision is readable, but the compaction has removed some of its records.
         if revision > 0 && revision == state.compacted {
             return Err(KeyspaceError::Compacted);
         }

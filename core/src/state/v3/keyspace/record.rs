@@ -27,8 +27,8 @@ const EXTERNAL_KEY: u8 = u8::MAX;
 /// they can stay on disk. For shorter values, the reference would cost about as much as the value.
 pub(super) const LONG_VALUE_LEN: usize = 128;
 
-/// Values of at least this length are not copied if they make up most of their log entry. The entry
-/// may be a slice of a message with many entries, which only a large value justifies keeping alive.
+/// Values of at least this length are not copied if they make up most of their log entry. Sharing
+/// can keep a whole Raft message with many entries in memory, which only a large value justifies.
 const SHARED_VALUE_LEN: usize = 1 << 16;
 
 /// The measured, approximate overhead of a record in the tree and the history, in bytes.

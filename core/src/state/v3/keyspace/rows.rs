@@ -124,8 +124,8 @@ impl KeyspaceImage {
             for before in self.changes(i64::MIN).filter_map(KeyChange::before) {
                 keep(before);
             }
-            let is_new = |summary: SubtreeStats| summary.max_rev > revision;
-            let _ = state.keys.walk(KeySpan::ALL, false, is_new, &mut |record| {
+            let has_newer_records = |summary: SubtreeStats| summary.max_rev > revision;
+            let _ = state.keys.walk(KeySpan::ALL, false, has_newer_records, &mut |record| {
                 keep(record);
                 ControlFlow::<()>::Continue(())
             });

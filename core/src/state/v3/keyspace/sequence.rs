@@ -66,7 +66,8 @@ impl<T: Clone> PersistentQueue<T> {
     /// fastest.
     pub(super) fn partition_point(&self, before: impl Fn(&T) -> bool) -> u64 {
         let before = |at| self.get(at).is_some_and(&before);
-        let (mut low, mut high) = (self.start, self.end);
+        let mut low = self.start;
+        let mut high = self.end;
         let mut step = 1;
         while low < high {
             let near = high.saturating_sub(step).max(low);

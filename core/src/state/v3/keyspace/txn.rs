@@ -120,7 +120,7 @@ impl TxnOp<'_> {
     }
 }
 
-/// Unlike in a plain range request, a negative revision can count as compacted here.
+/// Unlike outside a transaction, a negative revision can count as compacted here.
 fn check_range(state: &KeyspaceState, request: &RangeRequest) -> Result<(), KeyspaceError> {
     match request.revision {
         0 => Ok(()),

@@ -21,7 +21,7 @@ pub(super) const CRC_LEN: usize = 4;
 /// The prefix of the panic message when a value read from disk is corrupt.
 ///
 /// Segments are verified before use, but the OS may read a mapped page from disk again later.
-/// Neither a read nor an apply can continue without the value, so a driver should exit.
+/// Neither a read nor an apply can continue without the value, so the process should exit.
 pub const DAMAGED_VALUE: &str = "a stored value has a wrong checksum";
 
 /// The ID of a [segment](super::segment), which is both its name and its checksum.

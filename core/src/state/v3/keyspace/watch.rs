@@ -108,7 +108,7 @@ impl WatchStream {
     }
 
     /// Returns the number of pending responses to requests. Apply backpressure while it is high.
-    pub fn unsent_answers(&self) -> usize {
+    pub fn pending_responses(&self) -> usize {
         self.responses.len()
     }
 
@@ -190,7 +190,7 @@ impl WatchStream {
 
     /// Cancels each watch for whose `key` and `range_end` the closure returns a reason, such as a
     /// revoked permission. The client gets the reason, and no further events of that watch.
-    pub fn end_refused(
+    pub fn cancel_denied(
         &mut self,
         image: &KeyspaceImage,
         reason: impl Fn(&[u8], &[u8]) -> Option<String>,
@@ -237,7 +237,7 @@ impl WatchStream {
     /// wakes the stream. The revision in `header` is overwritten.
     ///
     /// A response with `canceled` is the last of its watch. A watch is canceled if the client is so
-    /// slow that events are swept before they are sent.
+    /// slow that a compaction removes events from memory before they are sent.
     pub fn next(&mut self, image: &KeyspaceImage, header: ResponseHeader) -> Option<WatchResponse> {
         let rest = self.fragment_rest.take().map(|rest| self.build_response(rest));
         let response = rest.or_else(|| self.responses.pop_front());
@@ -255,11 +255,12 @@ impl WatchStream {
         loop {
             let is_requested =
                 self.progress_request.is_some_and(|revision| revision <= self.synced_to);
-            let mut reports = is_requested && self.max_sent <= self.synced_to;
-            // Stop all watches at the revision to report, or steady writes would keep one ahead.
-            let mut until = if reports { self.synced_to } else { state.revision };
+            let mut reports_progress = is_requested && self.max_sent <= self.synced_to;
+            // While a progress response is due, stop all watches at its revision. Otherwise, steady
+            // writes would always keep some watch ahead of that revision.
+            let mut until = if reports_progress { self.synced_to } else { state.revision };
             if planted!(ProgressGoesBack) {
-                reports = is_requested;
+                reports_progress = is_requested;
                 until = state.revision;
             }
             while let Some(id) = self.unsynced.pop_front() {
@@ -268,7 +269,7 @@ impl WatchStream {
                     return message;
                 }
             }
-            if self.progress_request.take_if(|_| reports).is_some()
+            if self.progress_request.take_if(|_| reports_progress).is_some()
                 && !self.watches.is_empty()
                 && self.watches.values().all(|watch| watch.start_revision <= self.synced_to)
             {
@@ -338,8 +339,8 @@ impl WatchStream {
             }
         };
         // Checking one watch against the tree costs about as much as scanning 8 changes.
-        let few = state.history.len_since(from) <= 8 * (self.watches.len() as u64 + 8);
-        if few && state.swept < from {
+        let has_few_changes = state.history.len_since(from) <= 8 * (self.watches.len() as u64 + 8);
+        if has_few_changes && state.swept < from {
             for change in state.history.since(from) {
                 self.index.find(change.raw_key(), |id| {
                     let watch = self.watches.get_mut(&id);

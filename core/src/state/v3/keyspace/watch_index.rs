@@ -50,14 +50,15 @@ impl<S: Copy + Ord> WatchIndex<S> {
     }
 
     /// Returns the streams to wake for a new image. Call this for each published image before the
-    /// next sweep.
+    /// next sweep, which removes compacted changes from memory.
     ///
-    /// A compaction wakes all streams. Each must advance before the changes are swept, because it
-    /// could not otherwise tell that it has missed nothing.
-    pub fn changed(&mut self, image: &KeyspaceImage) -> BTreeSet<S> {
-        let all = image.compacted() != self.compacted || image.state().swept > self.last_revision;
+    /// A compaction wakes all streams. Each stream must advance before the sweep, because it could
+    /// not tell afterwards whether a removed change matched one of its watches.
+    pub fn streams_to_wake(&mut self, image: &KeyspaceImage) -> BTreeSet<S> {
+        let wakes_all =
+            image.compacted() != self.compacted || image.state().swept > self.last_revision;
         let mut woken = BTreeSet::new();
-        if all {
+        if wakes_all {
             woken.extend(self.index.ranges.keys().map(|(stream, _)| *stream));
         } else {
             for change in image.changes(self.last_revision.saturating_add(1)) {

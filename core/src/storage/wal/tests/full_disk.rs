@@ -25,7 +25,7 @@ fn full_disk_stops_entries_but_not_votes() {
         count += 1;
     }
     assert!(count > 10, "{count}");
-    assert_eq!(world.wal.full().unwrap().kind, DiskErrorKind::NoSpace);
+    assert_eq!(world.wal.space_error().unwrap().kind, DiskErrorKind::NoSpace);
     for _ in 0..40 {
         world.append_vote();
         world.run_until_idle();
@@ -45,7 +45,7 @@ fn full_disk_stops_entries_but_not_votes() {
     world.wal.retry(&mut world.ops);
     world.disk.submit(&mut world.ops);
     world.run_until_idle();
-    assert!(world.wal.full().is_none() && world.wal.has_room(600));
+    assert!(world.wal.space_error().is_none() && world.wal.has_room(600));
     world.append_entries(1, 500, 0);
     world.run_until_idle();
     assert_eq!(world.durable, world.history.len() - 1);
@@ -240,17 +240,17 @@ fn batches_lost_to_full_disk_are_rewritten() {
     world.append_vote();
     world.run_until_idle();
     assert!(!world.failed && world.durable == 1);
-    assert_eq!(world.wal.full().unwrap().kind, DiskErrorKind::NoSpace);
+    assert_eq!(world.wal.space_error().unwrap().kind, DiskErrorKind::NoSpace);
     assert!(!world.wal.has_room(1));
     retry(&mut world);
     world.append_vote();
     retry(&mut world);
-    assert!(world.durable == 1 && world.wal.full().is_some());
+    assert!(world.durable == 1 && world.wal.space_error().is_some());
 
     world.disk.full = false;
     retry(&mut world);
     assert_eq!(world.durable, world.history.len() - 1);
-    assert!(world.wal.full().is_none() && world.wal.has_room(1));
+    assert!(world.wal.space_error().is_none() && world.wal.has_room(1));
     world.disk.crash(&mut world.rng);
     world.restart();
     assert_eq!(world.model().entries.len(), 3);
@@ -267,10 +267,10 @@ fn start_on_full_disk_waits_for_space() {
     world.restart();
     world.append_vote();
     world.run_until_idle();
-    assert!(!world.failed && world.wal.full().is_some());
+    assert!(!world.failed && world.wal.space_error().is_some());
     world.disk.full = false;
     retry(&mut world);
-    assert!(world.wal.full().is_none());
+    assert!(world.wal.space_error().is_none());
     assert_eq!(world.durable, world.history.len() - 1);
 }
 

@@ -35,7 +35,9 @@ impl LogModel {
     fn append(&mut self, batch: &WalBatch<'_>) {
         if let Some(mark) = batch.mark {
             if let SnapshotMark::Installed(id) = mark {
-                (self.base, self.entries, self.marks) = (id, Vec::new(), Vec::new());
+                self.base = id;
+                self.entries.clear();
+                self.marks.clear();
             }
             self.marks.push(mark.id());
             let dropped = self.marks.len().saturating_sub(MAX_MARKS);
@@ -232,7 +234,8 @@ impl WalHarness {
     pub(super) fn restart(&mut self) {
         self.ops = DiskOps::default();
         self.failed = false;
-        (self.results, self.tickets) = (VecDeque::new(), Vec::new());
+        self.results.clear();
+        self.tickets.clear();
         let entropy = self.rng.below(usize::MAX >> 33) as u64;
         let found = self.recover().expect("the log is readable after a crash");
         if let Some(found) = found {

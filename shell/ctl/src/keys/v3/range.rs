@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 pub(crate) struct KeyRange {
     start: Vec<u8>,
     end: Vec<u8>,
-    /// Set for a directory, whose range also has keys outside it: `/a-x` sorts within `/a../a0`.
+    /// Set for a directory. Its range also has unrelated keys: `/a-x` sorts between `/a` and `/a0`.
     pub(super) directory: Option<Vec<u8>>,
 }
 
@@ -69,7 +69,8 @@ mod tests {
         let has = |name: &str| -> Vec<&str> {
             let range = KeyRange::directory(name);
             let within = |key: &&str| {
-                let (key, all) = (key.as_bytes(), range.end == [0]);
+                let key = key.as_bytes();
+                let all = range.end == [0];
                 key >= &range.start[..] && (all || key < &range.end[..]) && range.contains(key)
             };
             keys.into_iter().filter(within).collect()

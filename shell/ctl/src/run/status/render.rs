@@ -12,7 +12,7 @@ const COLUMNS: [&str; 8] =
 
 pub(super) fn report(report: &ClusterReport, now: WallTime) -> String {
     let mut text = String::new();
-    let responding = report.members.iter().filter(|member| member.answers()).count();
+    let responding = report.members.iter().filter(|member| member.has_responded()).count();
     let count = report.members.len();
     let state = match report.findings.first().map(|finding| finding.severity) {
         None | Some(Severity::Advice) => "The cluster is healthy",

@@ -77,11 +77,11 @@ impl PendingConnection for IncomingConnection {
                     let cause = "this port no longer has a certificate";
                     return Err(HandshakeError::Other(cause.to_owned()));
                 };
-                let (stream, mut caller) = handshake(stream, config, revocation).await?;
+                let (stream, mut connect_info) = handshake(stream, config, revocation).await?;
                 if role == TlsRole::Client && !tls.exposure.certificates_name_users() {
-                    caller.certificate = None;
+                    connect_info.certificate = None;
                 }
-                Ok((stream, ConnectInfo { address, ..caller }))
+                Ok((stream, ConnectInfo { address, ..connect_info }))
             }
         }
     }
@@ -105,8 +105,8 @@ async fn handshake(
             let (_, session) = stream.get_ref();
             let presented = session.peer_certificates().and_then(<[_]>::first);
             let certificate = presented.map(certificate::names_in);
-            let caller = ConnectInfo { secure: true, certificate, ..ConnectInfo::default() };
-            Ok((MaybeTlsStream::tls(stream.into(), revocation), caller))
+            let connect_info = ConnectInfo { secure: true, certificate, ..ConnectInfo::default() };
+            Ok((MaybeTlsStream::tls(stream.into(), revocation), connect_info))
         }
         Err((error, stream)) => {
             // The alert tells the client what is wrong, so it must arrive.

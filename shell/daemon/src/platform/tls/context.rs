@@ -124,8 +124,8 @@ impl TlsContext {
             CertSource::SelfSigned => Some(self_signed::identity(&shared.hosts, provider)?),
         };
         context.verifies_server = tls.own != CertSource::SelfSigned;
-        // Members are both clients and servers of each other. The flags for clients do not apply to
-        // the servers that this member connects to.
+        // Members are both clients and servers of each other, so the allowed names for peers apply in
+        // both directions. Those for clients do not apply to servers that this member connects to.
         if role == TlsRole::Peer {
             context.allowed = tls.allowed.clone();
         }
@@ -141,9 +141,15 @@ impl TlsContext {
         if let (CertSource::Files { certificate, .. }, Some(identity)) =
             (&tls.own, &context.identity)
         {
-            self_check::warn_of_certificate(certificate, role, &identity.cert, verifier.as_ref());
+            self_check::warn_about_certificate(
+                certificate,
+                role,
+                &identity.cert,
+                verifier.as_ref(),
+            );
         }
         if let Some(identity) = &context.identity {
+            // `demand` means that the remote end must present a certificate.
             let config =
                 build_server_config(Arc::clone(identity), verifier.filter(|_| tls.demand), shared);
             let mut config = config.map_err(|error| error.to_string())?;

@@ -37,7 +37,7 @@ impl RevocationSet {
     /// Adds the entries of a CRL.
     ///
     /// # Errors
-    /// Why the CRL cannot be used, as a predicate that follows "the list in FILE".
+    /// Why the CRL cannot be used, worded to complete the sentence "the list in FILE ...".
     pub(super) fn add(
         &mut self,
         list: &CertificateRevocationListDer<'_>,

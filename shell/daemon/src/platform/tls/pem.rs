@@ -54,7 +54,7 @@ impl<'a> PemFile<'a> {
         self.has_label("ENCRYPTED PRIVATE KEY") || self.text.lines().any(is_legacy_header)
     }
 
-    /// Describes the actual contents and how openssl converts them, as a predicate after "it".
+    /// Describes the actual contents and how openssl converts them, to complete "it ...".
     pub(super) fn describe_content(&self, expected: PemKind) -> String {
         let path = self.path;
         if self.bytes.iter().all(u8::is_ascii_whitespace) {

@@ -82,8 +82,8 @@ impl CertRejection {
     pub(super) fn wrong_host(chain: CertChain<'_>, host: &ServerName<'_>) -> Self {
         let host = host.to_str();
         let names = CertInfo::parse(chain.leaf).map(|info| info.names).unwrap_or_default();
-        let address = host.parse::<IpAddr>().is_ok();
-        let cause = if address && names.dns_names.iter().any(|name| *name == host) {
+        let is_ip_address = host.parse::<IpAddr>().is_ok();
+        let cause = if is_ip_address && names.dns_names.iter().any(|name| *name == host) {
             format!("it lists the address {host} as a DNS name, not as an IP address")
         } else if names.dns_names.is_empty() && names.addresses.is_empty() {
             format!(
@@ -93,7 +93,7 @@ impl CertRejection {
         } else {
             format!("it is not valid for {host}, only for {} (subjectAltName)", names.names())
         };
-        let kind = if address { "IP" } else { "DNS" };
+        let kind = if is_ip_address { "IP" } else { "DNS" };
         let cause = format!("{cause}: create it with {}", san_command(&format!("{kind}:{host}")));
         Self::build(chain, CertificateError::NotValidForName, &cause)
     }
@@ -150,7 +150,7 @@ fn cause(
     let intermediates: Vec<CertInfo> = chain.intermediates.iter().filter_map(read).collect();
     let issuer = leaf.as_ref().map_or("its issuer", |leaf| leaf.issuer.as_str());
     // Names the first certificate with a defect, as the subject of a sentence.
-    let which = |is_invalid: &dyn Fn(&CertInfo) -> bool| match &leaf {
+    let culprit = |is_invalid: &dyn Fn(&CertInfo) -> bool| match &leaf {
         Some(leaf) if is_invalid(leaf) => "it".to_owned(),
         _ => match intermediates.iter().chain(roots.infos()).find(|info| is_invalid(info)) {
             Some(CertInfo { subject, .. }) => format!("the authority {subject} in its chain"),
@@ -159,18 +159,18 @@ fn cause(
     };
     match error {
         webpki::Error::CertExpired { time, not_after } => {
-            let which = which(&|info| info.not_after == not_after.as_secs());
+            let culprit = culprit(&|info| info.not_after == not_after.as_secs());
             format!(
-                "{which} expired at {}, and the time here is {}: renew it with openssl x509 -req \
+                "{culprit} expired at {}, and the time here is {}: renew it with openssl x509 -req \
                  -days, or openssl req -x509 -days",
                 format_time(*not_after),
                 format_time(*time)
             )
         }
         webpki::Error::CertNotValidYet { time, not_before } => {
-            let which = which(&|info| info.not_before == not_before.as_secs());
+            let culprit = culprit(&|info| info.not_before == not_before.as_secs());
             format!(
-                "{which} is not valid before {}, and the time here is {}: one of the clocks may be \
+                "{culprit} is not valid before {}, and the time here is {}: one of the clocks may be \
                  wrong",
                 format_time(*not_before),
                 format_time(*time)
@@ -189,17 +189,17 @@ fn cause(
         ),
         #[expect(deprecated, reason = "webpki still returns it")]
         webpki::Error::RequiredEkuNotFound | webpki::Error::RequiredEkuNotFoundContext(_) => {
-            let which = which(&|info| !purpose.is_allowed_by(&info.purposes));
+            let culprit = culprit(&|info| !purpose.is_allowed_by(&info.purposes));
             format!(
-                "{which} lacks {} in its extended key usage: create it with \
+                "{culprit} lacks {} in its extended key usage: create it with \
                  extendedKeyUsage=serverAuth,clientAuth in the -extfile of openssl x509 -req",
                 purpose.name()
             )
         }
         webpki::Error::EndEntityUsedAsCa => {
-            let which = which(&|info| info.subject == issuer && !info.is_ca);
+            let culprit = culprit(&|info| info.subject == issuer && !info.is_ca);
             format!(
-                "{which} may not sign other certificates: create it with \
+                "{culprit} may not sign other certificates: create it with \
                  basicConstraints=critical,CA:TRUE in the -extfile of openssl x509 -req, or with \
                  openssl req -x509"
             )

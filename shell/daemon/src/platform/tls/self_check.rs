@@ -15,7 +15,7 @@ use super::trust_store::TrustStore;
 use super::verifier::ChainVerifier;
 
 /// Warns if peers or clients will reject the chain in `file`. `verifier` has this member's CAs.
-pub(super) fn warn_of_certificate(
+pub(super) fn warn_about_certificate(
     file: &str,
     role: TlsRole,
     chain: &[CertificateDer<'static>],
@@ -28,7 +28,7 @@ pub(super) fn warn_of_certificate(
 }
 
 /// Warns about flags that have less effect than they appear to.
-pub(super) fn warn_of_flags(security: &Security, exposure: &Exposure) {
+pub(super) fn warn_about_flags(security: &Security, exposure: &Exposure) {
     for suite in security.suites.refused() {
         warn!("-cipher-suites: {suite} stays off, because it is no longer secure");
     }
@@ -47,7 +47,8 @@ fn find_defects(
 ) -> Vec<String> {
     let now = UnixTime::now();
     let Some(info) = CertInfo::parse(chain.leaf) else { return Vec::new() };
-    // Members present it both as servers and as clients, and usually trust the same CAs.
+    // Members present the peer certificate both as servers and as clients. They usually trust the
+    // same CAs, so this member's verifier predicts the decision of its peers.
     let mut defects: Vec<String> = match verifier.filter(|_| role == TlsRole::Peer) {
         Some(verifier) => {
             let verify = |purpose| verifier.verify(chain, purpose, now).err();

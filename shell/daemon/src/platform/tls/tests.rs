@@ -85,7 +85,7 @@ fn path(dir: &Path, file: &str) -> String {
     dir.join(file).to_str().unwrap().to_owned()
 }
 
-/// Connects over loopback with `host` as server name. The server greets clients that it accepts.
+/// Connects over loopback with `host` as server name. The server sends `HELLO` if it accepts.
 async fn handshake(server: &TlsPeer, client: &TlsPeer, host: &str) -> HandshakeResults {
     let (server, client) = (server.loaded(), client.loaded());
     connect(Some(server), &client, Scheme::Https, host).await
@@ -101,10 +101,10 @@ async fn connect(
     let address = socket.local_addr().unwrap();
     let mut listener = BoundListener::new(socket, server.map(|tls| (tls, TlsRole::Peer)));
     let accepting = async {
-        let (mut stream, caller) = listener.accept().await.unwrap().establish().await?;
+        let (mut stream, connect_info) = listener.accept().await.unwrap().establish().await?;
         stream.write_all(HELLO).await.unwrap();
         stream.flush().await.unwrap();
-        Ok(caller)
+        Ok(connect_info)
     };
     let dialling = async {
         let stream = tokio::net::TcpStream::connect(address).await.unwrap();
@@ -172,26 +172,27 @@ async fn invalid_server_certificate_is_reported_at_both_ends() {
     let client = TlsPeer::new().with_ca(&one);
     let server = |issued: &IssuedCert| TlsPeer::new().with_cert(issued);
 
-    let (there, here) = handshake_errors(&server(&other.issue(&["a"])), &client, "a").await;
-    assert_contains(&here, "it is not signed by an authority that is trusted here");
-    assert_contains(&here, "(subject CN=infra, issuer CN=other)");
-    assert_contains(&there, "not signed by an authority that it trusts");
+    let (presenter_error, verifier_error) =
+        handshake_errors(&server(&other.issue(&["a"])), &client, "a").await;
+    assert_contains(&verifier_error, "it is not signed by an authority that is trusted here");
+    assert_contains(&verifier_error, "(subject CN=infra, issuer CN=other)");
+    assert_contains(&presenter_error, "not signed by an authority that it trusts");
 
     let expired = one.issue_with(&["a"], ValidityPeriod::Expired);
-    let (there, here) = handshake_errors(&server(&expired), &client, "a").await;
-    assert_contains(&here, "it expired at 2001-01-01T00:00:00Z, and the time here is 20");
-    assert_contains(&there, "has expired or is not valid yet");
+    let (presenter_error, verifier_error) = handshake_errors(&server(&expired), &client, "a").await;
+    assert_contains(&verifier_error, "it expired at 2001-01-01T00:00:00Z, and the time here is 20");
+    assert_contains(&presenter_error, "has expired or is not valid yet");
 
     let early = one.issue_with(&["a"], ValidityPeriod::NotYetValid);
-    let (there, here) = handshake_errors(&server(&early), &client, "a").await;
-    assert_contains(&here, "it is not valid before 2200-01-01T00:00:00Z");
-    assert_contains(&there, "it refused the handshake");
+    let (presenter_error, verifier_error) = handshake_errors(&server(&early), &client, "a").await;
+    assert_contains(&verifier_error, "it is not valid before 2200-01-01T00:00:00Z");
+    assert_contains(&presenter_error, "it refused the handshake");
 
-    let (there, here) =
+    let (presenter_error, verifier_error) =
         handshake_errors(&server(&one.issue(&["b", "10.0.0.1"])), &client, "a").await;
-    assert_contains(&here, "it is not valid for a, only for ");
-    assert_contains(&here, "10.0.0.1");
-    assert_contains(&there, "it rejected the certificate sent to it");
+    assert_contains(&verifier_error, "it is not valid for a, only for ");
+    assert_contains(&verifier_error, "10.0.0.1");
+    assert_contains(&presenter_error, "it rejected the certificate sent to it");
 }
 
 #[tokio::test]
@@ -200,19 +201,19 @@ async fn invalid_client_certificate_is_reported_at_both_ends() {
     let server = TlsPeer::new().with_cert(&one.issue(&["a"])).with_ca(&one).requiring_cert();
     let client = || TlsPeer::new().with_ca(&one);
 
-    let (here, there) = handshake_errors(&server, &client(), "a").await;
-    assert_contains(&here, "it sent no certificate");
-    assert_contains(&there, "it requires a certificate, and none was sent");
+    let (verifier_error, presenter_error) = handshake_errors(&server, &client(), "a").await;
+    assert_contains(&verifier_error, "it sent no certificate");
+    assert_contains(&presenter_error, "it requires a certificate, and none was sent");
 
-    let (here, there) =
+    let (verifier_error, presenter_error) =
         handshake_errors(&server, &client().with_cert(&other.issue(&["a"])), "a").await;
-    assert_contains(&here, "it is not signed by an authority that is trusted here");
-    assert_contains(&there, "not signed by an authority that it trusts");
+    assert_contains(&verifier_error, "it is not signed by an authority that is trusted here");
+    assert_contains(&presenter_error, "not signed by an authority that it trusts");
 
     let expired = client().with_cert(&one.issue_with(&["a"], ValidityPeriod::Expired));
-    let (here, there) = handshake_errors(&server, &expired, "a").await;
-    assert_contains(&here, "it expired at 2001-01-01T00:00:00Z");
-    assert_contains(&there, "has expired or is not valid yet");
+    let (verifier_error, presenter_error) = handshake_errors(&server, &expired, "a").await;
+    assert_contains(&verifier_error, "it expired at 2001-01-01T00:00:00Z");
+    assert_contains(&presenter_error, "has expired or is not valid yet");
 }
 
 #[tokio::test]
@@ -233,9 +234,9 @@ async fn http_https_mismatch_is_reported_at_both_ends() {
     assert_eq!(tls_to_plain.dialled, Err(HandshakeError::NotTls.to_string()));
 
     let plain = connect(None, &client, Scheme::Http, "a").await;
-    let caller =
+    let connect_info =
         ConnectInfo { address: Some(Ipv4Addr::LOCALHOST.into()), ..ConnectInfo::default() };
-    assert_eq!((plain.accepted, plain.dialled), (Ok(caller), Ok(HELLO.to_vec())));
+    assert_eq!((plain.accepted, plain.dialled), (Ok(connect_info), Ok(HELLO.to_vec())));
 }
 
 #[tokio::test]
@@ -306,12 +307,14 @@ async fn revoked_certificate_fails_new_and_open_connections() {
         handshake(&end(&good, &[&bad]), &end(&good, &[&bad]), "a").await.dialled.unwrap(),
         HELLO
     );
-    let (here, there) = handshake_errors(&end(&good, &[&bad]), &end(&bad, &[]), "a").await;
-    assert_contains(&here, "it was revoked");
-    assert_contains(&there, "the certificate sent to it was revoked");
-    let (there, here) = handshake_errors(&end(&bad, &[]), &end(&good, &[&bad]), "a").await;
-    assert_contains(&here, "it was revoked");
-    assert_contains(&there, "the certificate sent to it was revoked");
+    let (verifier_error, presenter_error) =
+        handshake_errors(&end(&good, &[&bad]), &end(&bad, &[]), "a").await;
+    assert_contains(&verifier_error, "it was revoked");
+    assert_contains(&presenter_error, "the certificate sent to it was revoked");
+    let (presenter_error, verifier_error) =
+        handshake_errors(&end(&bad, &[]), &end(&good, &[&bad]), "a").await;
+    assert_contains(&verifier_error, "it was revoked");
+    assert_contains(&presenter_error, "the certificate sent to it was revoked");
 
     // Another CA uses the same serial numbers.
     let other = TestCa::new("other");
@@ -397,12 +400,14 @@ async fn certificate_without_allowed_name_is_rejected() {
     ] {
         let results = handshake(&end(flag, allowed), &end(flag, allowed), "a").await;
         assert_eq!(results.dialled.unwrap(), HELLO, "{flag}");
-        let (here, there) = handshake_errors(&end(flag, other), &any, "a").await;
-        assert_contains(&here, other);
-        assert_contains(&there, "it does not allow the certificate sent to it");
-        let (there, here) = handshake_errors(&any, &end(flag, other), "a").await;
-        assert_contains(&here, other);
-        assert_contains(&there, "it does not allow the certificate sent to it");
+        let (verifier_error, presenter_error) =
+            handshake_errors(&end(flag, other), &any, "a").await;
+        assert_contains(&verifier_error, other);
+        assert_contains(&presenter_error, "it does not allow the certificate sent to it");
+        let (presenter_error, verifier_error) =
+            handshake_errors(&any, &end(flag, other), "a").await;
+        assert_contains(&verifier_error, other);
+        assert_contains(&presenter_error, "it does not allow the certificate sent to it");
     }
 }
 
@@ -410,9 +415,12 @@ async fn certificate_without_allowed_name_is_rejected() {
 async fn certificate_from_expired_ca_or_non_ca_is_rejected() {
     let old = TestCa::with_validity("old", ValidityPeriod::Expired);
     let client = TlsPeer::new().with_ca(&old);
-    let (_, here) =
+    let (_, verifier_error) =
         handshake_errors(&TlsPeer::new().with_cert(&old.issue(&["a"])), &client, "a").await;
-    assert_contains(&here, "the authority CN=old in its chain expired at 2001-01-01T00:00:00Z");
+    assert_contains(
+        &verifier_error,
+        "the authority CN=old in its chain expired at 2001-01-01T00:00:00Z",
+    );
 
     // A directly trusted leaf certificate, such as another member's, must not act as a CA.
     let (holder, itself) = certificates::self_signed_leaf(&["a"]);
@@ -421,9 +429,9 @@ async fn certificate_from_expired_ca_or_non_ca_is_rejected() {
         handshake(&TlsPeer::new().with_cert(&itself), &client, "a").await.dialled.unwrap(),
         HELLO
     );
-    let (_, here) =
+    let (_, verifier_error) =
         handshake_errors(&TlsPeer::new().with_cert(&holder.issue(&["a"])), &client, "a").await;
-    assert_contains(&here, "may not sign other certificates");
+    assert_contains(&verifier_error, "may not sign other certificates");
 }
 
 #[tokio::test]
@@ -432,8 +440,11 @@ async fn wildcard_matches_only_one_label() {
     let server = TlsPeer::new().with_cert(&ca.issue(&["*.example.com"]));
     let client = TlsPeer::new().with_ca(&ca);
     assert_eq!(handshake(&server, &client, "a.example.com").await.dialled.unwrap(), HELLO);
-    let (_, here) = handshake_errors(&server, &client, "a.b.example.com").await;
-    assert_contains(&here, "it is not valid for a.b.example.com, only for *.example.com (subject");
+    let (_, verifier_error) = handshake_errors(&server, &client, "a.b.example.com").await;
+    assert_contains(
+        &verifier_error,
+        "it is not valid for a.b.example.com, only for *.example.com (subject",
+    );
 }
 
 #[tokio::test]

@@ -56,7 +56,7 @@ impl TrustStore {
         match ca.and_then(|ca| ca.info.as_ref()) {
             Some(info) if !info.is_ca => Err(Error::EndEntityUsedAsCa),
             Some(info) => info.check_time(now),
-            // If the details cannot be parsed, being listed is enough.
+            // A CA whose details cannot be parsed is trusted, because it is in the trust store.
             None => Ok(()),
         }
     }

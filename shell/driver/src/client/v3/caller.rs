@@ -68,7 +68,7 @@ impl<P: Platform> ClientPort<P> {
         self.await_ready(method).await?;
         let mut identified = self.lookup_caller(credentials)?;
         if identified.is_early {
-            // The client logged in through another member, and this one must catch up first.
+            // The login may be newer than the view, if it went through another member. Catch up.
             match self.send_to_node(Request::V3(Box::new(NodeRequest::Latest))).await {
                 Response::Failed(failure) => return Err(failure.into()),
                 Response::V3(NodeResponse::Refused(refused)) => return Err(refused.into()),

@@ -112,7 +112,7 @@ impl<P: Platform> ClientPort<P> {
         caller: &ConnectInfo,
         body: &mut Incoming<'_>,
     ) {
-        // The v2 API checks the credentials itself, and has its own errors.
+        // Only the accounting is needed: the v2 API checks credentials itself, with its own errors.
         drop(self.http_metadata(RpcMethod::Put, head, caller, body).await);
     }
 

@@ -94,7 +94,7 @@ impl GrpcRequests {
         self.metrics.registry.grpc.record_received(self.method, message.len());
         self.reservation.grow(cost::decoding(self.method, &message)).map_err(Status::from)?;
         if self.method.waits() || self.method.streams() != Streaming::None {
-            // Such calls hold their keys for long. Copying frees the connection's buffer.
+            // These calls hold their keys for a long time. Copying frees the connection's buffer.
             message = Bytes::copy_from_slice(&message);
         }
         Poll::Ready(Some(RpcRequest::decode(self.method, message)))

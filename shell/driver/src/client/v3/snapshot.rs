@@ -41,7 +41,9 @@ impl<P: Platform> ClientPort<P> {
         let database = self.with_view(View::database)?;
         let revision = database.keys.revision();
         let history = PinnedHistory::of(&database.keys);
-        let Some(TaskResult::LaidOut(file)) = self.compute_limited(Task::LayOut(database)).await
+        // `LayOut` computes the page layout of the bbolt file.
+        let Some(TaskResult::LaidOut(file)) =
+            self.compute_with_permit(Task::LayOut(database)).await
         else {
             return Err(Status::new(GrpcCode::Internal, "the snapshot could not be laid out"));
         };

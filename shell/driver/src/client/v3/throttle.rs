@@ -10,7 +10,7 @@ use crate::client::ClientPort;
 use crate::platform::Platform;
 use crate::timer::DeadlineTimer;
 
-/// Bounds of the retry delay. Waiters poll, so that releasing memory need not wake any task.
+/// Range of the retry delay. Waiters poll, so that releasing memory need not wake any task.
 const RETRY_MIN: Duration = Duration::from_millis(1);
 const RETRY_MAX: Duration = Duration::from_millis(250);
 

@@ -5,7 +5,7 @@ use std::task::Poll;
 
 use bytes::Bytes;
 use quorate_core::api::budget::Reservation;
-use quorate_core::api::v3::admission::{is_ready, is_undecided};
+use quorate_core::api::v3::admission::{is_ready, is_v3_support_undecided};
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, PasswordClaim, begin};
 use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
@@ -52,7 +52,7 @@ impl<P: Platform> ClientPort<P> {
             Err(_) => 0,
         };
         self.shared.metrics.registry.keys.ranges.inc_by(ranges);
-        outcome.map_err(|status| status.sent_by(method))
+        outcome.map_err(|status| status.for_method(method))
     }
 
     /// Reserves memory for encoding a response. Responses with many keys were already admitted
@@ -66,7 +66,7 @@ impl<P: Platform> ClientPort<P> {
         let bytes = cost::encoding(response);
         match response {
             _ if bytes <= SMALL_RESPONSE_BYTES => Ok(account.charge(0)),
-            // The value is shared with the store, so waiting costs nothing.
+            // The value is shared with the store, so the response holds no memory while it waits.
             RpcResponse::Range(range) if range.kvs.len() == 1 && bytes <= account.share() => {
                 let mut throttle = Box::new(Throttle::new(self));
                 let attempt = || account.fits(bytes).then(|| account.charge(bytes));
@@ -105,7 +105,7 @@ impl<P: Platform> ClientPort<P> {
                 }
                 CallStep::Compute(task, next) => {
                     let computed =
-                        Box::pin(self.compute_limited(task)).await.ok_or(RpcError::Stopped)?;
+                        Box::pin(self.compute_with_permit(task)).await.ok_or(RpcError::Stopped)?;
                     self.with_context(metadata, |context| next.computed(computed, context))?
                 }
                 CallStep::Verify(claim, next) => {
@@ -166,7 +166,8 @@ impl<P: Platform> ClientPort<P> {
     /// Waits until this member can serve `method`, at most for the request timeout.
     pub(super) async fn await_ready(&self, method: RpcMethod) -> Result<(), Status> {
         let published = &self.shared.published;
-        let ready = move |view: &View| is_ready(method, view) && !is_undecided(method, view);
+        let ready =
+            move |view: &View| is_ready(method, view) && !is_v3_support_undecided(method, view);
         if published.with_view(ready) == Some(true) {
             return Ok(());
         }

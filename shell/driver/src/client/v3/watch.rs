@@ -23,7 +23,7 @@ use crate::platform::Platform;
 use crate::published::KeyListener;
 use crate::timer::DeadlineTimer;
 
-/// No more requests are read while this many responses to requests are unsent.
+/// No more requests are read while this many responses to earlier requests are unsent.
 const MAX_PENDING_RESPONSES: usize = 8;
 
 pub(super) struct WatchCall<P: Platform> {
@@ -71,7 +71,7 @@ impl<P: Platform> WatchCall<P> {
     }
 
     fn handle_requests(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
-        while self.stream.unsent_answers() < MAX_PENDING_RESPONSES
+        while self.stream.pending_responses() < MAX_PENDING_RESPONSES
             && let Some(requests) = &mut self.requests
         {
             match requests.poll_next(cx) {
@@ -99,7 +99,8 @@ impl<P: Platform> WatchCall<P> {
 
     fn create(&mut self, request: &WatchCreateRequest, view: &View) {
         if let Err(status) = self.port.admit_watch(&self.guard, request, view) {
-            return self.stream.refuse(&view.keys, status.in_go());
+            // The cancel reason is the error as grpc-go formats it.
+            return self.stream.refuse(&view.keys, status.to_go_string());
         }
         let Ok(permit) = Arc::clone(&self.port.v3_watches).try_acquire_owned() else {
             let limit = self.port.shared.options.limits.watchers;

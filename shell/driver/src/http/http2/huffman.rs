@@ -102,8 +102,8 @@ mod tests {
             let (_, bits) = decode(&encoded).unwrap();
             let mut other = encoded.clone();
             fill(&mut other, text.len(), bits).unwrap();
-            let (filled, same) = decode(&other).unwrap();
-            assert_eq!((filled.len(), same), (text.len(), bits));
+            let (filled, filled_bits) = decode(&other).unwrap();
+            assert_eq!((filled.len(), filled_bits), (text.len(), bits));
             assert!(filled.iter().all(u8::is_ascii_alphabetic));
         }
         assert_eq!(fill(&mut encode(b"#["), 2, 25), None);

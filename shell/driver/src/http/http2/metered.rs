@@ -14,7 +14,7 @@ use crate::sync::lock;
 
 /// Maximum bytes read before the connection yields to its streams. h2 buffers its input outside the
 /// budget until a stream consumes it.
-const MAX_READ_PER_TURN: usize = 128 << 10;
+const MAX_READ_PER_POLL: usize = 128 << 10;
 
 /// The traffic since the last [`Meter::take`], and the current state of the connection.
 #[derive(Clone, Copy, Debug, Default)]
@@ -121,7 +121,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for MeteredStream<S> {
     ) -> Poll<io::Result<()>> {
         let Self { stream, meter, frame, .. } = &mut *self;
         let mut traffic = lock(&meter.0);
-        if traffic.read >= MAX_READ_PER_TURN {
+        if traffic.read >= MAX_READ_PER_POLL {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }

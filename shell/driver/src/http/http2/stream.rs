@@ -120,7 +120,7 @@ async fn serve<P: Platform, S: Service>(
         request,
         stall: StallTimer::new(server.admission.limits.send_timeout()),
     };
-    // etcd's clients resume a watch after this reason, but abandon it after most others.
+    // etcd's clients resume a watch after INTERNAL_ERROR, but abandon it after most other resets.
     sender.send_body(body).await.inspect_err(|_| sender.stream.send_reset(Reason::INTERNAL_ERROR))
 }
 

@@ -8,20 +8,20 @@ use quorate_core::interface::{Exit, Input, Output};
 use crate::run::{Driver, DriverOptions, StateMachine};
 use crate::testing::{MemoryPlatform, Network};
 
-/// The node reports starvation after this many turns.
-const MAX_TURNS: u32 = 10_000;
+/// The node reports starvation after this many loop iterations.
+const MAX_ITERATIONS: u32 = 10_000;
 
 /// A node whose deadline is always due.
 struct BusyNode {
-    turns: u32,
+    iterations: u32,
 }
 
 impl StateMachine for BusyNode {
     fn handle(&mut self, _: Now, input: Input, out: &mut Vec<Output>) {
-        self.turns += 1;
+        self.iterations += 1;
         if matches!(input, Input::Stop) {
             out.push(Output::Halt(Exit::Stopped { lines: Vec::new() }));
-        } else if self.turns == MAX_TURNS {
+        } else if self.iterations == MAX_ITERATIONS {
             out.push(Output::Halt(Exit::Fault(Refusal::new("other tasks were starved"))));
         }
     }
@@ -32,9 +32,9 @@ impl StateMachine for BusyNode {
 }
 
 #[tokio::test(start_paused = true)]
-async fn busy_node_lets_other_tasks_run_between_turns() {
+async fn busy_node_lets_other_tasks_run_between_iterations() {
     let platform = MemoryPlatform::new(Network::default());
-    let driver = Driver::new(platform, BusyNode { turns: 0 }, DriverOptions::default());
+    let driver = Driver::new(platform, BusyNode { iterations: 0 }, DriverOptions::default());
     let stopper = driver.stopper();
     let running = tokio::spawn(driver.run());
     tokio::spawn(async move { stopper.stop() });

@@ -65,7 +65,7 @@ async fn writes_go_through_the_loop_on_a_persistent_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn plain_reads_bypass_the_loop() {
+async fn non_quorum_reads_bypass_the_loop() {
     let running = start_listening(Script::default()).await;
     let mut stream = dial(&running).await;
     send(&mut stream, "GET /v2/keys/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await;

@@ -10,7 +10,7 @@ use crate::testing::Network;
 
 /// The script for member 1 or 2 of a two-member cluster.
 fn pair(number: u16) -> Script {
-    Script { number, peers: vec![3 - number], ..Script::default() }
+    Script { member_id: number, peers: vec![3 - number], ..Script::default() }
 }
 
 async fn connected_pair() -> (Network, RunningNode, RunningNode) {
@@ -33,8 +33,9 @@ fn received_terms(running: &RunningNode, kind: &str) -> Vec<u64> {
 async fn stream_messages_arrive_once_and_in_order() {
     let (_network, one, two) = connected_pair().await;
     let mut client = one.platform.dial(client_port(1)).await;
-    let greet = "PUT /v2/keys/greet?value=3000 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
-    client.write_all(greet.as_bytes()).await.unwrap();
+    // This write makes the scripted node send 3000 messages of each kind to its peer.
+    let put = "PUT /v2/keys/send?value=3000 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    client.write_all(put.as_bytes()).await.unwrap();
     two.inputs.wait("message 3000 from 1", 1).await;
     two.inputs.wait("append 3000 from 1", 1).await;
     let expected: Vec<u64> = (1..=3000).collect();
@@ -92,7 +93,7 @@ async fn pipeline_carries_messages_without_a_stream() {
 #[tokio::test(start_paused = true)]
 async fn unknown_peer_gets_responses_through_the_pipeline() {
     let network = Network::default();
-    let newcomer = start(&network, Script { number: 3, echo: true, ..Script::default() });
+    let newcomer = start(&network, Script { member_id: 3, echo: true, ..Script::default() });
     newcomer.inputs.wait("listening Ok", 1).await;
     let one = start(&network, Script { peers: vec![3], initial_messages: 20, ..pair(1) });
     let delivered = 40 - PIPELINE_WORKERS;

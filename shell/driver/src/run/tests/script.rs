@@ -63,7 +63,7 @@ impl InputLog {
 #[derive(Clone, Default)]
 pub(super) struct Script {
     /// The member ID. The peer port is 1000 more, and the client port 2000 more.
-    pub(super) number: u16,
+    pub(super) member_id: u16,
     /// The member IDs of the peers.
     pub(super) peers: Vec<u16>,
     /// Whether the node never becomes ready.
@@ -131,7 +131,7 @@ pub(super) fn client_port(number: u16) -> u16 {
 
 impl ScriptedNode {
     fn view(&self) -> View {
-        let numbers = self.script.peers.iter().chain([&self.script.number]);
+        let numbers = self.script.peers.iter().chain([&self.script.member_id]);
         let members = numbers.map(|number| {
             let id = MemberId(u64::from(*number));
             let peer_urls = vec![url(peer_port(*number))];
@@ -140,7 +140,7 @@ impl ScriptedNode {
         });
         View {
             personality: quorate_core::state::cluster::version::VersionProfile::V3_4,
-            member: Some(MemberId(u64::from(self.script.number))),
+            member: Some(MemberId(u64::from(self.script.member_id))),
             cluster_id: Some(ClusterId(0xabc)),
             said: Introduction::default(),
             peers: Arc::default(),
@@ -170,8 +170,8 @@ impl ScriptedNode {
     fn start(&mut self, out: &mut Vec<Output>) {
         out.push(Output::Publish(Arc::new(self.view())));
         out.push(Output::Listen {
-            peer: vec![url(peer_port(self.script.number))],
-            client: vec![url(client_port(self.script.number))],
+            peer: vec![url(peer_port(self.script.member_id))],
+            client: vec![url(client_port(self.script.member_id))],
         });
         let peers = self.script.peers.iter().map(|number| Peer {
             id: MemberId(u64::from(*number)),
@@ -184,12 +184,12 @@ impl ScriptedNode {
     }
 
     /// A write completes after a disk sync, a watch starts at once, and `/1/never` never completes.
-    /// A write to `/1/greet` also sends messages to the peers, as many as its value says.
+    /// A write to `/1/send` also sends messages to the peers, as many as its value says.
     fn handle_client(&mut self, id: ClientId, request: Request, out: &mut Vec<Output>) {
         match &request {
             Request::Keys(keys) if keys.path == "/1/never" => {}
             Request::Keys(keys) => {
-                if keys.path == "/1/greet" {
+                if keys.path == "/1/send" {
                     let count = str::from_utf8(&keys.value).unwrap().parse().unwrap();
                     for peer in &self.script.peers {
                         self.send_messages(*peer, count, out);
@@ -277,7 +277,7 @@ impl ScriptedNode {
 
     /// Sends `count` appends and `count` other messages, which differ in their terms.
     fn send_messages(&self, peer: u16, count: u64, out: &mut Vec<Output>) {
-        let from = MemberId(u64::from(self.script.number));
+        let from = MemberId(u64::from(self.script.member_id));
         let to = MemberId(u64::from(peer));
         for term in 1..=count {
             let other = Body::HeartbeatResponse { context: Bytes::new() };

@@ -217,7 +217,7 @@ async fn range_stream_reads_one_revision_despite_writes() {
     assert_eq!(status.1, "etcdserver: key is not provided");
 }
 
-/// Such a range is read from the store as the client consumes it.
+/// A range with many keys is read from the store as the client consumes it.
 #[tokio::test(start_paused = true)]
 async fn range_with_many_keys_arrives_complete() {
     const KEYS: usize = 2500;
@@ -293,8 +293,8 @@ async fn lock_passes_to_the_next_waiter_after_unlock() {
 async fn keep_alive_stream_responds_to_each_request() {
     let running = start_listening().await;
     let mut client = connect(&running).await;
-    let keep = |id| framed(&RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id }));
-    let body = ClientBody::Full([keep(1), keep(2)].concat().into());
+    let keep_alive = |id| framed(&RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id }));
+    let body = ClientBody::Full([keep_alive(1), keep_alive(2)].concat().into());
     let response = send(&mut client, RpcMethod::LeaseKeepAlive.path(), body).await;
     let mut responses = ResponseReader::new(RpcMethod::LeaseKeepAlive, response);
     for id in [1, 2] {

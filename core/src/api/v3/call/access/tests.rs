@@ -319,7 +319,7 @@ fn v2_denial_names_cause_and_remedy() {
         assert_eq!(denial(request, &caller, &view), Some(error), "{credentials} {request:?}");
     }
     for error in [RpcError::DeniedByV2, RpcError::NeedsV2Root] {
-        let status = Status::from(error).sent_by(RpcMethod::Lock);
+        let status = Status::from(error).for_method(RpcMethod::Lock);
         assert_eq!(status.code, GrpcCode::PermissionDenied);
         assert!(status.message.starts_with("etcdserver: permission denied: auth is on for the v2"));
     }

@@ -62,7 +62,7 @@ fn read_clock(text: &str) -> Option<LeaderClock> {
 }
 
 /// Builds the history from the longest run of consecutive events that ends at `index`. etcd never
-/// writes a gap. Events before one are dropped, because a watcher would silently miss the gap.
+/// writes a gap. Events before a gap are dropped, or a watcher would silently miss events.
 fn build_history(index: u64, mut events: Vec<Arc<StoreEvent>>) -> StoreHistory {
     events.sort_by_key(|event| core::cmp::Reverse(event.index));
     let run = events.iter().zip((1..=index).rev().take(CAPACITY as usize));

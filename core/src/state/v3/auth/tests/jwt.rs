@@ -72,8 +72,8 @@ fn token_is_invalid_after_expiry_or_password_change() {
     let mut users = enabled_after([add_user("ann", "annpw"), add_user("bob", "bobpw")]);
     let token = claims("ann", users.as_image().revision());
     let allowed = |users: &Users, claims: &Claims, now| {
-        let header = users.as_image().identify_signed(claims, now)?;
-        users.as_image().rights(&header).map(drop)
+        let header = users.as_image().identify_jwt(claims, now)?;
+        users.as_image().permissions_of(&header).map(drop)
     };
     for proposal in [add_role("app"), grant_role("ann", "app"), change_password("bob", "new")] {
         change(&mut users, proposal).unwrap();
@@ -106,7 +106,7 @@ proptest! {
 fn token_with_a_future_revision_is_refused() {
     let users = enabled_after([add_user("ann", "annpw")]);
     let token = claims("ann", users.as_image().revision() + 1);
-    assert_eq!(users.as_image().identify_signed(&token, at(1)), Err(AuthError::InvalidAuthToken));
+    assert_eq!(users.as_image().identify_jwt(&token, at(1)), Err(AuthError::InvalidAuthToken));
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn token_for_another_audience_or_from_the_future_is_refused() {
         let payload = alloc::format!(r#"{{"username":"ann","revision":1,{claim}}}"#);
         let token = token(r#"{"alg":"HS256"}"#, &payload);
         let claims = UnverifiedJwt::read(&token, hs256()).unwrap().claims();
-        claims.is_some_and(|claims| claims.hold_at(at(100)))
+        claims.is_some_and(|claims| claims.is_valid_at(at(100)))
     };
     for claim in [r#""aud":"etcd""#, r#""aud":["mail","quorate"]"#, r#""iat":1700000100"#] {
         assert!(is_valid(claim), "{claim}");

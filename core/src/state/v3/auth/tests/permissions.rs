@@ -76,7 +76,7 @@ proptest! {
 
         let requested = (key, range_end);
         let caller = header(&users, "ann");
-        let permissions = users.as_image().rights(&caller).unwrap();
+        let permissions = users.as_image().permissions_of(&caller).unwrap();
         for (kind, result) in [
             (PermissionType::Read, permissions.may_read(&requested.0, &requested.1)),
             (PermissionType::Write, permissions.may_write(&requested.0, &requested.1)),
@@ -214,7 +214,7 @@ fn watch_needs_read_permission_for_whole_range() {
         let key = key.into();
         let range_end = range_end.into();
         let request = WatchCreateRequest { key, range_end, ..Default::default() };
-        users.as_image().rights(&header(users, "ann")).unwrap().may_watch(&request).is_ok()
+        users.as_image().permissions_of(&header(users, "ann")).unwrap().may_watch(&request).is_ok()
     };
     assert!(watches(&users, "r1", "") && watches(&users, "r", "s"));
     assert!(!watches(&users, "r1", "\0"), "from a key on");

@@ -112,7 +112,12 @@ impl Server {
             RpcRequest::LeaseTimeToLive(_) | RpcRequest::LeaseLeases(_) => {
                 let caller = self.identify(step)?;
                 let keys = self.leases.keys();
-                return self.users.as_image().rights(&caller)?.may_read_each(keys).map(|()| None);
+                return self
+                    .users
+                    .as_image()
+                    .permissions_of(&caller)?
+                    .may_read_each(keys)
+                    .map(|()| None);
             }
             other => panic!("{other:?}"),
         };
@@ -163,7 +168,7 @@ impl Server {
         request: &WatchCreateRequest,
     ) -> Result<(), AuthError> {
         let caller = self.identify(step)?;
-        self.users.as_image().rights(&caller)?.may_watch(request)
+        self.users.as_image().permissions_of(&caller)?.may_watch(request)
     }
 
     fn replay(&mut self, step: &TranscriptStep) {

@@ -101,15 +101,15 @@ fn session_is_renewed_while_in_use() {
 
     // The last use was 9 seconds after the last renewal.
     assert!(identify(&users, &token, at(999 + 300)).is_ok());
-    let end = users.as_image().first_session_end(TTL).unwrap();
+    let end = users.as_image().next_session_expiry(TTL).unwrap();
     assert_eq!(end, at(990 + 330));
     assert_eq!(identify(&users, &token, end), Err(AuthError::InvalidAuthToken));
     assert_eq!(users.as_image().renewal(&token, end, TTL), None);
-    users.end_sessions(at(990 + 329), TTL);
+    users.expire_sessions(at(990 + 329), TTL);
     assert!(identify(&users, &token, at(999)).is_ok());
-    users.end_sessions(end, TTL);
+    users.expire_sessions(end, TTL);
     assert_eq!(identify(&users, &token, at(999)), Err(AuthError::InvalidAuthToken));
-    assert_eq!(users.as_image().first_session_end(TTL), None);
+    assert_eq!(users.as_image().next_session_expiry(TTL), None);
 }
 
 #[test]

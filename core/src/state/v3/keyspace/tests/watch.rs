@@ -166,7 +166,7 @@ proptest! {
                     for change in new.changes(image.revision() + 1) {
                         client.expect(change);
                     }
-                    awake |= !interest.changed(new).is_empty();
+                    awake |= !interest.streams_to_wake(new).is_empty();
                 }
                 WatchOp::Watch(mut request, start) => {
                     let start = start.map(|start| (image.revision() + start).max(1));

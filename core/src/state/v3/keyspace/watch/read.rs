@@ -17,7 +17,8 @@ const MAX_BATCH_REVISIONS: usize = 1000;
 /// A response of this size gets no events of a further revision.
 const MAX_BATCH_BYTES: usize = 1024 * 1024;
 
-/// The maximum number of changes to scan for a non-empty response, or before searching the tree.
+/// The number of scanned changes after which a non-empty response ends. Also the number of changes
+/// that [`first_change`] scans before it searches the tree instead.
 const MAX_SCANNED_CHANGES: usize = 1000;
 
 /// Returns the next events of a watch, and the revision up to which they are complete. A revision

@@ -60,24 +60,24 @@ proptest! {
 #[test]
 fn only_matching_streams_are_woken() {
     let mut keys = Keyspace::new();
-    let mut interest = WatchIndex::new(keys.as_image());
+    let mut index = WatchIndex::new(keys.as_image());
     for (stream, key, range_end) in [(1, "a", ""), (2, "b", ""), (3, "a", "b"), (4, "", "")] {
         let key = key.into();
         let range_end = range_end.into();
         let request = WatchCreateRequest { key, range_end, ..Default::default() };
-        interest.add(stream, 0, &request);
+        index.add(stream, 0, &request);
     }
     let mut put = |key| {
         let request = PutRequest { key, ..PutRequest::default() };
         keys.put(&request).unwrap();
         keys.image()
     };
-    assert!(interest.changed(&put("x".into())).is_empty());
-    assert!(interest.changed(&put("a".into())).into_iter().eq([1, 3]));
-    interest.remove_stream(3);
+    assert!(index.streams_to_wake(&put("x".into())).is_empty());
+    assert!(index.streams_to_wake(&put("a".into())).into_iter().eq([1, 3]));
+    index.remove_stream(3);
     put("a".into());
-    assert!(interest.changed(&put("b".into())).into_iter().eq([1, 2]));
+    assert!(index.streams_to_wake(&put("b".into())).into_iter().eq([1, 2]));
     keys.compact(&CompactionRequest { revision: 2, physical: false }).unwrap();
-    assert!(interest.changed(keys.as_image()).into_iter().eq([1, 2, 4]));
-    assert!(interest.changed(keys.as_image()).is_empty());
+    assert!(index.streams_to_wake(keys.as_image()).into_iter().eq([1, 2, 4]));
+    assert!(index.streams_to_wake(keys.as_image()).is_empty());
 }

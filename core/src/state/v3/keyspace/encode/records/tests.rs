@@ -20,7 +20,8 @@ use crate::state::v3::keyspace::watch::WatchStream;
 fn write(keys: &mut Keyspace, key: u8, deletes: bool) {
     let name = |key: u8| Bytes::from([b'a' + key % 8].to_vec());
     if deletes {
-        let (key, range_end) = (name(key), name(key + 2));
+        let range_end = name(key + 2);
+        let key = name(key);
         keys.delete_range(&DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() });
         return;
     }
@@ -120,7 +121,7 @@ proptest! {
     }
 }
 
-/// etcd has dropped some changes of that revision.
+/// etcd has dropped some changes of the compacted revision.
 #[test]
 fn watch_cannot_start_at_imported_compact_revision() {
     let mut keys = with_leases();
