@@ -1,7 +1,7 @@
 //! The client API as pure functions, so that tests can check every rule without I/O.
 //!
 //! The [`Gate`] rejects cross-site requests from browsers, then [`route`] maps a request to a
-//! [`Route`]. Most resources are served from the published [`View`](crate::interface::View). For
+//! [`Route`]. Most resources are served from the published [`View`]. For
 //! `/v2/keys`, [`v2::keys::parse`] yields either such a local read or a request for the node, and
 //! [`render`](fn@render) turns the node's response into an HTTP reply. Membership changes take the
 //! same path through [`v2::members::change`]. [`v3`] has the gRPC API and its JSON gateway, and

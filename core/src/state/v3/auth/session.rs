@@ -130,7 +130,7 @@ impl UsersImage {
     ///
     /// # Errors
     /// - The token is invalid. This member may not have applied the login yet; see
-    ///   [`login_index`](super::login_index).
+    ///   [`login_index`].
     /// - There are no credentials.
     pub fn identify(
         &self,
