@@ -40,7 +40,7 @@ fn auth_cluster() -> Cluster {
             .get(&cluster.url(0, "/version"))
             .expect("the server responds")
             .body
-            .contains("not_")
+            .contains("not_decided")
     });
     let role = r#"{"role":"bob","permissions":{"kv":{"read":["/bob*"],"write":["/bob*"]}}}"#;
     for (member, path, body) in [

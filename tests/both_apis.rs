@@ -33,7 +33,7 @@ fn v2_auth_cluster(size: usize) -> Cluster {
         let version =
             cluster.client.get(&cluster.url(0, "/version")).expect("the server responds").body;
         post(&cluster, 0, "", "kv/put", &json!({"key": "aw=="})).status == 200
-            && !version.contains("not_")
+            && !version.contains("not_decided")
     });
     let root = r#"{"user":"root","password":"pw"}"#;
     for (path, body) in [("/v2/auth/users/root", root), ("/v2/auth/enable", "")] {

@@ -46,7 +46,8 @@ struct Transfer {
 
 impl Transfer {
     fn prepare(link_bytes_per_second: u64) -> Self {
-        // A busy machine must not cause an election, after which a second transfer is correct.
+        // The long timeout prevents elections on a busy test machine. A new leader would rightly
+        // send a second snapshot, and the tests expect exactly one.
         let mut cluster = Cluster::new(3).relayed().with_flags(&["-election-timeout", "3000"]);
         let link = ThrottledLink::open(&cluster);
         cluster.start_all();
@@ -92,7 +93,8 @@ fn follower_catches_up_with_one_snapshot_over_a_slow_link_under_writes() {
     let mut transfer = Transfer::prepare(speedup * 40 * MB / 8);
     let leader = transfer.cluster.url(transfer.cluster.leader(), "");
     let writer = PacedWriter::start(vec![leader], speedup * 17 * MB / 10);
-    // The link only stalls at 70% if the machine is too slow for the rate of writes.
+    // Stall the transfer at 70% until enough has been written. A machine that keeps up with the
+    // rate of writes has written enough by then, so the link resumes at once.
     transfer.run_to_percent(70);
     wait_until("more is written than a leader keeps in memory", || writer.acked_bytes() > 33 * MIB);
     transfer.finish();
@@ -125,8 +127,8 @@ fn transfer_resumes_after_the_follower_is_killed() {
     });
 }
 
-/// The allocator maps memory in steps of 128 MiB, and `ulimit -d` counts mapped memory. So the
-/// small limit has room for two steps.
+/// The allocator maps memory in blocks of 128 MiB, and `ulimit -d` counts mapped memory. So the
+/// default limit of 320 MiB allows two such blocks.
 fn heap_limit() -> u64 {
     default_or_full(320 * MIB, 1024 * MIB)
 }
@@ -206,9 +208,11 @@ fn anonymous_memory(id: u32) -> u64 {
 fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     const ROUNDS: usize = 10;
     const COMPACTIONS_PER_ROUND: usize = 10;
-    /// The WAL has a fixed size, which would dominate a small store, so a small run subtracts it.
+    /// The WAL has a fixed size, which would dominate a small store, so the default (small) run
+    /// does not count it as disk use.
     const WAL_LIMIT: u64 = 320 * MIB;
-    /// It also subtracts the segments that the last two checkpoints replaced: twice 32 MiB each.
+    /// The default run does not count the store segments that the last two checkpoints replaced:
+    /// twice 32 MiB each.
     const REPLACED_BYTES: u64 = 128 * MIB;
     let live = default_or_full(100 * MB, 1000 * MB);
     let mut cluster = Cluster::started(1);
@@ -250,8 +254,8 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     assert!(late < early + early / 4 + 16 * MB, "the memory grows");
 }
 
-/// Finds the oldest segment of the only member. Every checkpoint refers to it, so the member cannot
-/// fall back to an earlier checkpoint.
+/// Finds the oldest store segment of the only member. Every checkpoint refers to it, so the member
+/// cannot fall back to an earlier checkpoint.
 fn oldest_segment(cluster: &Cluster) -> PathBuf {
     let files = fs::read_dir(cluster.data_dir(0).join("quorate/segments"));
     let segments = files.expect("there are segments").flatten().filter_map(|file| {
@@ -274,7 +278,8 @@ fn flip_middle_byte(segment: &Path) -> String {
 #[test]
 fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
     let mut cluster = Cluster::started(1);
-    // Write so much that the WAL loses its first entries, and cannot rebuild the segment.
+    // Write so much that the oldest WAL files are purged. Then the member cannot rebuild the store
+    // segment by replaying the WAL.
     Dataset::new("data", 200 * MB).write_all(&cluster.url(0, ""));
     assert_eq!(cluster.terminate(0).code(), Some(0));
     let name = flip_middle_byte(&oldest_segment(&cluster));
@@ -285,11 +290,11 @@ fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
     assert!(message.contains(&name), "{name} is not in: {message}");
 }
 
-/// Damages a segment of a running member, and makes it read all values. Returns its log after it
-/// exits.
+/// Damages a store segment of a running member, and reads all values. Returns its log after exit.
 fn log_after_corruption(damage: impl FnOnce(&Path)) -> String {
     let mut cluster = Cluster::started(1);
     Dataset::new("data", 40 * MB).write_all(&cluster.url(0, ""));
+    // A checkpoint is the snapshot of the v3 store, and is logged as a snapshot.
     wait_until("a checkpoint is saved", || cluster.process(0).log().contains("saved a snapshot"));
     // After a start, all values of the checkpoint are certainly read from their segments.
     assert_eq!(cluster.terminate(0).code(), Some(0));

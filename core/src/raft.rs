@@ -247,7 +247,7 @@ impl Raft {
                 self.handle_append(now, from, prev, entries, commit);
             }
             Body::Appended { index } => self.handle_appended(from, index),
-            Body::Held { index } => self.handle_held(from, index),
+            Body::Held { index } => self.handle_non_quorum_ack(from, index),
             Body::AppendRejected { index, hint } => self.handle_append_rejected(from, index, hint),
             Body::Vote { pre, last, .. } => self.handle_vote(now, from, term, pre, last),
             Body::VoteResponse { pre, granted } => {

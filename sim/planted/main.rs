@@ -9,7 +9,7 @@ use sim::runner::find_failure;
 use sim::worlds::WorldKind;
 use sim_planted::planted::{BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, search_bug};
 
-/// Looks for each planted bug with the unmodified swarm, from ten unrelated bases, and prints how
+/// Looks for each planted bug with ordinary random runs, from ten unrelated bases, and prints how
 /// many seeds it took: the median, and the most in brackets. Then runs as many seeds of each base
 /// with the core as it ships. Exit status: 0 if all bugs were found, and nothing else.
 #[derive(Parser)]

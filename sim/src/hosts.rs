@@ -71,9 +71,9 @@ pub(crate) struct HostState {
     assigned: Option<MemberId>,
     /// How that member was added; `None` for an initial member.
     join: Option<JoinInfo>,
-    /// The host whose member this twin (a duplicate process) impersonates. Twins run only on hosts
-    /// without a member.
-    twin_of: Option<usize>,
+    /// The host whose member this impostor (a duplicate process) impersonates. Impostors run only
+    /// on hosts without a member.
+    impersonates: Option<usize>,
     /// The member ID that the last process on this host reported.
     pub(crate) member: Option<MemberId>,
     /// A data loss that may prevent every later start.
@@ -125,9 +125,9 @@ impl IndexMut<usize> for HostStates {
 }
 
 impl HostState {
-    /// Whether the host has neither a member nor a twin.
-    pub(crate) const fn is_vacant(&self) -> bool {
-        self.assigned.is_none() && self.join.is_none() && self.twin_of.is_none()
+    /// Whether the host has neither a member nor an impostor.
+    pub(crate) const fn is_unused(&self) -> bool {
+        self.assigned.is_none() && self.join.is_none() && self.impersonates.is_none()
     }
 
     const fn is_initial(&self) -> bool {
@@ -168,10 +168,10 @@ impl HostState {
 
     /// Whether the supervisor restarts a process that has exited. It gives up after a few attempts
     /// if the member lost its data, was removed or was added under a wrong URL, or if the process
-    /// is a twin: such a process exits in the same way each time.
+    /// is an impostor: such a process exits in the same way each time.
     fn should_restart(&mut self, removed: bool) -> bool {
         let permanent =
-            self.permanent_loss.is_some() || !self.has_correct_url() || self.twin_of.is_some();
+            self.permanent_loss.is_some() || !self.has_correct_url() || self.impersonates.is_some();
         self.permanent_exits += u32::from(removed || permanent);
         self.permanent_exits < MAX_RESTARTS
     }
@@ -209,7 +209,7 @@ impl HostStates {
     /// The first host from this one on that is not vacant; the given one if all are.
     pub(crate) fn next_occupied(&self, host: usize) -> usize {
         let mut candidates = (host..self.count()).chain(0..host);
-        candidates.find(|host| !self[*host].is_vacant()).unwrap_or(host)
+        candidates.find(|host| !self[*host].is_unused()).unwrap_or(host)
     }
 
     /// Records that a process starts on a host. Returns the host whose member it runs as, and how
@@ -222,7 +222,7 @@ impl HostStates {
     ) -> (usize, FirstStart) {
         // The process must identify itself again, because its directory may be a different one.
         self[host].member = None;
-        if let Some(impersonated) = self[host].twin_of {
+        if let Some(impersonated) = self[host].impersonates {
             stats.twins += 1;
             return (impersonated, FirstStart::Bootstrap);
         }

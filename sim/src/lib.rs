@@ -34,7 +34,7 @@
 //! - `stranded`: only members that have left knew of the last removal, so no quorum remains. etcd
 //!   has the same risk with two members.
 //! - `untold`: a member runs on an older copy of its directory, and no remaining peer can detect
-//!   that. It may violate safety unknowingly. At most 2 % of the swarm's runs may end this way.
+//!   that. It may violate safety unknowingly. At most 2 % of the random runs may end this way.
 //!
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs.

@@ -154,8 +154,8 @@ options! {
     wipe_most,
     /// Mean time between two swaps of the directories of two members.
     swap_mean_ms,
-    /// Mean time between two starts of a twin: a process that runs as the member of another host.
-    /// The first is at time 0.
+    /// Mean time between two starts of an impostor ("twin"): a process that runs as the member of
+    /// another host. The first is at time 0.
     twin_mean_ms,
     /// Mean time between two starts with a wrong `-initial-cluster`. The first is at time 0.
     wrong_list_mean_ms,
@@ -326,7 +326,7 @@ impl Options {
             self.swap_mean_ms = 0;
             self.twin_mean_ms = 0;
         }
-        // Suppose only one member still has its data, and is down. Its twin would form a second
+        // Suppose only one member still has its data, and is down. Its impostor would form a second
         // cluster with the wiped members, because no member is left to object.
         if self.wipe_most > 0 {
             self.twin_mean_ms = 0;

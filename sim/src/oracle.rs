@@ -2,9 +2,10 @@
 //!
 //! They observe all log events, messages and logs of all members. The first violation ends the run.
 //! `node` is always the number of a host, and *true time* is the simulator's own clock, without
-//! drift or skew.
+//! drift or skew. `machine` is the member under test (see [`Machine`]).
 
 pub mod bootstrap;
+pub mod committed_log;
 pub mod configurations;
 pub mod durability;
 pub mod election_safety;
@@ -14,7 +15,6 @@ mod full_disk;
 mod incarnations;
 pub mod index_history;
 pub mod leader_completeness;
-pub mod ledger;
 pub mod linearizability;
 pub mod log_matching;
 pub mod membership;
@@ -61,7 +61,7 @@ use crate::options::Options;
 /// The oracles of one run. A world reports each observation to the matching `on_*` method.
 #[derive(Debug)]
 pub struct Oracles {
-    ledger: ledger::Ledger,
+    committed_log: committed_log::CommittedLog,
     election: election_safety::ElectionSafety,
     completeness: leader_completeness::LeaderCompleteness,
     matching: log_matching::LogMatching,
@@ -86,8 +86,8 @@ pub struct Oracles {
     restores: restores::Restores,
     etcd_snapshots: etcd_snapshots::EtcdSnapshots,
     v3: v3::V3Oracles,
-    /// Whether a restored member has violated safety because of a data loss that it could not
-    /// detect.
+    /// Whether a member with a rolled-back data directory has violated safety because of a data
+    /// loss that it could not detect.
     undetected_loss: bool,
     /// The true time, in nanoseconds since the start of the run.
     time: u64,
@@ -97,7 +97,7 @@ impl Oracles {
     /// Creates the oracles for `members` hosts.
     pub fn new(members: usize) -> Self {
         Self {
-            ledger: ledger::Ledger::new(members),
+            committed_log: committed_log::CommittedLog::new(members),
             election: election_safety::ElectionSafety::default(),
             completeness: leader_completeness::LeaderCompleteness::default(),
             matching: log_matching::LogMatching::default(),
@@ -153,18 +153,18 @@ impl Oracles {
         self.completeness.on_note(node, note);
         self.full_disk.on_note(node, note);
         self.restarts.on_note(node, note)?;
-        self.publications.on_note(node, note, self.ledger.last_index());
+        self.publications.on_note(node, note, self.committed_log.last_index());
         self.old_copies.on_note(node, machine, note)?;
         match note {
             Note::BecameLeader { term, .. } => {
                 self.ttl.on_elected(node, *term, self.time);
                 let verdict = self.durability.on_elected(node, *term, machine);
-                self.excuse_unaware(node, verdict)?;
+                self.excuse_undetected_loss(node, verdict)?;
                 self.election.on_elected(node, *term)?;
                 if !machine.has_log() {
                     return Ok(());
                 }
-                self.completeness.on_elected(node, *term, machine, &self.ledger)?;
+                self.completeness.on_elected(node, *term, machine, &self.committed_log)?;
             }
             // These events can come while the member halts. Then there is no log to compare with.
             Note::Committed { .. } | Note::Applied { .. } | Note::SnapshotInstalled { .. }
@@ -172,16 +172,20 @@ impl Oracles {
             Note::Committed { last } => {
                 self.completeness.on_commit(node, *last)?;
                 self.durability.on_commit(node, *last, machine);
-                self.ledger.on_commit(node, *last, machine)?;
+                self.committed_log.on_commit(node, *last, machine)?;
             }
             Note::Applied { last, store_index } => {
                 self.bootstrap.on_apply(node);
-                let from = self.ledger.applied_index(node);
-                self.ledger.on_apply(node, *last, machine)?;
+                let from = self.committed_log.applied_index(node);
+                self.committed_log.on_apply(node, *last, machine)?;
                 self.ttl.on_apply(node, self.time, last.index, machine);
                 self.state.on_apply(node, last.index, *store_index, machine)?;
                 self.v3.on_apply(node, last.index, self.time, machine)?;
-                membership::Membership::on_apply(node, machine, self.ledger.configurations())?;
+                membership::Membership::on_apply(
+                    node,
+                    machine,
+                    self.committed_log.configurations(),
+                )?;
                 if let Some(history) = machine.history() {
                     let expired = self.events.on_apply(node, *store_index, history)?;
                     if let Some(first) = expired {
@@ -194,9 +198,13 @@ impl Oracles {
             Note::SnapshotInstalled { last } => {
                 self.ttl.on_start(node);
                 self.bootstrap.on_apply(node);
-                self.ledger.on_install(node, *last)?;
+                self.committed_log.on_install(node, *last)?;
                 self.state.compare(node, last.index, machine)?;
-                membership::Membership::on_apply(node, machine, self.ledger.configurations())?;
+                membership::Membership::on_apply(
+                    node,
+                    machine,
+                    self.committed_log.configurations(),
+                )?;
             }
             Note::BootDecided { member, cluster, restart } => {
                 self.durability.on_boot(node, *member, *restart, machine)?;
@@ -204,6 +212,7 @@ impl Oracles {
                 self.swapped_directories.on_boot(node, *member);
                 self.bootstrap.on_boot(node, *member, *cluster, *restart)?;
             }
+            // The leader has replicated the member's lost data, so it rejoins the quorum.
             Note::BroughtBack => self.durability.on_recovered(node),
             Note::DiskRecovered => self.repetition.on_disk_recovered(node),
             Note::Formed => self.bootstrap.on_formed(node, machine)?,
@@ -325,31 +334,31 @@ impl Oracles {
         if !machine.has_log() {
             return Ok(());
         }
-        self.membership.on_send(node, machine, message, self.ledger.configurations())?;
+        self.membership.on_send(node, machine, message, self.committed_log.configurations())?;
         if let Body::Snapshot(snapshot) = &message.body {
-            snapshots::on_send(node, snapshot, &self.ledger)?;
+            snapshots::on_send(node, snapshot, &self.committed_log)?;
         }
         self.old_copies.on_send(node, machine, message)?;
-        let verdict = self.durability.on_send(node, machine, message, &self.ledger);
-        self.excuse_unaware(node, verdict)
+        let verdict = self.durability.on_send(node, machine, message, &self.committed_log);
+        self.excuse_undetected_loss(node, verdict)
     }
 
     /// Excuses a violation by a member that runs on an older copy of its directory, if no peer has
     /// told it of the data loss. Later violations may follow from that, and do not count either.
-    fn excuse_unaware(
+    fn excuse_undetected_loss(
         &mut self,
         node: usize,
         verdict: Result<(), Violation>,
     ) -> Result<(), Violation> {
-        if verdict.is_err() && self.old_copies.is_unaware(node) {
+        if verdict.is_err() && self.old_copies.may_have_undetected_loss(node) {
             self.undetected_loss = true;
             return Ok(());
         }
         verdict
     }
 
-    /// Whether a restored member has violated safety because of a data loss that it could not
-    /// detect. Later violations may follow from that.
+    /// Whether a member with a rolled-back data directory has violated safety because of a data
+    /// loss that it could not detect. Later violations may follow from that.
     pub const fn has_undetected_loss(&self) -> bool {
         self.undetected_loss
     }
@@ -357,12 +366,12 @@ impl Oracles {
     /// Records that a member starts.
     pub fn on_start(&mut self, node: usize) {
         self.ttl.on_start(node);
-        self.ledger.on_start(node);
+        self.committed_log.on_start(node);
         self.completeness.on_start(node);
         self.state.on_start(node);
         self.bootstrap.on_start(node);
         self.membership.on_start(node);
-        self.publications.on_start(node, self.ledger.last_index());
+        self.publications.on_start(node, self.committed_log.last_index());
         self.quorum_check.on_start(node);
         self.old_copies.on_start(node);
         self.swapped_directories.on_start(node);
@@ -415,7 +424,8 @@ impl Oracles {
             return;
         }
         if let Some(view) = view.filter(|view| !view.cluster.removed.contains(&from)) {
-            self.old_copies.on_intro(node, view.said, from, intro);
+            let own_intro = view.said;
+            self.old_copies.on_intro(node, own_intro, from, intro);
         }
     }
 
@@ -427,9 +437,9 @@ impl Oracles {
         self.old_copies.on_handled(node, machine);
         self.full_disk.on_handled(node, machine);
         let verdict = self.durability.on_handled(node, machine);
-        self.excuse_unaware(node, verdict)?;
+        self.excuse_undetected_loss(node, verdict)?;
         let own_id = self.membership.member(node);
-        let configs = self.ledger.configurations();
+        let configs = self.committed_log.configurations();
         self.publications.on_handled(node, own_id, machine, configs)?;
         self.membership.on_handled(node, machine, configs)
     }
@@ -444,8 +454,8 @@ impl Oracles {
         node: usize,
         machine: &M,
     ) -> Result<(), Violation> {
-        self.ledger.on_loop_iteration(node, machine)?;
-        let configs = self.ledger.configurations();
+        self.committed_log.on_loop_iteration(node, machine)?;
+        let configs = self.committed_log.configurations();
         v3_enabled::on_loop_iteration(node, machine, configs)?;
         self.quorum_check.on_loop_iteration(
             node,
@@ -466,7 +476,7 @@ impl Oracles {
         last: LogId,
         files: &FileSystem,
     ) -> Result<(), Violation> {
-        snapshots::on_save(node, last, files, &self.ledger)
+        snapshots::on_save(node, last, files, &self.committed_log)
     }
 
     /// Checks a view that a member publishes.
@@ -479,7 +489,7 @@ impl Oracles {
         self.restores.on_publish(view);
         self.v3.renewals.on_publish(node, view, self.time)?;
         self.swapped_directories.on_publish(node, view)?;
-        self.incarnations.on_publish(node, &view.peers, self.ledger.configurations())
+        self.incarnations.on_publish(node, &view.peers, self.committed_log.configurations())
     }
 
     /// Records that a member requests the version of a peer.
@@ -489,7 +499,7 @@ impl Oracles {
 
     /// Records that a member requests the member list of a peer.
     pub fn on_members_call(&mut self, node: usize, call: CallId) {
-        self.bootstrap.on_members_call(node, call, self.ledger.last_index());
+        self.bootstrap.on_members_call(node, call, self.committed_log.last_index());
     }
 
     /// Records that a peer serves its member list from `view`. The response may still be lost.
@@ -508,40 +518,41 @@ impl Oracles {
     /// # Errors
     /// The violation that an oracle detected.
     pub fn on_halt(&mut self, node: usize, exit: &Exit) -> Result<(), Violation> {
-        self.membership.on_halt(node, exit, self.ledger.configurations())?;
+        self.membership.on_halt(node, exit, self.committed_log.configurations())?;
         self.bootstrap.on_halt(node, exit)
     }
 
-    /// Records that a member's directory now holds other data, or none.
+    /// Records that a member's directory now holds other data, or none. This is the common step
+    /// before [`on_rollback`](Self::on_rollback) and [`on_wipe`](Self::on_wipe).
     pub fn on_data_replaced(&mut self, node: usize) {
         self.bootstrap.on_replace(node);
         self.incarnations.on_replace(node);
     }
 
     /// Records that a member's directory was replaced by an older copy.
-    pub fn on_restore(&mut self, node: usize) {
+    pub fn on_rollback(&mut self, node: usize) {
         self.old_copies.on_replace(node);
         self.durability.on_replace(node);
     }
 
-    /// Forgets the member of a host, whose data was deleted.
-    pub fn on_vacate(&mut self, node: usize) {
-        self.ledger.on_vacate(node);
+    /// Forgets all about the member of a host. The host is empty, and can run a new member.
+    pub fn on_host_reset(&mut self, node: usize) {
+        self.committed_log.on_host_reset(node);
         self.state.on_start(node);
-        self.durability.on_vacate(node);
-        self.monotonic.on_vacate(node);
-        self.events.on_vacate(node);
-        self.bootstrap.on_vacate(node);
-        self.membership.on_vacate(node);
-        self.old_copies.on_vacate(node);
-        self.swapped_directories.on_vacate(node);
-        self.v3.on_vacate(node);
+        self.durability.on_host_reset(node);
+        self.monotonic.on_host_reset(node);
+        self.events.on_host_reset(node);
+        self.bootstrap.on_host_reset(node);
+        self.membership.on_host_reset(node);
+        self.old_copies.on_host_reset(node);
+        self.swapped_directories.on_host_reset(node);
+        self.v3.on_host_reset(node);
         self.incarnations.on_replace(node);
     }
 
     /// Records that two hosts swapped directories, and with them their durability obligations.
     pub fn on_swap(&mut self, a: usize, b: usize) {
-        self.ledger.on_swap(a, b);
+        self.committed_log.on_swap(a, b);
         self.durability.on_swap(a, b);
         self.monotonic.on_swap(a, b);
         self.events.on_swap(a, b);
@@ -553,11 +564,12 @@ impl Oracles {
     }
 
     /// Records that the next process on this host impersonates another host's member.
-    pub fn on_twin(&mut self, node: usize) {
-        self.bootstrap.on_twin(node);
+    pub fn on_impostor(&mut self, node: usize) {
+        self.bootstrap.on_impostor(node);
     }
 
-    /// Records that all data of a member is lost.
+    /// Records that all data of a member is lost. Unlike after
+    /// [`on_host_reset`](Self::on_host_reset), the host restarts with the flags of that member.
     pub fn on_wipe(&mut self, node: usize) {
         self.durability.on_wipe(node);
     }
@@ -568,7 +580,7 @@ impl Oracles {
     /// The violation that an oracle detected.
     pub fn on_exit<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         self.matching.check_log(node, machine)?;
-        self.durability.on_exit(node, &self.ledger);
+        self.durability.on_exit(node, &self.committed_log);
         Ok(())
     }
 
@@ -591,19 +603,19 @@ impl Oracles {
         self.monotonic.last(node)
     }
 
-    /// Checks a response to a non-quorum read that others may have overtaken. `before` is the
-    /// member's [`last_read_index`](Self::last_read_index) when the client sent the request.
+    /// Checks a response to a non-quorum read that others may have overtaken. `index_at_request` is
+    /// the member's [`last_read_index`](Self::last_read_index) when the client sent the request.
     ///
     /// # Errors
     /// The violation that an oracle detected.
-    pub fn on_read_after(
+    pub fn on_concurrent_read(
         &mut self,
         node: usize,
-        before: u64,
+        index_at_request: u64,
         request: &Command,
         response: &ReadResponse,
     ) -> Result<(), Violation> {
-        self.monotonic.on_read_after(node, before, &response.stamp)?;
+        self.monotonic.on_concurrent_read(node, index_at_request, &response.stamp)?;
         plain_reads::check_read(node, &request.path, response, &self.events)
     }
 
@@ -695,7 +707,7 @@ impl Oracles {
         if M::AVOIDS_RESENDS {
             self.repetition.on_converged(node)?;
         }
-        let index = self.ledger.applied_index(node);
+        let index = self.committed_log.applied_index(node);
         self.v3.on_converged(node, index, machine)?;
         self.restores.on_converged()?;
         self.state.compare(node, index, machine)
@@ -707,8 +719,8 @@ impl Oracles {
     }
 
     /// The entries known to be committed.
-    pub const fn ledger(&self) -> &ledger::Ledger {
-        &self.ledger
+    pub const fn committed_log(&self) -> &committed_log::CommittedLog {
+        &self.committed_log
     }
 }
 

@@ -21,7 +21,8 @@ use crate::external::{certificates, discovery, dns::DnsFault};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     /// How the liveness phase begins.
-    pub calm: LivenessPlan,
+    #[serde(rename = "calm")]
+    pub liveness: LivenessPlan,
     /// The faults, by time.
     pub faults: Vec<TimedFault>,
 }
@@ -195,7 +196,7 @@ pub enum Fault {
         host: usize,
         /// The host whose member it impersonates.
         of: usize,
-        /// Until the twin is stopped.
+        /// Until the impostor is stopped.
         length_us: u64,
     },
     /// The data of a host is copied, if its member takes part.

@@ -1,4 +1,4 @@
-//! The search for planted bugs, which proves that the unmodified swarm finds typical bugs.
+//! The search for planted bugs, which proves that ordinary random runs find typical bugs.
 //!
 //! Each bug is enabled alone. From several unrelated base seeds, ordinary runs follow until an
 //! oracle fires. The result is the number of seeds that this takes.

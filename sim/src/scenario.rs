@@ -58,7 +58,7 @@ impl Scenario {
              \"faults\": {faults}\n  }}\n}}\n",
             self.seed,
             options.join(",\n"),
-            line(&self.plan.calm),
+            line(&self.plan.liveness),
         )
     }
 }

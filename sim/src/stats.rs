@@ -10,7 +10,7 @@ use quorate_core::proto::log::Proposal;
 use quorate_core::state::v2::store::Action;
 
 use crate::disk::CrashDamage;
-use crate::oracle::ledger::Ledger;
+use crate::oracle::committed_log::CommittedLog;
 use crate::plan::Fault;
 use crate::workload::{Outcome, v3};
 
@@ -137,9 +137,9 @@ counters! {
     swapped,
     /// Starts refused because the directory belonged to another member.
     swapped_refused,
-    /// Starts of twins: processes that ran as the member of another host.
+    /// Starts of impostors: processes that ran as the member of another host.
     twins,
-    /// Twins that were refused.
+    /// Impostors that were refused.
     twins_refused,
     /// Starts from an older copy of the data.
     restored,
@@ -315,9 +315,9 @@ impl Stats {
 
     /// Counts the commits of a run whose cluster began with `members` members, and its changes
     /// between one and two voters.
-    pub(crate) fn count_commits(&mut self, ledger: &Ledger, members: u64) {
-        self.commits = ledger.last_index();
-        let configs = ledger.configurations();
+    pub(crate) fn count_commits(&mut self, committed_log: &CommittedLog, members: u64) {
+        self.commits = committed_log.last_index();
+        let configs = committed_log.configurations();
         let times = |change: [usize; 2]| {
             configs.voter_counts(members).filter(|voters| *voters == change).count()
         };

@@ -48,8 +48,9 @@ impl TimelineBuilder {
             (_, Traced::Fault(fault)) => self.fault(at, fault),
             (_, Traced::LivenessBegin(_)) => {
                 let chart = &mut self.lanes.chart;
+                // `calm` is the start of the liveness phase, and `cuts` are the network partitions.
                 chart.calm = Some(at);
-                // The faults end: all cuts heal, and all disks have space again.
+                // The faults end: all partitions heal, and all disks have space again.
                 let members = chart.members.iter_mut().flat_map(|m| &mut m.spans);
                 for span in members.chain(&mut chart.cuts) {
                     span.to = span.to.min(at);
@@ -93,18 +94,20 @@ impl TimelineBuilder {
             Traced::Request { host, request, watch } => {
                 // `words` interns strings: an operation refers to its texts by number.
                 let request = chart.words.intern(request.clone());
-                let kind = if *watch { "watch" } else { "open" };
-                let open = chart.words.intern("no response yet".to_owned());
+                // The outcome stays "open" (pending) until a response arrives.
+                let outcome = if *watch { "watch" } else { "open" };
+                let response = chart.words.intern("no response yet".to_owned());
                 chart.clients[client]
-                    .push(ChartOperation(at, chart.end, kind, *host, request, open));
+                    .push(ChartOperation(at, chart.end, outcome, *host, request, response));
             }
             Traced::Response { status, .. } => {
                 let Some(last) = chart.clients[client].last_mut() else { return };
-                last.1 = at;
-                if last.2 != "watch" {
-                    last.2 = status.name();
+                let ChartOperation(_, end, outcome, _, _, response) = last;
+                *end = at;
+                if *outcome != "watch" {
+                    *outcome = status.name();
                 }
-                last.5 = chart.words.intern(event.to_string());
+                *response = chart.words.intern(event.to_string());
             }
             _ => {}
         }
@@ -112,14 +115,15 @@ impl TimelineBuilder {
 
     fn fault(&mut self, at: u64, fault: &Fault) {
         let text = fault.to_string();
-        let cuts = !fault.directions(self.lanes.len()).is_empty();
-        let cut = |kind, length_us| Span { kind, from: at, to: at + length_us, text: text.clone() };
+        let blocks_traffic = !fault.directions(self.lanes.len()).is_empty();
+        let span =
+            |kind, length_us| Span { kind, from: at, to: at + length_us, text: text.clone() };
         match fault {
-            Fault::Partition { length_us, .. } if cuts => {
-                self.lanes.chart.cuts.push(cut("partition", *length_us));
+            Fault::Partition { length_us, .. } if blocks_traffic => {
+                self.lanes.chart.cuts.push(span("partition", *length_us));
             }
-            Fault::OneWay { length_us, .. } if cuts => {
-                self.lanes.chart.cuts.push(cut("one way", *length_us));
+            Fault::OneWay { length_us, .. } if blocks_traffic => {
+                self.lanes.chart.cuts.push(span("one way", *length_us));
             }
             Fault::Isolate { host, length_us } => {
                 self.lanes.span(*host, "isolated", at, at + length_us, text);

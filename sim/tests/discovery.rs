@@ -2,7 +2,7 @@
 //! are lost. The service is slow, down, or drops registrations. More members register than the
 //! cluster size allows. Members crash while they join.
 //!
-//! The swarm uses discovery only sometimes; here every run does.
+//! Ordinary random runs use discovery only sometimes; here every run does.
 
 use sim::options::Options;
 use sim::runner::run_checked;
@@ -19,7 +19,7 @@ fn options(seed: u64) -> Options {
     options.discovery_length_ms = 3000;
     options.extra = u64::from(seed.is_multiple_of(2) && options.members > 2);
     options.srv = 0;
-    // The swarm loses fewer calls in runs with a discovery service.
+    // Ordinary random runs lose fewer calls if they have a discovery service.
     options.http_fail_ppm = [0, 10_000, 100_000, 300_000][seed as usize / 3 % 4];
     // Before the cluster has formed, the simulator cannot tell which members it can spare.
     options.change_mean_ms = 0;

@@ -1,5 +1,5 @@
-//! The swarm: thousands of short runs of the core with random faults. None may have a violation.
-//! `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
+//! Swarm testing: thousands of short runs of the core with random faults. None may have a
+//! violation. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
 
 use sim::report::Report;
 use sim::rng::parse_seed;

@@ -1,5 +1,6 @@
-//! The swarm for the production driver. No run may have a violation, and each is repeated and must
-//! have the same digest. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
+//! Swarm testing (random runs) of the production driver. No run may have a violation, and each is
+//! repeated and must have the same digest. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…`
+//! changes an option.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};

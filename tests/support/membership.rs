@@ -30,8 +30,11 @@ pub(crate) fn learner_count(cluster: &Cluster, via: usize) -> usize {
 }
 
 /// Requests a membership change, with retries in case the leader has just failed.
-fn request_change(what: &str, mut send: impl FnMut() -> Option<TestResponse>) -> TestResponse {
-    wait_for(what, || send().filter(|response| response.status != 500))
+fn request_change(
+    description: &str,
+    mut send: impl FnMut() -> Option<TestResponse>,
+) -> TestResponse {
+    wait_for(description, || send().filter(|response| response.status != 500))
 }
 
 /// Adds a member through the API, and returns its ID.

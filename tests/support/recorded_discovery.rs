@@ -1,5 +1,5 @@
 //! Maps the recorded etcd scenarios that need a discovery service or a proxy to the tests that
-//! cover them.
+//! cover them. "The guide" is etcd's Clustering Guide.
 
 /// The scenario's title, the covering test, and the reason if Quorate differs from etcd.
 type Coverage = (&'static str, &'static str, Option<&'static str>);

@@ -11,7 +11,7 @@ const ETCD_RELEASE: &str = "2.3.8";
 /// One recorded command line.
 #[derive(Debug)]
 pub(crate) struct BootstrapScenario {
-    /// The series in which it was recorded.
+    /// The group of recorded scenarios that it belongs to, such as `a_static` or `d_dns`.
     pub(crate) suite: String,
     pub(crate) title: String,
     pub(crate) args: Vec<String>,

@@ -279,10 +279,10 @@ impl V2Replayer {
     }
 }
 
-fn compare_text(what: &str, expected: &str, actual: &str) -> Result<(), String> {
+fn compare_text(label: &str, expected: &str, actual: &str) -> Result<(), String> {
     match first_mismatch(expected, actual) {
         None => Ok(()),
-        Some(at) => Err(format!("{what}, from byte {at} on: want {expected}\n    got {actual}")),
+        Some(at) => Err(format!("{label}, from byte {at} on: want {expected}\n    got {actual}")),
     }
 }
 

@@ -12,14 +12,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 ///
 /// # Panics
 /// If there is none within [`WAIT_TIMEOUT`].
-pub(crate) fn wait_for<T>(what: &str, poll: impl FnMut() -> Option<T>) -> T {
-    wait_within(WAIT_TIMEOUT, what, poll)
+pub(crate) fn wait_for<T>(condition: &str, poll: impl FnMut() -> Option<T>) -> T {
+    wait_within(WAIT_TIMEOUT, condition, poll)
 }
 
 /// Like [`wait_for`], for work that may take longer than [`WAIT_TIMEOUT`].
 pub(crate) fn wait_within<T>(
     timeout: Duration,
-    what: &str,
+    condition: &str,
     mut poll: impl FnMut() -> Option<T>,
 ) -> T {
     let deadline = Instant::now() + timeout;
@@ -27,7 +27,7 @@ pub(crate) fn wait_within<T>(
         if let Some(value) = poll() {
             return value;
         }
-        assert!(Instant::now() < deadline, "waited {timeout:?} in vain for: {what}");
+        assert!(Instant::now() < deadline, "waited {timeout:?} in vain for: {condition}");
         sleep(POLL_INTERVAL);
     }
 }
@@ -36,6 +36,6 @@ pub(crate) fn wait_within<T>(
 ///
 /// # Panics
 /// If it does not within [`WAIT_TIMEOUT`].
-pub(crate) fn wait_until(what: &str, mut poll: impl FnMut() -> bool) {
-    wait_for(what, || poll().then_some(()));
+pub(crate) fn wait_until(condition: &str, mut poll: impl FnMut() -> bool) {
+    wait_for(condition, || poll().then_some(()));
 }

@@ -104,7 +104,7 @@ fn try_parse(head: &RequestHead, body: &[u8]) -> Result<ServiceRequest, Reply> {
     let path = str::from_utf8(&decoded).map_err(|_| bad_request("path"))?;
     let path = path.strip_suffix('/').unwrap_or(path);
     let segments: alloc::vec::Vec<&str> = path.split('/').skip(1).collect();
-    let what = match (head.method, &segments[..]) {
+    let op = match (head.method, &segments[..]) {
         (Method::Get, ["new"]) => return Ok(ServiceRequest::New { size: size(head)? }),
         (Method::Get, ["health"]) => return Ok(ServiceRequest::Health),
         (Method::Get, ["metrics"]) => return Ok(ServiceRequest::Metrics),
@@ -119,7 +119,7 @@ fn try_parse(head: &RequestHead, body: &[u8]) -> Result<ServiceRequest, Reply> {
         (Method::Get, _) => return Err(reply::not_found()),
         _ => return Err(reply::method_not_allowed(&[Method::Get, Method::Put])),
     };
-    Ok(ServiceRequest::Token { token: segments[0].into(), what })
+    Ok(ServiceRequest::Token { token: segments[0].into(), what: op })
 }
 
 /// Generates a token from random bytes.
@@ -231,8 +231,8 @@ fn put(path: &str, value: Bytes) -> Command {
     Command { value, prev_exist: Some(false), ..Command::new(Verb::Put, path) }
 }
 
-fn bad_request(what: &str) -> Reply {
-    reply::text(400, format!("bad {what}\n"))
+fn bad_request(parameter: &str) -> Reply {
+    reply::text(400, format!("bad {parameter}\n"))
 }
 
 fn is_token(text: &str) -> bool {

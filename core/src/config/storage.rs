@@ -12,8 +12,9 @@ const MIN_SNAPSHOTS: usize = 2;
 /// The settings for storage, except the data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageConfig {
-    /// `-wal-dir`, if the WAL is outside the data directory. Used for messages and the location
-    /// file; disk operations always use [`wal::DIR`](crate::storage::wal::DIR).
+    /// `-wal-dir`, if the WAL is outside the data directory. The path appears in log and error
+    /// messages, and is recorded in `quorate/wal-dir`. Disk operations always use
+    /// [`wal::DIR`](crate::storage::wal::DIR).
     pub wal_dir: Option<String>,
     /// `-max-snapshots`: how many snapshots are kept.
     pub snapshots: usize,
@@ -56,8 +57,9 @@ const FALLBACK_QUOTA: u64 = 2 << 30;
 /// for data that a compaction has not freed yet, and for an incoming snapshot.
 const QUOTA_DIVISOR: u64 = 4;
 
-/// The cap on the default quota derived from the disk size. Each segment is a memory mapping (two
-/// during a transfer), and Linux allows a process 65,530 of them (`vm.max_map_count`).
+/// The cap on the default quota derived from the disk size. Each segment file of the v3 store (not
+/// of the WAL) takes one memory mapping (two during a transfer), and Linux allows a process 65,530
+/// of them (`vm.max_map_count`).
 const MAX_DISK_QUOTA: u64 = 64 << 30;
 
 /// The quota in bytes for a value of `-quota-backend-bytes`, given the usable `memory` and the size
@@ -73,7 +75,7 @@ fn quota_bytes(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64
     }
 }
 
-/// The settings of recordings.
+/// The settings for recording a member's inputs, so that they can be replayed for debugging.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordingConfig {
     /// `-record`: the directory to record to from startup. Without it, a signal starts a recording

@@ -24,24 +24,24 @@ pub fn closest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&
 /// The edit distance, counting insertions, deletions, substitutions and adjacent transpositions.
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
-    let mut before: Vec<usize> = Vec::new();
-    let mut above: Vec<usize> = (0..=b.len()).collect();
-    let mut last = None;
+    let mut two_rows_up: Vec<usize> = Vec::new();
+    let mut previous_row: Vec<usize> = (0..=b.len()).collect();
+    let mut previous_letter = None;
     for (row, letter) in a.chars().enumerate() {
         let mut costs = Vec::from([row + 1]);
         for (column, other) in b.iter().enumerate() {
-            let changed = above[column] + usize::from(letter != *other);
-            let mut cost = changed.min(above[column + 1] + 1).min(costs[column] + 1);
-            let swapped = column > 0 && last == Some(*other) && b[column - 1] == letter;
+            let changed = previous_row[column] + usize::from(letter != *other);
+            let mut cost = changed.min(previous_row[column + 1] + 1).min(costs[column] + 1);
+            let swapped = column > 0 && previous_letter == Some(*other) && b[column - 1] == letter;
             if swapped {
-                cost = cost.min(before[column - 1] + 1);
+                cost = cost.min(two_rows_up[column - 1] + 1);
             }
             costs.push(cost);
         }
-        before = core::mem::replace(&mut above, costs);
-        last = Some(letter);
+        two_rows_up = core::mem::replace(&mut previous_row, costs);
+        previous_letter = Some(letter);
     }
-    above[b.len()]
+    previous_row[b.len()]
 }
 
 #[cfg(test)]

@@ -191,8 +191,8 @@ impl Boot {
                     self.stage = BootStage::CreatingLog(initial_wal);
                 }
             }
-            BootStage::Restoring(restore) => {
-                self.advance_restore(now, restore, Completion::Disk(&done), fx)?;
+            BootStage::Loading(loader) => {
+                self.advance_loader(now, loader, Completion::Disk(&done), fx)?;
             }
             BootStage::Forcing(mut forcing) => {
                 if forcing.handle_disk(&self.config, &done, fx.ops)?
@@ -237,23 +237,23 @@ impl Boot {
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
         match (core::mem::replace(&mut self.stage, BootStage::Finished), result) {
-            (BootStage::Restoring(restore), TaskResult::Checkpoint(outcome)) => {
-                self.advance_restore(now, restore, Completion::Work(call, &outcome.0), fx)?;
+            (BootStage::Loading(loader), TaskResult::Checkpoint(outcome)) => {
+                self.advance_loader(now, loader, Completion::Work(call, &outcome.0), fx)?;
             }
             (stage, _) => self.stage = stage,
         }
         Ok(())
     }
 
-    fn advance_restore(
+    fn advance_loader(
         &mut self,
         now: Instant,
-        mut restore: Box<MemberLoader>,
+        mut loader: Box<MemberLoader>,
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
-        match restore.handle(completion, fx)? {
-            None => self.stage = BootStage::Restoring(restore),
+        match loader.handle(completion, fx)? {
+            None => self.stage = BootStage::Loading(loader),
             Some(LoadResult::Member(loaded)) if self.config.force_new_cluster => {
                 self.log_restart(&loaded, fx);
                 let forcing = ForceNewCluster::begin(&self.config, *loaded, fx.ops)?;

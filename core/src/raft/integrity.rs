@@ -1,10 +1,11 @@
 //! Keeps Raft safe when a member has lost votes or entries that it had acknowledged.
 //!
 //! This happens if a data directory is truncated or replaced with an older copy. Such a member is
-//! [`Integrity::Behind`]: it does not vote, and its acknowledgements ([`Body::Held`]) do not count
-//! towards a commit. The leader still replicates to it. It rejoins the quorum once it has an entry
-//! that was proposed after its return and committed without it. By then it holds everything that it
-//! helped to commit, and its lost votes no longer matter.
+//! [`Integrity::Behind`], which means data loss, not replication lag. It does not vote. It
+//! acknowledges entries with [`Body::Held`] ("stored, but do not count me"), which never commits an
+//! entry. The leader still replicates to it. The member rejoins the quorum once it has an entry
+//! that was proposed after its restart, and that the other members committed on their own. By then
+//! the member holds everything that it helped to commit, and its lost votes no longer matter.
 //!
 //! A member that has just started is [`Integrity::Unsure`]. It neither votes nor acknowledges until
 //! its peers have reported whether they know of such a loss.
@@ -51,6 +52,7 @@ impl Raft {
     }
 
     /// Acknowledges all entries up to `index`, as far as this member's integrity allows.
+    /// [`Gate::Log`] delays the message until the entries are durable.
     pub(super) fn acknowledge(&mut self, leader: MemberId, index: u64) {
         if planted!(CountBehind) && self.integrity == Integrity::Behind {
             return self.send(leader, Gate::Log, Body::Appended { index });
@@ -64,7 +66,7 @@ impl Raft {
 
     /// Handles [`Body::Held`]: a follower that has lost data reports its log up to `index`. The
     /// leader records that progress, but excludes the follower from the quorum.
-    pub(super) fn handle_held(&mut self, from: MemberId, index: u64) {
+    pub(super) fn handle_non_quorum_ack(&mut self, from: MemberId, index: u64) {
         let last = self.log.last().index;
         let interval = self.settings.heartbeat_interval;
         let RaftRole::Leader(leader) = &mut self.role else { return };

@@ -7,9 +7,9 @@
 //! This module does no I/O. [`Wal`] emits [`Op`](crate::base::disk::Op)s and handles their
 //! [results](crate::base::disk::OpResult). [`WalReader`] requests files and is fed their content.
 //!
-//! Every batch carries a *durable mark*: the offset up to which its segment was known to be
-//! durable. The marks distinguish a torn tail from corruption. Damage at or after the last mark can
-//! result from a crash, and is truncated. Earlier damage cannot, and the log is refused.
+//! Every batch carries a *durable offset*: the offset up to which its segment was known to be
+//! durable. These offsets distinguish a torn tail from corruption. Damage at or after the last one
+//! can result from a crash, and is truncated. Earlier damage cannot, and the log is refused.
 
 mod batch;
 pub(crate) mod cursor;

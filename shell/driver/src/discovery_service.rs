@@ -116,7 +116,9 @@ impl<P: Platform, K: TokenStore> DiscoveryHandler<P, K> {
             ServiceRequest::Health => Ok(self.store.health().await),
             ServiceRequest::Metrics => Ok(self.state.metrics.reply(&self.store.metrics().await)),
             ServiceRequest::New { size } => self.create_token(caller, size).await,
-            ServiceRequest::Token { token, what } => self.handle_token(caller, &token, what).await,
+            ServiceRequest::Token { token, what: op } => {
+                self.handle_token(caller, &token, op).await
+            }
         }
     }
 

@@ -30,7 +30,8 @@ pub fn note(note: &Note) {
 pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
     let description = describe_wait(note).unwrap_or_default();
     match note {
-        // Flags that contradict the data directory. The first message is quoted from etcd's guide.
+        // Flags that contradict the data directory. The first message is quoted from etcd's
+        // Clustering Guide.
         Note::FlagIgnored { flag: flag @ "discovery", data_dir } => warn!(
             flag,
             "discovery token ignored since a cluster has already been initialized. Valid log \

@@ -1,4 +1,4 @@
-//! The unmodified swarm finds every planted bug from unrelated base seeds, within a budget, which
+//! Ordinary random runs find every planted bug from unrelated base seeds, within a budget, which
 //! proves that each oracle can fire. Without planted bugs, the same seeds cause no violation.
 //!
 //! `cargo run --release -p sim-planted` looks for the bugs from all ten bases.

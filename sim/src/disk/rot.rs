@@ -158,7 +158,7 @@ impl FileSystem {
 fn durable_len(kind: FileKind, content: &[u8], next: Option<&[u8]>) -> usize {
     match (kind, next) {
         (FileKind::Log, Some(next)) => read_u64(next, segment::PREV_END_OFFSET) as usize,
-        (FileKind::Log, None) => segment::durable_mark(content),
+        (FileKind::Log, None) => segment::durable_offset(content),
         _ => content.len(),
     }
 }
@@ -179,7 +179,7 @@ pub(super) mod segment {
     /// The offset in a header of the number of snapshot marks. The marks follow.
     const MARKS_OFFSET: usize = 104;
     const BATCH_HEADER: usize = 32;
-    const MARK_OFFSET: usize = 16;
+    const DURABLE_OFFSET_AT: usize = 16;
     const RECORD_HEADER: usize = 12;
     /// The kinds of records that mark a snapshot: saved locally, or installed from the leader.
     const SAVED: u8 = 3;
@@ -190,15 +190,15 @@ pub(super) mod segment {
     }
 
     /// The highest offset up to which a batch in the segment claims that the segment was durable.
-    pub(super) fn durable_mark(file: &[u8]) -> usize {
+    pub(super) fn durable_offset(file: &[u8]) -> usize {
         let salt = read_u64(file, SALT_OFFSET);
         let mut at = HEADER_BYTES;
-        let mut mark = HEADER_BYTES.min(file.len());
+        let mut durable = HEADER_BYTES.min(file.len());
         while let Some(len) = batch_len(file, at, salt) {
-            mark = mark.max(read_u64(file, at + MARK_OFFSET) as usize);
+            durable = durable.max(read_u64(file, at + DURABLE_OFFSET_AT) as usize);
             at += len;
         }
-        mark
+        durable
     }
 
     /// The term and index of each snapshot that the header and the batches mark, oldest first. An

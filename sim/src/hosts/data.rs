@@ -52,11 +52,11 @@ pub(super) fn back_up(world: &mut impl Hosts, host: usize) {
     }
 }
 
-/// Restores a host from its earlier copy, if the other members form a quorum without it: they
-/// must help it recover.
+/// Rolls a host's data directory back to its earlier copy, if the other members alone form a
+/// quorum: they must help it recover.
 pub(super) fn restore(world: &mut impl Hosts, host: usize, down_us: u64) {
     let WorldParts { host_states, oracles, .. } = world.parts();
-    let configs = oracles.ledger().configurations();
+    let configs = oracles.committed_log().configurations();
     let eligible = is_healthy(&host_states[host]) && !host_states[host].was_removed(configs);
     if !eligible || !may_lose_data(world, host) {
         return;
@@ -65,7 +65,7 @@ pub(super) fn restore(world: &mut impl Hosts, host: usize, down_us: u64) {
         replace(world, host, backup, down_us);
         let WorldParts { host_states, oracles, stats, .. } = world.parts();
         host_states[host].mark_data_lost();
-        oracles.on_restore(host);
+        oracles.on_rollback(host);
         stats.restored += 1;
     }
 }

@@ -68,8 +68,8 @@ enum RefusalCause {
     Wiped,
     /// The member was not added, or not under its URL, or no member confirmed the addition.
     Join,
-    /// The process is a twin: its member runs on another host.
-    Twin,
+    /// The process is an impostor: its member runs on another host.
+    Impostor,
     /// The `-initial-cluster` list was wrong.
     WrongList,
     /// A DNS lookup failed or returned wrong records.
@@ -168,8 +168,8 @@ impl ExitReasons {
         if host_state.permanent_loss == Some(DataLoss::Wiped) {
             return Some(RefusalCause::Wiped);
         }
-        if host_state.twin_of.is_some() {
-            return Some(RefusalCause::Twin);
+        if host_state.impersonates.is_some() {
+            return Some(RefusalCause::Impostor);
         }
         if host_state.join.is_some() && !host_state.formed {
             return Some(RefusalCause::Join);
@@ -248,7 +248,7 @@ impl HostStates {
 const fn count_refusal(cause: Option<RefusalCause>, stats: &mut Stats) {
     match cause {
         Some(RefusalCause::Wiped) => stats.wiped_refused += 1,
-        Some(RefusalCause::Twin) => stats.twins_refused += 1,
+        Some(RefusalCause::Impostor) => stats.twins_refused += 1,
         Some(RefusalCause::Join) => stats.joins_refused += 1,
         Some(RefusalCause::WrongList) => stats.lists_refused += 1,
         Some(RefusalCause::Dns) => stats.names_refused += 1,

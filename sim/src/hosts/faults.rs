@@ -41,8 +41,8 @@ pub(crate) enum FaultEvent {
     RetryChange(usize),
     /// Swapped directories are swapped back.
     SwapBack,
-    /// The twin (a duplicate of another host's member) on a host is stopped.
-    StopTwin(usize),
+    /// The impostor (a duplicate of another host's member) on a host is stopped.
+    StopImpostor(usize),
     /// The discovery service works again.
     FixDiscovery,
 }
@@ -58,7 +58,7 @@ impl FaultEvent {
             Self::FixDns(host) => (24, host),
             Self::RetryChange(number) => (25, number),
             Self::SwapBack => (26, 0),
-            Self::StopTwin(host) => (27, host),
+            Self::StopImpostor(host) => (27, host),
             Self::FixDiscovery => (28, 0),
             Self::FixCertificate(host) => (29, host),
             Self::FreeFds(host) => (30, host),
@@ -165,7 +165,7 @@ pub(crate) trait Injector: Hosts + Sized {
             FaultEvent::FixCertificate(host) => self.parts().certificates.set_fault(host, None),
             FaultEvent::RetryChange(number) => membership::send_change(self, number),
             FaultEvent::SwapBack => data::swap_back(self),
-            FaultEvent::StopTwin(host) => membership::stop_twin(self, host),
+            FaultEvent::StopImpostor(host) => membership::stop_impostor(self, host),
             FaultEvent::FixDiscovery => self.set_discovery_fault(None),
         }
     }
@@ -242,7 +242,7 @@ pub(crate) trait Injector: Hosts + Sized {
                 data::swap(self, a, b, down_us, length_us);
             }
             Fault::Twin { host, of, length_us } => {
-                membership::start_twin(self, host, of, length_us);
+                membership::start_impostor(self, host, of, length_us);
             }
             Fault::Copy { host } => data::back_up(self, host),
             Fault::Restore { host, down_us } => data::restore(self, host, down_us),

@@ -51,7 +51,7 @@ pub(crate) trait Liveness: Injector {
 pub(crate) fn begin(world: &mut impl Liveness) -> Option<Vec<usize>> {
     world.handle_fault_event(FaultEvent::SwapBack);
     let WorldParts { host_states, oracles, plan, network, stats, .. } = world.parts();
-    let healthy = host_states.choose_quorum(&plan.calm, oracles);
+    let healthy = host_states.choose_quorum(&plan.liveness, oracles);
     if healthy.is_some() {
         network.end_faults();
         oracles.end_faults();
@@ -84,7 +84,7 @@ pub(crate) fn heal(world: &mut impl Liveness, healthy: &[usize]) {
 }
 
 fn exclude_host(world: &mut impl Liveness, host: usize) {
-    if world.parts().plan.calm.down.contains(&host) {
+    if world.parts().plan.liveness.down.contains(&host) {
         world.kill_process(host, Crash::Kill);
     }
     let WorldParts { host_states, network, .. } = world.parts();
@@ -108,7 +108,7 @@ pub(crate) fn statuses(world: &mut impl Liveness, healthy: &[usize]) -> Vec<Memb
 /// The index up to which a host has published its applied state to readers. A member publishes an
 /// entry only once its preceding acknowledgements are durable.
 fn published_index(world: &mut impl Liveness, host: usize) -> u64 {
-    let applied = world.parts().oracles.ledger().applied_index(host);
+    let applied = world.parts().oracles.committed_log().applied_index(host);
     let published = world.inspect(host, |_, view| view.map(|view| view.applied)).flatten();
     published.map_or(applied, |published| published.min(applied))
 }
@@ -118,8 +118,8 @@ pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> O
     let quorum = statuses(world, healthy);
     let (progress, pending) = world.progress();
     let WorldParts { host_states, oracles, .. } = world.parts();
-    let last = oracles.ledger().last_index();
-    let learners = host_states.learners(healthy, oracles.ledger().configurations());
+    let last = oracles.committed_log().last_index();
+    let learners = host_states.learners(healthy, oracles.committed_log().configurations());
     let learners: Vec<_> =
         learners.into_iter().map(|host| (host, promotion_blocker(world, healthy, host))).collect();
     unconverged(&quorum, progress, pending, last)

@@ -125,7 +125,7 @@ pub(super) fn send_change(world: &mut impl Hosts, number: usize) {
 pub(super) fn on_result(world: &mut impl Hosts, number: usize, result: ChangeResult) {
     let WorldParts { host_states, oracles, .. } = world.parts();
     let ChangeRequest { change, attempts, .. } = host_states.operations[number];
-    let configs = oracles.ledger().configurations();
+    let configs = oracles.committed_log().configurations();
     host_states.learn_ids(configs);
     let request = host_states.operations[number].request.clone();
     let promotes = matches!(request, MembersRequest::Promote { .. });
@@ -154,7 +154,7 @@ pub(super) fn on_result(world: &mut impl Hosts, number: usize, result: ChangeRes
         (Change::Add { host, .. }, ChangeResult::Refused)
             if host_states[host].assigned.is_none() =>
         {
-            vacate(world, host);
+            reset_host(world, host);
         }
         _ => {}
     }
@@ -174,7 +174,7 @@ pub(super) fn check_learners(world: &mut impl Hosts) {
     if !host_states.manual_learners {
         return;
     }
-    let configs = oracles.ledger().configurations();
+    let configs = oracles.committed_log().configurations();
     let was_requested = |id| {
         let mut maybe_applied =
             host_states.operations.iter().filter(|sent| sent.attempts > sent.refused);
@@ -215,7 +215,7 @@ fn check_committed(
 /// the cluster cannot spare the host.
 fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersRequest> {
     let WorldParts { options, host_states, oracles, plan, .. } = world.parts();
-    let configs = oracles.ledger().configurations();
+    let configs = oracles.committed_log().configurations();
     host_states.learn_ids(configs);
     match change {
         Change::Remove { host } | Change::Move { host, .. } | Change::Add { host, .. }
@@ -242,11 +242,11 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
             Some(MembersRequest::Update { id, peer_urls: vec![url] })
         }
         Change::Add { host, at, auto } => {
-            let free = host_states[host].is_vacant() || host_states[host].was_removed(configs);
+            let free = host_states[host].is_unused() || host_states[host].was_removed(configs);
             let free =
                 free && !host_states.is_swapped(host) && !host_states.is_url_claimed(host, at);
             configs.latest().filter(|_| free)?;
-            vacate(world, host);
+            reset_host(world, host);
             let WorldParts { options, host_states, oracles, .. } = world.parts();
             let real_url = peer_url(options, host);
             let url = match at {
@@ -304,37 +304,37 @@ fn address_url(options: &Options, host: usize) -> Url {
     peer_url_at(options, &host_address(host).to_string())
 }
 
-/// Starts a twin (a duplicate of another host's member) on a vacant host.
-pub(super) fn start_twin(world: &mut impl Hosts, host: usize, of: usize, length_us: u64) {
+/// Starts an impostor (a duplicate of another host's member) on an unused host.
+pub(super) fn start_impostor(world: &mut impl Hosts, host: usize, of: usize, length_us: u64) {
     let WorldParts { host_states, oracles, .. } = world.parts();
     // In a single-member cluster, no peer knows which of the two processes is the real one.
     let alone = host_states.all.iter().filter(|host_state| host_state.is_initial()).count() < 2;
     if of < host_states.count()
         && !alone
-        && host_states[host].is_vacant()
+        && host_states[host].is_unused()
         && host_states[of].is_initial()
     {
-        host_states[host].twin_of = Some(of);
-        oracles.on_twin(host);
+        host_states[host].impersonates = Some(of);
+        oracles.on_impostor(host);
         world.schedule_start(host, 0);
-        world.schedule_fault(length_us, FaultEvent::StopTwin(host));
+        world.schedule_fault(length_us, FaultEvent::StopImpostor(host));
     }
 }
 
-/// Stops a twin and deletes its data.
-pub(super) fn stop_twin(world: &mut impl Hosts, host: usize) {
-    if world.parts().host_states[host].twin_of.is_some() {
-        vacate(world, host);
+/// Stops an impostor and deletes its data.
+pub(super) fn stop_impostor(world: &mut impl Hosts, host: usize) {
+    if world.parts().host_states[host].impersonates.is_some() {
+        reset_host(world, host);
     }
 }
 
 /// Kills the process of a host, deletes its data, and leaves the host without a member.
-fn vacate(world: &mut impl Hosts, host: usize) {
+fn reset_host(world: &mut impl Hosts, host: usize) {
     if world.is_running(host) {
         world.kill_process(host, Crash::Kill);
     }
     world.files(host).replace(FileSystem::default());
     let WorldParts { host_states, oracles, .. } = world.parts();
     host_states[host] = HostState::default();
-    oracles.on_vacate(host);
+    oracles.on_host_reset(host);
 }

@@ -24,9 +24,9 @@ impl HostStates {
         plan: &LivenessPlan,
         oracles: &Oracles,
     ) -> Option<Vec<usize>> {
-        let configs = oracles.ledger().configurations();
+        let configs = oracles.committed_log().configurations();
         self.learn_ids(configs);
-        if oracles.ledger().last_index() == 0 {
+        if oracles.committed_log().last_index() == 0 {
             return Some((0..self.count()).filter(|host| self[*host].is_initial()).collect());
         }
         let config = self.latest_config(configs);
@@ -40,7 +40,7 @@ impl HostStates {
             .partition(|host| lost(*host) || self[*host].removal_requested);
         // The configuration of a lagging member may include voters that were removed since.
         let is_intact = |id: &MemberId| intact.iter().any(|host| self[*host].assigned == Some(*id));
-        let applied_config = |host: &usize| configs.at(oracles.ledger().max_applied(*host));
+        let applied_config = |host: &usize| configs.at(oracles.committed_log().max_applied(*host));
         let applied_configs = intact.iter().filter_map(applied_config);
         let all_known_voters_stay = applied_configs.flat_map(|seen| &seen.voters).all(is_intact);
         // A learner that has taken part may be promoted at any moment. A member that has not formed
@@ -70,7 +70,7 @@ impl HostStates {
 
     /// Drops the hosts that have no vote in the cluster that has formed.
     pub(crate) fn retain_members(&self, hosts: &mut Vec<usize>, oracles: &Oracles) {
-        let Some(config) = oracles.ledger().configurations().latest() else { return };
+        let Some(config) = oracles.committed_log().configurations().latest() else { return };
         hosts.retain(|host| self[*host].assigned.is_some_and(|id| config.voters.contains(&id)));
     }
 
@@ -96,12 +96,12 @@ impl HostStates {
     /// Whether these hosts are a quorum in the latest configuration that each of them has applied,
     /// and remain one for every outcome of the pending changes.
     fn is_quorum(&self, chosen: &[usize], oracles: &Oracles) -> bool {
-        let configs = oracles.ledger().configurations();
+        let configs = oracles.committed_log().configurations();
         let ids: Vec<MemberId> = chosen.iter().filter_map(|host| self[*host].assigned).collect();
         let count =
             |voters: &BTreeSet<MemberId>| ids.iter().filter(|id| voters.contains(id)).count();
         let applied =
-            chosen.iter().filter_map(|host| configs.at(oracles.ledger().max_applied(*host)));
+            chosen.iter().filter_map(|host| configs.at(oracles.committed_log().max_applied(*host)));
         if applied.into_iter().any(|seen| count(&seen.voters) <= seen.voters.len() / 2) {
             return false;
         }
@@ -134,7 +134,7 @@ impl HostStates {
         let is_missing = |state: &HostState| {
             state.is_initial() && !state.formed && state.permanent_loss.is_none()
         };
-        if oracles.ledger().last_index() == 0
+        if oracles.committed_log().last_index() == 0
             || !self[host].formed
             || self.is_swapped(host)
             || self.others(host).any(is_missing)
@@ -161,7 +161,7 @@ impl HostStates {
 
     /// The hosts of the voters that have taken part and have intact data, without `except`.
     fn healthy_voters(&self, except: Option<usize>, oracles: &Oracles) -> Vec<usize> {
-        let config = self.latest_config(oracles.ledger().configurations());
+        let config = self.latest_config(oracles.committed_log().configurations());
         let mut hosts = self.hosts_of(&config.voters);
         hosts.retain(|host| {
             let state = &self[*host];

@@ -104,8 +104,8 @@ impl<M: Machine> World<M> {
 
     /// Whether one of these hosts is the leader and has committed an entry of its own term.
     fn leader_has_committed(&self, healthy: &[usize]) -> bool {
-        let ledger = self.oracles.ledger();
-        let last = ledger.get(ledger.last_index()).map(|entry| entry.term);
+        let committed_log = self.oracles.committed_log();
+        let last = committed_log.get(committed_log.last_index()).map(|entry| entry.term);
         let running = |host: &usize| self.hosts[*host].running.as_ref();
         last.is_some()
             && healthy.iter().filter_map(running).any(|running| running.leader_term == last)

@@ -15,7 +15,7 @@ impl<M: Machine> World<M> {
     /// Starts a process on a host.
     pub(super) fn start(&mut self, process: Process) {
         let host = &mut self.hosts[process.host];
-        let vacant = self.host_states[process.host].is_vacant();
+        let vacant = self.host_states[process.host].is_unused();
         if host.boot != process.boot || host.running.is_some() || vacant {
             return;
         }
@@ -24,7 +24,7 @@ impl<M: Machine> World<M> {
         host.clock.restart(self.time, origin);
         let entropy = self.rngs.hosts.seed();
         let seed = self.rngs.hosts.seed();
-        let configs = self.oracles.ledger().configurations();
+        let configs = self.oracles.committed_log().configurations();
         let (member_host, first_start) =
             self.host_states.on_start(process.host, configs, &mut self.stats);
         let config = config(&self.options, process.host, member_host, &first_start, entropy);
@@ -50,7 +50,7 @@ impl<M: Machine> World<M> {
         self.check(verdict);
         let files = self.hosts[host].disk.files();
         let exited = ProcessExit { host, exit, stop_requested: stopping.is_some(), files };
-        let configs = self.oracles.ledger().configurations();
+        let configs = self.oracles.committed_log().configurations();
         let action = match self.host_states.on_exit(&exited, &reasons, configs, &mut self.stats) {
             Ok(action) => action,
             Err(violation) => return self.fail(violation),

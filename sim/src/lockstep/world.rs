@@ -166,7 +166,7 @@ impl<M: Machine> World<M> {
         for running in self.hosts.iter().filter_map(|host| host.running.as_ref()) {
             self.stats.count_limits(&running.machine.limits_reached());
         }
-        self.stats.count_commits(self.oracles.ledger(), self.options.members);
+        self.stats.count_commits(self.oracles.committed_log(), self.options.members);
         self.stats.misreads = self.hosts.iter_mut().map(|h| h.disk.files().misreads()).sum();
         self.stats.no_space = self.hosts.iter().map(|h| h.disk.no_space_count()).sum();
         self.stats.unopened = self.hosts.iter().map(|h| h.disk.failed_open_count()).sum();

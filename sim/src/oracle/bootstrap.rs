@@ -44,7 +44,7 @@ struct BootState {
     /// Whether the directory holds a durable log.
     has_data: bool,
     /// Whether the process impersonates another host's member.
-    twin: bool,
+    impostor: bool,
     /// The responses that this process has received; `in_flight` has those still on their way.
     reports: Vec<MemberReport>,
     in_flight: BTreeMap<CallId, MemberReport>,
@@ -81,23 +81,23 @@ impl Bootstrap {
     }
 
     pub(super) fn on_start(&mut self, node: usize) {
-        let others = self.members.iter().filter(|boot| boot.has_data && !boot.twin);
+        let others = self.members.iter().filter(|boot| boot.has_data && !boot.impostor);
         let had_data = others.filter_map(|boot| Some(boot.identity?.0)).collect();
         let boot = &mut self.members[node];
-        let BootState { identity, has_data, twin, .. } = *boot;
-        *boot = BootState { identity, has_data, twin, had_data, ..BootState::default() };
+        let BootState { identity, has_data, impostor, .. } = *boot;
+        *boot = BootState { identity, has_data, impostor, had_data, ..BootState::default() };
     }
 
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
     }
 
-    /// Marks the next process on this host as a twin, whose data is not the real member's.
-    pub(super) fn on_twin(&mut self, node: usize) {
-        self.members[node].twin = true;
+    /// Marks the next process on this host as an impostor, whose data is not the real member's.
+    pub(super) fn on_impostor(&mut self, node: usize) {
+        self.members[node].impostor = true;
     }
 
-    pub(super) fn on_vacate(&mut self, node: usize) {
+    pub(super) fn on_host_reset(&mut self, node: usize) {
         self.members[node] = BootState::default();
     }
 

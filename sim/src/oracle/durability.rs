@@ -15,7 +15,7 @@ use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::raft::{Body, Message};
 
 use super::Violation;
-use super::ledger::Ledger;
+use super::committed_log::CommittedLog;
 use crate::machine::{Machine, RaftStatus};
 
 const NAME: &str = "durability";
@@ -113,7 +113,7 @@ impl Durability {
         self.members.swap(a, b);
     }
 
-    pub(super) fn on_vacate(&mut self, node: usize) {
+    pub(super) fn on_host_reset(&mut self, node: usize) {
         self.members[node] = Promises::default();
     }
 
@@ -153,14 +153,14 @@ impl Durability {
         node: usize,
         machine: &M,
         message: &Message,
-        ledger: &Ledger,
+        committed_log: &CommittedLog,
     ) -> Result<(), Violation> {
         if self.members[node].wiped {
             let detail = "takes part again after its data was lost".to_owned();
             return Err(Violation::safety(NAME, node, detail));
         }
         if !self.members[node].replaced {
-            self.check_committed(node, machine, ledger)?;
+            self.check_committed(node, machine, committed_log)?;
         }
         match &message.body {
             Body::VoteResponse { pre: false, granted: true } => {
@@ -227,10 +227,10 @@ impl Durability {
         Ok(())
     }
 
-    pub(super) fn on_exit(&mut self, node: usize, ledger: &Ledger) {
+    pub(super) fn on_exit(&mut self, node: usize, committed_log: &CommittedLog) {
         let promises = &mut self.members[node];
         let is_committed = |(index, entry): &(&u64, &AckedEntry)| {
-            ledger.get(**index).is_some_and(|committed| committed.term == entry.term)
+            committed_log.get(**index).is_some_and(|committed| committed.term == entry.term)
         };
         // By log matching, everything before it was acknowledged and is committed too.
         if let Some((index, _)) = promises.acknowledged.iter().rev().find(is_committed) {
@@ -296,7 +296,7 @@ impl Durability {
         &mut self,
         node: usize,
         machine: &M,
-        ledger: &Ledger,
+        committed_log: &CommittedLog,
     ) -> Result<(), Violation> {
         let promises = &mut self.members[node];
         if !std::mem::take(&mut promises.restarted)
@@ -306,7 +306,7 @@ impl Durability {
         }
         let index = promises.committed_ack;
         let actual = machine.entry(index).map(|e| e.term);
-        if actual.is_some() && actual == ledger.get(index).map(|e| e.term) {
+        if actual.is_some() && actual == committed_log.get(index).map(|e| e.term) {
             return Ok(());
         }
         let detail = format!(

@@ -41,7 +41,7 @@ impl EventHistory {
         self.compared.swap(a, b);
     }
 
-    pub(super) fn on_vacate(&mut self, node: usize) {
+    pub(super) fn on_host_reset(&mut self, node: usize) {
         self.compared[node] = 0;
     }
 

@@ -1,5 +1,5 @@
 //! The `leader_completeness` oracle: a leader's log holds every entry committed in an earlier term.
-//! It also checks that a leader never commits an entry of an earlier term by counting replicas.
+//! A leader also never commits an entry of an earlier term by counting replicas.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use quorate_core::base::id::LogId;
 use quorate_core::base::note::Note;
 
 use super::Violation;
-use super::ledger::Ledger;
+use super::committed_log::CommittedLog;
 use crate::machine::Machine;
 
 const NAME: &str = "leader_completeness";
@@ -59,13 +59,13 @@ impl LeaderCompleteness {
         node: usize,
         term: u64,
         machine: &M,
-        ledger: &Ledger,
+        committed_log: &CommittedLog,
     ) -> Result<(), Violation> {
         // A commit of a higher term may be known already. Then late votes have won this election,
         // and its leader will be deposed.
-        let last = (1..=ledger.last_index())
+        let last = (1..=committed_log.last_index())
             .rev()
-            .find_map(|i| ledger.get(i).filter(|e| e.committed_in < term).map(|e| (i, e)));
+            .find_map(|i| committed_log.get(i).filter(|e| e.committed_in < term).map(|e| (i, e)));
         let Some((index, committed)) = last else { return Ok(()) };
         let actual = machine.entry(index).map(|e| e.term);
         if index <= machine.base().index || actual == Some(committed.term) {
@@ -101,11 +101,12 @@ mod tests {
     /// The oracle must not blame a leader of term 2 whose votes arrived late.
     #[test]
     fn leader_may_lack_entries_committed_in_a_later_term() {
-        let mut ledger = Ledger::new(2);
+        let mut committed_log = CommittedLog::new(2);
         let applies = LogId { term: 1, index: 2 };
-        assert_eq!(ledger.on_apply(0, applies, &member(&[1, 1, 3], 3)), Ok(()));
-        let elected =
-            |term| LeaderCompleteness::default().on_elected(1, term, &member(&[1, 2], 1), &ledger);
+        assert_eq!(committed_log.on_apply(0, applies, &member(&[1, 1, 3], 3)), Ok(()));
+        let elected = |term| {
+            LeaderCompleteness::default().on_elected(1, term, &member(&[1, 2], 1), &committed_log)
+        };
         assert_eq!(elected(2), Ok(()));
         assert!(elected(4).is_err());
     }

@@ -7,7 +7,7 @@ use quorate_core::base::id::LogId;
 use quorate_core::raft::{Body, Entry, Message};
 
 use super::Violation;
-use super::ledger::entry_digest;
+use super::committed_log::entry_digest;
 use crate::machine::Machine;
 
 const NAME: &str = "log_matching";

@@ -66,7 +66,7 @@ impl Membership {
         self.members[node] = Received { member: self.members[node].member, ..Received::default() };
     }
 
-    pub(super) fn on_vacate(&mut self, node: usize) {
+    pub(super) fn on_host_reset(&mut self, node: usize) {
         self.members[node] = Received::default();
     }
 

@@ -25,7 +25,7 @@ impl MonotonicReads {
         self.by_member.swap(a, b);
     }
 
-    pub(super) fn on_vacate(&mut self, node: usize) {
+    pub(super) fn on_host_reset(&mut self, node: usize) {
         self.by_member[node] = (0, 0);
     }
 
@@ -79,19 +79,20 @@ impl MonotonicReads {
         self.by_member[node].0
     }
 
-    /// Checks a read that later responses may have overtaken. `before` is the last store index that
-    /// the member had served when the reader sent its request.
+    /// Checks a read that later responses may have overtaken. `index_at_request` is the last store
+    /// index that the member had served when the reader sent its request.
     ///
     /// # Errors
-    /// If the member served an index below `before`.
-    pub fn on_read_after(
+    /// If the member served an index below `index_at_request`.
+    pub fn on_concurrent_read(
         &mut self,
         node: usize,
-        before: u64,
+        index_at_request: u64,
         stamp: &IndexStamp,
     ) -> Result<(), Violation> {
-        if stamp.store_index < before {
-            let detail = format!("shows store index {} after {before}", stamp.store_index);
+        if stamp.store_index < index_at_request {
+            let detail =
+                format!("shows store index {} after {index_at_request}", stamp.store_index);
             return Err(Violation::safety(NAME, node, detail).at(stamp.store_index));
         }
         self.on_ack(node, stamp);
@@ -124,9 +125,9 @@ mod tests {
         assert_eq!(oracle.on_read(0, &stamp(5, 9)), Ok(()));
         let before = oracle.last(0);
         assert_eq!(oracle.on_read(0, &stamp(8, 12)), Ok(()));
-        assert_eq!(oracle.on_read_after(0, before, &stamp(6, 10)), Ok(()));
+        assert_eq!(oracle.on_concurrent_read(0, before, &stamp(6, 10)), Ok(()));
         assert_eq!(oracle.last(0), 8);
-        assert!(oracle.on_read_after(0, before, &stamp(4, 8)).is_err());
+        assert!(oracle.on_concurrent_read(0, before, &stamp(4, 8)).is_err());
     }
 
     #[test]

@@ -60,7 +60,7 @@ impl OldCopies {
         self.members.swap(a, b);
     }
 
-    pub(super) fn on_vacate(&mut self, node: usize) {
+    pub(super) fn on_host_reset(&mut self, node: usize) {
         self.members[node] = CopyState::default();
     }
 
@@ -75,7 +75,7 @@ impl OldCopies {
     }
 
     /// Whether a member may have lost data without knowing it.
-    pub(super) fn is_unaware(&self, node: usize) -> bool {
+    pub(super) fn may_have_undetected_loss(&self, node: usize) -> bool {
         let CopyState { replaced, recovered_at, loss, .. } = &self.members[node];
         *replaced && recovered_at.is_none() && loss.is_none()
     }

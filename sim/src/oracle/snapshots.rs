@@ -7,8 +7,8 @@ use quorate_core::raft::Snapshot;
 use quorate_core::storage::snap;
 
 use super::Violation;
+use super::committed_log::CommittedLog;
 use super::configurations::Configuration;
-use super::ledger::Ledger;
 use crate::disk::FileSystem;
 
 const NAME: &str = "snapshots";
@@ -21,7 +21,7 @@ pub(super) fn on_save(
     node: usize,
     last: LogId,
     files: &FileSystem,
-    ledger: &Ledger,
+    committed_log: &CommittedLog,
 ) -> Result<(), Violation> {
     let candidates = snap::candidates(&files.list(snap::DIR));
     let file = candidates.iter().find(|candidate| candidate.id == last);
@@ -34,21 +34,30 @@ pub(super) fn on_save(
     let Some(Ok((_, snapshot))) = content.map(|content| snap::decode(&content)) else {
         return Ok(());
     };
-    compare(node, "saves", &snapshot, ledger)
+    compare(node, "saves", &snapshot, committed_log)
 }
 
 /// Checks a snapshot that a leader sends.
 ///
 /// # Errors
 /// If its term or its membership is not that of the log.
-pub(super) fn on_send(node: usize, snapshot: &Snapshot, ledger: &Ledger) -> Result<(), Violation> {
-    compare(node, "sends", snapshot, ledger)
+pub(super) fn on_send(
+    node: usize,
+    snapshot: &Snapshot,
+    committed_log: &CommittedLog,
+) -> Result<(), Violation> {
+    compare(node, "sends", snapshot, committed_log)
 }
 
-fn compare(node: usize, verb: &str, snapshot: &Snapshot, ledger: &Ledger) -> Result<(), Violation> {
+fn compare(
+    node: usize,
+    verb: &str,
+    snapshot: &Snapshot,
+    committed_log: &CommittedLog,
+) -> Result<(), Violation> {
     let LogId { term, index } = snapshot.last;
     let fail = |detail| Err(Violation::safety(NAME, node, detail).at(index));
-    if let Some(entry) = ledger.get(index).filter(|entry| entry.term != term) {
+    if let Some(entry) = committed_log.get(index).filter(|entry| entry.term != term) {
         return fail(format!(
             "{verb} a snapshot that ends with an entry of term {term}, but the log has one of term \
              {} there",
@@ -59,7 +68,7 @@ fn compare(node: usize, verb: &str, snapshot: &Snapshot, ledger: &Ledger) -> Res
         voters: snapshot.conf.voters.iter().copied().collect(),
         learners: snapshot.conf.learners.iter().copied().collect(),
     };
-    match ledger.configurations().at(index) {
+    match committed_log.configurations().at(index) {
         Some(expected) if *expected != conf => fail(format!(
             "{verb} a snapshot with the membership {conf:?}, but by the log it is {expected:?}"
         )),
@@ -77,8 +86,8 @@ mod tests {
     use super::*;
 
     /// Three entries of the terms 1, 1 and 2. Each adds the member of its index.
-    fn ledger() -> Ledger {
-        let mut ledger = Ledger::new(1);
+    fn committed_log() -> CommittedLog {
+        let mut committed_log = CommittedLog::new(1);
         let mut member = FakeNode::default();
         for (term, id) in [(1, 1), (1, 2), (2, 3)] {
             let kind = ConfChangeKind::AddNode;
@@ -86,8 +95,8 @@ mod tests {
             let change = ConfChange { id, kind, node: MemberId(id), context };
             member.push(term, EntryKind::ConfChange, change.encode());
         }
-        assert_eq!(ledger.on_apply(0, LogId { term: 2, index: 3 }, &member), Ok(()));
-        ledger
+        assert_eq!(committed_log.on_apply(0, LogId { term: 2, index: 3 }, &member), Ok(()));
+        committed_log
     }
 
     /// Whether a snapshot may end with this entry and have this many voters.
@@ -103,8 +112,9 @@ mod tests {
         let file = files.create(&path).expect("it is new");
         files.write(file, 0, snap::encode(owner, &snapshot)).expect("there is space");
         assert!(files.peek(&path).is_some());
-        let ledger = ledger();
-        let verdicts = (on_save(0, last, &files, &ledger), on_send(0, &snapshot, &ledger));
+        let committed_log = committed_log();
+        let verdicts =
+            (on_save(0, last, &files, &committed_log), on_send(0, &snapshot, &committed_log));
         assert_eq!(verdicts.0.is_ok(), verdicts.1.is_ok(), "{verdicts:?}");
         verdicts.0.is_ok()
     }

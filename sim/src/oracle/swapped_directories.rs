@@ -41,7 +41,7 @@ impl SwappedDirectories {
         self.hosts[node].is_active = false;
     }
 
-    pub(super) fn on_vacate(&mut self, node: usize) {
+    pub(super) fn on_host_reset(&mut self, node: usize) {
         self.hosts[node] = HostRecord::default();
     }
 

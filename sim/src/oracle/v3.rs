@@ -98,8 +98,8 @@ impl V3Oracles {
         self.changes.on_swap(a, b);
     }
 
-    pub(super) fn on_vacate(&mut self, node: usize) {
-        self.changes.on_vacate(node);
+    pub(super) fn on_host_reset(&mut self, node: usize) {
+        self.changes.on_host_reset(node);
         self.equality.on_start(node);
     }
 

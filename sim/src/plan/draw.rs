@@ -13,7 +13,7 @@ const MS: u64 = 1000;
 impl Plan {
     /// Draws a plan for a run with these options.
     pub fn draw(options: &Options, rng: &mut SimRng) -> Self {
-        let calm = LivenessPlan::draw(options, rng);
+        let liveness = LivenessPlan::draw(options, rng);
         let mut builder = PlanBuilder { options, rng, faults: Vec::new() };
         builder.network();
         builder.processes();
@@ -28,7 +28,7 @@ impl Plan {
         builder.descriptors();
         let mut faults = builder.faults;
         faults.sort_by_key(|planned| planned.at_us);
-        Self { calm, faults }
+        Self { liveness, faults }
     }
 }
 
@@ -195,12 +195,12 @@ impl PlanBuilder<'_> {
             Fault::Swap { hosts, down_us: builder.down_us(), length_us }
         });
         if self.options.spares > 0 {
-            self.repeat_from_start(self.options.twin_mean_ms, Self::twin);
+            self.repeat_from_start(self.options.twin_mean_ms, Self::impostor);
         }
         self.copies();
     }
 
-    fn twin(&mut self) -> Fault {
+    fn impostor(&mut self) -> Fault {
         let host = self.hosts() - 1 - self.rng.index(self.options.spares as usize);
         let of = self.rng.index(self.options.members as usize);
         let length_us = self.rng.exp_delay(self.options.wrong_list_length_ms * 2 * MS);

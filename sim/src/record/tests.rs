@@ -27,8 +27,11 @@ fn lines_have_four_columns() {
         " 12.034887120 n0    receive  from n1 sent 12.000001 term 3 append after 7 of term 2 up to \
          7, commit 5"
     );
-    let calm = entry(Actor::World, Traced::LivenessBegin(vec![0, 2]));
-    assert_eq!(TraceLine(&calm).to_string(), " 12.034887120       calm     healthy: [0, 2]");
+    let liveness_begin = entry(Actor::World, Traced::LivenessBegin(vec![0, 2]));
+    assert_eq!(
+        TraceLine(&liveness_begin).to_string(),
+        " 12.034887120       calm     healthy: [0, 2]"
+    );
 }
 
 #[test]

@@ -182,7 +182,7 @@ impl WorldState {
             (V2Op::Watch(_), Ok(_)) => {}
             (V2Op::Read(request), _) => {
                 let response = ReadResponse { result: result.clone(), stamp: *stamp };
-                oracles.on_read_after(host, pending.last_read, request, &response)?;
+                oracles.on_concurrent_read(host, pending.last_read, request, &response)?;
                 oracles.on_response(client, false, stamp)?;
             }
             (V2Op::Keys(request), _) => {

@@ -24,7 +24,7 @@ impl World {
         let state = &mut *self.lock();
         let time = state.now();
         let host = &mut state.hosts[process.host];
-        let vacant = state.host_states[process.host].is_vacant();
+        let vacant = state.host_states[process.host].is_unused();
         if host.boot != process.boot || host.running.is_some() || vacant {
             return;
         }
@@ -34,7 +34,7 @@ impl World {
         host.clock.restart(time, rng.below(1 << 50));
         let entropy = rng.seed();
         let seed = rng.seed();
-        let configs = state.oracles.ledger().configurations();
+        let configs = state.oracles.committed_log().configurations();
         let (member_host, first_start) =
             state.host_states.on_start(process.host, configs, &mut state.stats);
         let config =
@@ -76,7 +76,7 @@ impl WorldState {
         self.kill_process(host, reasons.crash_kind(self.options()));
         let files = &self.hosts[host].files;
         let exited = ProcessExit { host, exit, stop_requested: stopping.is_some(), files };
-        let configs = self.oracles.ledger().configurations();
+        let configs = self.oracles.committed_log().configurations();
         let action = match self.host_states.on_exit(&exited, &reasons, configs, &mut self.stats) {
             Ok(action) => action,
             Err(violation) => return self.fail(violation),

@@ -200,7 +200,7 @@ impl WorldState {
         for running in self.hosts.iter().filter_map(|host| host.running.as_ref()) {
             self.stats.count_limits(&running.node().limits_reached());
         }
-        self.stats.count_commits(self.oracles.ledger(), self.scenario.options.members);
+        self.stats.count_commits(self.oracles.committed_log(), self.scenario.options.members);
         self.stats.misreads = self.hosts.iter().map(|host| host.files.misreads()).sum();
         self.stats.no_space = self.hosts.iter().map(|host| host.files.no_space_count()).sum();
         self.stats.unopened = self.hosts.iter().map(|host| host.files.failed_open_count()).sum();

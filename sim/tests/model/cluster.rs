@@ -37,7 +37,7 @@ pub(crate) struct State {
     /// The winner of each term, from the first term that can be won.
     leaders: Vec<Option<u8>>,
     /// The committed entries.
-    ledger: Vec<Committed>,
+    committed_log: Vec<Committed>,
     /// The first broken invariant.
     pub(crate) violation: Option<Violated>,
 }
@@ -153,7 +153,7 @@ fn on_leader(state: &mut State, at: usize, member: &Member, scope: &Scope) -> Re
     Err((ELECTION_SAFETY, detail))
 }
 
-/// Compares a member's committed entries with the ledger, or adds them to it.
+/// Compares a member's committed entries with the committed log, or adds them to it.
 fn check_commits(state: &mut State, member: &Member) -> Result<(), Violated> {
     let log = member.raft.log();
     let commit = member.raft.commit();
@@ -165,8 +165,8 @@ fn check_commits(state: &mut State, member: &Member) -> Result<(), Violated> {
         };
         let data = entry.data.first().copied().unwrap_or(0);
         let new = Committed { term: entry.term, kind: entry.kind, data, committed_in };
-        match state.ledger.get(usize::try_from(index - 1).expect("entries are few")) {
-            None if member.raft.leads() => state.ledger.push(new),
+        match state.committed_log.get(usize::try_from(index - 1).expect("entries are few")) {
+            None if member.raft.leads() => state.committed_log.push(new),
             None => {
                 let detail = format!("no leader has committed {:?}", entry.id());
                 return Err((STATE_MACHINE_SAFETY, detail));
@@ -189,7 +189,9 @@ fn check_completeness(state: &State, member: &Member) -> Result<(), Violated> {
         return Ok(());
     }
     let term = member.raft.term();
-    for (index, first) in (1..).zip(&state.ledger).filter(|(_, first)| first.committed_in < term) {
+    for (index, first) in
+        (1..).zip(&state.committed_log).filter(|(_, first)| first.committed_in < term)
+    {
         let actual = member.raft.log().term_at(index);
         if actual != Some(first.term) {
             let id = member.raft.id().0;
@@ -215,7 +217,7 @@ impl Model for Cluster {
             proposed: 0,
             changed: false,
             leaders: Vec::new(),
-            ledger: Vec::new(),
+            committed_log: Vec::new(),
             violation: None,
         }]
     }
@@ -311,7 +313,9 @@ impl Model for Cluster {
             Property::sometimes("a member leads", |_, s: &State| {
                 s.leaders.iter().any(Option::is_some)
             }),
-            Property::sometimes("an entry is committed", |_, s: &State| !s.ledger.is_empty()),
+            Property::sometimes("an entry is committed", |_, s: &State| {
+                !s.committed_log.is_empty()
+            }),
         ];
         if self.scope.terms > 1 && self.scope.candidates > 1 {
             properties.push(Property::sometimes("another member leads", |_, s: &State| {
@@ -321,7 +325,7 @@ impl Model for Cluster {
         }
         if self.scope.proposals > 0 {
             properties.push(Property::sometimes("a proposal is committed", |_, s: &State| {
-                s.ledger.iter().any(|entry| entry.data >= b'a')
+                s.committed_log.iter().any(|entry| entry.data >= b'a')
             }));
         }
         if self.scope.change.is_some() {

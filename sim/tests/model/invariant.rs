@@ -32,9 +32,10 @@ pub(crate) type Violated = (&'static str, String);
 /// Checks a message that leaves a member with this disk.
 pub(crate) fn durability(disk: &Disk, message: &Message) -> Result<(), Violated> {
     let Message { to, term, body, .. } = message;
-    let fail = |what: &str| {
+    let fail = |promise: &str| {
         let last = disk.entries.last().map(|entry| entry.id()).unwrap_or_default();
-        let detail = format!("{what}, but {:?} and {last:?} are durable: {message:?}", disk.hard);
+        let detail =
+            format!("{promise}, but {:?} and {last:?} are durable: {message:?}", disk.hard);
         Err((DURABILITY, detail))
     };
     // These promise nothing: forwarded proposals, pre-votes and pre-vote responses.

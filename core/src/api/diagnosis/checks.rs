@@ -17,16 +17,16 @@ const ELECTIONS_PER_HOUR_WARN: usize = 4;
 struct FindingList(Vec<Finding>);
 
 impl FindingList {
-    fn add(&mut self, severity: Severity, what: impl Into<String>, remedy: impl Into<String>) {
-        self.0.push(Finding { severity, what: what.into(), remedy: remedy.into() });
+    fn add(&mut self, severity: Severity, problem: impl Into<String>, remedy: impl Into<String>) {
+        self.0.push(Finding { severity, what: problem.into(), remedy: remedy.into() });
     }
 
-    fn warn(&mut self, what: impl Into<String>, remedy: impl Into<String>) {
-        self.add(Severity::Warning, what, remedy);
+    fn warn(&mut self, problem: impl Into<String>, remedy: impl Into<String>) {
+        self.add(Severity::Warning, problem, remedy);
     }
 
-    fn advise(&mut self, what: impl Into<String>, remedy: impl Into<String>) {
-        self.add(Severity::Advice, what, remedy);
+    fn advise(&mut self, problem: impl Into<String>, remedy: impl Into<String>) {
+        self.add(Severity::Advice, problem, remedy);
     }
 }
 
@@ -67,20 +67,20 @@ pub(super) fn findings(
 
 fn check_no_members(report: &ClusterReport, found: &mut FindingList) {
     for waiting in &report.waiting {
-        let what = format!("{} waits for {}", waiting.url, waiting.cause);
-        found.add(Severity::Error, what, "start what it waits for, or correct its flags");
+        let problem = format!("{} waits for {}", waiting.url, waiting.cause);
+        found.add(Severity::Error, problem, "start what it waits for, or correct its flags");
     }
     if !report.waiting.is_empty() {
         return;
     }
     let causes: Vec<String> =
         report.silent.iter().map(|silent| format!("{}: {}", silent.url, silent.cause)).collect();
-    let what = match causes.as_slice() {
+    let problem = match causes.as_slice() {
         [] => "no endpoint is a member of a cluster".to_string(),
         causes => format!("no member answers. {}", causes.join("; ")),
     };
     let remedy = "start the members, or name their client URLs with --endpoints";
-    found.add(Severity::Error, what, remedy);
+    found.add(Severity::Error, problem, remedy);
 }
 
 fn check_elections(report: &ClusterReport, now_s: i64, found: &mut FindingList) {
@@ -136,32 +136,36 @@ fn check_quorum(report: &ClusterReport, found: &mut FindingList) {
     let voters: Vec<&MemberReport> = report.members.iter().filter(|member| member.votes).collect();
     let present = voters.iter().filter(|member| member.is_reachable()).count();
     let majority = voters.len() / 2 + 1;
-    let (what, writes_fail) = match report.leader.is_empty() {
+    let (problem, writes_fail) = match report.leader.is_empty() {
         _ if !report.formed => ("the cluster has not formed yet", true),
         true => ("there is no leader, so writes fail", true),
         false => ("there is no quorum, so writes fail", present < majority),
     };
     if writes_fail {
-        let mut what = format!("{what}: {present} of {} voters are there", voters.len());
+        let mut problem = format!("{problem}: {present} of {} voters are there", voters.len());
         for member in &report.members {
             let waits_for = member.condition.iter().flat_map(|condition| &condition.waits_for);
             let waits_for: Vec<&str> = waits_for.map(String::as_str).collect();
             if !waits_for.is_empty() {
-                what.push_str(&format!(". {} waits for {}", member.label(), waits_for.join("; ")));
+                problem.push_str(&format!(
+                    ". {} waits for {}",
+                    member.label(),
+                    waits_for.join("; ")
+                ));
             }
         }
         let missing = voters.iter().filter(|member| !member.is_reachable());
         let missing: Vec<&str> = missing.map(|member| member.label()).collect();
-        found.add(Severity::Error, what, quorum_remedy(report, &missing, present < majority));
+        found.add(Severity::Error, problem, quorum_remedy(report, &missing, present < majority));
     }
     for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
         let silent = report.silent.iter().find(|silent| silent.url == member.url);
         let Some(UnavailableUrl { cause, .. }) = silent else { continue };
-        let what = format!("{} does not answer at {}: {cause}", member.label(), member.url);
+        let problem = format!("{} does not answer at {}: {cause}", member.label(), member.url);
         if member.heard {
             // The leader is in contact with the member, so only this client cannot reach it.
             found.advise(
-                format!("{what}. The leader hears from it"),
+                format!("{problem}. The leader hears from it"),
                 "look for a firewall between this machine and its client port",
             );
             continue;
@@ -172,7 +176,7 @@ fn check_quorum(report: &ClusterReport, found: &mut FindingList) {
             spare => format!(". {spare} more voters may fail before writes stop"),
         };
         found.warn(
-            what + &impact,
+            problem + &impact,
             "start it, or look into its log. If its data is lost, run quorate join -replace on its \
              machine",
         );

@@ -32,26 +32,26 @@ fn new_token_size_must_be_in_range() {
 #[test]
 fn token_supports_read_wait_and_register() {
     let path = format!("/1/_etcd/registry/{TOKEN}");
-    let what = |method, rest: &str, body: &str| match parse_url(
+    let parse_op = |method, rest: &str, body: &str| match parse_url(
         method,
         &format!("/{TOKEN}{rest}"),
         body,
     ) {
-        ServiceRequest::Token { token, what } if token == TOKEN => what,
+        ServiceRequest::Token { token, what: op } if token == TOKEN => op,
         other => panic!("{rest}: {other:?}"),
     };
     let read =
         |rest: &str| TokenOp::Read(LocalRead { path: format!("{path}{rest}"), recursive: false });
-    assert_eq!(what(Method::Get, "?quorum=true&recursive=true", ""), read(""));
-    assert_eq!(what(Method::Get, "/", ""), read(""));
-    assert_eq!(what(Method::Get, "/_config/size?quorum=true", ""), read("/_config/size"));
-    assert_eq!(what(Method::Get, "/1f", ""), read("/1f"));
+    assert_eq!(parse_op(Method::Get, "?quorum=true&recursive=true", ""), read(""));
+    assert_eq!(parse_op(Method::Get, "/", ""), read(""));
+    assert_eq!(parse_op(Method::Get, "/_config/size?quorum=true", ""), read("/_config/size"));
+    assert_eq!(parse_op(Method::Get, "/1f", ""), read("/1f"));
     let wait = Watch { path: path.clone(), recursive: true, stream: false, since: 7 };
     assert_eq!(
-        what(Method::Get, "?wait=true&recursive=true&stream=true&waitIndex=7", ""),
+        parse_op(Method::Get, "?wait=true&recursive=true&stream=true&waitIndex=7", ""),
         TokenOp::Wait(wait)
     );
-    let registered = what(Method::Put, "/1f?prevExist=false", "value=a%3Dhttp%3A%2F%2Fa%3A1");
+    let registered = parse_op(Method::Put, "/1f?prevExist=false", "value=a%3Dhttp%3A%2F%2Fa%3A1");
     let TokenOp::Register(request) = registered else { panic!("{registered:?}") };
     assert_eq!((request.path, &request.value[..]), (format!("{path}/1f"), &b"a=http://a:1"[..]));
     assert_eq!(request.prev_exist, Some(false));

@@ -54,8 +54,8 @@ pub(super) fn parse(text: &str) -> Result<Url, UrlError> {
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     // The userinfo keeps its `@`.
     let (userinfo, address) = authority.split_at(authority.rfind('@').map_or(0, |at| at + 1));
-    require_plain("userinfo", userinfo).map_err(malformed)?;
-    require_plain("fragment", fragment).map_err(malformed)?;
+    require_valid_chars("userinfo", userinfo).map_err(malformed)?;
+    require_valid_chars("fragment", fragment).map_err(malformed)?;
     check_port_digits(address).map_err(malformed)?;
     let (host, port_text) = split_host_port(address).ok_or_else(not_host_port)?;
     if !path.is_empty() {
@@ -96,9 +96,9 @@ fn split_scheme(text: &str) -> Result<(&str, &str), String> {
 }
 
 /// Accepts only userinfo or a fragment that Go is certain to print unchanged when it re-encodes it.
-fn require_plain(what: &str, text: &str) -> Result<(), String> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || UNESCAPED_CHARS.contains(c);
-    if text.chars().all(plain) { Ok(()) } else { Err(format!("net/url: invalid {what}")) }
+fn require_valid_chars(component: &str, text: &str) -> Result<(), String> {
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || UNESCAPED_CHARS.contains(c);
+    if text.chars().all(is_valid) { Ok(()) } else { Err(format!("net/url: invalid {component}")) }
 }
 
 /// Checks that the port, if there is one, consists of digits.

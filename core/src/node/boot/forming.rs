@@ -95,8 +95,8 @@ struct FormingPeer {
     voters: Vec<Member>,
     /// Whether the peer was added after the cluster had formed, and so is not on the list.
     added: bool,
-    /// A message that names the unlisted members in the peer's last response.
-    unlisted: Option<String>,
+    /// Why the peer's last response blocks forming: members that are not on the list contacted it.
+    unlisted_cause: Option<String>,
 }
 
 impl FormingPeer {
@@ -110,7 +110,7 @@ impl FormingPeer {
             incarnation: None,
             voters: Vec::new(),
             added: false,
-            unlisted: None,
+            unlisted_cause: None,
         }
     }
 }
@@ -138,7 +138,8 @@ pub enum FormDecision {
     Form,
     /// The peers have already formed the cluster, and wait for this member.
     Late,
-    /// Like `Late`, but the peers formed the cluster from this earlier list in DNS.
+    /// Like `Late`, but the SRV records have changed since the peers formed the cluster. Holds the
+    /// member list that they used.
     Earlier(InitialCluster),
     /// A cluster with another ID runs at the listed URLs, and this member was added to it.
     Join(JoinInfo),
@@ -196,7 +197,7 @@ impl ClusterFormation {
         self
     }
 
-    /// The IDs of this member and its cluster.
+    /// The IDs of this member and its cluster, which the WAL records as its owner.
     pub const fn owner(&self) -> LogOwner {
         LogOwner { member: self.local.member.id, cluster: self.local.cluster }
     }
@@ -253,6 +254,7 @@ impl ClusterFormation {
             return None;
         }
         let note = if self.is_late() {
+            // The cluster already runs. Every voter must confirm that this member never ran.
             Note::WaitingToComeLate { missing }
         } else {
             Note::WaitingToForm { missing }
@@ -284,7 +286,7 @@ impl ClusterFormation {
         let Some(id) = self.calls.remove(&call) else { return FormDecision::Wait };
         let Some(peer) = self.peers.get_mut(&id) else { return FormDecision::Wait };
         peer.due = Some(now + RETRY_INTERVAL);
-        peer.unlisted = result.as_ref().ok().and_then(unlisted::unlisted_cause);
+        peer.unlisted_cause = result.as_ref().ok().and_then(unlisted::unlisted_cause);
         let missing = |cause: String| ResponseOutcome::State(PeerState::Missing(cause));
         let (outcome, incarnation) = match result {
             Err(cause) => (missing(cause), None),

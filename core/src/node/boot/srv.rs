@@ -81,7 +81,7 @@ impl SrvSearch {
     ) -> Self {
         let round = SrvRound::begin(&config, &urls, fx);
         Self {
-            give_up_at: now + config.patience,
+            give_up_at: now + config.patience, // -discovery-srv-timeout
             config,
             name: name.into(),
             urls,

@@ -31,7 +31,8 @@ pub(super) enum BootStage {
     SearchingSrv(Box<SrvSearch>, ClusterParams),
     /// Checks the initial cluster against the advertised peer URLs, resolving host names.
     CheckingList(ListCheck),
-    /// Asks a running cluster to add this member.
+    /// Asks a running cluster to add this member (`quorate join`). `Joining`, in contrast, is for a
+    /// member that has already been added.
     Enrolling(Box<Enrollment>),
     /// Requests the members of a running cluster, and compares them with the initial cluster.
     Joining(Box<ClusterJoin>),
@@ -49,7 +50,8 @@ pub(super) enum BootStage {
     /// Records the members of the cluster that this member joins.
     WritingMembers(AtomicWrite, Identity, JoinInfo),
     CreatingLog(Box<InitialWal>),
-    Restoring(Box<MemberLoader>),
+    /// An ordinary restart: loads the snapshot and the WAL.
+    Loading(Box<MemberLoader>),
     /// Rewrites the log for `-force-new-cluster`.
     Forcing(Box<ForceNewCluster>),
     /// The boot sequence has a result, or was refused.

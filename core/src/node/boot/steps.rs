@@ -65,12 +65,14 @@ impl Boot {
                 }
                 BootStage::CheckingList(check)
             }
+            // `quorate join`: the member first asks the cluster to add it (enrollment).
             MemberSource::Existing(_) if !config.endpoints.is_empty() => {
                 let urls = bootstrap.advertise_peer_urls;
                 let enroll =
                     Enrollment::begin(name, urls, config.endpoints.clone(), config.replaces, fx)?;
                 BootStage::Enrolling(Box::new(enroll))
             }
+            // An operator has already added the member.
             MemberSource::Existing(list) => self.join(InitialCluster::parse(&list)?, name, fx)?,
             MemberSource::Discovery(discovery) => {
                 let rng = Rng::new(self.seed, RngStream::Boot);
@@ -137,7 +139,7 @@ impl Boot {
                 BootStage::ReadingIdentity(read_file(disk_state::IDENTITY.into(), fx.ops), path)
             }
             (BootPath::Restart, Some(_)) => {
-                BootStage::Restoring(Box::new(MemberLoader::begin(&self.config, fx.ops)))
+                BootStage::Loading(Box::new(MemberLoader::begin(&self.config, fx.ops)))
             }
             (BootPath::Form(cluster), Some(identity)) => self.form(now, cluster, identity, fx),
             (BootPath::Join(joined), Some(identity)) => {

@@ -24,7 +24,7 @@ pub enum BootPlan {
     Proxy,
 }
 
-/// The contents of the data directory: a row of the table.
+/// The contents of the data directory: a row of the decision table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirKind {
     /// The directory is empty or does not exist.
@@ -41,8 +41,8 @@ pub enum DirKind {
     Foreign,
 }
 
-/// The mode that the flags request: a column of the table. If they request several, the rightmost
-/// column wins.
+/// The mode that the flags request: a column of the decision table. If they request several, the
+/// rightmost column wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartMode {
     /// `-initial-cluster-state new`
@@ -63,7 +63,7 @@ pub enum StartMode {
     ForceNewCluster,
 }
 
-/// The action to take: a cell of the table.
+/// The action to take: a cell of the decision table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BootAction {
     /// Form the cluster that `-initial-cluster` lists.
@@ -94,7 +94,7 @@ pub enum BootAction {
     RefuseForeign,
 }
 
-/// The rows, in the order of the table.
+/// The rows, in the order of the decision table.
 pub const ROWS: [DirKind; 6] = [
     DirKind::Empty,
     DirKind::BesideEtcd,
@@ -104,7 +104,7 @@ pub const ROWS: [DirKind; 6] = [
     DirKind::Foreign,
 ];
 
-/// The columns, in the order of the table.
+/// The columns, in the order of the decision table.
 pub const COLUMNS: [StartMode; 8] = [
     StartMode::New,
     StartMode::Existing,
@@ -131,7 +131,7 @@ pub const TABLE: [[BootAction; 8]; 6] = [
 /// Decides how to start.
 ///
 /// # Errors
-/// The table refuses the start. The directory has not been changed.
+/// The decision table refuses the start. The directory has not been changed.
 pub fn decide(disk: &DiskState, config: &Config) -> Result<BootPlan, Refusal> {
     let bootstrap = config.bootstrap();
     let column = column(config, &bootstrap);

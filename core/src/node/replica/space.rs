@@ -1,6 +1,6 @@
 //! Keeps the store within its limits: admits writes, manages the `NOSPACE` alarm, and compacts.
 //!
-//! A member that refuses a write for lack of space raises the alarm, after which all members refuse
+//! A member that refuses a write for lack of space raises the alarm. Then all members refuse
 //! requests that grow the store. The member disarms the alarm once there is room again. If it is
 //! down or was removed, the leader does so.
 

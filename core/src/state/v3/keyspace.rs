@@ -13,7 +13,7 @@
 //! All three are persistent structures that share the records. Old versions of a key are found
 //! through the history, so a compaction takes effect for readers at once. [`Keyspace::sweep`] then
 //! frees the memory in small steps. A checkpoint (an incremental snapshot) writes the records into
-//! segment files, after which long values are read from there and take no heap.
+//! segment files. From then on, long values are read from those files and take no heap.
 //!
 //! Watch streams ([`watch`]) are local to a member, and read the history directly. [`watch_index`]
 //! finds the streams that a change affects.

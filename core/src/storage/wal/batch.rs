@@ -1,15 +1,15 @@
 //! The encoding of WAL batches and their records, format version 1.
 //!
 //! A batch begins at a multiple of eight bytes: salt of the segment (8), length of the records (4),
-//! number of records (4), durable mark (8), chain (4), CRC (4); then the records, and zeros up to
-//! the next multiple of eight. A record is its length (4), the CRC of its content (4), its kind
-//! (1), zeros (3), and the content. The CRC of the batch covers its offset, its own header, and the
-//! headers of its records with their CRCs. So every byte is covered once.
+//! number of records (4), durable offset (8), previous CRC (4), CRC (4); then the records, and
+//! zeros up to the next multiple of eight. A record is its length (4), the CRC of its content (4),
+//! its kind (1), zeros (3), and the content. The CRC of the batch covers its offset, its own
+//! header, and the headers of its records with their CRCs. So every byte is covered once.
 //!
-//! The durable mark is the offset up to which the segment was known to be durable at the time.
+//! The durable offset is the offset up to which the segment was known to be durable at the time.
 //!
-//! The chain is the CRC of the previous batch, or of the segment header. It detects stale batches
-//! from a truncated tail, which can reappear if the disk did not clear them as it reported.
+//! The previous CRC is that of the preceding batch, or of the segment header. It detects stale
+//! batches from a truncated tail, which can reappear if the disk did not clear them as it reported.
 //!
 //! The salt is random and secret, so a client cannot write a value that looks like a batch.
 
@@ -51,16 +51,16 @@ impl UnsealedBatch {
         let data: usize = batch.entries.iter().map(|entry| entry.data.len() + 32).sum();
         let mut out = Vec::with_capacity(data + 128);
         out.resize(HEADER_LEN, 0);
-        if let Some(mark) = batch.mark {
-            let (kind, id) = match mark {
+        if let Some(snapshot_mark) = batch.mark {
+            let (kind, id) = match snapshot_mark {
                 SnapshotMark::Saved(id) => (SAVED_KIND, id),
                 SnapshotMark::Installed(id) => (INSTALLED_KIND, id),
             };
-            put_record(&mut out, kind, |out| numbers(out, &[id.term, id.index]));
+            put_record(&mut out, kind, |out| put_u64s(out, &[id.term, id.index]));
         }
         for entry in batch.entries {
             put_record(&mut out, ENTRY_KIND, |out| {
-                numbers(out, &[entry.term, entry.index]);
+                put_u64s(out, &[entry.term, entry.index]);
                 out.put_u8(match entry.kind {
                     EntryKind::Normal => 0,
                     EntryKind::ConfChange => 1,
@@ -70,7 +70,7 @@ impl UnsealedBatch {
         }
         if let Some(HardState { term, vote, commit }) = batch.hard_state {
             let vote = vote.map_or(0, |vote| vote.0);
-            put_record(&mut out, HARD_STATE_KIND, |out| numbers(out, &[term, vote, commit]));
+            put_record(&mut out, HARD_STATE_KIND, |out| put_u64s(out, &[term, vote, commit]));
         }
         let body = u32::try_from(out.len() - HEADER_LEN).expect("a batch is shorter than 4 GiB");
         let count = split_records(&out[HEADER_LEN..]).count() as u32;
@@ -97,12 +97,22 @@ impl UnsealedBatch {
     }
 
     /// Completes the batch for the offset `at` of the segment with this `salt`. The segment is
-    /// known to be durable up to `mark`. `prev_crc` is the CRC of the previous batch or the header.
-    pub(super) fn seal(mut self, salt: u64, at: u64, mark: u64, prev_crc: u32) -> SealedBatch {
-        assert!(header::LEN <= mark && mark <= at, "a batch begins after the durable part");
+    /// known to be durable up to `durable_offset`. `prev_crc` is the CRC of the previous batch or
+    /// the header.
+    pub(super) fn seal(
+        mut self,
+        salt: u64,
+        at: u64,
+        durable_offset: u64,
+        prev_crc: u32,
+    ) -> SealedBatch {
+        assert!(
+            header::LEN <= durable_offset && durable_offset <= at,
+            "a batch begins after the durable part"
+        );
         assert!(at.is_multiple_of(ALIGNMENT as u64), "a batch begins at an aligned offset");
         self.0[..8].copy_from_slice(&salt.to_le_bytes());
-        self.0[16..24].copy_from_slice(&mark.to_le_bytes());
+        self.0[16..24].copy_from_slice(&durable_offset.to_le_bytes());
         self.0[24..28].copy_from_slice(&prev_crc.to_le_bytes());
         let crc = RawBatch::of(&self.0).expect("an encoded batch is well-formed").crc(at);
         self.0[28..32].copy_from_slice(&crc.to_le_bytes());
@@ -114,11 +124,11 @@ impl UnsealedBatch {
 #[derive(Debug)]
 pub(super) struct SealedBatch {
     pub(super) bytes: Bytes,
-    /// The CRC that the next batch is chained to.
+    /// The CRC that the next batch stores as its previous CRC.
     pub(super) crc: u32,
 }
 
-fn numbers(out: &mut Vec<u8>, numbers: &[u64]) {
+fn put_u64s(out: &mut Vec<u8>, numbers: &[u64]) {
     for number in numbers {
         out.put_u64_le(*number);
     }
@@ -140,7 +150,7 @@ fn put_record(out: &mut Vec<u8>, kind: u8, content: impl FnOnce(&mut Vec<u8>)) {
 struct RawBatch<'a> {
     header: &'a [u8; HEADER_LEN],
     body: &'a [u8],
-    mark: u64,
+    durable_offset: u64,
     len: usize,
 }
 
@@ -161,7 +171,7 @@ impl<'a> RawBatch<'a> {
         let mut fields = Cursor::new(&header[8..]);
         let body_len = usize::try_from(fields.u32()?).ok()?;
         let count = fields.u32()?;
-        let mark = fields.u64()?;
+        let durable_offset = fields.u64()?;
         let len = HEADER_LEN.checked_add(body_len)?.checked_next_multiple_of(ALIGNMENT)?;
         let (body, padding) = bytes.get(HEADER_LEN..len)?.split_at_checked(body_len)?;
         let [mut records, mut used] = [0_usize; 2];
@@ -171,7 +181,7 @@ impl<'a> RawBatch<'a> {
         }
         let fits = u32::try_from(records) == Ok(count) && used == body_len;
         let padded = padding.iter().all(|byte| *byte == 0);
-        (fits && padded).then_some(Self { header, body, mark, len })
+        (fits && padded).then_some(Self { header, body, durable_offset, len })
     }
 
     fn crc(&self, at: u64) -> u32 {
@@ -190,7 +200,7 @@ impl<'a> RawBatch<'a> {
 pub(super) struct VerifiedBatch<'a> {
     body: &'a [u8],
     /// The offset up to which the segment was durable when the batch was written.
-    pub(super) mark: u64,
+    pub(super) durable_offset: u64,
     /// The CRC of the previous batch or the segment header.
     pub(super) prev_crc: u32,
     pub(super) crc: u32,
@@ -208,7 +218,7 @@ impl<'a> VerifiedBatch<'a> {
         let raw = RawBatch::of(bytes)?;
         let mut cursor = Cursor::new(&raw.header[HEADER_LEN - 8..]);
         let [prev_crc, crc] = [cursor.u32()?, cursor.u32()?];
-        let intact = (header::LEN..=at).contains(&raw.mark)
+        let intact = (header::LEN..=at).contains(&raw.durable_offset)
             && raw.crc(at) == crc
             && split_records(raw.body).all(|(header, content)| {
                 if planted!(AcceptTornRecord) {
@@ -217,7 +227,13 @@ impl<'a> VerifiedBatch<'a> {
                 Cursor::new(&header[4..]).u32() == Some(crc32fast::hash(content))
             });
         let end = at.checked_add(raw.len as u64)?;
-        intact.then_some(Self { body: raw.body, mark: raw.mark, prev_crc, crc, end })
+        intact.then_some(Self {
+            body: raw.body,
+            durable_offset: raw.durable_offset,
+            prev_crc,
+            crc,
+            end,
+        })
     }
 
     /// Decodes the records. Yields `None` for a record that this release cannot read.

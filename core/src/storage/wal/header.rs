@@ -24,7 +24,7 @@ const LEN_USIZE: usize = 256;
 const MAGIC: [u8; 8] = *b"QUORWAL\n";
 const VERSION: u32 = 1;
 
-/// Returns the CRC of a segment's header, to which the first batch is chained.
+/// Returns the CRC of a segment's header, which the first batch stores as its previous CRC.
 pub(super) fn crc(file: &[u8]) -> u32 {
     let crc = file.get(LEN_USIZE - 4..).and_then(|bytes| Cursor::new(bytes).u32());
     crc.expect("a segment has a header")

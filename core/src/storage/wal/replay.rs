@@ -62,7 +62,7 @@ struct LastSegment {
     scan: SegmentScan,
     /// The length of the file.
     len: u64,
-    /// The batches that no durable mark covers. They are copied, so the file's buffer can be
+    /// The batches that no durable offset covers. They are copied, so the file's buffer can be
     /// reused.
     unsynced: Bytes,
 }

@@ -1,6 +1,6 @@
 //! Scans the batches of one WAL segment, and distinguishes a torn tail from corruption.
 //!
-//! Each batch has a *durable mark*: the offset up to which the segment was known to be durable.
+//! Each batch has a *durable offset*: the offset up to which the segment was known to be durable.
 
 use core::ops::Range;
 
@@ -12,11 +12,11 @@ use super::header;
 pub(super) struct SegmentScan {
     /// The end of the last batch that follows the header without a gap.
     pub(super) end: u64,
-    /// The highest durable mark of all batches in the file, even of those after a gap.
+    /// The highest durable offset of all batches in the file, even of those after a gap.
     pub(super) durable: u64,
     /// The end of the last byte that is not zero; `end` if only zeros follow.
     pub(super) written: u64,
-    /// The CRC that the next batch is chained to.
+    /// The CRC that the next batch stores as its previous CRC.
     pub(super) prev_crc: u32,
 }
 
@@ -40,12 +40,12 @@ pub(super) fn read<E>(
         VerifiedBatch::at(file, end, salt).filter(|batch| batch.prev_crc == prev_crc)
     {
         visit(end, &batch)?;
-        durable = durable.max(batch.mark);
+        durable = durable.max(batch.durable_offset);
         end = batch.end;
         prev_crc = batch.crc;
     }
     let written = written_len(file).max(end);
-    let durable = durable.max(max_durable_mark(file, end..written, salt));
+    let durable = durable.max(max_durable_offset(file, end..written, salt));
     Ok(SegmentScan { end, durable, written, prev_crc })
 }
 
@@ -58,14 +58,14 @@ fn written_len(file: &[u8]) -> u64 {
     rest.iter().rposition(|byte| *byte != 0).map_or(0, |at| at as u64 + 1)
 }
 
-/// Returns the highest durable mark of the batches that begin in `range`, or 0.
-fn max_durable_mark(file: &[u8], range: Range<u64>, salt: u64) -> u64 {
+/// Returns the highest durable offset of the batches that begin in `range`, or 0.
+fn max_durable_offset(file: &[u8], range: Range<u64>, salt: u64) -> u64 {
     let mut at = range.start;
     let mut durable = 0;
     while at < range.end {
         match VerifiedBatch::at(file, at, salt) {
             Some(batch) => {
-                durable = durable.max(batch.mark);
+                durable = durable.max(batch.durable_offset);
                 at = batch.end;
             }
             None => at += 8,

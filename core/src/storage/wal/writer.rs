@@ -41,7 +41,7 @@ pub struct Wal {
     queue: VecDeque<QueuedBatch>,
     inflight: VecDeque<InflightBatch>,
     /// The index of the newest snapshot mark that is durable.
-    durable_mark: u64,
+    durable_snapshot_index: u64,
     /// The number of segments to keep, even if they are not needed.
     min_segments: usize,
     /// The entries before this index are not needed.
@@ -61,13 +61,13 @@ pub(super) struct AppendPosition {
     pub(super) salt: u64,
     /// The offset for the next batch.
     pub(super) end: u64,
-    /// The CRC that the next batch is chained to.
+    /// The CRC that the next batch stores as its previous CRC.
     pub(super) prev_crc: u32,
     /// The end of the torn tail.
     pub(super) written: u64,
     /// The length of the file.
     pub(super) len: u64,
-    /// The batches before `end` that no durable mark covers.
+    /// The batches before `end` that no durable offset covers.
     pub(super) unsynced: Bytes,
 }
 
@@ -86,7 +86,7 @@ struct ActiveSegment {
     salt: u64,
     /// The offset for the next batch.
     end: u64,
-    /// The CRC that the next batch is chained to.
+    /// The CRC that the next batch stores as its previous CRC.
     prev_crc: u32,
     /// Everything before this offset is known to be durable.
     durable: u64,
@@ -198,7 +198,7 @@ impl Wal {
             stage,
             queue: VecDeque::new(),
             inflight: VecDeque::new(),
-            durable_mark: 0,
+            durable_snapshot_index: 0,
             min_segments: 0,
             needed_from: 0,
             to_remove: VecDeque::new(),
@@ -348,7 +348,7 @@ impl Wal {
             return WalEvent::Progress;
         }
         self.stage = WalStage::Open;
-        self.durable_mark = self.state.newest_mark();
+        self.durable_snapshot_index = self.state.newest_mark();
         let Some(last) = self.inflight.pop_back() else { return WalEvent::Progress };
         self.inflight.clear();
         if let Some(current) = &mut self.current {
@@ -431,7 +431,7 @@ impl Wal {
     /// Removes the segments that hold only entries below `keep_from`, except those to be
     /// [kept](Self::set_min_segments). Never removes entries that no durable snapshot covers.
     pub fn release(&mut self, keep_from: u64, ops: &mut DiskOps) {
-        self.needed_from = keep_from.min(self.durable_mark.saturating_add(1));
+        self.needed_from = keep_from.min(self.durable_snapshot_index.saturating_add(1));
         self.remove_all_but(self.min_segments, ops);
     }
 
@@ -548,7 +548,7 @@ impl Wal {
             let current = self.current.as_mut().expect("a written batch has a segment");
             current.durable = flight.end();
             if let Some(mark) = flight.mark {
-                self.durable_mark = mark.id().index;
+                self.durable_snapshot_index = mark.id().index;
             }
             event = WalEvent::Durable(flight.ticket);
         }
@@ -618,7 +618,7 @@ impl Wal {
             limit: self.segment_bytes,
         });
         self.spare = SpareSegment::Absent;
-        self.durable_mark = self.state.newest_mark();
+        self.durable_snapshot_index = self.state.newest_mark();
     }
 
     /// Removes the oldest released segment. Each removal is durable before the next begins, so a

@@ -42,8 +42,8 @@ pub fn unwritable(file: &str, cause: &str) -> Refusal {
 }
 
 /// A flag that names a file is missing.
-pub fn missing_flag(command: &str, flag: &str, what: &str) -> Refusal {
-    Refusal::new(format!("'quorate {command}' needs -{flag} FILE, {what}")).into_syntax_error()
+pub fn missing_flag(command: &str, flag: &str, purpose: &str) -> Refusal {
+    Refusal::new(format!("'quorate {command}' needs -{flag} FILE, {purpose}")).into_syntax_error()
 }
 
 /// The encoded state is invalid, although all checksums match.

@@ -45,9 +45,13 @@ impl Chart {
             times.extend(applied.iter_mut().chain(committed).map(|(at, _)| at));
         }
         times.extend(cuts.iter_mut().flat_map(|cut| [&mut cut.from, &mut cut.to]));
-        times.extend(messages.iter_mut().flat_map(|message| [&mut message.3, &mut message.4]));
         times.extend(
-            clients.iter_mut().flatten().flat_map(|request| [&mut request.0, &mut request.1]),
+            messages
+                .iter_mut()
+                .flat_map(|ChartMessage(_, _, _, sent, arrived, ..)| [sent, arrived]),
+        );
+        times.extend(
+            clients.iter_mut().flatten().flat_map(|ChartOperation(start, end, ..)| [start, end]),
         );
         for time in times {
             *time = time.saturating_sub(first);

@@ -26,7 +26,8 @@ const MAX_CONCURRENT_REJECTS: usize = 32;
 /// Timeout for rejecting one connection.
 const REJECT_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long to wait for the request. Closing with unread input resets the connection, and some
-/// clients then lose the response. A request arrives either with the connection or much later.
+/// clients then lose the response. A short wait is enough: most clients send their request right
+/// after they connect, and an idle connection may stay silent for long.
 const REQUEST_WAIT: Duration = Duration::from_millis(10);
 /// Minimum interval between log lines about refused connections or failed accepts.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);

@@ -32,7 +32,8 @@ impl<P: Platform> PeerContext<P> {
     }
 }
 
-/// The tasks' end of the link to one peer.
+/// The state shared by the async tasks that send to and receive from one peer. The driver's event
+/// loop holds the matching `Link`.
 #[derive(Clone)]
 pub(super) struct LinkHandle<P: Platform> {
     pub(super) context: PeerContext<P>,

@@ -37,7 +37,7 @@ struct UnknownPeer {
     _urls: WatchSender<Arc<[Url]>>,
 }
 
-/// The loop's end of a link. Dropping it stops the link's tasks.
+/// The event loop's handle to the connections with one peer. Dropping it stops the link's tasks.
 struct Link {
     slots: Arc<StreamSlots>,
     pipeline: mpsc::Sender<Message>,

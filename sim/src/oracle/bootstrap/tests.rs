@@ -143,11 +143,11 @@ fn refusal_without_message_or_hint_is_detected() {
 /// Node 0 joins, as a learner or a voter. `committed` was the commit index when it sent its
 /// requests. Each pair in `by` is a peer that responded, and that peer's applied index.
 fn join(learner: bool, committed: u64, by: &[(usize, u64)]) -> Result<(), Violation> {
-    join_after(by.len(), learner, committed, by)
+    join_after_replies(by.len(), learner, committed, by)
 }
 
 /// Like [`join`], but node 0 decided after the first `replies` responses.
-fn join_after(
+fn join_after_replies(
     replies: usize,
     learner: bool,
     committed: u64,
@@ -188,7 +188,7 @@ fn learner_needs_confirmation_from_an_up_to_date_member() {
     assert_eq!(join(true, 5, &[(1, 4), (2, 5)]), Ok(()));
     let lags = join(true, 5, &[(1, 4), (2, 4)]).unwrap_err();
     assert!(lags.detail.contains("may lag"), "{lags}");
-    let late = join_after(1, true, 5, &[(1, 4), (2, 5)]).unwrap_err();
+    let late = join_after_replies(1, true, 5, &[(1, 4), (2, 5)]).unwrap_err();
     assert!(late.detail.contains("may lag"), "{late}");
     let no_replies = join(true, 5, &[]).unwrap_err();
     assert!(no_replies.detail.contains("no member said"), "{no_replies}");

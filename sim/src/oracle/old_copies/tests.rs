@@ -55,9 +55,9 @@ fn member_with_lost_data_counts_only_after_recovery() {
     let mut oracle = restored(&node);
     let vote = || Body::VoteResponse { pre: false, granted: true };
     assert_eq!(send(&mut oracle, &node, vote()), Ok(()), "the member has no evidence yet");
-    assert!(oracle.is_unaware(0));
+    assert!(oracle.may_have_undetected_loss(0));
     assert_eq!(oracle.on_note(0, &node, &data_lost()), Ok(()));
-    assert!(!oracle.is_unaware(0));
+    assert!(!oracle.may_have_undetected_loss(0));
     assert!(send(&mut oracle, &node, vote()).is_err());
     assert!(send(&mut oracle, &node, Body::Appended { index: 7 }).is_err());
     let elected = Note::BecameLeader { term: 3, last: LogId::default() };
@@ -117,7 +117,7 @@ fn unpersisted_data_loss_is_forgotten_on_restart() {
     let mut oracle = restored(&node);
     assert_eq!(oracle.on_note(0, &node, &data_lost()), Ok(()));
     oracle.on_start(0);
-    assert!(oracle.is_unaware(0));
+    assert!(oracle.may_have_undetected_loss(0));
 }
 
 #[test]

@@ -61,7 +61,7 @@ impl Revisions {
         self.published.swap(a, b);
     }
 
-    pub(super) fn on_vacate(&mut self, node: usize) {
+    pub(super) fn on_host_reset(&mut self, node: usize) {
         self.compared[node] = FIRST_REVISION;
         self.published[node] = 0;
     }

@@ -133,8 +133,9 @@ impl KeyspaceEquality {
 
 /// Describes a key that is not attached to the lease that it names.
 fn orphan_key(image: &KeyspaceImage, leases: &[LeaseRecord]) -> Option<String> {
-    let has =
-        |id: i64, key: &Bytes| leases.iter().any(|lease| lease.0 == id && lease.3.contains(key));
+    let has = |id: i64, key: &Bytes| {
+        leases.iter().any(|(lease_id, .., keys)| *lease_id == id && keys.contains(key))
+    };
     let orphan = all_keys(image).into_iter().find(|kv| kv.lease != 0 && !has(kv.lease, &kv.key))?;
     Some(format!("{:?} names lease {}, which does not have it", orphan.key, orphan.lease))
 }

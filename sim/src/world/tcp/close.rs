@@ -6,8 +6,8 @@ use super::super::Process;
 use super::{EndState, Socket, Tcp, TcpEvent, Wire};
 
 impl Tcp {
-    /// Closes a process's end. If it has unread bytes, the other end gets a reset, and so do bytes
-    /// that arrive later. Otherwise the other end can read everything that was written.
+    /// Closes a process's end. If it has unread bytes, the other end gets a reset. Otherwise the
+    /// other end can read everything that was written. Bytes sent to a closed end cause a reset.
     pub(super) fn close(&mut self, wire: &mut Wire<'_>, socket: Socket) {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return };
         let end = &mut conn.ends[socket.side];

@@ -37,9 +37,9 @@ pub(super) fn all(settings: &BenchSettings) -> [Experiment; 2] {
         |bytes: u64| format!("{} in values of 4 KiB", MetricUnit::Bytes.format(bytes as f64));
     let store =
         format!("{}, {MEMBERS} members: a stopped member catches up", title(settings.bytes));
-    let growth = |what| {
+    let growth = |quantity| {
         MetricSpec::new(
-            format!("{what}, against a tenth of the size"),
+            format!("{quantity}, against a tenth of the size"),
             MetricUnit::Number,
             MetricGoal::AtMost(12.0),
         )

@@ -92,8 +92,8 @@ pub(super) fn check_transfer(
     } else {
         (Severity::Warning, "has stopped fetching", "start it, or check its network and its log")
     };
-    let what = format!("{} {verb} the leader's snapshot: {transfer}", member.label());
-    found.add(severity, what, remedy);
+    let problem = format!("{} {verb} the leader's snapshot: {transfer}", member.label());
+    found.add(severity, problem, remedy);
 }
 
 pub(super) fn check_condition(

@@ -48,7 +48,7 @@ impl ClusterFormation {
 
     /// Whether the listen time is over, and no unlisted member has contacted any listed member.
     pub(super) fn may_form(&self, now: Instant) -> bool {
-        let reported = || self.peers.values().any(|peer| peer.unlisted.is_some());
+        let reported = || self.peers.values().any(|peer| peer.unlisted_cause.is_some());
         self.peers.is_empty() || self.unlisted.is_empty() && !reported() && now >= self.listen_until
     }
 
@@ -59,7 +59,8 @@ impl ClusterFormation {
         }
         let local = self.unlisted.iter().map(|id| (id.to_string(), LOCAL_CONTACT_CAUSE.into()));
         let ready = self.peers.values().filter(|peer| peer.state == PeerState::Ready);
-        let remote = ready.filter_map(|peer| Some((peer.name.clone(), peer.unlisted.clone()?)));
+        let remote =
+            ready.filter_map(|peer| Some((peer.name.clone(), peer.unlisted_cause.clone()?)));
         remote.chain(local).collect()
     }
 }

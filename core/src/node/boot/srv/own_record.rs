@@ -99,7 +99,7 @@ impl ResolvedRecords {
         }
     }
 
-    /// A line of the table: the record, its addresses, and whether it is this member or why not.
+    /// A diagnostic line: the record, its addresses, and whether it is this member or why not.
     fn line(&self, row: &RecordRow<'_>, urls: &[Url]) -> String {
         let addresses = match row.addresses {
             Ok(addresses) => join(addresses.iter()),

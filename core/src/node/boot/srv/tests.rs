@@ -95,7 +95,7 @@ impl Harness {
             domain: "example.com.".into(),
             service: service.into(),
             state: ClusterState::New,
-            patience: Duration::from_secs(60),
+            patience: Duration::from_secs(60), // -discovery-srv-timeout
         };
         let now = Instant::from_nanos(1);
         let mut fx = Effects::new(&mut ops, &mut calls, &mut out);
@@ -134,7 +134,8 @@ impl Harness {
     }
 }
 
-/// The result of a member's first round: the list, a refusal, or the table.
+/// The result of a member's first round: the member list, a refusal, or a diagnostic line for each
+/// SRV lookup or record.
 fn first_round(zone: &Zone, urls: &str) -> Result<Result<SrvList, Refusal>, Vec<String>> {
     let (mut member, out) = Harness::new("infra0", urls);
     let result = member.respond(zone, out);
@@ -147,7 +148,7 @@ fn listed(zone: &Zone, urls: &str) -> (String, String) {
     (list.to_string(), own)
 }
 
-fn table(zone: &Zone, urls: &str) -> Vec<String> {
+fn diagnostics(zone: &Zone, urls: &str) -> Vec<String> {
     first_round(zone, urls).expect_err("something is missing")
 }
 
@@ -193,7 +194,7 @@ fn failed_tls_lookup_does_not_fall_back_to_http() {
 fn record_with_empty_target_counts_as_absent() {
     let zone = Zone::guide().services(SSL, &[("", 0)]);
     assert!(listed(&zone, "http://10.0.1.10:2380").0.contains("=http://"));
-    let none = table(&Zone::default(), "http://10.0.1.10:2380");
+    let none = diagnostics(&Zone::default(), "http://10.0.1.10:2380");
     assert_eq!(none, [format!("{SSL}: no SRV record"), format!("{PLAIN}: no SRV record")]);
 }
 
@@ -213,26 +214,26 @@ fn unresolved_target_is_retried_not_skipped() {
 }
 
 #[test]
-fn table_explains_each_mismatched_record() {
+fn diagnostics_explain_each_mismatched_record() {
     let zone = Zone::guide().host("infra0", &["10.0.1.99"]);
     assert_eq!(
-        table(&zone, "http://infra0:2380")[0],
+        diagnostics(&zone, "http://infra0:2380")[0],
         "infra0.example.com:2380 → 10.0.1.10: not this member, which is at http://infra0:2380 \
          (10.0.1.99)"
     );
-    let port = table(&zone, "http://10.0.1.10:2381");
+    let port = diagnostics(&zone, "http://10.0.1.10:2381");
     assert_eq!(
         port[0],
         "infra0.example.com:2380 → 10.0.1.10: not this member: the host of http://10.0.1.10:2381, \
          but another port"
     );
-    let two = table(&zone, "http://10.0.1.10:2380,http://10.0.1.10:2381");
+    let two = diagnostics(&zone, "http://10.0.1.10:2380,http://10.0.1.10:2381");
     assert_eq!(
         two[0],
         "infra0.example.com:2380 → 10.0.1.10: this member, but there is no record for \
          http://10.0.1.10:2381"
     );
-    let unknown = table(&zone, "http://nohost:2380");
+    let unknown = diagnostics(&zone, "http://nohost:2380");
     assert_eq!(
         unknown[3],
         "http://nohost:2380 in -initial-advertise-peer-urls → not resolved: no such name"
@@ -301,8 +302,8 @@ fn service_name_selects_records_of_its_cluster() {
     let listed = member.respond(&zone, out).unwrap().unwrap();
     assert_eq!(listed.list.len(), 1);
     let ssl = "_etcd-server-ssl-blue._tcp.example.com";
-    let complete = |name| DnsQuery::Services([name, "."].concat().into());
-    assert_eq!(member.queries[..2], [ssl, blue].map(complete));
+    let fully_qualified = |name| DnsQuery::Services([name, "."].concat().into());
+    assert_eq!(member.queries[..2], [ssl, blue].map(fully_qualified));
 }
 
 #[test]
@@ -311,7 +312,7 @@ fn list_is_refreshed_while_peers_differ_until_timeout() {
         domain: "example.com".into(),
         service: "".into(),
         state: ClusterState::New,
-        patience: Duration::from_secs(60),
+        patience: Duration::from_secs(60), // -discovery-srv-timeout
     };
     let urls = Url::parse_list("http://10.0.1.10:2380").unwrap();
     let mut refresh = SrvRefresh::new(&config, "infra0", &urls);
@@ -378,9 +379,9 @@ proptest! {
                         lists.push(listed.list);
                     }
                     Ok(Err(refusal)) => prop_assert!(false, "{:?}", refusal),
-                    Err(table) => {
+                    Err(lines) => {
                         prop_assert!(!all_resolve);
-                        prop_assert!(table.len() >= targets.len());
+                        prop_assert!(lines.len() >= targets.len());
                     }
                 }
             }

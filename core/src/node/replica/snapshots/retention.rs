@@ -61,11 +61,11 @@ impl Snapshots {
         let by_count = last.saturating_sub(cx.config.snapshot_catch_up_entries);
         let by_bytes = compaction_index(cx.raft.log(), by_count, last, bytes);
         cx.bounds_reached.catch_up_bytes |= by_bytes > by_count;
-        cx.raft.compact(self.needed_after(cx).map_or(by_bytes, |needed| needed.min(by_bytes)));
+        cx.raft.compact(self.log_needed_after(cx).map_or(by_bytes, |needed| needed.min(by_bytes)));
     }
 
     /// The index after which snapshot transfers need the log, if it fits in memory.
-    fn needed_after(&self, cx: &Context) -> Option<u64> {
+    fn log_needed_after(&self, cx: &Context) -> Option<u64> {
         let log = cx.raft.log();
         let base_limit = cx.config.bounds.catch_up_bytes as u64;
         let limit = match cx.config.first_start.memory() {

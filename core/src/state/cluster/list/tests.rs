@@ -13,7 +13,8 @@ fn urls(text: &str) -> Vec<Url> {
     Url::parse_list(text).unwrap()
 }
 
-const GUIDE: &str =
+/// The `-initial-cluster` example of etcd's Clustering Guide ("the guide" in the test names).
+const EXAMPLE_CLUSTER: &str =
     "infra0=http://10.0.1.10:2380,infra1=http://10.0.1.11:2380,infra2=http://10.0.1.12:2380";
 
 #[test]
@@ -99,7 +100,7 @@ fn unspecified_address_is_refused_with_several_members() {
 #[test]
 fn guide_list_is_valid_for_each_member() {
     for name in ["infra0", "infra1", "infra2"] {
-        list(GUIDE).check(name, "etcd-cluster").unwrap();
+        list(EXAMPLE_CLUSTER).check(name, "etcd-cluster").unwrap();
     }
 }
 
@@ -113,7 +114,7 @@ fn equal_url_sets_need_no_dns_lookup() {
 
 #[test]
 fn advertised_url_mismatch_is_refused_with_the_guide_message() {
-    let refusal = list(GUIDE)
+    let refusal = list(EXAMPLE_CLUSTER)
         .advertised_matches("infra0", &urls("http://127.0.0.1:2380"), &ResolvedHosts::new())
         .unwrap_err();
     assert_eq!(
@@ -128,7 +129,9 @@ fn advertised_url_mismatch_is_refused_with_the_guide_message() {
         "only in -initial-cluster: http://10.0.1.10:2380; only in -initial-advertise-peer-urls: \
          http://127.0.0.1:2380"
     );
-    assert!(list(GUIDE).hosts_to_resolve("infra0", &urls("http://127.0.0.1:2380")).is_empty());
+    assert!(
+        list(EXAMPLE_CLUSTER).hosts_to_resolve("infra0", &urls("http://127.0.0.1:2380")).is_empty()
+    );
 }
 
 #[test]
@@ -183,7 +186,7 @@ fn ip_literals_are_compared_by_value_and_zone() {
 
 #[test]
 fn bootstrap_log_has_one_addition_per_member() {
-    let entries = list(GUIDE).bootstrap_entries("etcd-cluster");
+    let entries = list(EXAMPLE_CLUSTER).bootstrap_entries("etcd-cluster");
     let ids = [0x794a_ea3b_a77a_1d64_u64, 0x9d48_0e1d_b4dd_ec45, 0xe259_3837_7bdd_2340];
     let rest = [
         "10.0.1.10:2380\"],\"name\":\"infra0",

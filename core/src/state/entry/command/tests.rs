@@ -101,13 +101,14 @@ proptest! {
         nullable in any::<(Option<bool>, Option<bool>)>(),
         value in proptest::collection::vec(any::<u8>(), 0..20),
     ) {
+        let (prev_index, expires, time) = numbers;
         let command = Command {
             id,
             value: value.clone().into(),
             prev_value: value.into(),
-            prev_index: numbers.0,
-            expiry: Expiry::at(numbers.1),
-            time: numbers.2,
+            prev_index,
+            expiry: Expiry::at(expires),
+            time,
             dir: flags[0],
             recursive: flags[1],
             sorted: flags[2],

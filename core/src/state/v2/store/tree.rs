@@ -164,7 +164,11 @@ impl NodeTree {
         }
         self.bytes += node_bytes(&node);
         self.bytes -= replaced.as_ref().map_or(0, node_bytes);
-        self.reschedule(path, replaced.as_ref().and_then(|replaced| replaced.expires), expires);
+        self.update_expiry_index(
+            path,
+            replaced.as_ref().and_then(|replaced| replaced.expires),
+            expires,
+        );
         Ok((node, replaced))
     }
 
@@ -186,7 +190,7 @@ impl NodeTree {
         let node = NodeDraft { created: before.created, modified, expires, content }.build(name);
         self.bytes = self.bytes - node_bytes(&before) + node_bytes(&node);
         self.children_mut(parent).insert(node.clone());
-        self.reschedule(path, before.expires, expires);
+        self.update_expiry_index(path, before.expires, expires);
         node
     }
 
@@ -196,7 +200,7 @@ impl NodeTree {
         let (parent, name) = self.parent_and_name(path);
         let node = self.children_mut(parent).remove(name).expect("a removed node exists");
         self.bytes -= node_bytes(&node);
-        self.reschedule(path, node.expires, None);
+        self.update_expiry_index(path, node.expires, None);
         node.directory().map(|id| self.remove_subtree(path, id))
     }
 
@@ -253,7 +257,8 @@ impl NodeTree {
         self.directories.get_mut(&id).expect("every directory that a node names exists")
     }
 
-    fn reschedule(&mut self, path: &str, old: Option<i64>, new: Option<i64>) {
+    /// Moves `path` in the index of expiring nodes from the time `old` to `new`. `None` is no TTL.
+    fn update_expiry_index(&mut self, path: &str, old: Option<i64>, new: Option<i64>) {
         if old == new {
             return;
         }
@@ -280,7 +285,7 @@ impl NodeTree {
                     continue;
                 }
                 let path = path::join(&path, node.name());
-                self.reschedule(&path, node.expires, None);
+                self.update_expiry_index(&path, node.expires, None);
                 if let Some(id) = node.directory() {
                     stack.push((path, id));
                 }

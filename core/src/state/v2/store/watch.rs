@@ -145,7 +145,7 @@ impl<W: Copy + Ord> WatchHub<W> {
         mut send: impl FnMut(W, Result<&StoreEvent, &StoreError>, bool),
     ) {
         if old_index.saturating_add(1) < history.start() {
-            for (id, since) in self.waiting_before(history.start()) {
+            for (id, since) in self.watchers_starting_before(history.start()) {
                 self.cancel(id);
                 send(id, Err(&history.cleared_error(since.max(old_index + 1))), true);
             }
@@ -161,7 +161,7 @@ impl<W: Copy + Ord> WatchHub<W> {
     }
 
     /// Returns the ID and start index of each watcher that starts before `index`.
-    fn waiting_before(&self, index: u64) -> Vec<(W, u64)> {
+    fn watchers_starting_before(&self, index: u64) -> Vec<(W, u64)> {
         let watchers = self.by_path.values().flatten();
         let waiting = watchers.filter(|(_, watcher)| watcher.since < index);
         waiting.map(|(id, watcher)| (*id, watcher.since)).collect()

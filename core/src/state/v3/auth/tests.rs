@@ -78,7 +78,7 @@ const ENABLE: Proposal = Proposal::AuthEnable(EmptyRequest {});
 const DISABLE: Proposal = Proposal::AuthDisable(EmptyRequest {});
 
 /// Applies `changes`, then enables auth.
-fn enabled_after(changes: impl IntoIterator<Item = Proposal>) -> Users {
+fn users_with_auth_enabled(changes: impl IntoIterator<Item = Proposal>) -> Users {
     let mut users = Users::new();
     let root = [add_user(ROOT, "root's"), grant_role(ROOT, ROOT)];
     for proposal in root.into_iter().chain(changes).chain([ENABLE]) {

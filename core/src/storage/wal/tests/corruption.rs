@@ -63,7 +63,7 @@ fn flip(file: &Bytes, at: usize, bit: usize) -> Bytes {
 }
 
 #[test]
-fn bit_flip_before_last_durable_mark_is_refused() {
+fn bit_flip_before_last_durable_offset_is_refused() {
     let files = sample(5, 9);
     let intact = replay(&files).unwrap().unwrap();
     for which in 0..files.len() {
@@ -156,7 +156,7 @@ fn mismatched_segments_are_refused() {
 }
 
 #[test]
-fn stale_batch_with_wrong_chain_crc_is_cut() {
+fn stale_batch_with_wrong_previous_crc_is_cut() {
     let log = |seed: u64, votes: usize| {
         let mut world = WalHarness::new(9);
         world.rng = TestRng(seed);
@@ -181,7 +181,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn corruption_is_refused_exactly_before_a_durable_mark(
+    fn corruption_is_refused_exactly_before_a_durable_offset(
         seed in any::<u64>(),
         batches in 1..60_usize,
         which in any::<prop::sample::Index>(),
@@ -229,7 +229,7 @@ proptest! {
     ) {
         let header = SegmentHeader::decode(&sample(3, 1)[0].1).unwrap();
         let mut file = SegmentHeader { state: Default::default(), ..header }.encode().to_vec();
-        let mut chain = header::crc(&file);
+        let mut prev_crc = header::crc(&file);
         for (kind, term, index) in numbers {
             let id = LogId { term, index };
             let entries = [super::entry(term, index, b"data")];
@@ -240,8 +240,9 @@ proptest! {
                 _ => WalBatch::default(),
             };
             let sealed =
-                UnsealedBatch::new(&batch).seal(header.salt, file.len() as u64, header::LEN, chain);
-            chain = sealed.crc;
+                UnsealedBatch::new(&batch)
+                    .seal(header.salt, file.len() as u64, header::LEN, prev_crc);
+            prev_crc = sealed.crc;
             file.extend_from_slice(&sealed.bytes);
         }
         let name = "0000000000000000-0000000000000001.wal".into();

@@ -33,8 +33,9 @@ pub(super) fn report(report: &ClusterReport, now: WallTime) -> String {
         push_members(&mut text, report, now);
     }
     for finding in &report.findings {
-        let what = one_line(&finding.what);
-        let _ = write!(text, "\n{}: {what}.\n    {}.\n", finding.severity.as_str(), finding.remedy);
+        let problem = one_line(&finding.what);
+        let _ =
+            write!(text, "\n{}: {problem}.\n    {}.\n", finding.severity.as_str(), finding.remedy);
     }
     text
 }

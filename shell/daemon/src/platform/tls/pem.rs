@@ -64,7 +64,7 @@ impl<'a> PemFile<'a> {
             PemKind::Certificate | PemKind::Key => ": are the certificate and key files swapped?",
             PemKind::Ca | PemKind::Crl => "",
         };
-        let (what, command) = match self.raw_der().map(DerKind::detect) {
+        let (contents, command) = match self.raw_der().map(DerKind::detect) {
             Some(DerKind::Certificate) => {
                 ("a certificate in DER", format!("x509 -inform DER -in {path}"))
             }
@@ -103,7 +103,7 @@ impl<'a> PemFile<'a> {
             None if self.labels().next().is_some() => return "holds something else".to_owned(),
             None => return "has no line with -----BEGIN".to_owned(),
         };
-        format!("holds {what}: convert it with openssl {command} -out NEW")
+        format!("holds {contents}: convert it with openssl {command} -out NEW")
     }
 }
 

@@ -133,7 +133,7 @@ impl TreeBuilder {
         });
         self.tree.bytes = bytes;
         for (path, expires) in expiring {
-            self.tree.reschedule(&path, None, Some(expires));
+            self.tree.update_expiry_index(&path, None, Some(expires));
         }
         Some(self.tree)
     }

@@ -69,7 +69,7 @@ fn malformed_header_or_claims_are_refused() {
 
 #[test]
 fn token_is_invalid_after_expiry_or_password_change() {
-    let mut users = enabled_after([add_user("ann", "annpw"), add_user("bob", "bobpw")]);
+    let mut users = users_with_auth_enabled([add_user("ann", "annpw"), add_user("bob", "bobpw")]);
     let token = claims("ann", users.as_image().revision());
     let allowed = |users: &Users, claims: &Claims, now| {
         let header = users.as_image().identify_jwt(claims, now)?;
@@ -104,7 +104,7 @@ proptest! {
 
 #[test]
 fn token_with_a_future_revision_is_refused() {
-    let users = enabled_after([add_user("ann", "annpw")]);
+    let users = users_with_auth_enabled([add_user("ann", "annpw")]);
     let token = claims("ann", users.as_image().revision() + 1);
     assert_eq!(users.as_image().identify_jwt(&token, at(1)), Err(AuthError::InvalidAuthToken));
 }

@@ -54,7 +54,7 @@ proptest! {
     ) {
         const ROLES: [&str; 3] = ["a", "b", "c"];
         let roles = ROLES.iter().flat_map(|role| [add_role(role), grant_role("ann", role)]);
-        let mut users = enabled_after([add_user("ann", "")].into_iter().chain(roles));
+        let mut users = users_with_auth_enabled([add_user("ann", "")].into_iter().chain(roles));
         let mut model = BTreeMap::new();
         for (role, access, key, range_end) in granted {
             let range = (key, range_end);
@@ -107,7 +107,7 @@ fn operation(request: Operation) -> RequestOp {
 
 /// Creates the user ann, who may read `r…`, write `w…`, and read and write `b…`.
 fn users_with_ann() -> Users {
-    enabled_after([
+    users_with_auth_enabled([
         add_user("ann", ""),
         add_role("app"),
         grant_role("ann", "app"),

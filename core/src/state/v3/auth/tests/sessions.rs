@@ -25,7 +25,7 @@ fn identify(users: &Users, token: &str, now: WallTime) -> Result<String, AuthErr
 }
 
 fn users_with_ann() -> Users {
-    enabled_after([add_user("ann", "annpw"), add_user("bob", "bobpw")])
+    users_with_auth_enabled([add_user("ann", "annpw"), add_user("bob", "bobpw")])
 }
 
 #[test]

@@ -127,7 +127,7 @@ proptest! {
 /// The bytes of version 1 must stay readable.
 #[test]
 fn version_1_matches_golden_bytes() {
-    let mut users = enabled_after([
+    let mut users = users_with_auth_enabled([
         add_role("r"),
         grant("r", PermissionType::Write, b"k", b"l"),
         grant_role(ROOT, "r"),

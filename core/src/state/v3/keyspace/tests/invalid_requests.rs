@@ -22,17 +22,20 @@ fn any_range_request() -> impl Strategy<Value = RangeRequest> {
     let numbers = (any_number(), any_number(), any_number(), any_number());
     let order = (-1..9, -1..9, any::<bool>());
     (any_edge_key(), any_edge_key(), numbers, order).prop_map(
-        |(key, range_end, numbers, (sort_order, sort_target, keys_only))| RangeRequest {
-            key,
-            range_end,
-            limit: numbers.0,
-            revision: numbers.1,
-            sort_order,
-            sort_target,
-            keys_only,
-            min_mod_revision: numbers.2,
-            max_create_revision: numbers.3,
-            ..RangeRequest::default()
+        |(key, range_end, (limit, revision, min_mod, max_create), order)| {
+            let (sort_order, sort_target, keys_only) = order;
+            RangeRequest {
+                key,
+                range_end,
+                limit,
+                revision,
+                sort_order,
+                sort_target,
+                keys_only,
+                min_mod_revision: min_mod,
+                max_create_revision: max_create,
+                ..RangeRequest::default()
+            }
         },
     )
 }

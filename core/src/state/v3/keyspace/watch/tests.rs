@@ -196,8 +196,8 @@ fn progress_is_monotonic_under_steady_writes() {
     let progress = received[at].0;
     assert!(received[..at].iter().all(|(revision, ..)| *revision <= progress), "{received:?}");
     for id in 1..=3 {
-        let events = received[..at].iter().filter(|message| message.1 == id);
-        assert_eq!(events.map(|message| message.2 as i64).sum::<i64>(), progress - 1);
+        let events = received[..at].iter().filter(|(_, watch_id, _)| *watch_id == id);
+        assert_eq!(events.map(|(.., count)| *count as i64).sum::<i64>(), progress - 1);
     }
 }
 

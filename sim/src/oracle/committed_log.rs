@@ -1,8 +1,8 @@
 //! The `state_machine_safety` oracle: all members commit and apply the same entries in the same
 //! order, and apply only entries that they have reported as committed.
 //!
-//! The ledger is the single sequence of committed entries, collected from the members' log events.
-//! The other oracles compare with it.
+//! [`CommittedLog`] is the single sequence of committed entries, collected from the members' log
+//! events. The other oracles compare with it.
 
 use quorate_core::base::id::LogId;
 use quorate_core::raft::{Entry, EntryKind};
@@ -29,7 +29,7 @@ pub struct Committed {
 
 /// The committed entries of a cluster, and the progress of each member.
 #[derive(Debug)]
-pub struct Ledger {
+pub struct CommittedLog {
     entries: Vec<Option<Committed>>,
     configurations: ConfigHistory,
     committed: Vec<u64>,
@@ -48,7 +48,7 @@ pub fn entry_digest(entry: &Entry) -> u64 {
     digest.value()
 }
 
-impl Ledger {
+impl CommittedLog {
     pub(super) fn new(members: usize) -> Self {
         Self {
             entries: Vec::new(),
@@ -90,7 +90,7 @@ impl Ledger {
         self.max_applied.swap(a, b);
     }
 
-    pub(super) fn on_vacate(&mut self, node: usize) {
+    pub(super) fn on_host_reset(&mut self, node: usize) {
         self.on_start(node);
         self.max_applied[node] = 0;
     }
@@ -240,24 +240,28 @@ mod tests {
 
     #[test]
     fn apply_before_reported_commit_is_detected() {
-        let mut ledger = Ledger::new(1);
+        let mut committed_log = CommittedLog::new(1);
         let mut member = FakeNode::default();
         for _ in 1..=5 {
             member.push(1, EntryKind::Normal, "");
         }
         member.status.commit = 3;
         member.status.applied = 3;
-        assert_eq!(ledger.on_loop_iteration(0, &member), Ok(()), "the commit index at startup");
+        assert_eq!(
+            committed_log.on_loop_iteration(0, &member),
+            Ok(()),
+            "the commit index at startup"
+        );
         member.status.commit = 5;
         member.status.applied = 4;
-        assert!(ledger.on_loop_iteration(0, &member).is_err());
-        assert_eq!(ledger.on_commit(0, LogId { term: 1, index: 4 }, &member), Ok(()));
-        assert_eq!(ledger.on_loop_iteration(0, &member), Ok(()));
+        assert!(committed_log.on_loop_iteration(0, &member).is_err());
+        assert_eq!(committed_log.on_commit(0, LogId { term: 1, index: 4 }, &member), Ok(()));
+        assert_eq!(committed_log.on_loop_iteration(0, &member), Ok(()));
         member.status.applied = 5;
-        assert!(ledger.on_loop_iteration(0, &member).is_err());
-        assert_eq!(ledger.on_install(0, LogId { term: 1, index: 4 }), Ok(()));
-        assert!(ledger.on_loop_iteration(0, &member).is_err(), "the snapshot is older");
-        ledger.on_start(0);
-        assert_eq!(ledger.on_loop_iteration(0, &member), Ok(()));
+        assert!(committed_log.on_loop_iteration(0, &member).is_err());
+        assert_eq!(committed_log.on_install(0, LogId { term: 1, index: 4 }), Ok(()));
+        assert!(committed_log.on_loop_iteration(0, &member).is_err(), "the snapshot is older");
+        committed_log.on_start(0);
+        assert_eq!(committed_log.on_loop_iteration(0, &member), Ok(()));
     }
 }
