@@ -66,7 +66,7 @@ fn cluster_works_when_first_address_of_each_host_is_dead() {
     let endpoint = with_hostname(&cluster, &cluster.url(0, ""));
     let mut join = Command::new(QUORATE);
     join.args(["join", "-endpoints", &endpoint]).args(command(&cluster, 2).get_args());
-    cluster::isolate(&mut join);
+    cluster::clear_etcd_env(&mut join);
     cluster.start_with(2, join);
     cluster.await_ready();
 
@@ -79,7 +79,7 @@ fn cluster_works_when_first_address_of_each_host_is_dead() {
     proxy.args(["-initial-cluster", &initial_cluster(&cluster, &[0, 1, 2]), "-data-dir"]);
     proxy.arg(cluster.dir().join("proxy"));
     proxy.args(["-discovery-srv-resolver", &server.address()]);
-    cluster::isolate(&mut proxy);
+    cluster::clear_etcd_env(&mut proxy);
     let _proxy = Process::start(proxy, &cluster.dir().join("proxy.log"));
     wait_until("the proxy forwards", || {
         let read = cluster.client.get(&format!("{base}/v2/keys/from0?quorum=true"));
@@ -192,7 +192,7 @@ fn wildcard_address_listens_on_ipv4_and_ipv6() {
             command.args(["-listen-client-urls", &format!("http://{host}:2379")]);
             command.args(["-advertise-client-urls", "http://127.0.0.1:2379", "-data-dir"]);
             command.arg(dir.path().join(format!("{setting}{value}{round}").replace('/', "-")));
-            cluster::isolate(&mut command);
+            cluster::clear_etcd_env(&mut command);
             let mut member = Process::start(command, &dir.path().join("log"));
             let has_ipv6 = setting == "bindv6only";
             for address in ["127.0.0.1", "[::1]"].into_iter().take(1 + usize::from(has_ipv6)) {

@@ -7,7 +7,7 @@ use std::thread;
 use crate::backup::{backup, restore_ok};
 use crate::support::QUORATE;
 use crate::support::client::TestResponse;
-use crate::support::cluster::{Cluster, dir_contents, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env, dir_contents};
 use crate::support::refusal::run;
 use crate::support::wait::wait_until;
 
@@ -196,7 +196,7 @@ fn can_back_up(cluster: &Cluster, member: usize, password: &str) -> bool {
 pub(crate) fn reset_root(cluster: &Cluster, member: usize) -> Output {
     let mut command = Command::new(QUORATE);
     command.args(["reset-root", "-data-dir"]).arg(cluster.data_dir(member));
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.output().expect("the command runs")
 }
 
@@ -236,7 +236,7 @@ fn reset_root_replaces_the_root_password_at_the_next_start() {
     let refused = run({
         let mut command = Command::new(QUORATE);
         command.args(["reset-root", "-data-dir"]).arg(&absent);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         command
     });
     let message = format!("the data directory {} holds no member of Quorate", absent.display());

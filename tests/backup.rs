@@ -356,7 +356,7 @@ fn killed_restore_can_be_retried() {
     let to = new.data_dir(0);
     let staging = new.dir().join("infra0.restoring");
     let command = || restore_command(&new, 0, &file);
-    kill_while_staging(command, (&staging, &to), |retry| {
+    kill_while_staging(command, &staging, &to, |retry| {
         assert_refused(retry, "infra0.restoring already");
     });
     restore_ok(&new, 0, &file);

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::support::address::FixedAddressLock;
-use crate::support::cluster::{Cluster, isolate, name};
+use crate::support::cluster::{Cluster, clear_etcd_env, name};
 use crate::support::membership::{add, id_of, join, learner_count, list_members};
 use crate::support::process::Process;
 use crate::support::refusal::{ProcessExit, run};
@@ -116,7 +116,7 @@ fn cluster_id_mismatch_reports_the_ids_of_the_guide() {
         let list: Vec<String> = (0..size).map(pair).collect();
         let url = format!("http://localhost:{}", 7001 + member);
         let mut command = Command::new(QUORATE);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         command
             .args(["-name", &name(member.into()), "-data-dir"])
             .arg(dir.path().join(name(member.into())));

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::auth::{ROOT, reset_root, v2_request};
 use crate::support::QUORATE;
 use crate::support::client::TestResponse;
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::transcript::spawn_reader;
 use crate::support::wait::{WAIT_TIMEOUT, wait_until};
 
@@ -137,7 +137,7 @@ fn backup_requires_root_of_both_apis_and_contains_no_token() {
     let live = token("pw");
     let file = cluster.dir().join("backup");
     let mut backup = Command::new(QUORATE);
-    isolate(&mut backup);
+    clear_etcd_env(&mut backup);
     let endpoint = cluster.url(0, "").replace("://", "://root:pw@");
     let output = backup.args(["backup", "-endpoints", &endpoint, "-to"]).arg(&file).output();
     assert!(output.as_ref().expect("the command runs").status.success(), "{output:?}");

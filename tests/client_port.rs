@@ -166,7 +166,7 @@ fn print_config_redacts_passwords_in_every_flag() {
         let name = if flag.name == "initial-cluster" { "infra0=" } else { "" };
         for value in ["http://user:hunter2@", "user:hunter2@", "http://user:hunter2,hunter2/@"] {
             let mut command = std::process::Command::new(crate::support::QUORATE);
-            crate::support::cluster::isolate(&mut command);
+            crate::support::cluster::clear_etcd_env(&mut command);
             command.arg("-print-config");
             if flag.name == "discovery-proxy" {
                 command.args(["-discovery", &cluster.url(0, "/token")]);

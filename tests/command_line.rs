@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::support::QUORATE;
-use crate::support::cluster::{Cluster, dir_contents, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env, dir_contents};
 use crate::support::refusal::{ProcessExit, run};
 use tempfile::TempDir;
 
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 fn quorate(args: &[&str], environment: &[(&str, &str)]) -> (Command, TempDir) {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let mut command = Command::new(QUORATE);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.args(args).envs(environment.iter().copied()).current_dir(dir.path());
     (command, dir)
 }
@@ -347,7 +347,7 @@ fn etcd_0_4_flags_create_the_same_member() {
     let peer = address(cluster.peer_url(0));
     let client = address(cluster.url(0, ""));
     let mut old = Command::new(QUORATE);
-    isolate(&mut old);
+    clear_etcd_env(&mut old);
     old.args(["-name", "infra0", "-data-dir"]).arg(cluster.data_dir(0));
     old.args(["-peer-addr", &peer, "-addr", &client]);
     old.args(["-peer-bind-addr", &peer, "-bind-addr", &client, "-snapshot", "-v=true"]);
@@ -378,7 +378,7 @@ fn default_data_dir_is_refused_next_to_etcd_data() {
     let before = dir_contents(&cwd);
     let start = |data_dir: Option<&Path>| {
         let mut command = Command::new(QUORATE);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         let peer = cluster.peer_url(0);
         let client = cluster.url(0, "");
         command.args(["-name", "infra0", "-listen-peer-urls", &peer]);

@@ -60,7 +60,7 @@ fn acknowledged_writes_survive_killing_the_whole_cluster() {
     }
 }
 
-/// The same command must work again after the kill.
+/// A member that is killed during bootstrap must restart with the same command line.
 #[test]
 #[ignore = "slow: runs in CI"]
 fn bootstrap_recovers_from_a_kill_at_any_point() {

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::support::certificates::TestCa;
 use crate::support::client::Client;
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::dns::MockDnsServer;
 use crate::support::etcd;
 use crate::support::process::Process;
@@ -93,7 +93,7 @@ fn ctl(cluster: &Cluster) -> Command {
 }
 
 fn for_cluster(mut command: Command, cluster: &Cluster) -> Command {
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.env("ETCDCTL_ENDPOINTS", cluster.client_urls().join(","));
     // A busy machine may exceed the default timeouts.
     command.args(["--timeout", "20s", "--total-timeout", "25s"]);
@@ -373,7 +373,7 @@ fn ctl_discovers_endpoints_from_srv_records() {
         server.set_srv(&format!("{service}._tcp.example.com"), &[("infra0.example.com", 2379)]);
         for program in programs.iter().flatten() {
             let mut command = Command::new(program);
-            isolate(&mut command);
+            clear_etcd_env(&mut command);
             if program == Path::new(QUORATE) {
                 command.arg("ctl");
             }

@@ -8,7 +8,7 @@ use crate::support::certificates::TestCa;
 use crate::support::client::Client;
 use crate::support::cluster::{self, Cluster, name};
 use crate::support::dns::MockDnsServer;
-use crate::support::identity::recorded;
+use crate::support::identity::recorded_etcd_ids;
 use crate::support::process::Process;
 use crate::support::refusal::{is_absent, run};
 use crate::support::wait::{wait_for, wait_until};
@@ -311,8 +311,8 @@ fn tls_cluster_forms_from_tls_srv_records_only() {
 
 #[test]
 #[ignore = "slow: runs in CI"]
-fn static_srv_and_token_bootstrap_work_with_ipv6_only() {
-    let name = "static_srv_and_token_bootstrap_work_with_ipv6_only";
+fn all_three_bootstrap_methods_work_with_ipv6_only() {
+    let name = "all_three_bootstrap_methods_work_with_ipv6_only";
     if !sandbox::enter(module_path!(), name, &["--net"], &["ip"]) {
         return;
     }
@@ -342,7 +342,7 @@ fn static_srv_and_token_bootstrap_work_with_ipv6_only() {
             command.args(["-name", &cluster::name(member), "-discovery", &token]);
             command.args(["-initial-advertise-peer-urls", &peer, "-listen-peer-urls", &peer]);
             command.args(["-advertise-client-urls", &client, "-listen-client-urls", &client]);
-            cluster::isolate(&mut command);
+            cluster::clear_etcd_env(&mut command);
             command.current_dir(dir.path());
             Process::start(command, &dir.path().join(format!("{member}.log")))
         })
@@ -354,8 +354,8 @@ fn static_srv_and_token_bootstrap_work_with_ipv6_only() {
     drop(members);
 }
 
-/// The guide's records, with the guide's commands in both variants, on three machines with a real
-/// name server.
+/// Runs the guide's commands with its DNS records, on three machines with a real name server. The
+/// members advertise host names in one run, and IP addresses in the other.
 #[test]
 #[ignore = "slow: runs in CI"]
 fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
@@ -393,7 +393,7 @@ fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
 
     let list: Vec<String> =
         (0..SIZE).map(|member| format!("{}=http://{}:2380", name(member), host(member))).collect();
-    let expected = recorded(&list.join(","), "etcd-cluster-1");
+    let expected = recorded_etcd_ids(&list.join(","), "etcd-cluster-1");
     for host_of in [host, |member| format!("10.0.1.1{member}")] {
         let dir = tempfile::tempdir().expect("a directory for the test");
         let _members: Vec<Process> = (0..SIZE)
@@ -408,7 +408,7 @@ fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
                 command.args(["-initial-cluster-state", "new"]);
                 command.args(["-advertise-client-urls", &client, "-listen-client-urls", &client]);
                 command.args(["-listen-peer-urls", &peer]);
-                cluster::isolate(&mut command);
+                cluster::clear_etcd_env(&mut command);
                 command.current_dir(dir.path());
                 Process::start(command, &dir.path().join(format!("{member}.log")))
             })
@@ -426,10 +426,10 @@ fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
                 client.get(&format!("{}?quorum=true", keys(member))).expect("the server responds");
             assert_eq!(read.ok().at("/node/value"), "Hello world");
         }
-        // Once the proxy has its directory, it needs no records.
+        // Once the proxy has saved the members in its data directory, it needs no SRV records.
         for flags in [&["--proxy", "on", "-discovery-srv", "example.com"][..], &["--proxy", "on"]] {
             let mut command = Command::new(QUORATE);
-            cluster::isolate(&mut command);
+            cluster::clear_etcd_env(&mut command);
             command.args(flags).current_dir(dir.path());
             let _proxy = Process::start(command, &dir.path().join("proxy.log"));
             wait_until("the proxy forwards", || {

@@ -15,7 +15,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::support::cluster::isolate;
+use crate::support::cluster::clear_etcd_env;
 use crate::support::generated::{defined_tests, root};
 use crate::support::process::{Process, Signal};
 use crate::support::{QUORATE, sandbox};
@@ -99,7 +99,9 @@ struct Example {
 }
 
 fn steps(page: &str) -> Vec<PageStep> {
-    let (mut steps, mut block, mut is_skipped) = (Vec::new(), Vec::new(), false);
+    let mut steps = Vec::new();
+    let mut block = Vec::new();
+    let mut is_skipped = false;
     let mut lines = page.lines();
     while let Some(line) = lines.next() {
         let comment = line.strip_prefix("<!-- ").and_then(|line| line.strip_suffix(" -->"));
@@ -198,7 +200,7 @@ impl PageRunner {
         let path = format!("{}:{}", dir.display(), std::env::var("PATH").expect("there is a path"));
         let run = |program: &str| {
             let mut command = Command::new(program);
-            isolate(&mut command);
+            clear_etcd_env(&mut command);
             command.current_dir(dir).env("PATH", &path).env("CURL_HOME", dir).stdin(Stdio::null());
             command
         };

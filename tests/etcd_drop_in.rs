@@ -12,7 +12,7 @@ use quorate_core::config::flags::{FLAGS, find};
 use quorate_core::config::{Flag, Scope};
 
 use crate::support::client::Client;
-use crate::support::cluster::{dir_contents, isolate};
+use crate::support::cluster::{clear_etcd_env, dir_contents};
 use crate::support::generated::assert_generated;
 use crate::support::process::{Process, Signal};
 use crate::support::refusal::ProcessExit;
@@ -215,7 +215,7 @@ fn etcd_3_4_command_line_starts_a_member() {
     for flags in [defaults.collect::<Vec<_>>(), set.map(str::to_owned).into()] {
         let dir = tempfile::tempdir().expect("a directory for the test");
         let mut command = Command::new(QUORATE);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         command.arg("--data-dir").arg(dir.path().join("data")).args(&flags);
         let member = Process::start(command, &dir.path().join("log"));
         // etcd's default turns the v2 keys off.

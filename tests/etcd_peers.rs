@@ -6,7 +6,7 @@ use std::process::Command;
 use std::thread;
 
 use crate::support::client::Client;
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::etcd;
 use crate::support::wait::{wait_for, wait_until};
 
@@ -194,7 +194,7 @@ fn lagging_member_installs_a_snapshot_from_etcd_2_3() {
 /// Runs etcdctl with the v3 API at one member, with a timeout.
 fn run_v3(etcdctl: &Path, cluster: &Cluster, member: usize, args: &[&str]) -> (bool, String) {
     let mut command = Command::new(etcdctl);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.env("ETCDCTL_API", "3").args(["--command-timeout", "10s", "--endpoints"]);
     command.arg(cluster.url(member, "")).args(args);
     let output = command.output().expect("etcdctl can be started");

@@ -7,7 +7,7 @@ use std::thread;
 
 use crate::support::QUORATE;
 use crate::support::address::unique_address;
-use crate::support::cluster::{Cluster, dir_contents, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env, dir_contents};
 use crate::support::membership::{id_of, list_members, remove};
 use crate::support::process::Process;
 use crate::support::refusal::{explained_refusal, refusal_lines, run_explain};
@@ -74,7 +74,7 @@ impl StartCase {
         self.prepare_data_dir(&data, member);
         let host = unique_address().to_string();
         let mut command = Command::new(QUORATE);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         let urls = [2380, 2379].map(|port| format!("http://{host}:{port}"));
         command.args([
             "-name",
@@ -165,7 +165,11 @@ fn start_does_what_explain_predicts() {
         for worker in 0..4 {
             let share = cases.iter().skip(worker).step_by(4);
             let member = &member;
-            scope.spawn(move || share.for_each(|case| case.check(member)));
+            scope.spawn(move || {
+                for case in share {
+                    case.check(member);
+                }
+            });
         }
     });
 }

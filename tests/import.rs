@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 
 use crate::support::QUORATE;
 use crate::support::client::TestResponse;
-use crate::support::cluster::{Cluster, dir_contents, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env, dir_contents};
 use crate::support::etcd;
 use crate::support::interrupt::kill_while_staging;
 use crate::support::refusal::assert_refused;
@@ -18,7 +18,7 @@ const KEYS: usize = 300;
 fn import_command(from: &Path, to: &Path, flags: &[&str]) -> Command {
     let mut command = Command::new(QUORATE);
     command.arg("import").arg("-from").arg(from).arg("-data-dir").arg(to).args(flags);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command
 }
 
@@ -239,6 +239,6 @@ fn killed_import_can_be_retried() {
     let to = dir.path().join("quorate");
     let staging = dir.path().join("quorate.importing");
     let command = || import_command(&from, &to, &[]);
-    kill_while_staging(command, (&staging, &to), |retry| assert_refused(retry, "already"));
+    kill_while_staging(command, &staging, &to, |retry| assert_refused(retry, "already"));
     import_ok(&from, &to);
 }

@@ -10,7 +10,7 @@ use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::tools::backup::{self, BackupReader, BackupWriter};
 
 use crate::backup::{backup, restore_ok};
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::membership::{add, id_of, join, learner_count, remove};
 use crate::support::wait::wait_until;
 use crate::support::{binary, report_skipped};
@@ -92,7 +92,7 @@ fn import_from_3_5(program: &Path, test: &str) -> Option<Cluster> {
         let to = cluster.data_dir(member);
         fs::rename(&to, &from).expect("the directory is moved");
         let mut command = Command::new(program);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         let output = command.args(["import", "-from"]).arg(from).arg("-data-dir").arg(to).output();
         assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
     }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::backup::restore_ok;
 use crate::import::{import_ok, start_on_dir, tree};
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::etcd;
 
 /// The v3 requests that populate etcd. Keys and values are in base64.
@@ -85,7 +85,7 @@ fn read_state(cluster: &Cluster, client: &Path) -> Vec<Value> {
         all.push(tree(cluster, member));
     }
     let mut command = Command::new(client);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.client_urls().join(",")]);
     let output =
         command.args(["endpoint", "hashkv", "-w", "json"]).output().expect("the command runs");
@@ -192,7 +192,7 @@ fn etcd_snapshot_is_restored_with_higher_revisions() {
     let mut ours = Cluster::new(3);
     let file = ours.dir().join("snapshot");
     let mut command = Command::new(client);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.env("ETCDCTL_API", "3").args(["--endpoints", &theirs.url(0, ""), "snapshot", "save"]);
     assert!(command.arg(&file).output().expect("the command runs").status.success());
     let expected = post(&theirs, 0, READS[0]);

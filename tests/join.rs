@@ -38,7 +38,7 @@ fn check_join(cluster: Cluster) {
         cluster.await_member(member);
     }
     assert_eq!(cluster.await_converged("/before").at("/node/value"), "1");
-    // The same command restarts the member, even if no endpoint responds.
+    // The member restarts with its original command line, even if no endpoint responds.
     cluster.kill(2);
     cluster.start_with(2, join_command(&cluster, 2, dead_url));
     cluster.await_member(2);

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::support::client::WatchStream;
-use crate::support::cluster::{Cluster, isolate, name};
+use crate::support::cluster::{Cluster, clear_etcd_env, name};
 use crate::support::etcd;
 use crate::support::rng::env_number;
 use crate::support::wait::{wait_for, wait_until};
@@ -54,7 +54,11 @@ fn listing(cluster: &Cluster, member: usize) -> Value {
 fn strip_ttl(node: &mut Value) {
     let Some(fields) = node.as_object_mut() else { return };
     fields.remove("ttl");
-    fields.get_mut("nodes").and_then(Value::as_array_mut).into_iter().flatten().for_each(strip_ttl);
+    if let Some(Value::Array(children)) = fields.get_mut("nodes") {
+        for child in children {
+            strip_ttl(child);
+        }
+    }
 }
 
 /// Waits until these members list the same keys.
@@ -108,7 +112,7 @@ fn remove(cluster: &mut Cluster, via: usize, member: usize) {
 fn move_leader(cluster: &Cluster, from: usize, to: usize) {
     let Some(etcdctl) = etcd::client() else { return };
     let mut command = Command::new(etcdctl);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.url(from, "")]);
     command.args(["move-leader", &id_of(cluster, from, to)]);
     let output = command.output().expect("etcdctl can be started");

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::client::Client;
-use crate::support::cluster::isolate;
+use crate::support::cluster::clear_etcd_env;
 use crate::support::generated::{assert_file, root};
 use crate::support::process::{Process, Signal};
 use crate::support::systemd_unit::SystemdUnit;
@@ -32,7 +32,7 @@ fn unit() -> SystemdUnit {
 #[test]
 fn generated_man_page_is_up_to_date() {
     let mut command = Command::new(QUORATE);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     let output = command.arg("man").output().expect("the command runs");
     assert_file("docs/generated/quorate.1", &String::from_utf8_lossy(&output.stdout));
 }
@@ -170,7 +170,7 @@ fn packaged_settings_form_a_cluster_and_add_a_member() {
         let mut command = Command::new("nsenter");
         command.arg(format!("--net=/run/netns/infra{machine}"));
         command.arg(started.get_program()).args(started.get_args());
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         command.envs(started.get_envs().filter_map(|(name, value)| Some((name, value?))));
         start(command, dir.path(), &format!("infra{machine}"))
     };
@@ -216,7 +216,7 @@ fn packaged_completions_work_in_bash_zsh_and_fish() {
         ("fish", format!("source {load}/quorate.fish; complete -C 'quorate --initial-cluster-t'")),
     ] {
         let mut command = Command::new(shell);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         command.env("PATH", &path).env("HOME", dir.path()).args(["-c", &script]);
         match command.output() {
             Ok(output) => {

@@ -10,7 +10,7 @@ use crate::auth;
 use crate::support::QUORATE;
 use crate::support::certificates::TestCa;
 use crate::support::client::Client;
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::wait::wait_until;
 use crate::v3_users::{enable_auth, log_in, v3_post};
 
@@ -133,7 +133,7 @@ fn v3_auth_closes_the_v2_keys_until_root_uses_them() {
 
     assert_eq!(put(None).status, 200, "a cluster with v2 keys keeps its clients");
     let mut status = Command::new(QUORATE);
-    isolate(&mut status);
+    clear_etcd_env(&mut status);
     let status = status.args(["ctl", "--endpoints", &cluster.url(0, ""), "status"]).output();
     let stdout = String::from_utf8(status.expect("the command runs").stdout).expect("text");
     assert!(stdout.contains("infra0 serves the v2 keys without a login"), "{stdout}");

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::support::client::{Client, TestResponse};
 use crate::support::cluster::{self, Cluster};
-use crate::support::identity::{ClusterIds, recorded};
+use crate::support::identity::{ClusterIds, recorded_etcd_ids};
 use crate::support::process::Process;
 use crate::support::wait::wait_for;
 use crate::support::{QUORATE, sandbox};
@@ -28,7 +28,7 @@ fn five_members_form_in_any_order() {
     }
 }
 
-/// No cluster forms before the last member has started.
+/// Starts the members in `order`, with delays, and checks that they form one cluster.
 fn form_in_order(order: &[usize], delay: Duration) {
     let mut cluster = Cluster::new(order.len());
     let (last, others) = order.split_last().expect("the order is not empty");
@@ -164,20 +164,21 @@ impl GuideSetup {
     }
 }
 
-/// Starts the guide's three commands with `program` before each, and checks the cluster.
+/// Starts three members and checks the cluster. `program` builds each command, and the guide's
+/// arguments are appended.
 fn run_guide(guide: &GuideSetup, local: Option<&str>, program: impl Fn(usize) -> Command) {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let _members: Vec<Process> = (0..3)
         .map(|number| {
             let mut command = program(number);
             command.args(guide.arguments(number, local));
-            cluster::isolate(&mut command);
+            cluster::clear_etcd_env(&mut command);
             // The guide gives no data directory, so it is created in the working directory.
             command.current_dir(dir.path());
             Process::start(command, &dir.path().join(format!("{number}.log")))
         })
         .collect();
-    let expected = recorded(&guide.initial_cluster(), guide.token);
+    let expected = recorded_etcd_ids(&guide.initial_cluster(), guide.token);
     let client = Client::new();
     for (_, url) in &guide.members {
         assert_identity(&client, url, &expected);
@@ -261,7 +262,10 @@ fn guide_static_commands_form_a_cluster_at_the_guide_addresses() {
             ("http://10.0.1.12:2380", "http://10.0.1.12:2379"),
         ],
     };
-    assert_eq!(recorded(&guide.initial_cluster(), guide.token).cluster, "acccc8912db0cd57");
+    assert_eq!(
+        recorded_etcd_ids(&guide.initial_cluster(), guide.token).cluster,
+        "acccc8912db0cd57"
+    );
     let name = "guide_static_commands_form_a_cluster_at_the_guide_addresses";
     if !sandbox::enter(module_path!(), name, &["--net", "--mount"], &["ip", "nsenter", "mount"]) {
         return;

@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 
 use crate::support::QUORATE;
 use crate::support::client::TestResponse;
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::wait::wait_until;
 use crate::support::{report_skipped, sandbox};
 
@@ -129,7 +129,7 @@ fn run(args: &[&str], paths: &[(&str, &Path)]) -> Output {
     for (flag, path) in paths {
         command.arg(flag).arg(path);
     }
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.output().expect("the command runs")
 }
 

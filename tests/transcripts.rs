@@ -7,13 +7,13 @@ use std::process::Command;
 
 use crate::support::QUORATE;
 use crate::support::address::FixedAddressLock;
-use crate::support::cluster::isolate;
+use crate::support::cluster::clear_etcd_env;
 use crate::support::dns::MockDnsServer;
 use crate::support::generated::{assert_generated, defined_tests};
 use crate::support::process::Process;
 use crate::support::recorded_discovery::DISCOVERY;
 use crate::support::refusal::ProcessExit;
-use crate::support::scenario::{BootstrapScenario, StartOutcome, parse_ids, recorded};
+use crate::support::scenario::{BootstrapScenario, StartOutcome, parse_ids, recorded_scenarios};
 use crate::support::wait::wait_for;
 
 /// How a scenario is covered.
@@ -243,7 +243,7 @@ fn every_recorded_command_line_is_classified() {
             );
         }
     };
-    let scenarios = recorded();
+    let scenarios = recorded_scenarios();
     let dns = recorded_zones();
     let kinds: Vec<Coverage> = scenarios.iter().map(|scenario| classify(scenario, &dns)).collect();
     let tests = defined_tests();
@@ -291,7 +291,7 @@ fn start(scenario: &BootstrapScenario, dns: &MockDnsServer) -> StartOutcome {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let log = tempfile::tempdir().expect("a directory for the output");
     let mut command = Command::new(QUORATE);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.args(&scenario.args).envs(scenario.environment.iter().cloned());
     if scenario.suite == DNS_SUITE {
         let down = scenario.title == "DNS server down";

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::process::Process;
 use crate::support::wait::{wait_for, wait_until};
 use crate::support::{SkipReason, etcd, report_skipped};
@@ -82,7 +82,7 @@ fn etcdctl(program: &Path, cluster: &Cluster) -> Command {
     // Without a timeout, etcdctl would wait forever for a missing event.
     let mut command = Command::new("timeout");
     command.arg("30").arg(program);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.env("ETCDCTL_API", "2").args(["--endpoints", &cluster.url(0, "")]);
     // A busy machine may exceed the default timeouts.
     command.args(["--timeout", "20s", "--total-timeout", "25s"]);
@@ -144,7 +144,7 @@ fn etcdctl_exec_watch_runs_a_command_for_each_event() {
     let mut command = etcdctl(&program, &cluster);
     let script = "echo $ETCD_WATCH_ACTION $ETCD_WATCH_KEY $ETCD_WATCH_VALUE";
     command.args(["exec-watch", "--recursive", "--after-index", &(first - 1).to_string()]);
-    // The key comes last, whatever the help says.
+    // The key is the last argument, whatever the help says.
     command.args(["sh", "-c", script, "/watched"]);
     let log = cluster.dir().join("exec-watch");
     let mut watcher = Process::start(command, &log);

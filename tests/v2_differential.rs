@@ -342,10 +342,14 @@ fn normalize_json(value: &mut Value) {
                     *field = Value::Bool(true);
                 }
             }
-            fields.values_mut().for_each(normalize_json);
+            for field in fields.values_mut() {
+                normalize_json(field);
+            }
         }
         Value::Array(items) => {
-            items.iter_mut().for_each(normalize_json);
+            for item in &mut *items {
+                normalize_json(item);
+            }
             items.sort_by_key(|item| item["key"].as_str().unwrap_or_default().to_owned());
         }
         _ => {}

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::thread;
 
 use crate::support::client::{Client, value};
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::process::{Process, Signal};
 use crate::support::refusal::run;
 use crate::support::wait::{wait_for, wait_until};
@@ -196,7 +196,7 @@ fn dev_runs_a_persistent_three_member_cluster() {
     let start = || {
         let mut command = Command::new(QUORATE);
         command.args(["dev", "-dir"]).arg(&data);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         Process::start(command, &dir.path().join("output"))
     };
     let mut dev = start();

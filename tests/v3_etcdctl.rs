@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::cluster::{Cluster, isolate, name};
+use crate::support::cluster::{Cluster, clear_etcd_env, name};
 use crate::support::etcd;
 use crate::support::process::Process;
 use crate::support::wait::{wait_for, wait_until};
@@ -178,7 +178,7 @@ impl CtlTarget {
 
     fn etcdctl(&self, program: &Path, line: &str) -> Command {
         let mut command = Command::new(program);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         command.env("ETCDCTL_API", "3");
         command.args(["--endpoints", &self.cluster.client_urls().join(",")]);
         // A busy machine may exceed the default timeouts.

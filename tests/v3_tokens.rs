@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::etcd;
 use crate::support::refusal::run;
 use crate::support::wait::wait_until;
@@ -62,7 +62,7 @@ fn jwt_is_revoked_only_when_its_user_changes_password() {
     assert_eq!(reads(&cluster, &forged), [401; 3]);
     if let Some(etcdctl) = etcd::client_or_skip("signed tokens over gRPC") {
         let mut get = Command::new(etcdctl);
-        isolate(&mut get);
+        clear_etcd_env(&mut get);
         get.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.client_urls().join(",")]);
         let output = get.args(["--user", "u1:u1", "get", "k"]).output().expect("the command runs");
         assert!(output.status.success() && output.stdout.starts_with(b"k\n"), "{output:?}");
@@ -84,7 +84,7 @@ fn expired_token_opens_no_watch_on_its_stream() {
     let output = cluster.dir().join("watched");
     let file = fs::File::create(&output).expect("a file is created");
     let mut command = Command::new(etcdctl);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.url(0, "")]);
     command.args(["--user", "u1:u1", "watch", "-i"]).stdin(Stdio::piped());
     command.stdout(file.try_clone().expect("a descriptor is duplicated")).stderr(file);

@@ -7,7 +7,7 @@ use std::thread;
 use serde_json::json;
 
 use crate::support::cluster::Cluster;
-use crate::support::recorded_v3::{V3Replayer, V3Step, V3StepOp, compare_json, recorded};
+use crate::support::recorded_v3::{V3Replayer, V3Step, V3StepOp, compare_json, recorded_scenarios};
 
 /// How many scenarios are replayed at the same time. They mostly wait.
 const CONCURRENCY: usize = 4;
@@ -37,7 +37,7 @@ fn replay(steps: &[V3Step]) -> Result<(), String> {
 #[test]
 #[ignore = "slow: runs in CI"]
 fn every_recorded_v3_request_gets_the_same_response() {
-    let scenarios = Mutex::new(recorded().into_iter());
+    let scenarios = Mutex::new(recorded_scenarios().into_iter());
     let results = Mutex::new(BTreeMap::new());
     thread::scope(|scope| {
         for _ in 0..CONCURRENCY {

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::support::client::Client;
-use crate::support::cluster::{Cluster, isolate, name};
+use crate::support::cluster::{Cluster, clear_etcd_env, name};
 use crate::support::membership::{add, join, learner_count, list_members};
 use crate::support::process::Process;
 use crate::support::wait::wait_until;
@@ -165,7 +165,7 @@ fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
             command.args([flag, &url(member, 2379)]);
         }
         command.args(["-initial-cluster", &pairs.join(","), "-initial-cluster-state", "new"]);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         Process::start(command, &dir.path().join(format!("{member}.log")))
     };
     let link = |member: usize, state: &str| {

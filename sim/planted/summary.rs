@@ -8,7 +8,7 @@ const ORACLES_HEADER: &str = "\
 | oracle | planted bugs that it was the first to find |
 |---|---|";
 
-/// A table of the bugs that each oracle was the first to find, from any base.
+/// A table of the bugs that each oracle was the first to find, from any starting seed.
 pub(crate) fn by_oracle(searches: &[BugSearch]) -> String {
     let mut found: BTreeMap<&str, Vec<Bug>> = BTreeMap::new();
     for search in searches {
@@ -23,8 +23,8 @@ pub(crate) fn by_oracle(searches: &[BugSearch]) -> String {
     ORACLES_HEADER.to_owned() + &found.iter().map(row).collect::<String>()
 }
 
-/// One sentence about all bugs, with the medians of the bugs' median numbers of seeds and simulated
-/// seconds.
+/// Summarizes all bugs in one sentence. Each bug has a median cost to find it, in seeds and in
+/// simulated seconds. The sentence reports the median of these costs over all bugs.
 pub(crate) fn one_line(searches: &[BugSearch]) -> String {
     let median = |of: &dyn Fn(&BugSearch) -> u64| {
         let mut values: Vec<u64> = searches.iter().map(of).collect();

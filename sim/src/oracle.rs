@@ -517,9 +517,9 @@ impl Oracles {
     ///
     /// # Errors
     /// The violation that an oracle detected.
-    pub fn on_halt(&mut self, node: usize, exit: &Exit) -> Result<(), Violation> {
-        self.membership.on_halt(node, exit, self.committed_log.configurations())?;
-        self.bootstrap.on_halt(node, exit)
+    pub fn on_exit(&mut self, node: usize, exit: &Exit) -> Result<(), Violation> {
+        self.membership.on_exit(node, exit, self.committed_log.configurations())?;
+        self.bootstrap.on_exit(node, exit)
     }
 
     /// Records that a member's directory now holds other data, or none. This is the common step
@@ -578,9 +578,9 @@ impl Oracles {
     ///
     /// # Errors
     /// The violation that an oracle detected.
-    pub fn on_exit<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+    pub fn on_terminated<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         self.matching.check_log(node, machine)?;
-        self.durability.on_exit(node, &self.committed_log);
+        self.durability.on_terminated(node, &self.committed_log);
         Ok(())
     }
 

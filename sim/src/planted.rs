@@ -30,7 +30,7 @@ pub const BASE_SEEDS: [u64; 10] = [
     0xd131_0ba6_98df_b5ac,
 ];
 
-/// The maximum number of seeds tried from each base.
+/// The maximum number of seeds tried from each starting seed.
 pub const SEED_BUDGET: u64 = 300;
 
 /// The result of a search from one base.

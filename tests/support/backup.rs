@@ -4,13 +4,13 @@ use std::path::Path;
 use std::process::Command;
 
 use super::binary;
-use super::cluster::{Cluster, isolate, name};
+use super::cluster::{Cluster, clear_etcd_env, name};
 
 /// `quorate backup` with these members as endpoints.
 pub(crate) fn backup_command(executable: &Path, endpoints: &str, to: &Path) -> Command {
     let mut command = Command::new(executable);
     command.args(["backup", "-endpoints", endpoints, "-to"]).arg(to);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command
 }
 
@@ -25,6 +25,6 @@ pub(crate) fn restore_command(cluster: &Cluster, member: usize, from: &Path) -> 
         .arg(cluster.data_dir(member))
         .args(["-initial-advertise-peer-urls", &cluster.peer_url(member)])
         .args(["-initial-cluster", &cluster.initial_cluster()]);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command
 }

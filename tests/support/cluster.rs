@@ -196,7 +196,7 @@ impl Cluster {
             .args(["-listen-client-urls", &client_url])
             .args(["-advertise-client-urls", &client_url])
             .args(&self.flags);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         command
     }
 
@@ -366,8 +366,8 @@ pub(crate) fn name(member: usize) -> String {
     format!("infra{member}")
 }
 
-/// Removes etcd's variables from the environment of a command.
-pub(crate) fn isolate(command: &mut Command) {
+/// Removes etcd's variables from the environment of a command, and makes it run in `/`.
+pub(crate) fn clear_etcd_env(command: &mut Command) {
     for (variable, _) in std::env::vars_os() {
         if variable.to_string_lossy().starts_with("ETCD_") {
             command.env_remove(variable);
@@ -382,7 +382,7 @@ pub(crate) fn with_ulimits(command: &Command, limits: &[String]) -> Command {
     let mut limited = Command::new("sh");
     limited.arg("-c").arg(script + "exec \"$0\" \"$@\"");
     limited.arg(command.get_program()).args(command.get_args());
-    isolate(&mut limited);
+    clear_etcd_env(&mut limited);
     limited
 }
 

@@ -7,14 +7,14 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use super::cluster::{Cluster, isolate};
+use super::cluster::{Cluster, clear_etcd_env};
 use super::{SkipReason, report_skipped};
 
 /// The variable with the path of the etcd 2.3 server to test with.
 const ETCD_2_3_VAR: &str = "QUORATE_ETCD_2_3";
 
 /// Why etcd 2.3 is missing.
-const ETCD_2_3_HINT: &str = "QUORATE_ETCD_2_3 does not name its server";
+const ETCD_2_3_HINT: &str = "QUORATE_ETCD_2_3 is not set to the path of an etcd 2.3 binary";
 
 /// The server of etcd 3.4, if it is installed.
 pub(crate) fn server() -> Option<PathBuf> {
@@ -55,8 +55,8 @@ pub(crate) fn side_by_side(etcd_flags: &[&str], quorate_flags: &[&str]) -> Optio
     Some([etcd, quorate])
 }
 
-/// Describes why a binary of etcd 3.4 is missing. Some distributions ship another release, which
-/// `.ci/run` cannot change.
+/// Describes why a binary of etcd 3.4 is missing. A wrong version is reported differently from a
+/// missing program, because `.ci/run` cannot install 3.4 on every distribution.
 pub(crate) fn missing(program: &str) -> SkipReason {
     match Command::new(program).arg("--version").output() {
         Ok(_) => SkipReason::Other(format!("the {program} that is installed is not of etcd 3.4")),
@@ -95,7 +95,7 @@ pub(crate) fn client_or_skip(test: &str) -> Option<PathBuf> {
 /// Runs a v3 command of `etcdctl` against the first member, as `user` unless that is empty.
 pub(crate) fn etcdctl(program: &Path, cluster: &Cluster, user: &str, args: &[&str]) -> Output {
     let mut command = Command::new(program);
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     command.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.url(0, "")]);
     if !user.is_empty() {
         command.args(["--user", user]);

@@ -16,7 +16,7 @@ pub(crate) struct ClusterIds {
 ///
 /// # Panics
 /// If none was recorded.
-pub(crate) fn recorded(initial_cluster: &str, token: &str) -> ClusterIds {
+pub(crate) fn recorded_etcd_ids(initial_cluster: &str, token: &str) -> ClusterIds {
     let vectors: Vec<Value> = serde_json::from_str(VECTORS).expect("the vectors are JSON");
     let matches =
         |vector: &&Value| vector["initial_cluster"] == initial_cluster && vector["token"] == token;

@@ -14,7 +14,8 @@ const ROUNDS: usize = 20;
 /// next run must refuse to start, which `assert_refused` checks.
 pub(crate) fn kill_while_staging(
     command: impl Fn() -> Command,
-    (staging, to): (&Path, &Path),
+    staging: &Path,
+    to: &Path,
     assert_refused: impl Fn(&Output),
 ) {
     let log = to.with_extension("log");

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::SkipReason;
 use super::client::Client;
-use super::cluster::{Cluster, isolate};
+use super::cluster::{Cluster, clear_etcd_env};
 use super::process::Process;
 use super::wait::wait_for;
 
@@ -144,7 +144,7 @@ postgresql:
             home = home.display()
         );
         let mut command = Command::new("unshare");
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         command.args(["--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", &inside]);
         let log = self.dir.path().join(format!("{}.log", name(server)));
         self.machines[server] = Some(Process::start(command, &log));

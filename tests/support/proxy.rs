@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::QUORATE;
 use super::address::unique_address;
 use super::client::{Client, TestResponse};
-use super::cluster::isolate;
+use super::cluster::clear_etcd_env;
 use super::process::Process;
 use super::wait::{wait_for, wait_until};
 
@@ -42,7 +42,7 @@ impl Proxy {
         let mut command = Command::new(Path::new(QUORATE));
         command.args(["-name", "proxy", "-data-dir"]).arg(self.data_dir());
         command.args(["-listen-client-urls", &self.url("")]);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         command
     }
 

@@ -92,7 +92,7 @@ struct V3Expectation {
 }
 
 /// All recorded scenarios by name, in their order.
-pub(crate) fn recorded() -> Vec<(String, Vec<V3Step>)> {
+pub(crate) fn recorded_scenarios() -> Vec<(String, Vec<V3Step>)> {
     let mut scenarios: Vec<(String, Vec<V3Step>)> = Vec::new();
     for line in TRANSCRIPTS.lines() {
         let step: V3Step = serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line}"));

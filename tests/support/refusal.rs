@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use serde_json::Value;
 
 use super::QUORATE;
-use super::cluster::isolate;
+use super::cluster::clear_etcd_env;
 use super::process::Process;
 
 /// How a process exited.
@@ -21,7 +21,7 @@ pub(crate) struct ProcessExit {
 /// error message and the hints.
 pub(crate) fn run(mut command: Command) -> ProcessExit {
     let dir = tempfile::tempdir().expect("a directory for the output");
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     let starts_member =
         command.get_args().next().is_some_and(|arg| arg.as_encoded_bytes()[0] == b'-');
     let explanation =
@@ -43,7 +43,7 @@ pub(crate) fn run(mut command: Command) -> ProcessExit {
 pub(crate) fn run_explain(start: &Command) -> Option<Value> {
     let mut command = Command::new(start.get_program());
     command.args(["explain", "-json"]).args(start.get_args());
-    isolate(&mut command);
+    clear_etcd_env(&mut command);
     let output = command.output().expect("the command failed to start");
     if output.status.code() == Some(2) {
         return None;

@@ -30,7 +30,7 @@ pub(crate) enum StartOutcome {
 }
 
 /// All recordings.
-pub(crate) fn recorded() -> Vec<BootstrapScenario> {
+pub(crate) fn recorded_scenarios() -> Vec<BootstrapScenario> {
     let all: Vec<Value> = serde_json::from_str(TRANSCRIPTS).expect("the recordings are JSON");
     all.iter().map(parse_scenario).collect()
 }

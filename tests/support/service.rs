@@ -9,7 +9,7 @@ use super::QUORATE;
 use super::address::unique_address;
 use super::certificates::TestCa;
 use super::client::{Client, TestResponse};
-use super::cluster::isolate;
+use super::cluster::clear_etcd_env;
 use super::process::Process;
 use super::wait::wait_until;
 
@@ -90,7 +90,7 @@ impl DiscoveryProcess {
             None => command.arg("-data-dir").arg(self.dir.path().join("data")),
         };
         command.args(&self.flags);
-        isolate(&mut command);
+        clear_etcd_env(&mut command);
         self.process = Some(Process::start(command, &self.dir.path().join("log")));
     }
 

@@ -86,7 +86,7 @@ impl SystemdUnit {
                 None => drop(command.arg(word)),
             }
         }
-        super::cluster::isolate(&mut command);
+        super::cluster::clear_etcd_env(&mut command);
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         command
     }

@@ -103,7 +103,7 @@ enum WatchEnd {
 }
 
 /// All recorded scenarios by name, in their order.
-pub(crate) fn recorded() -> Vec<(String, Vec<V2Step>)> {
+pub(crate) fn recorded_scenarios() -> Vec<(String, Vec<V2Step>)> {
     let mut scenarios: Vec<(String, Vec<V2Step>)> = Vec::new();
     for step in steps(TRANSCRIPTS) {
         match scenarios.last_mut() {
@@ -119,7 +119,7 @@ pub(crate) fn recorded() -> Vec<(String, Vec<V2Step>)> {
 /// # Panics
 /// If a replacement belongs to no recorded request, or equals the recorded response.
 pub(crate) fn expected() -> Vec<(String, Vec<V2Step>)> {
-    let mut scenarios = recorded();
+    let mut scenarios = recorded_scenarios();
     for replacement in steps(OVERRIDES) {
         let all = scenarios.iter_mut().flat_map(|(_, steps)| steps);
         let mut matching = all.filter(|step| {

@@ -257,7 +257,9 @@ impl ServerPair {
 
     fn log_out(&mut self) {
         self.auth_enabled = false;
-        self.servers.iter_mut().for_each(Server::log_out);
+        for server in &mut self.servers {
+            server.log_out();
+        }
     }
 
     /// After a difference, one server may have more revisions. The other one catches up.

@@ -142,7 +142,12 @@ pub(super) fn compare(
 /// Replaces the fields in which responses may differ with placeholders.
 pub(super) fn mask_variable_fields(value: &mut Value) {
     let Value::Object(fields) = value else {
-        return value.as_array_mut().into_iter().flatten().for_each(mask_variable_fields);
+        if let Value::Array(items) = value {
+            for item in items {
+                mask_variable_fields(item);
+            }
+        }
+        return;
     };
     let has_remaining_ttl = fields.contains_key("grantedTTL");
     for (name, value) in fields.iter_mut() {

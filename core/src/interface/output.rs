@@ -56,7 +56,7 @@ pub enum Output {
         /// The query.
         query: DnsQuery,
     },
-    /// Run a task that would block the loop for too long.
+    /// Run a task that would block the event loop for too long.
     Compute {
         /// The ID that the result will carry.
         call: CallId,

@@ -16,7 +16,7 @@ use core::mem;
 use bounds::Bounds;
 use leaf::Leaf;
 pub(crate) use leaf::common_prefix_len;
-pub(crate) use walk::SubtreeStats;
+pub(crate) use walk::{Direction, SubtreeStats};
 
 /// The maximum number of items in a node. Larger nodes slow down writes, which copy every node on
 /// their path; smaller ones deepen the tree. With one spare slot, a leaf has room for exactly 16.

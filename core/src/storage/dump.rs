@@ -195,7 +195,10 @@ impl StateSnapshot {
         keys_name: &[u8],
         decode_keys: impl Fn(&[u8]) -> Result<KeyspaceImage, KeyspaceDecodeError>,
     ) -> Result<Self, StateDecodeError> {
-        let (mut store, mut keys, mut users, mut alarms) = (None, None, None, None);
+        let mut store = None;
+        let mut keys = None;
+        let mut users = None;
+        let mut alarms = None;
         while !rest.is_empty() {
             let (name, content, after) =
                 split_section(rest).ok_or_else(|| damaged("a section of the dump is cut off"))?;

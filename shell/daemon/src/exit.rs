@@ -24,10 +24,10 @@ pub(crate) fn run_command(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints a refusal and returns its exit status.
-pub(crate) fn refuse(refusal: &Refusal) -> ExitCode {
-    print_refusal(refusal);
-    ExitCode::from(refusal.code())
+/// Prints a fatal error with its hints, and returns the exit status.
+pub(crate) fn report_fatal(fatal: &Refusal) -> ExitCode {
+    print_fatal(fatal);
+    ExitCode::from(fatal.code())
 }
 
 /// Reports why a member exited, and returns the exit status.
@@ -38,19 +38,19 @@ pub(crate) fn print_exit(exit: &Exit) -> ExitCode {
                 info!("{line}");
             }
         }
-        Exit::Refused(refusal) | Exit::Fault(refusal) => print_refusal(refusal),
+        Exit::Refused(fatal) | Exit::Fault(fatal) => print_fatal(fatal),
     }
     ExitCode::from(exit.code())
 }
 
-fn print_refusal(refusal: &Refusal) {
+fn print_fatal(fatal: &Refusal) {
     if logging::bypasses_stderr() {
         // The log goes elsewhere, so it needs its own copy of the reason.
-        let hints: String = refusal.hints.iter().map(|hint| format!("; {hint}")).collect();
-        error!("{}{hints}", refusal.message);
+        let hints: String = fatal.hints.iter().map(|hint| format!("; {hint}")).collect();
+        error!("{}{hints}", fatal.message);
     }
-    console::error(format_args!("quorate: {}", refusal.message));
-    for hint in &refusal.hints {
+    console::error(format_args!("quorate: {}", fatal.message));
+    for hint in &fatal.hints {
         console::error(format_args!("  hint: {hint}"));
     }
 }

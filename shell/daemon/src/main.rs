@@ -44,7 +44,7 @@ fn main() -> ExitCode {
     // kernels without huge pages.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     mmap::exit_on_corruption();
-    run().unwrap_or_else(|refusal| exit::refuse(&refusal))
+    run().unwrap_or_else(|error| exit::report_fatal(&error))
 }
 
 fn run() -> Result<ExitCode, Refusal> {

@@ -239,7 +239,8 @@ mod tests {
     fn multi_chunk_state_is_written_as_snapshot() {
         let mut keys = Keyspace::new();
         for byte in 0..10 {
-            let (key, value) = ("hot".into(), vec![byte; 1 << 20].into());
+            let key = "hot".into();
+            let value = vec![byte; 1 << 20].into();
             keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
         }
         let v3 =

@@ -219,7 +219,9 @@ pub(crate) fn run_all(runtime: &Arc<Runtime>, members: Vec<MemberRunner>) -> Vec
         let stoppers = stoppers.clone();
         threads.push(thread::spawn(move || {
             let exit = member.run(&runtime);
-            stoppers.iter().for_each(Stopper::stop);
+            for stopper in &stoppers {
+                stopper.stop();
+            }
             exit
         }));
     }

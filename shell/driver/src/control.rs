@@ -22,7 +22,7 @@ impl Stopper {
     }
 }
 
-/// Detects whether the loop of a node is hung.
+/// Detects whether the event loop of a node is hung.
 #[derive(Clone, Debug)]
 pub struct LivenessProbe {
     control: mpsc::UnboundedSender<Input>,
@@ -38,14 +38,14 @@ impl LivenessProbe {
         self.has_iterated.store(true, Ordering::Relaxed);
     }
 
-    /// Makes the loop run one iteration, even if it is idle.
+    /// Makes the event loop run one iteration, even if it is idle.
     pub fn wake(&self) {
         // Sending fails only after the node has halted.
         let _ = self.control.send(Input::Wake);
     }
 
-    /// Returns whether the loop has run an iteration since the last call. If so, wakes the loop, so
-    /// that an idle node also passes the next check.
+    /// Returns whether the event loop has run an iteration since the last call. If so, wakes the
+    /// loop, so that an idle node also passes the next check.
     pub fn is_alive(&self) -> bool {
         let has_iterated = self.has_iterated.swap(false, Ordering::Relaxed);
         if has_iterated {

@@ -1,9 +1,9 @@
 //! The channels through which tasks send inputs to the driver loop and get responses.
 //!
 //! There are three channels, so that one kind of input cannot block another:
-//! * *control*: completions, events and the stop request. It is unbounded, so the loop never waits
-//!   for a task that waits for the loop. It stays short, because each effect or connection produces
-//!   a single input.
+//! * *control*: completions, events and the stop request. It is unbounded, so the event loop never
+//!   waits for a task that waits for the event loop. It stays short, because each effect or
+//!   connection produces a single input.
 //! * *peers*: Raft messages, each with its sender's introduction (the identity in its headers).
 //!   When it is full, reading from peer connections pauses.
 //! * *clients*: requests. When it is full, requests wait in their connections, which are limited.
@@ -23,10 +23,11 @@ pub(crate) const MAX_BATCH_INPUTS: usize = 4096;
 
 /// Maximum number of client requests that are received at once. A loop iteration receives twice:
 /// before and after yielding. Small batches pipeline the work: the disk and the other CPUs process
-/// one batch while the loop takes the next. With one large batch, each would wait for the other.
+/// one batch while the event loop takes the next. With one large batch, each would wait for the
+/// other.
 pub(crate) const MAX_BATCH_REQUESTS: usize = 64;
 
-/// The sending ends of the loop's channels.
+/// The sending ends of the event loop's channels.
 #[derive(Clone)]
 pub(crate) struct Mailbox {
     pub(crate) control: mpsc::UnboundedSender<Input>,

@@ -37,7 +37,8 @@ impl ResponseReceiver {
         }
     }
 
-    /// Returns the next item, or `None` after the last one or once the loop has dropped the client.
+    /// Returns the next item, or `None` after the last one or once the event loop has dropped the
+    /// client.
     pub(crate) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<StreamItem>> {
         let message = self.receiver.poll_recv(cx);
         match &message {
@@ -93,7 +94,7 @@ impl NodeClient {
         response.map_or(Response::Failed(RequestFailure::Stopping), |response| *response)
     }
 
-    /// Sends a request with a streamed response, of which `capacity` items may be queued.
+    /// Sends a request with a streamed response. Up to `capacity` items may be queued.
     pub(crate) async fn request_stream(
         &self,
         request: Request,
@@ -103,7 +104,7 @@ impl NodeClient {
         let (sender, receiver) = mpsc::channel(capacity);
         let queued =
             ClientRequest { id: guard.id, started: None, request, reply: ReplyTo::Stream(sender) };
-        // If the loop has exited, the sender is dropped, which ends the stream.
+        // If the event loop has exited, the sender is dropped, which ends the stream.
         let _ = self.mailbox.clients.send(queued).await;
         ResponseReceiver { receiver, saw_last: false, guard }
     }

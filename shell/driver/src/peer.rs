@@ -49,7 +49,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const REDIAL_DELAY: Duration = Duration::from_millis(100);
 /// Delay after a peer reported that this member was removed. The peer may be wrong, so it is
 /// dialed again.
-const REFUSED_REDIAL_DELAY: Duration = Duration::from_secs(10);
+const REMOVED_REDIAL_DELAY: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a pipeline request.
 const POST_TIMEOUT: Duration = Duration::from_secs(5);

@@ -89,7 +89,7 @@ impl PublishedView {
     }
 
     /// Waits for a view that has the member ID and the cluster ID.
-    pub(crate) async fn wait_identified(&self) -> Arc<View> {
+    pub(crate) async fn wait_for_member_id(&self) -> Arc<View> {
         self.wait_for(|view| view.member.is_some() && view.cluster_id.is_some()).await
     }
 

@@ -1,7 +1,7 @@
 //! The driver loop: passes the ready inputs to the node, and executes its outputs.
 //!
-//! Only the loop touches the node, and it waits only for inputs and deadlines. Tasks, the disk and
-//! the peer links do the slow work, and report back as inputs.
+//! Only the event loop touches the node, and it waits only for inputs and deadlines. Tasks, the
+//! disk and the peer links do the slow work, and report back as inputs.
 
 mod effects;
 mod inbox;
@@ -38,7 +38,7 @@ pub use crate::compat::run::*;
 pub use crate::control::Stopper;
 pub use crate::shared::DriverOptions;
 
-/// The state machine that the loop drives: a [`Node`], or a substitute in tests.
+/// The state machine that the event loop drives: a [`Node`], or a substitute in tests.
 pub trait StateMachine: Send + 'static {
     /// See [`Node::handle`].
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>);

@@ -1,4 +1,4 @@
-//! The driver's options, and the state that the loop shares with its tasks.
+//! The driver's options, and the state that the event loop shares with its tasks.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::published::PublishedView;
 /// The request timeout is this plus two election timeouts, as in etcd.
 const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
 
-/// The state that the loop shares with the ports and the peer links.
+/// The state that the event loop shares with the ports and the peer links.
 #[derive(Clone)]
 pub(crate) struct Shared {
     pub(crate) options: DriverOptions,
@@ -38,7 +38,7 @@ pub(crate) struct Shared {
 /// The capacities of the driver's queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueSizes {
-    /// Peer messages, and separately client requests, that may wait for the loop.
+    /// Peer messages, and separately client requests, that may wait for the event loop.
     pub inputs: usize,
     /// Messages that may wait for one stream to a peer.
     pub stream: usize,

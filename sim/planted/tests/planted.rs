@@ -1,7 +1,7 @@
 //! Ordinary random runs find every planted bug from unrelated base seeds, within a budget, which
 //! proves that each oracle can fire. Without planted bugs, the same seeds cause no violation.
 //!
-//! `cargo run --release -p sim-planted` looks for the bugs from all ten bases.
+//! `cargo run --release -p sim-planted` looks for the bugs from all ten base seeds.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,7 +11,7 @@ use sim::runner::find_failure;
 use sim::worlds::WorldKind;
 use sim_planted::planted::{BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, search_bug};
 
-/// How many of the bases are tried here, to save time.
+/// How many of the base seeds are tried here, to save time.
 const BASE_COUNT: usize = 3;
 
 /// Oracles that other tests prove to fire. Other oracles detect a leader without a majority before
@@ -30,7 +30,7 @@ fn swarm_finds_every_planted_bug_and_nothing_else() {
     println!("{TABLE_HEADER}");
     let search_for = |bug: &Bug| {
         // Three oracles can find this bug, and no other bug proves that `event_history` fires. So
-        // all bases are tried, to let `event_history` be the first from one of them.
+        // all base seeds are tried, to let `event_history` be the first from one of them.
         let bases = if matches!(bug, Bug::LoseCreatedIndex) { &BASE_SEEDS[..] } else { bases };
         let search = search_bug(*bug, bases, SEED_BUDGET, jobs);
         println!("{search}");

@@ -352,7 +352,7 @@ impl<M: Machine> World<M> {
             self.close_connections(host);
         }
         self.stats.count_limits(&running.machine.limits_reached());
-        let verdict = self.oracles.on_exit(host, &running.machine);
+        let verdict = self.oracles.on_terminated(host, &running.machine);
         self.check(verdict);
         let cause = if by == Crash::Power { "power loss" } else { "killed" };
         self.recorder.record(time, Actor::Node(host), || Traced::Terminated(cause));

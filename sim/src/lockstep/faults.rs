@@ -78,8 +78,8 @@ impl<M: Machine> Hosts for World<M> {
     fn stop(&mut self, host: usize, down_us: u64) {
         let Some(process) = self.process_on(host) else { return };
         let Some(running) = self.hosts[host].process(process) else { return };
-        if running.stopping.is_none() {
-            running.stopping = Some(down_us);
+        if running.downtime_after_stop_us.is_none() {
+            running.downtime_after_stop_us = Some(down_us);
             self.stats.stops += 1;
             self.queue.push(self.time + 20_000 * MS, Event::StopDeadline(process));
             self.deliver_input(process, Input::Stop);

@@ -50,7 +50,7 @@ pub(super) struct LiveProcess<M> {
     /// Pending calls from other members.
     pub(super) peer_calls: BTreeMap<ClientId, PeerCall>,
     /// If an operator requested a stop: the delay until the next start, in microseconds.
-    pub(super) stopping: Option<u64>,
+    pub(super) downtime_after_stop_us: Option<u64>,
     pub(super) exit_reasons: ExitReasons,
     /// An armed crash, and the moment that triggers it.
     pub(super) armed_crash: Option<(Moment, PendingCrash)>,
@@ -104,7 +104,7 @@ impl<M> LiveProcess<M> {
             calls_v3: BTreeMap::new(),
             member_changes: BTreeMap::new(),
             peer_calls: BTreeMap::new(),
-            stopping: None,
+            downtime_after_stop_us: None,
             exit_reasons: reasons,
             armed_crash: None,
             leader_term: None,

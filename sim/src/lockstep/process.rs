@@ -25,9 +25,9 @@ impl<M: Machine> World<M> {
         let entropy = self.rngs.hosts.seed();
         let seed = self.rngs.hosts.seed();
         let configs = self.oracles.committed_log().configurations();
-        let (member_host, first_start) =
+        let (identity_host, first_start) =
             self.host_states.on_start(process.host, configs, &mut self.stats);
-        let config = config(&self.options, process.host, member_host, &first_start, entropy);
+        let config = config(&self.options, process.host, identity_host, &first_start, entropy);
         let machine = M::new(config, seed, host.clock.now(self.time));
         let host_state = &self.host_states[process.host];
         let reasons = ExitReasons::new(host_state, host.disk.files());
@@ -40,8 +40,8 @@ impl<M: Machine> World<M> {
     /// Terminates the process of a node that has halted, and schedules its restart.
     pub(super) fn halt(&mut self, process: Process, exit: &Exit) {
         let host = process.host;
-        let verdict = self.oracles.on_halt(host, exit);
-        let Some(&mut LiveProcess { exit_reasons: reasons, stopping, .. }) =
+        let verdict = self.oracles.on_exit(host, exit);
+        let Some(&mut LiveProcess { exit_reasons: reasons, downtime_after_stop_us, .. }) =
             self.hosts[host].process(process)
         else {
             return;
@@ -49,7 +49,8 @@ impl<M: Machine> World<M> {
         self.kill_process(host, reasons.crash_kind(&self.options));
         self.check(verdict);
         let files = self.hosts[host].disk.files();
-        let exited = ProcessExit { host, exit, stop_requested: stopping.is_some(), files };
+        let exited =
+            ProcessExit { host, exit, stop_requested: downtime_after_stop_us.is_some(), files };
         let configs = self.oracles.committed_log().configurations();
         let action = match self.host_states.on_exit(&exited, &reasons, configs, &mut self.stats) {
             Ok(action) => action,
@@ -58,7 +59,7 @@ impl<M: Machine> World<M> {
         if let Some(healthy) = self.healthy.as_mut().filter(|_| action.removed) {
             healthy.retain(|other| *other != host);
         }
-        let down_us = stopping.unwrap_or_else(|| {
+        let down_us = downtime_after_stop_us.unwrap_or_else(|| {
             RESTART_DELAY_US + self.rngs.hosts.exp_delay(self.options.down_ms * 1000)
         });
         if action.restart {
@@ -89,7 +90,7 @@ impl<M: Machine> World<M> {
     /// Kills a process that has taken too long for a graceful stop.
     pub(super) fn on_stop_timeout(&mut self, process: Process) {
         let Some(running) = self.hosts[process.host].process(process) else { return };
-        let Some(down_us) = running.stopping else { return };
+        let Some(down_us) = running.downtime_after_stop_us else { return };
         self.kill_process(process.host, Crash::Kill);
         self.schedule_start(process.host, down_us);
     }

@@ -233,7 +233,7 @@ impl Bootstrap {
     ///
     /// # Errors
     /// If it gives no reason, or no remedy.
-    pub(super) fn on_halt(&self, node: usize, exit: &Exit) -> Result<(), Violation> {
+    pub(super) fn on_exit(&self, node: usize, exit: &Exit) -> Result<(), Violation> {
         let (Exit::Refused(refusal) | Exit::Fault(refusal)) = exit else { return Ok(()) };
         let non_empty = |text: &String| !text.trim().is_empty();
         let remedy = !refusal.hints.is_empty() && refusal.hints.iter().all(non_empty);

@@ -227,7 +227,7 @@ impl Durability {
         Ok(())
     }
 
-    pub(super) fn on_exit(&mut self, node: usize, committed_log: &CommittedLog) {
+    pub(super) fn on_terminated(&mut self, node: usize, committed_log: &CommittedLog) {
         let promises = &mut self.members[node];
         let is_committed = |(index, entry): &(&u64, &AckedEntry)| {
             committed_log.get(**index).is_some_and(|committed| committed.term == entry.term)

@@ -213,7 +213,7 @@ impl Membership {
     ///
     /// # Errors
     /// If it claims that it was removed, and was not.
-    pub(super) fn on_halt(
+    pub(super) fn on_exit(
         &self,
         node: usize,
         exit: &Exit,

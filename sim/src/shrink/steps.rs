@@ -166,7 +166,11 @@ fn halve(fault: &mut Fault) {
         | Fault::Stop { down_us, .. }
         | Fault::Wipe { down_us, .. }
         | Fault::Restore { down_us, .. } => half(down_us),
-        Fault::CrashAll { down_us, .. } => down_us.iter_mut().for_each(half),
+        Fault::CrashAll { down_us, .. } => {
+            for downtime in down_us {
+                half(downtime);
+            }
+        }
         _ => {}
     }
 }

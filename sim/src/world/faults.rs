@@ -83,8 +83,8 @@ impl Hosts for WorldState {
     fn stop(&mut self, host: usize, down_us: u64) {
         let Some(process) = self.process_on(host) else { return };
         let Some(running) = self.running(process) else { return };
-        if running.stopping.is_none() {
-            running.stopping = Some(down_us);
+        if running.downtime_after_stop_us.is_none() {
+            running.downtime_after_stop_us = Some(down_us);
             running.stopper.stop();
             self.stats.stops += 1;
             self.schedule(STOP_TIMEOUT, Event::StopDeadline(process));

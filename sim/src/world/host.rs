@@ -37,7 +37,7 @@ pub(super) struct LiveProcess {
     pub(super) view: Option<Arc<View>>,
     pub(super) paused: bool,
     /// If an operator requested a stop: the delay until the next start, in microseconds.
-    pub(super) stopping: Option<u64>,
+    pub(super) downtime_after_stop_us: Option<u64>,
     pub(super) exit_reasons: ExitReasons,
     /// The pending requests for a member list: the target host, and its view at that time.
     pub(super) member_calls: BTreeMap<CallId, (usize, Option<Arc<View>>)>,
@@ -78,7 +78,7 @@ impl LiveProcess {
             stopper,
             view: None,
             paused: false,
-            stopping: None,
+            downtime_after_stop_us: None,
             exit_reasons: reasons,
             member_calls: BTreeMap::new(),
             halted: false,

@@ -35,10 +35,10 @@ impl World {
         let entropy = rng.seed();
         let seed = rng.seed();
         let configs = state.oracles.committed_log().configurations();
-        let (member_host, first_start) =
+        let (identity_host, first_start) =
             state.host_states.on_start(process.host, configs, &mut state.stats);
         let config =
-            config(&state.scenario.options, process.host, member_host, &first_start, entropy);
+            config(&state.scenario.options, process.host, identity_host, &first_start, entropy);
         let queues = match state.scenario.options.queue as usize {
             0 => QueueSizes::default(),
             queue => QueueSizes { inputs: queue, stream: queue, pipeline: queue },
@@ -66,16 +66,18 @@ impl World {
 impl WorldState {
     /// Checks the exit of a process that has halted, and schedules its restart.
     fn on_exit(&mut self, process: Process, exit: &Exit) {
-        let Some(&mut LiveProcess { exit_reasons: reasons, stopping, .. }) = self.running(process)
+        let Some(&mut LiveProcess { exit_reasons: reasons, downtime_after_stop_us, .. }) =
+            self.running(process)
         else {
             return;
         };
         let host = process.host;
-        let verdict = self.oracles.on_halt(host, exit);
+        let verdict = self.oracles.on_exit(host, exit);
         self.check(verdict);
         self.kill_process(host, reasons.crash_kind(self.options()));
         let files = &self.hosts[host].files;
-        let exited = ProcessExit { host, exit, stop_requested: stopping.is_some(), files };
+        let exited =
+            ProcessExit { host, exit, stop_requested: downtime_after_stop_us.is_some(), files };
         let configs = self.oracles.committed_log().configurations();
         let action = match self.host_states.on_exit(&exited, &reasons, configs, &mut self.stats) {
             Ok(action) => action,
@@ -84,7 +86,7 @@ impl WorldState {
         if let Some(healthy) = self.healthy.as_mut().filter(|_| action.removed) {
             healthy.retain(|other| *other != host);
         }
-        let down_us = stopping.unwrap_or_else(|| {
+        let down_us = downtime_after_stop_us.unwrap_or_else(|| {
             RESTART_DELAY_US + self.rngs.hosts.exp_delay(self.scenario.options.down_ms * 1000)
         });
         if action.restart {
@@ -93,7 +95,7 @@ impl WorldState {
     }
 
     /// Terminates the process of a host. Its connections close before its tasks are dropped, so
-    /// that nothing that they send meanwhile arrives. The disk comes last.
+    /// that nothing that they send meanwhile arrives. The crash is applied to the disk last.
     pub(super) fn kill_process(&mut self, host: usize, by: Crash) {
         let boot = self.hosts[host].boot;
         let Some(running) = self.hosts[host].running.take() else { return };
@@ -113,7 +115,7 @@ impl WorldState {
             Crash::Kill => sim_host.files.kill(),
         }
         self.stats.count_limits(&running.node().limits_reached());
-        let verdict = self.oracles.on_exit(host, &*running.node());
+        let verdict = self.oracles.on_terminated(host, &*running.node());
         self.check(verdict);
         let cause = if by == Crash::Power { "power loss" } else { "killed" };
         self.record(Actor::Node(host), || Traced::Terminated(cause));
@@ -138,12 +140,13 @@ impl WorldState {
     /// Kills a process that has taken too long for a graceful stop.
     pub(super) fn on_stop_timeout(&mut self, process: Process) {
         let Some(running) = self.running(process) else { return };
-        let Some(down_us) = running.stopping else { return };
+        let Some(down_us) = running.downtime_after_stop_us else { return };
         self.kill_process(process.host, Crash::Kill);
         self.schedule_start(process.host, down_us);
     }
 
-    /// The true length, in nanoseconds, of a sleep of `duration` by the clock of a host.
+    /// Converts a sleep of `duration` on the host's clock to simulation nanoseconds, and adds a
+    /// random timer delay.
     pub(super) fn sleep_nanos(&mut self, host: usize, duration: Duration) -> u64 {
         let late = self.rngs.hosts.below(self.options().timer_late_us * 1000 + 1);
         let now = self.now();

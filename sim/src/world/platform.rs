@@ -147,7 +147,7 @@ fn dead_address(host: usize) -> IpAddr {
 }
 
 impl WorldState {
-    /// How long the next computation outside the loop takes, in nanoseconds.
+    /// How long the next computation outside the event loop takes, in nanoseconds.
     fn compute_time(&mut self) -> u64 {
         let max_delay = self.options().max_compute_time(self.healthy.is_some());
         self.rngs.hosts.below(max_delay)

@@ -55,8 +55,8 @@ pub(super) fn findings(
         }
         let result = results.iter().find(|result| result.url == member.url);
         let responses = result.and_then(|result| result.outcome.as_ref().ok());
-        for opening in responses.iter().flat_map(|responses| &responses.vars.openings) {
-            found.warn(format!("{} {}", member.label(), opening.what), &opening.remedy);
+        for access in responses.iter().flat_map(|responses| &responses.vars.open_access) {
+            found.warn(format!("{} {}", member.label(), access.what), &access.remedy);
         }
     }
     check_elections(report, now_s, &mut found);

@@ -51,7 +51,7 @@ pub(super) struct DebugVars {
     /// Absent on etcd and on earlier Quorate releases.
     pub(super) quorate: Option<MemberCondition>,
     #[serde(rename = "quorate.openings")]
-    pub(super) openings: Vec<OpenAccess>,
+    pub(super) open_access: Vec<OpenAccess>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -26,6 +26,7 @@ impl SnapshotStream {
     pub fn new(file: DatabaseFile) -> Self {
         let remaining = file.size();
         Self {
+            // `write` does no I/O: it returns an iterator that encodes the chunks on demand.
             chunks: file.write(),
             buffer: BytesMut::new(),
             remaining,

@@ -332,7 +332,8 @@ mod tests {
     fn peer_evidence_is_compared_with_local_boots_and_acks() {
         let acked = |term, index| AckPosition { term, index };
         let after_boots = |boots| detector(boots, acked(5, 100));
-        let (old, mut local) = (after_boots(2), after_boots(3));
+        let old = after_boots(2);
+        let mut local = after_boots(3);
         let appended = |to, term, index| {
             let body = Body::Appended { index };
             Message { from: MemberId(1), to, term, body }

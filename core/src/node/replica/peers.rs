@@ -176,7 +176,8 @@ impl KnownPeers {
         others: impl Iterator<Item = MemberId>,
         data_lost: bool,
     ) -> bool {
-        let (mut total, mut agree) = (0, 0);
+        let mut total = 0;
+        let mut agree = 0;
         for other in others {
             total += 1;
             agree += usize::from(self.rejected_by.contains(&other));

@@ -4,8 +4,8 @@
 //! A small state is one file, and travels in one message. A large one is a
 //! [checkpoint](crate::storage::checkpoint), which followers [fetch](crate::peer::transfer).
 //!
-//! One job runs at a time. Encoding and decoding run outside the loop. A snapshot is valid for
-//! recovery only once its *mark*, a record in the WAL, is durable.
+//! One job runs at a time. Encoding and decoding run outside the event loop. A snapshot is valid
+//! for recovery only once its *mark*, a record in the WAL, is durable.
 
 mod download;
 mod install;

@@ -2,7 +2,8 @@
 //!
 //! The operator must find the wrong `-initial-cluster` or data directory, so both members log both
 //! cluster IDs, both member lists and the likely reason. A member sends its member list only when
-//! it rejects a request for its cluster ID, or with its first request after being rejected.
+//! it rejects a request because the cluster ID differs, or with its first request after being
+//! rejected.
 //!
 //! Only members that run Quorate send an incarnation (the random ID of their data directory).
 
@@ -57,7 +58,7 @@ impl LocalMember<'_> {
         Some((from, cause))
     }
 
-    /// Returns the sender and its parsed headers, if it is an etcd member without the v2 API.
+    /// Returns the sender and its handshake headers, if it is an etcd member without the v2 API.
     pub fn unsupported_sender(&self, head: &RequestHead) -> Option<(MemberId, Introduction)> {
         let from = sender_id(head)?;
         let intro = sender_intro(head);

@@ -118,13 +118,13 @@ proptest! {
                         items.iter().filter(|item| span.contains(&item.0)).collect();
                     let live = expected.iter().filter(|item| item.is_live()).count();
                     prop_assert_eq!(tree.count(span), live);
-                    for backwards in [false, true] {
+                    for direction in [Direction::Forward, Direction::Backward] {
                         let mut seen = Vec::new();
-                        let _ = tree.walk(span, backwards, |_| true, |item| {
+                        let _ = tree.walk(span, direction, |_| true, |item| {
                             seen.push(item);
                             ControlFlow::Continue(())
                         });
-                        if backwards {
+                        if direction == Direction::Backward {
                             seen.reverse();
                         }
                         prop_assert_eq!(&seen, &expected);

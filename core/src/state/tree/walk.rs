@@ -17,6 +17,13 @@ pub(crate) struct SubtreeStats {
     pub(crate) max_rev: i64,
 }
 
+/// The key order of a traversal.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Direction {
+    Forward,
+    Backward,
+}
+
 impl<E: TreeEntry> Tree<E> {
     pub(crate) fn get(&self, key: &[u8]) -> Option<&E> {
         let mut node = &*self.root.node;
@@ -57,19 +64,19 @@ impl<E: TreeEntry> Tree<E> {
         }
     }
 
-    /// Visits the entries of a span, in order or `backwards`, until `visit` breaks. A subtree is
+    /// Visits the entries of a span, in the given `direction` until `visit` breaks. A subtree is
     /// skipped if `enter` returns false.
     pub(crate) fn walk<'a>(
         &'a self,
         span: KeySpan<'_>,
-        backwards: bool,
+        direction: Direction,
         enter: impl Fn(SubtreeStats) -> bool,
         mut visit: impl FnMut(&'a E) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         if span.is_empty() {
             return ControlFlow::Continue(());
         }
-        walk(&self.root, span, backwards, &enter, &mut visit)
+        walk(&self.root, span, direction, &enter, &mut visit)
     }
 }
 
@@ -114,13 +121,14 @@ fn count<E: TreeEntry>(child: &Child<E>, span: KeySpan<'_>) -> usize {
 fn walk<'a, E: TreeEntry>(
     child: &'a Child<E>,
     span: KeySpan<'_>,
-    backwards: bool,
+    direction: Direction,
     enter: &impl Fn(SubtreeStats) -> bool,
     visit: &mut impl FnMut(&'a E) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
     if !enter(SubtreeStats { live: child.live, max_rev: child.max_rev }) {
         return ControlFlow::Continue(());
     }
+    let backwards = direction == Direction::Backward;
     match &*child.node {
         TreeNode::Leaf(entries) if backwards => entries.within(span).rev().try_for_each(visit),
         TreeNode::Leaf(entries) => entries.within(span).try_for_each(visit),
@@ -128,7 +136,7 @@ fn walk<'a, E: TreeEntry>(
             let overlap = overlap(bounds, span);
             let mut left = overlap.clone();
             while let Some(at) = if backwards { left.next_back() } else { left.next() } {
-                walk(&children[at], clamp_span(span, &overlap, at), backwards, enter, visit)?;
+                walk(&children[at], clamp_span(span, &overlap, at), direction, enter, visit)?;
             }
             ControlFlow::Continue(())
         }

@@ -81,6 +81,7 @@ const LEASE_BYTES: u64 = 320;
 /// The mutable v3 keyspace of a member.
 #[derive(Clone, Debug)]
 pub struct Keyspace {
+    /// The live state. It is copy-on-write, so a clone of it serves as a snapshot.
     image: KeyspaceImage,
 }
 

@@ -3,9 +3,9 @@
 //! The encoded state is split into chunks of 64 KiB. The header and each chunk are followed by the
 //! CRC of the whole file up to that point. So a reader detects corruption at once, and locates it.
 //!
-//! Format version 1, little-endian: magic (8), version (4), zero (4), ID (16); member, cluster,
-//! term and index of the last entry, store index, Unix time in nanoseconds, length of the state
-//! (8 each); CRC (4). Then each chunk with its CRC (4).
+//! Format version 1, little-endian: magic (8), version (4), zero (4), backup ID (16); member ID,
+//! cluster ID, last entry's term, last entry's index, v2 store index, Unix time in nanoseconds,
+//! length of the state (8 each); CRC (4). Then each chunk with its CRC (4).
 
 use alloc::vec::Vec;
 

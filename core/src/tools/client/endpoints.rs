@@ -27,7 +27,7 @@ pub enum EndpointError {
 pub struct Failover {
     current: usize,
     remaining: usize,
-    repeatable: bool,
+    idempotent: bool,
     causes: Vec<String>,
 }
 
@@ -54,10 +54,10 @@ impl Endpoints {
         true
     }
 
-    /// Starts a request. Unless it is `repeatable`, it must not reach two members, because it would
-    /// fail at the second: a deletion, or a conditional write.
-    pub fn begin(&self, repeatable: bool) -> Failover {
-        Failover { current: self.first, remaining: self.urls.len(), repeatable, causes: Vec::new() }
+    /// Starts a request. A request that is not `idempotent`, such as a delete or a conditional
+    /// write, is not retried once it has been sent.
+    pub fn begin(&self, idempotent: bool) -> Failover {
+        Failover { current: self.first, remaining: self.urls.len(), idempotent, causes: Vec::new() }
     }
 
     /// Records that the request's current endpoint has responded.
@@ -83,7 +83,7 @@ impl Failover {
             }
         };
         self.causes.push(cause);
-        let is_final = !self.repeatable && !matches!(failure, EndpointError::Unsent(_));
+        let is_final = !self.idempotent && !matches!(failure, EndpointError::Unsent(_));
         self.remaining = if is_final { 0 } else { self.remaining - 1 };
         self.current = (self.current + 1) % endpoints.urls.len();
     }

@@ -48,7 +48,8 @@ pub(crate) async fn run<P: Platform>(
         run.console.print(text);
         if !watch {
             let failure = CliError { status: NOT_HEALTHY, text: String::new() };
-            return if report.well { Ok(()) } else { Err(failure) };
+            let is_healthy = report.well;
+            return if is_healthy { Ok(()) } else { Err(failure) };
         }
         sleep(REFRESH_INTERVAL).await;
     }

@@ -215,7 +215,7 @@ impl<P: Platform> ClientPort<P> {
         Ok(matches!(computed, TaskResult::Verified(true)))
     }
 
-    /// Runs `task` outside the loop, queued fairly by client address and user name.
+    /// Runs `task` outside the event loop, queued fairly by client address and user name.
     async fn compute_queued(
         &self,
         address: Option<IpAddr>,

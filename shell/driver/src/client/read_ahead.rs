@@ -1,7 +1,7 @@
 //! Produces the chunks of a long response on another thread, one batch ahead of the client.
 //!
 //! Reading stored values may block on the disk. On a thread that serves connections, that would
-//! delay other clients and the loop.
+//! delay other clients and the event loop.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

@@ -15,7 +15,7 @@ use tracing::{debug, warn};
 
 use super::codec::{StreamDecoder, read_intro, removal_event};
 use super::handle::{LinkHandle, UrlPicker, build_request};
-use super::{READ_TIMEOUT, REDIAL_DELAY, REFUSED_REDIAL_DELAY};
+use super::{READ_TIMEOUT, REDIAL_DELAY, REMOVED_REDIAL_DELAY};
 use crate::http::{ClientBody, CollectedBody, HttpError, collect_body};
 use crate::platform::Platform;
 use crate::timer::with_timeout;
@@ -72,7 +72,7 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
             }
             DialOutcome::Removed(event) => {
                 link.report(event);
-                REFUSED_REDIAL_DELAY
+                REMOVED_REDIAL_DELAY
             }
         };
         link.context.platform.sleep(delay).await;
@@ -124,7 +124,7 @@ async fn attempt<P: Platform>(
     url: &Url,
     mismatched: bool,
 ) -> DialOutcome {
-    let view = link.context.shared.published.wait_identified().await;
+    let view = link.context.shared.published.wait_for_member_id().await;
     let Some(local) = view.local_member() else {
         return DialOutcome::Failed("no member ID yet".to_owned());
     };
@@ -147,6 +147,7 @@ async fn attempt<P: Platform>(
             link.report(LinkEvent::Connected);
             let decoder = StreamDecoder::new(kind, self_id, link.peer);
             let intro = read_intro(&response);
+            // The response headers are the peer's handshake.
             link.context.notify(Input::Met { peer: link.peer, said: intro });
             let outcome = read_stream(link, decoder, self_id, intro, response.into_body()).await;
             if matches!(outcome, DialOutcome::Closed(_)) {
@@ -191,7 +192,7 @@ fn reason(body: &CollectedBody) -> String {
     }
 }
 
-/// Passes the messages of a stream to the loop, in order, until the stream ends.
+/// Passes the messages of a stream to the event loop, in order, until the stream ends.
 async fn read_stream<P: Platform>(
     link: &LinkHandle<P>,
     mut decoder: StreamDecoder,

@@ -51,7 +51,7 @@ async fn post<P: Platform>(
     connection: &mut Option<ClientConnection>,
     message: &Message,
 ) -> Result<(StatusCode, Option<LinkEvent>), HttpError> {
-    let view = link.context.shared.published.wait_identified().await;
+    let view = link.context.shared.published.wait_for_member_id().await;
     let url = picker.url(&link.urls.get()).ok_or_else(|| "the peer has no known URL".to_owned())?;
     let body = encode_message(message);
     link.context.shared.metrics.registry.record_peer_sent(link.peer, body.len());

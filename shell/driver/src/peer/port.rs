@@ -111,10 +111,10 @@ impl<P: Platform> PeerPort<P> {
     }
 
     /// Waits until this member's ID is known. Returns `None` if the peer disconnects first.
-    async fn wait_identified(&self, body: &mut Incoming<'_>) -> Option<Arc<View>> {
+    async fn wait_for_member_id(&self, body: &mut Incoming<'_>) -> Option<Arc<View>> {
         tokio::select! {
             biased;
-            view = self.context.shared.published.wait_identified() => Some(view),
+            view = self.context.shared.published.wait_for_member_id() => Some(view),
             () = body.closed() => None,
         }
     }
@@ -126,7 +126,7 @@ impl<P: Platform> PeerPort<P> {
         body: &mut Incoming<'_>,
         caller: &ConnectInfo,
     ) -> Option<Reply> {
-        let view = self.wait_identified(body).await?;
+        let view = self.wait_for_member_id(body).await?;
         let Some(local) = view.local_member() else { return Some(not_found()) };
         let is_snapshot = head.path == SNAPSHOT_PATH;
         let checked =
@@ -223,7 +223,7 @@ impl<P: Platform> PeerPort<P> {
         body: &mut Incoming<'_>,
         caller: &ConnectInfo,
     ) -> Option<ServerResponse> {
-        let view = self.wait_identified(body).await?;
+        let view = self.wait_for_member_id(body).await?;
         let Some(local) = view.local_member() else { return Some(not_found().into()) };
         let request = match local.check_stream(head) {
             Ok(request) => request,

@@ -59,7 +59,7 @@ async fn post<P: Platform>(
     picker: &UrlPicker,
     message: &Message,
 ) -> Result<(StatusCode, Option<LinkEvent>), HttpError> {
-    let view = link.context.shared.published.wait_identified().await;
+    let view = link.context.shared.published.wait_for_member_id().await;
     let url = picker.url(&link.urls.get()).ok_or_else(|| "the peer has no known URL".to_owned())?;
     let local = view.local_member().ok_or_else(|| "no member ID yet".to_owned())?;
     let by_pipeline = local.takes_snapshots_by_pipeline(message.to);

@@ -1,4 +1,4 @@
-//! The receiving ends of the [`Mailbox`], from which the loop takes its inputs in batches.
+//! The receiving ends of the [`Mailbox`], from which the event loop takes its inputs in batches.
 
 use std::task::Context;
 
@@ -36,7 +36,7 @@ impl Inbox {
     /// in which case the next input wakes the task.
     pub(super) fn poll_batch(&mut self, cx: &mut Context<'_>, batch: &mut InputBatch) -> bool {
         // All three are polled, so that each can wake the task. A closed channel would look empty,
-        // but none closes: the loop holds a sender of each.
+        // but none closes: the event loop holds a sender of each.
         let _ = self.control.poll_recv_many(cx, &mut batch.control, MAX_BATCH_INPUTS);
         let _ = self.peers.poll_recv_many(cx, &mut batch.peers, MAX_BATCH_INPUTS);
         let _ = self.clients.poll_recv_many(cx, &mut batch.clients, MAX_BATCH_REQUESTS);

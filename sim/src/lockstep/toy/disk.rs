@@ -47,7 +47,7 @@ impl Toy {
                 self.disk_ops.push(Op::SyncDir { path: "".into(), ticket });
                 self.boot = BootPhase::Syncing(true);
             }
-            // A restart waits for two syncs, of which this is the first.
+            // A restart waits for two syncs. This is the first.
             (BootPhase::Syncing(true), _) if self.syncs.is_empty() => {
                 self.syncs.push((Ticket(0), 0, Vec::new()));
             }

@@ -12,7 +12,7 @@ use quorate_core::interface::{Input, Request, Response};
 use super::{Event, MS, Machine, Outcome, V3Event, World};
 use crate::lockstep::event::Process;
 
-/// A call between two steps.
+/// A call that is suspended until its next step.
 #[derive(Debug)]
 pub(in crate::lockstep) struct PendingCall {
     origin: CallOrigin,
@@ -47,11 +47,13 @@ impl<M: Machine> World<M> {
         let client = &self.v3.clients[client];
         let is_gone = client.seq != seq || client.pending.is_none();
         if is_gone && self.v3.rng.below(4) == 0 {
-            if let Some(request) = call.next.abandoned() {
+            let cleanup = call.next.abandoned();
+            if let Some(request) = cleanup {
                 let id = self.next_request_id();
                 self.submit_request(process, id, request);
             }
         } else {
+            // Tell the call that the key has changed, so that it checks the key again.
             self.step_call(call.origin, |context| call.next.changed(context));
         }
     }
@@ -75,6 +77,7 @@ impl<M: Machine> World<M> {
         };
         let settings = &V3Settings::default();
         let caller = &Caller::default();
+        // `chance` is the random number for new lease IDs.
         match step(CallContext { view: &view, settings, needs_leader: false, chance: 0, caller }) {
             CallStep::Done(Ok(response)) => {
                 self.finish_later_v3(client, seq, Outcome::Answered(Box::new(response)));

@@ -31,7 +31,7 @@ fn acknowledged_entry_must_survive_restart_even_if_uncommitted() {
         [(&[1, 2, 2][..], true), (&[1, 2], true), (&[1], false), (&[1, 1], false)]
     {
         let mut oracle = after_ack(&[1, 2]);
-        oracle.on_exit(0, &CommittedLog::new(1));
+        oracle.on_terminated(0, &CommittedLog::new(1));
         let started = oracle.on_boot(0, OWN_ID, true, &member(found));
         assert_eq!(started.is_ok(), is_valid, "{found:?}: {started:?}");
     }
@@ -53,7 +53,7 @@ fn acknowledged_entry_may_be_dropped_only_in_a_later_term() {
         let mut overwritten = member(&[1, 3]);
         overwritten.status.term = 3;
         assert_eq!(oracle.on_handled(0, &overwritten), Ok(()));
-        oracle.on_exit(0, &CommittedLog::new(1));
+        oracle.on_terminated(0, &CommittedLog::new(1));
         assert_eq!(oracle.on_boot(0, OWN_ID, true, &member(found)), Ok(()));
     }
 }
@@ -61,7 +61,7 @@ fn acknowledged_entry_may_be_dropped_only_in_a_later_term() {
 #[test]
 fn restored_directory_may_lack_acknowledged_entries() {
     let mut oracle = after_ack(&[1, 2]);
-    oracle.on_exit(0, &CommittedLog::new(1));
+    oracle.on_terminated(0, &CommittedLog::new(1));
     oracle.on_replace(0);
     assert_eq!(oracle.on_boot(0, OWN_ID, true, &member(&[1])), Ok(()));
     assert_eq!(oracle.on_handled(0, &member(&[1])), Ok(()));

@@ -166,14 +166,14 @@ fn second_pending_conf_change_is_detected() {
 fn false_removal_exit_is_detected() {
     let (membership, mut configs, mut member) = with_leader();
     let removed = Exit::Stopped { lines: vec!["removed"] };
-    assert!(membership.on_halt(0, &removed, &configs).is_err());
-    assert_eq!(membership.on_halt(0, &Exit::Stopped { lines: Vec::new() }, &configs), Ok(()));
-    assert_eq!(membership.on_halt(0, &Exit::Fault(Refusal::new("x")), &configs), Ok(()));
+    assert!(membership.on_exit(0, &removed, &configs).is_err());
+    assert_eq!(membership.on_exit(0, &Exit::Stopped { lines: Vec::new() }, &configs), Ok(()));
+    assert_eq!(membership.on_exit(0, &Exit::Fault(Refusal::new("x")), &configs), Ok(()));
     member.push(2, EntryKind::ConfChange, change(ConfChangeKind::RemoveNode, 1));
     for entry in &member.entries[4..] {
         configs.on_commit(entry);
     }
-    assert_eq!(membership.on_halt(0, &removed, &configs), Ok(()));
+    assert_eq!(membership.on_exit(0, &removed, &configs), Ok(()));
 }
 
 #[test]

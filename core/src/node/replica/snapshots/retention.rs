@@ -2,7 +2,7 @@
 //!
 //! The most recent entries stay for slightly lagging followers. During a snapshot transfer, all
 //! entries after the snapshot stay, up to a share of the memory. Beyond that, the follower gets a
-//! second snapshot, of which it fetches only the new segments.
+//! second snapshot. It fetches only the new segments of that snapshot.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! The leader's side of checkpoint [transfers](crate::peer::transfer).
 //!
 //! The leader polls each follower that needs a large snapshot, offers it a checkpoint if it can
-//! fetch one, and tracks its progress. Chunks are served from the view, outside the loop. The
+//! fetch one, and tracks its progress. Chunks are served from the view, outside the event loop. The
 //! offered files stay readable even if a later checkpoint removes them.
 
 use alloc::collections::BTreeMap;

@@ -215,7 +215,14 @@ impl Store {
         }
         let (node, prev) = self.insert_node(path, value, expires)?;
         let prev = prev.map(|prev| node_view(path, &prev));
-        Ok(self.commit(Action::Set, node, prev, ttl.refresh, None))
+        let event = StoreEvent {
+            action: Action::Set,
+            node,
+            prev,
+            index: self.next_index(),
+            refresh: ttl.refresh,
+        };
+        Ok(self.commit(event, None))
     }
 
     fn try_create(
@@ -229,7 +236,14 @@ impl Store {
             return Err(self.image.error(StoreErrorCode::KeyExists, path));
         }
         let (node, _) = self.insert_node(path, value, expires)?;
-        Ok(self.commit(Action::Create, node, None, false, None))
+        let event = StoreEvent {
+            action: Action::Create,
+            node,
+            prev: None,
+            index: self.next_index(),
+            refresh: false,
+        };
+        Ok(self.commit(event, None))
     }
 
     /// Counts the success or failure of a write, and passes its result on.
@@ -300,7 +314,10 @@ impl Store {
             node_view(path, &tree.rewrite(path, value, index, ttl.expires))
         };
         let node = NodeView { modified_index: index, ..written };
-        self.commit(action, node, Some(node_view(path, prev)), ttl.refresh, None)
+        let prev = Some(node_view(path, prev));
+        let event =
+            StoreEvent { action, node, prev, index: self.next_index(), refresh: ttl.refresh };
+        self.commit(event, None)
     }
 
     fn remove(&mut self, action: Action, path: &str, prev: &TreeNode) -> StoreChange {
@@ -312,22 +329,16 @@ impl Store {
         let prev = node_view(path, prev);
         let modified_index = self.next_index();
         let node = NodeView { value: None, expiration: None, modified_index, ..prev.clone() };
-        self.commit(action, node, Some(prev), false, removed)
+        let event =
+            StoreEvent { action, node, prev: Some(prev), index: self.next_index(), refresh: false };
+        self.commit(event, removed)
     }
 
-    /// Records a change under the next index.
-    fn commit(
-        &mut self,
-        action: Action,
-        node: NodeView,
-        prev: Option<NodeView>,
-        refresh: bool,
-        removed: Option<Subtree>,
-    ) -> StoreChange {
-        let index = self.next_index();
-        let event = Arc::new(StoreEvent { action, node, prev, index, refresh });
+    /// Records a change, whose event must have the next index.
+    fn commit(&mut self, event: StoreEvent, removed: Option<Subtree>) -> StoreChange {
+        let event = Arc::new(event);
         let state = self.image.state_mut();
-        state.index = index;
+        state.index = event.index;
         state.history.push(event.clone());
         StoreChange { event, removed }
     }

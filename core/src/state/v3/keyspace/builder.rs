@@ -14,7 +14,7 @@ pub(super) struct KeyspaceBuilder {
 }
 
 pub(super) struct RecordDraft<'a> {
-    /// The builder sets its `position` and `depth`.
+    /// The builder sets its `position` and `earlier_records`.
     pub(super) meta: RecordMeta,
     pub(super) key: &'a [u8],
     pub(super) value: Payload<'a>,
@@ -60,7 +60,9 @@ impl KeyspaceBuilder {
         let before = self.latest(draft.key).cloned();
         let meta = RecordMeta {
             position: self.state.history.next_position(),
-            depth: before.as_ref().map_or(0, |before| before.depth.saturating_add(1)),
+            earlier_records: before
+                .as_ref()
+                .map_or(0, |before| before.earlier_records.saturating_add(1)),
             ..draft.meta
         };
         let key = before.as_ref().map_or_else(|| Payload::key(draft.key), KeyRecord::key_payload);

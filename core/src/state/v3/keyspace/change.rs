@@ -105,7 +105,7 @@ impl fmt::Debug for KeyChange {
 /// Returns the skip link's target for the change after `before`. If the last two links skip equally
 /// many changes of the key, the new link skips both. This makes searches logarithmic.
 fn skip_from(before: &KeyRecord, changes: &PersistentQueue<KeyChange>) -> Option<u64> {
-    if before.depth == 0 {
+    if before.earlier_records == 0 {
         // Most chains are short, and looking up the first change would dominate the cost.
         return Some(before.position).filter(|position| *position >= changes.start());
     }
@@ -113,7 +113,7 @@ fn skip_from(before: &KeyRecord, changes: &PersistentQueue<KeyChange>) -> Option
     let over_both = || {
         let near = last.skip_target(changes)?;
         let far = near.skip_target(changes)?;
-        let [last, middle, first] = [last, near, far].map(|change| change.after.depth);
+        let [last, middle, first] = [last, near, far].map(|change| change.after.earlier_records);
         let equal = last.wrapping_sub(middle) == middle.wrapping_sub(first);
         equal.then_some(far.after.position)
     };

@@ -7,6 +7,7 @@ use super::record::{KeyRecord, RecordMeta};
 use super::{KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::proto::kv::{KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget};
 use crate::state::span::KeySpan;
+use crate::state::tree::Direction;
 use crate::state::tree::SubtreeStats;
 
 /// Visiting one key costs about as much as computing the key count delta of this many changes.
@@ -132,8 +133,9 @@ impl KeyspaceState {
         let should_descend = |summary: SubtreeStats| {
             summary.max_rev >= min_revision && (summary.live > 0 || summary.max_rev > revision)
         };
-        let _ =
-            self.keys.walk(span, order == SortOrder::Descend, should_descend, &mut visit_record);
+        let direction =
+            if order == SortOrder::Descend { Direction::Backward } else { Direction::Forward };
+        let _ = self.keys.walk(span, direction, should_descend, &mut visit_record);
     }
 
     /// Returns the records for a response, and whether the limit truncated them.

@@ -60,7 +60,7 @@ pub(super) struct RecordMeta {
     /// The sub-revision: the index of the change within its revision.
     pub(super) sub: u32,
     /// The number of known earlier changes of the key.
-    pub(super) depth: u32,
+    pub(super) earlier_records: u32,
 }
 
 /// Precedes the inline bytes, which are the key's length (1 byte), the key and the value.

@@ -12,7 +12,7 @@ use super::record::KeyRecord;
 use super::{KeyChange, KeyspaceImage};
 use crate::proto::kv::KeyValue;
 use crate::state::span::KeySpan;
-use crate::state::tree::SubtreeStats;
+use crate::state::tree::{Direction, SubtreeStats};
 
 const BATCH_RECORDS: usize = 4096;
 
@@ -125,10 +125,15 @@ impl KeyspaceImage {
                 keep(before);
             }
             let has_newer_records = |summary: SubtreeStats| summary.max_rev > revision;
-            let _ = state.keys.walk(KeySpan::ALL, false, has_newer_records, &mut |record| {
-                keep(record);
-                ControlFlow::<()>::Continue(())
-            });
+            let _ = state.keys.walk(
+                KeySpan::ALL,
+                Direction::Forward,
+                has_newer_records,
+                &mut |record| {
+                    keep(record);
+                    ControlFlow::<()>::Continue(())
+                },
+            );
             base.sort_unstable_by_key(KeyRecord::id);
         }
         let next = state.history.position_of(revision.saturating_add(1));

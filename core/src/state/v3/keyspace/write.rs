@@ -59,7 +59,8 @@ pub(super) struct WriteTxn<'a> {
     revision: i64,
     /// The position of the first write in the history.
     first: u64,
-    /// The encoded length of the request, of which the values are slices.
+    /// The request's encoded length. Values are slices of the request, and this length decides
+    /// whether they are copied or shared.
     request_len: usize,
 }
 
@@ -121,14 +122,15 @@ impl<'a> WriteTxn<'a> {
         }
     }
 
-    /// Returns the metadata of the next change, as for a tombstone.
+    /// Returns the next change's metadata. `create_revision` and `version` are 0, as in a
+    /// tombstone; a put overrides them.
     fn next_meta(&self, before: Option<&KeyRecord>) -> RecordMeta {
         let position = self.state.history.next_position();
         RecordMeta {
             mod_revision: self.revision,
             position,
             sub: u32::try_from(position - self.first).unwrap_or(u32::MAX),
-            depth: before.map_or(0, |before| before.depth.saturating_add(1)),
+            earlier_records: before.map_or(0, |before| before.earlier_records.saturating_add(1)),
             ..RecordMeta::default()
         }
     }

@@ -280,7 +280,8 @@ async fn reloaded_file_applies_to_new_connections_unless_invalid() {
     let ca = TestCa::new("one");
     let server = TlsPeer::new().with_cert(&ca.issue(&["a"]));
     let client = TlsPeer::new().with_ca(&ca);
-    let (tls, client) = (server.loaded(), client.loaded());
+    let tls = server.loaded();
+    let client = client.loaded();
     let connect_to_b = async || connect(Some(Arc::clone(&tls)), &client, Scheme::Https, "b").await;
     assert!(connect_to_b().await.dialled.is_err());
 
@@ -470,7 +471,8 @@ async fn handshake_fails_without_common_tls_version() {
         end.flags.push((flag, version.into()));
         end
     };
-    let (old, new) = (end("tls-max-version", "TLS1.2"), end("tls-min-version", "TLS1.3"));
+    let old = end("tls-max-version", "TLS1.2");
+    let new = end("tls-min-version", "TLS1.3");
     let any = end("tls-min-version", "TLS1.2");
     for (server, client, connects) in
         [(&new, &old, false), (&old, &new, false), (&new, &any, true), (&old, &any, true)]

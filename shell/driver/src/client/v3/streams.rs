@@ -128,7 +128,7 @@ impl<I> IterStream<I> {
 
 impl<I: Iterator<Item = RpcResponse> + Send> ResponseStream for IterStream<I> {
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
-        // Yield to the loop and other tasks between responses.
+        // Yield to the event loop and other tasks between responses.
         if self.should_yield {
             self.should_yield = false;
             cx.waker().wake_by_ref();

@@ -23,7 +23,8 @@ const FILLERS: [u32; 4] = [0b0_0011, 0b10_0011, 0b111_0100, 0b1111_1100];
 pub(super) fn decode(encoded: &[u8]) -> Option<(Vec<u8>, usize)> {
     let mut text = Vec::with_capacity(encoded.len() * 2);
     let mut bits = 0;
-    let (mut code, mut length) = (0_u32, 0_u32);
+    let mut code = 0_u32;
+    let mut length = 0_u32;
     for bit in encoded.iter().flat_map(|byte| (0..8).rev().map(move |at| (byte >> at) & 1)) {
         (code, length) = (code << 1 | u32::from(bit), length + 1);
         let found = CODES
@@ -46,7 +47,8 @@ pub(super) fn decode(encoded: &[u8]) -> Option<(Vec<u8>, usize)> {
 /// Returns `None` if no such string exists.
 pub(super) fn fill(encoded: &mut [u8], characters: usize, bits: usize) -> Option<()> {
     let mut extra = bits.checked_sub(5 * characters).filter(|extra| *extra <= 3 * characters)?;
-    let (mut code, mut length) = (0_u32, 0);
+    let mut code = 0_u32;
+    let mut length = 0;
     let mut bytes = encoded.iter_mut();
     for _ in 0..characters {
         let more = extra.min(3);

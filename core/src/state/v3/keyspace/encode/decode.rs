@@ -146,7 +146,9 @@ impl DecodedKeys {
                 mod_revision: revision,
                 position: sequence::FIRST_POSITION + number as u64 - 1,
                 sub,
-                depth: latest.as_ref().map_or(0, |before| before.depth.saturating_add(1)),
+                earlier_records: latest
+                    .as_ref()
+                    .map_or(0, |before| before.earlier_records.saturating_add(1)),
                 ..RecordMeta::default()
             };
             if value.is_some() {

@@ -8,6 +8,7 @@ use prost::Message as _;
 use super::Watcher;
 use crate::proto::kv::Event;
 use crate::state::span::KeySpan;
+use crate::state::tree::Direction;
 use crate::state::v3::keyspace::record::KeyRecord;
 use crate::state::v3::keyspace::{KeyChange, KeyspaceState};
 
@@ -93,6 +94,8 @@ fn visit_next_changes(
     };
     match span.single() {
         Some(key) => state.keys.get(key).map_or(ControlFlow::Continue(()), visit),
-        None => state.keys.walk(span, false, |summary| summary.max_rev > before, visit),
+        None => {
+            state.keys.walk(span, Direction::Forward, |summary| summary.max_rev > before, visit)
+        }
     }
 }
