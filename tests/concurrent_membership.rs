@@ -39,8 +39,8 @@ enum MemberChange {
     Remove(String),
 }
 
-/// Sends all changes concurrently to these members. Each must get a response, and a failure must
-/// name its cause.
+/// Sends the changes concurrently, round-robin over `members`. Each change must get a response, and
+/// a failure must name its cause.
 fn send_concurrently(
     cluster: &Cluster,
     members: &[usize],
@@ -122,8 +122,8 @@ impl ExpectedMembers {
     }
 }
 
-/// Additions, and removals of the members that the previous round added. Two of them are requested
-/// twice.
+/// Returns a removal for each member that the previous round added, then four additions. The first
+/// and the last change are duplicated.
 fn next_changes(
     members: &ExpectedMembers,
     initial: &BTreeMap<String, String>,

@@ -1,6 +1,7 @@
 //! Tests Patroni failing over a PostgreSQL cluster through the v2 and v3 APIs.
 //!
-//! `QUORATE_PATRONI_FAILOVERS` sets how often the machine of the primary and a member are killed.
+//! `QUORATE_PATRONI_FAILOVERS` sets the number of failovers. Each kills the PostgreSQL primary's
+//! machine and one Quorate member.
 
 mod support;
 
@@ -78,7 +79,7 @@ fn leader_key_holder(cluster: &Cluster, api: PatroniApi) -> String {
     }
 }
 
-/// Runs a statement that may be repeated: a new primary accepts no writes at first.
+/// Retries an idempotent statement until it succeeds, because a new primary is briefly read-only.
 fn run_sql(servers: &PatroniCluster, server: usize, statement: &str) {
     wait_for("the statement succeeds", || servers.sql(server, statement));
 }

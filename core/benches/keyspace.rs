@@ -53,16 +53,16 @@ fn main() {
     report("read 500 keys, 200,000 changes ago", page(&image, old), 1000);
 
     let start = Instant::now();
-    let section = image.encode();
+    let encoded = image.encode();
     report("encode all", start.elapsed(), 1);
     let start = Instant::now();
-    let restored = KeyspaceImage::decode(&section).expect("the encoding is valid");
+    let restored = KeyspaceImage::decode(&encoded).expect("the encoding is valid");
     report("decode all", start.elapsed(), 1);
     drop(restored);
     let start = Instant::now();
     image.hash_kv(0).expect("the current revision");
     report("hash all", start.elapsed(), 1);
-    println!("{:>12} bytes encoded, {} in memory", section.len(), image.bytes());
+    println!("{:>12} bytes encoded, {} in memory", encoded.len(), image.bytes());
 
     let revision = image.revision();
     keys.compact(&CompactionRequest { revision, physical: false }).expect("a past revision");

@@ -33,7 +33,7 @@ pub enum DiscoveryStatus {
     Register,
     /// All members have registered.
     Complete(InitialCluster),
-    /// These other members have filled the cluster. The refusal applies unless this process may
-    /// fall back to being a proxy.
+    /// These other members have filled the cluster. This process exits with the given startup
+    /// error, unless proxy fallback is enabled.
     Full(InitialCluster, Refusal),
 }

@@ -121,7 +121,7 @@ impl Node {
     }
 
     /// The member ID and cluster ID of a running member.
-    pub(crate) const fn owner(&self) -> Option<LogOwner> {
+    pub(crate) const fn local_ids(&self) -> Option<LogOwner> {
         match &self.phase {
             NodePhase::Running(replica) => Some(replica.cx.owner),
             _ => None,

@@ -23,7 +23,8 @@ pub enum RngStream {
     Hosts = 6,
     /// The requests of v3 clients.
     V3 = 7,
-    /// The options for new clusters, added members and followers with full disks.
+    /// The options for bootstrap, member addition and followers with full disks. They have their
+    /// own stream so that drawing them does not change the other options of a seed.
     Members = 9,
 }
 
@@ -100,12 +101,11 @@ impl SimRng {
         let bits = self.next_u64() | 1;
         let zeros = bits.leading_zeros();
         let fraction = (bits << zeros << 1) >> 48;
-        // In 1/65536 halvings: an exponential variable is ln 2 times the number of halvings. The
-        // fraction grows with the word, and a greater word means fewer halvings, so its complement
-        // counts.
-        let halvings = (u128::from(zeros) << 16) + u128::from(0xFFFF - fraction);
+        // For a uniform u = bits / 2^64, -ln(u) = ln 2 * -log2(u) is exponentially distributed.
+        // -log2(u) is about zeros + (1 - fraction), here with 16 fractional bits.
+        let neg_log2 = (u128::from(zeros) << 16) + u128::from(0xFFFF - fraction);
         let ln2 = 45_426; // ln 2 in 1/65536
-        ((u128::from(mean) * halvings * ln2) >> 32) as u64
+        ((u128::from(mean) * neg_log2 * ln2) >> 32) as u64
     }
 
     /// 32 random bytes.
@@ -125,8 +125,8 @@ impl SimRng {
     }
 }
 
-/// Parses a seed: a number, or the 40 hexadecimal digits of a commit. So the runs of a build can
-/// vary with each commit and still be reproduced.
+/// Parses a seed: a number, or the 40 hexadecimal digits of a commit. CI can thus use the commit
+/// hash as the seed: new for each commit, yet reproducible.
 ///
 /// # Errors
 /// The text is neither.

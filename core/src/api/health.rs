@@ -1,7 +1,7 @@
 //! A member's health: `/health`, and the Kubernetes probes `/livez` and `/readyz`.
 //!
 //! Names and messages match current etcd releases. etcd reads a key to test whether it can serve.
-//! Here it is enough that the view names a leader, because a leader without a quorum steps down.
+//! Here it is enough that this member knows a leader, because a leader without a quorum steps down.
 
 use alloc::format;
 use alloc::string::String;

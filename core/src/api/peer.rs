@@ -1,4 +1,5 @@
-//! The peer port's HTTP resources, which members query outside of Raft. Most need only the view.
+//! The peer port's HTTP resources, which members query outside of Raft. Most need only this
+//! member's published state (its view).
 
 pub mod leases;
 mod transfer;

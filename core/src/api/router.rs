@@ -47,7 +47,7 @@ pub enum Route {
     V3(v3::RpcMethod),
 }
 
-/// A resource that is served from the view alone.
+/// A resource that is served entirely from this member's published state (its view).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ViewResource {
     /// `GET /v2/members`

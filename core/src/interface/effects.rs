@@ -29,11 +29,11 @@ impl<'a> Effects<'a> {
         Self { ops, out, last_call }
     }
 
-    pub(crate) fn note(&mut self, note: Note) {
+    pub(crate) fn log(&mut self, note: Note) {
         self.out.push(Output::Note(note));
     }
 
-    pub(crate) fn notes(&mut self, notes: impl IntoIterator<Item = Note>) {
+    pub(crate) fn log_all(&mut self, notes: impl IntoIterator<Item = Note>) {
         self.out.extend(notes.into_iter().map(Output::Note));
     }
 

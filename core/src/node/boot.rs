@@ -114,7 +114,7 @@ impl Boot {
                 for (call, request) in forming.due_requests(now, || fx.next_call()) {
                     fx.out.push(Output::Http { call, request });
                 }
-                fx.notes(forming.report(now));
+                fx.log_all(forming.report(now));
             }
             BootStage::Joining(join) => join.wake(now, fx),
             BootStage::Discovering(discovering) => discovering.wake(now, fx),
@@ -134,8 +134,8 @@ impl Boot {
     }
 
     /// The member ID and cluster ID, once this member publishes them to its peers.
-    pub(crate) fn owner(&self) -> Option<LogOwner> {
-        self.stage.owner()
+    pub(crate) fn local_ids(&self) -> Option<LogOwner> {
+        self.stage.local_ids()
     }
 
     /// The incarnation (the random ID of the data directory), once it is durable.
@@ -166,7 +166,7 @@ impl Boot {
     /// Whether this member knows of a cluster: it is joining one, or writing its initial WAL, which
     /// may already be durable.
     pub(crate) const fn has_cluster(&self) -> bool {
-        matches!(self.stage, BootStage::WritingMembers(..) | BootStage::CreatingLog(_))
+        matches!(self.stage, BootStage::WritingJoinedMembers(..) | BootStage::CreatingLog(_))
     }
 
     /// Whether this member is waiting for its peers to form a new cluster, which has no users yet.
@@ -184,7 +184,7 @@ impl Boot {
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::CreatingLog(mut initial_wal) => {
                 if initial_wal.handle_disk(&self.config, &done, fx.ops)? {
-                    fx.note(if initial_wal.joined { Note::Joined } else { Note::Formed });
+                    fx.log(if initial_wal.joined { Note::Joined } else { Note::Formed });
                     self.result =
                         Some(BootResult::Member(Box::new(initial_wal.into_booted(fx.ops))));
                 } else {
@@ -257,7 +257,7 @@ impl Boot {
             Some(LoadResult::Member(loaded)) if self.config.force_new_cluster => {
                 self.log_restart(&loaded, fx);
                 let forcing = ForceNewCluster::begin(&self.config, *loaded, fx.ops)?;
-                fx.note(Note::Forced { removed: forcing.removed.clone() });
+                fx.log(Note::Forced { removed: forcing.removed.clone() });
                 self.stage = BootStage::Forcing(Box::new(forcing));
             }
             Some(LoadResult::Member(loaded)) => {
@@ -291,24 +291,25 @@ impl Boot {
                 }
                 BootStage::WritingIdentity(file, identity, path)
             }
-            BootStage::WritingMembers(mut file, identity, joined) => {
+            BootStage::WritingJoinedMembers(mut file, identity, joined) => {
                 if file.done(ticket, fx.ops) {
                     let initial_wal =
                         InitialWal::begin_join(&self.config, joined, identity, fx.ops);
                     BootStage::CreatingLog(Box::new(initial_wal))
                 } else {
-                    BootStage::WritingMembers(file, identity, joined)
+                    BootStage::WritingJoinedMembers(file, identity, joined)
                 }
             }
-            BootStage::WritingPeers(mut file, cluster) => match self.identity {
-                // The member with the lowest ID campaigns at once. It is rarely the first to hear
-                // from all peers, so they can vote by then. If there already is a leader, the
-                // pre-vote does not disrupt it.
+            BootStage::WritingPeerIncarnations(mut file, cluster) => match self.identity {
+                // Once its log exists, the member with the lowest ID campaigns without waiting for
+                // an election timeout. Its peers have usually finished forming before it does, so
+                // they are ready to vote. If there already is a leader, the pre-vote does not
+                // disrupt it.
                 Some(identity) if file.done(ticket, fx.ops) => {
                     let initial_wal = InitialWal::begin(&self.config, &cluster, identity, fx.ops);
                     BootStage::CreatingLog(Box::new(initial_wal))
                 }
-                _ => BootStage::WritingPeers(file, cluster),
+                _ => BootStage::WritingPeerIncarnations(file, cluster),
             },
             stage => stage,
         };
@@ -323,6 +324,7 @@ impl Boot {
         path: BootPath,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
+        // Consult the boot decision table again. `BootPlan::First` means a first start.
         let is_unchanged = match (table::decide(disk, &self.config)?, &path) {
             (BootPlan::First(_), BootPath::Form(_) | BootPath::Join(_) | BootPath::Discover(_))
             | (BootPlan::Proxy, BootPath::Proxy(_)) => true,
@@ -407,6 +409,7 @@ impl Boot {
         // An earlier attempt may have written the identity. The directory is still the same, so it
         // keeps its incarnation.
         if planted!(DrawAgain) && !is_restart {
+            // Bug: regenerate the incarnation.
             stored = None;
         }
         let identity = Identity::next(stored.as_deref(), &self.config.entropy)?;
@@ -416,8 +419,9 @@ impl Boot {
             return self.advance(now, path, fx);
         }
         self.remove_blank_segments(fx.ops);
+        // A marker file tells later starts what created this data directory.
         if let Some(provenance) = self.config.first_start.provenance() {
-            provenance.record(fx.ops);
+            provenance.write_marker(fx.ops);
         }
         self.stage = BootStage::WritingIdentity(identity.write(fx.ops), identity, path);
         Ok(())
@@ -440,10 +444,12 @@ impl Boot {
                 None => self.stage = BootStage::Joining(join),
                 Some(joined) => self.advance(now, BootPath::Join(joined), fx)?,
             },
-            BootStage::Enrolling(mut enroll) => match enroll.handle_response(call, result, fx)? {
-                None => self.stage = BootStage::Enrolling(enroll),
-                Some(list) => self.stage = self.join(list, &self.config.name, fx)?,
-            },
+            BootStage::RequestingMemberAdd(mut enroll) => {
+                match enroll.handle_response(call, result, fx)? {
+                    None => self.stage = BootStage::RequestingMemberAdd(enroll),
+                    Some(list) => self.stage = self.join(list, &self.config.name, fx)?,
+                }
+            }
             BootStage::Discovering(mut discovery) => {
                 match discovery.handle_response(&self.config, now, call, result, fx)? {
                     DiscoveryDecision::Wait => self.stage = BootStage::Discovering(discovery),

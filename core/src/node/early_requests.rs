@@ -86,7 +86,7 @@ impl EarlyRequests {
     /// member during cluster formation.
     pub(super) fn publish(&mut self, boot: &Boot, fx: &mut Effects<'_>) {
         let published = Some(PublishedState {
-            owner: boot.owner(),
+            owner: boot.local_ids(),
             incarnation: boot.incarnation(),
             formed: boot.has_cluster(),
             is_forming: boot.is_forming(),
@@ -101,7 +101,7 @@ impl EarlyRequests {
 
 /// The view of a member that is still booting.
 fn view_before_start(boot: &Boot) -> View {
-    let owner = boot.owner();
+    let owner = boot.local_ids();
     let mut is_provisional = !boot.is_forming();
     if planted!(ServeBeforeLoading) {
         is_provisional = false;

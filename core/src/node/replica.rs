@@ -277,7 +277,7 @@ impl Replica {
         for note in cx.raft.take_notes() {
             match note {
                 Note::PeerRefused { peer: Some(id), cause } => self.peers.refuse(cx, id, cause, fx),
-                other => fx.note(other),
+                other => fx.log(other),
             }
         }
         fx.out.extend(self.peers.connections.update(cx).map(Output::Peers));

@@ -29,7 +29,7 @@ macro_rules! bugs {
 bugs! {
     /// A majority of the listed members forms the cluster without hearing from the others.
     FormWithMajority,
-    /// A member that starts late trusts the first running member alone.
+    /// A member that starts late accepts one peer's claim that the cluster has formed.
     LateByOne,
     /// Members with different lists form a cluster.
     IgnoreOtherList,
@@ -47,7 +47,7 @@ bugs! {
     CountBehind,
     /// A joining member trusts the member list of a peer that may lag (as in etcd).
     JoinUnconfirmed,
-    /// A peer counts before its incarnation is durably recorded.
+    /// A member accepts a peer's messages before it has durably recorded the peer's incarnation.
     MeetBeforeSync,
     /// A member runs on the data directory of another member (as in etcd).
     AcceptSwapped,
@@ -59,9 +59,9 @@ bugs! {
     CommitOlderTerm,
     /// A third of the voters counts as a majority.
     ThirdIsMajority,
-    /// Half of the voters commit an entry, if their number is even.
+    /// Acknowledgements from exactly half of the voters are enough to commit an entry.
     HalfCommits,
-    /// A leader counts its own entries before they are durable.
+    /// A leader counts its own copy of an entry toward the quorum before it is durable.
     CountUnsynced,
     /// A new leader appends no empty entry (Raft thesis, 6.4).
     SkipNoOp,
@@ -91,9 +91,9 @@ bugs! {
     NeverSendAgain,
     /// A second configuration change is accepted before the first is applied.
     TwoChangesAtOnce,
-    /// A removed member still counts.
+    /// A removed member still counts toward the quorum.
     CountTheRemoved,
-    /// A learner votes and counts like any other member.
+    /// A learner votes and counts toward the quorum.
     CountLearners,
     /// The leader applies a removal when it appends the entry, followers once it is committed.
     CountAtAppend,
@@ -136,7 +136,7 @@ bugs! {
     ExpireAhead,
     /// A member retries on a full disk without a delay.
     RetryWithoutPause,
-    /// A log that found no space for its next segment never tries again.
+    /// A log that found no space to preallocate its next (spare) segment never tries again.
     NeverRetrySpare,
     /// After a failed sync and a restart, the end of the log is trusted as it is read (fsyncgate).
     TrustCache,
@@ -154,9 +154,10 @@ bugs! {
     V3WaitsForAll,
     /// A follower without space for the leader's entries still forwards writes, which time out.
     ForwardWhileFull,
-    /// An earlier publication of a member's attributes counts as its latest.
+    /// A member becomes ready when it applies an earlier publication of its attributes, instead of
+    /// the latest one.
     CountOldPublication,
-    /// Followers do not report what they commit.
+    /// Followers do not emit the `Committed` log event, which the simulator's oracles rely on.
     SilentCommit,
     /// A delete leaves the key in place.
     DeleteKeepsKey,
@@ -215,7 +216,8 @@ bugs! {
     /// A leader serves lease requests before a quorum has confirmed its leadership, and before it
     /// has applied all committed entries.
     AnswerForLeasesAlone,
-    /// A lease's remaining TTL is logged only at half of its TTL, and the time since is not.
+    /// A lease is checkpointed only at half of its TTL, so a new leader does not know how much time
+    /// has passed since.
     CheckpointAtHalfTtl,
     /// A renewal is refused as soon as its member knows no leader.
     RefuseRenewalInElection,
@@ -233,23 +235,26 @@ bugs! {
     AbandonSharedLock,
     /// A leader serves linearizable v3 reads without a quorum.
     ReadAtOldLeader,
-    /// A swept deletion is not listed as dropped, so it stays in its segment.
+    /// A compacted tombstone is missing from the checkpoint's list of dropped records, so it stays
+    /// in its checkpoint segment.
     KeepSweptDeletion,
-    /// The records that were swept during a checkpoint are never listed as dropped.
+    /// Records that compaction removes while a storage checkpoint is written never enter the list
+    /// of dropped records.
     ForgetRecordsDroppedMeanwhile,
-    /// A rewritten segment still has the records that were dropped, which are no longer listed.
+    /// A rewritten checkpoint segment still has the records that were dropped, which are no longer
+    /// listed.
     RewriteKeepsDropped,
-    /// A segment gets its name before its content is durable.
+    /// A checkpoint segment is renamed into place before it is synced.
     NameUnsyncedSegment,
-    /// A checkpoint counts before the names of its segments are durable.
+    /// A storage checkpoint is committed before the directory of its segments is synced.
     LeaveSegmentNamesUnsynced,
-    /// A segment counts as written although the disk was full.
+    /// A checkpoint segment is treated as written although the disk was full.
     IgnoreFullDiskInSegment,
     /// Rewritten segments are removed before the checkpoint that replaces them is committed.
     RemoveSegmentsBeforeMark,
     /// The segments of the checkpoint before the newest are removed.
     RemoveFallbackSegments,
-    /// A segment is used although its checksum is wrong.
+    /// A checkpoint segment is used although its checksum is wrong.
     UseDamagedSegment,
     /// A follower keeps a segment that arrived corrupt, and resumes with it.
     ResumeWithDamagedSegment,

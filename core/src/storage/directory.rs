@@ -121,7 +121,7 @@ impl DataDirWriter {
             DataDirStage::Locking(ticket) if ticket == done.ticket => {
                 check_result(done)?;
                 if let Some(provenance) = self.provenance {
-                    provenance.record(ops);
+                    provenance.write_marker(ops);
                 }
                 DataDirStage::Identity(Identity::next(None, &self.entropy)?.write(ops))
             }

@@ -39,7 +39,7 @@ impl Provenance {
     }
 
     /// Writes the marker. Write the identity file next: its directory sync makes both durable.
-    pub(crate) fn record(self, ops: &mut DiskOps) {
+    pub(crate) fn write_marker(self, ops: &mut DiskOps) {
         let name = match self {
             Self::EarlierRelease => return,
             Self::Current => CURRENT_MARKER,

@@ -245,7 +245,7 @@ impl Explainer {
         let view = self.view.as_ref();
         let published = view
             .and_then(|view| Some(LogOwner { member: view.member?, cluster: view.cluster_id? }));
-        let owner = self.node.owner().or(published);
+        let owner = self.node.local_ids().or(published);
         if let Some(LogOwner { member, cluster }) = owner {
             self.findings.set_identity(member, cluster);
         }

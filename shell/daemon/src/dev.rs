@@ -42,7 +42,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
         configs.push(Config::validate(settings(cli, spec, dir), TokioPlatform::random())?);
     }
     start_log(cli)?;
-    fd_limit::distribute(&mut configs);
+    fd_limit::raise_and_assign(&mut configs);
     let welcome =
         Arc::new(WelcomeBanner { dir: dir.into(), not_ready: AtomicUsize::new(MEMBERS.len()) });
     let recording = RecordingConfig::default();

@@ -25,7 +25,7 @@ const DEFAULT_LISTEN_URL: &str = "http://localhost:8087";
 const DEFAULT_DATA_DIR: &str = "discovery.quorate";
 const DEFAULT_TOKEN_TTL_SECS: u64 = 7 * 24 * 60 * 60;
 
-/// The service, by where it stores its tokens.
+/// The discovery server. The variants differ in where the tokens are stored.
 enum DiscoveryServer {
     /// In a member in this process.
     Embedded(Box<MemberRunner>),
@@ -58,7 +58,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
             .hint("remove -data-dir to use that cluster, or -endpoints to use a store here"));
     }
     let mut settings = settings(cli);
-    crate::serve::probe_provenance(&mut settings);
+    crate::serve::detect_data_dir_origin(&mut settings);
     let mut config = Config::validate(settings, TokioPlatform::random())?;
     // This member stays the only one of its cluster, so it needs no peer port.
     config.listen_peer_urls.clear();
@@ -66,13 +66,13 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
     let public_url = redact(&service_config.public_url).to_string();
     let runtime = runtime()?;
     start_log(cli)?;
-    fd_limit::distribute([&mut config]);
+    fd_limit::raise_and_assign([&mut config]);
     let (service, manager) = match backend {
         None => {
             let dir = &config.data_dir;
             info!("a discovery service at {public_url} with data directory {dir}");
             let mut member = MemberRunner::for_discovery(&runtime, &config, service_config);
-            let manager = member.notify_manager();
+            let manager = member.attach_service_manager();
             (DiscoveryServer::Embedded(Box::new(member)), manager)
         }
         Some(backend) => {
@@ -92,7 +92,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
             (DiscoveryServer::External(Box::new(frontend)), manager)
         }
     };
-    // SIGUSR1 starts no recording here, because a recording would leak the tokens.
+    // SIGUSR1 does not record this process's inputs for replay, because they contain the tokens.
     let recorders = Vec::<fn()>::new();
     signals::install(runtime.handle(), vec![service.stopper()], recorders, manager)?;
     Ok(print_exit(&service.run(&runtime)))

@@ -8,7 +8,7 @@ use tracing::{info, warn};
 ///
 /// Services start with a soft limit of 1024, for the sake of programs that use `select`. Any
 /// program may raise it up to the hard limit.
-pub(crate) fn distribute<'a>(configs: impl IntoIterator<Item = &'a mut Config>) {
+pub(crate) fn raise_and_assign<'a>(configs: impl IntoIterator<Item = &'a mut Config>) {
     let mut configs: Vec<&mut Config> = configs.into_iter().collect();
     let wanted = configs.iter().map(|config| config.limits.descriptors()).sum();
     let limit = raise_limit(wanted);

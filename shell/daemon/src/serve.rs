@@ -43,12 +43,12 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     probe_host(&mut cli.settings);
     let mut config = config(&cli)?;
     start_log(&cli)?;
-    fd_limit::distribute([&mut config]);
+    fd_limit::raise_and_assign([&mut config]);
     info!("quorate {} with data directory {}", env!("CARGO_PKG_VERSION"), config.data_dir);
     let command_line = flags::command_line(&cli.settings);
     let recording = cli.settings.recording();
     let mut member = MemberRunner::new(&runtime, &config, command_line, &recording, None)?;
-    let manager = member.notify_manager();
+    let manager = member.attach_service_manager();
     let recorders = vec![member.recording_toggle()];
     signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
     Ok(print_exit(&member.run(&runtime)))
@@ -101,7 +101,7 @@ pub(crate) fn probe_host(settings: &mut Settings) {
     {
         settings.disk_found(disk.f_blocks.saturating_mul(disk.f_frsize));
     }
-    probe_provenance(settings);
+    detect_data_dir_origin(settings);
     // etcd's default data directory for this member name.
     if let Some(dir) = settings.etcd_dir().filter(|dir| Path::new(dir).is_dir()) {
         settings.etcd_dir_found(dir);
@@ -114,7 +114,7 @@ pub(crate) fn probe_host(settings: &mut Settings) {
 }
 
 /// Records the data directory's provenance (what created it). Startup reports any read error.
-pub(crate) fn probe_provenance(settings: &mut Settings) {
+pub(crate) fn detect_data_dir_origin(settings: &mut Settings) {
     if let Ok(entries) = DataDir::new(settings.data_dir().into()).list(ROOT) {
         settings.provenance_found(Provenance::of(&entries));
     }
@@ -183,7 +183,7 @@ impl MemberRunner {
     }
 
     /// Reports the state of this member to the service manager, if there is one.
-    pub(crate) fn notify_manager(&mut self) -> Option<ServiceManager> {
+    pub(crate) fn attach_service_manager(&mut self) -> Option<ServiceManager> {
         let manager = ServiceManager::from_environment(Some(self.driver.liveness_probe()))?;
         self.driver.on_readiness(manager.listener());
         Some(manager)

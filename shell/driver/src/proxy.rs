@@ -92,11 +92,11 @@ impl<P: Platform> Forwarder<P> {
         parts: &Parts,
         request: &mut http::ServerRequest<'_>,
     ) -> AttemptResult {
-        let limits = routes.proxying;
+        let timeouts = routes.proxying;
         let endpoint = Endpoint::of(url, TlsRole::Peer);
         let host = HeaderValue::try_from(authority(url.host(), url.port()));
         let connected =
-            ClientConnection::open(&self.platform, &self.tasks, &endpoint, limits.dial_timeout)
+            ClientConnection::open(&self.platform, &self.tasks, &endpoint, timeouts.dial_timeout)
                 .await;
         let (Ok(mut connection), Ok(host)) = (connected, host) else {
             debug!(%url, "cannot connect to a member");
@@ -113,7 +113,8 @@ impl<P: Platform> Forwarder<P> {
         let forwarding = async {
             if let Some(sender) = &sender {
                 let platform = &self.platform;
-                match forward_body(platform, &mut request.body, sender, limits.write_timeout).await
+                match forward_body(platform, &mut request.body, sender, timeouts.write_timeout)
+                    .await
                 {
                     // If the member stops reading, its response explains why.
                     Ok(()) | Err(ForwardError::MemberClosed) => {}
@@ -123,7 +124,7 @@ impl<P: Platform> Forwarder<P> {
             std::future::pending().await
         };
         let timeout = async {
-            match limits.read_timeout {
+            match timeouts.read_timeout {
                 Some(duration) => self.platform.sleep(duration).await,
                 None => std::future::pending().await,
             }
@@ -140,7 +141,7 @@ impl<P: Platform> Forwarder<P> {
         match result {
             Ok(response) => {
                 let (head, body) = response.into_parts();
-                let body = TimeoutBody::new(body, self.platform.clone(), limits.read_timeout);
+                let body = TimeoutBody::new(body, self.platform.clone(), timeouts.read_timeout);
                 let body = ProxyBody { body, _connection: connection, _request: sender };
                 AttemptResult::Responded(relay_response(&head, body, keys::is_watch(&request.head)))
             }

@@ -17,7 +17,7 @@ use crate::invariant::{
 };
 use crate::member::Member;
 use crate::scope::{Scope, position};
-use crate::table::{InputKey, Key, Table, Transition};
+use crate::table::{InputKey, InternId, Table, Transition};
 
 /// The model of a scope.
 #[derive(Debug)]
@@ -45,9 +45,9 @@ pub(crate) struct State {
 /// A member, and the messages to it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct NodeState {
-    member: Key,
+    member: InternId,
     /// Ascending.
-    inbox: Vec<Key>,
+    inbox: Vec<InternId>,
 }
 
 /// A committed entry.
@@ -269,7 +269,7 @@ impl Model for Cluster {
         let Action { at, input } = action;
         let before = &state.nodes[at];
         let transition = self.table.transition(before.member, input, &self.scope);
-        let is_known = |(to, key): &(_, Key)| {
+        let is_known = |(to, key): &(_, InternId)| {
             let node = state.nodes.get(position(*to));
             node.is_none_or(|node| node.inbox.binary_search(key).is_ok())
         };

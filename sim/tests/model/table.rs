@@ -17,14 +17,14 @@ use crate::member::{Input, Member};
 use crate::scope::Scope;
 use crate::slots::Slots;
 
-/// The number of a member state, a message or a transition.
-pub(crate) type Key = u32;
+/// The interned ID of a member state, a message or a transition.
+pub(crate) type InternId = u32;
 
 /// An input, with numbers in place of messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum InputKey {
     /// See [`Input::Deliver`].
-    Deliver(Key),
+    Deliver(InternId),
     /// See [`Input::Tick`].
     Tick,
     /// See [`Input::Campaign`].
@@ -43,19 +43,19 @@ pub(crate) enum InputKey {
 #[derive(Debug)]
 pub(crate) struct Transition {
     /// The member afterwards.
-    pub(crate) member: Key,
+    pub(crate) member: InternId,
     /// The messages that were sent.
-    pub(crate) sent: Vec<(MemberId, Key)>,
+    pub(crate) sent: Vec<(MemberId, InternId)>,
     /// See [`Outcome::commits`](crate::member::Outcome::commits).
     pub(crate) commits: Vec<(u64, BTreeSet<MemberId>)>,
-    /// The invariant that this member alone broke.
+    /// The single-member invariant that this transition violated, if any.
     pub(crate) violation: Option<Violated>,
 }
 
 /// Items that were seen, each with a number.
 #[derive(Debug)]
 struct Interner<T> {
-    keys: Mutex<BTreeMap<u64, Key>>,
+    keys: Mutex<BTreeMap<u64, InternId>>,
     items: Slots<T>,
 }
 
@@ -64,11 +64,11 @@ impl<T: Hash> Interner<T> {
         Self { keys: Mutex::default(), items: Slots::new() }
     }
 
-    /// The number of an item. Items with the same digest count as equal. With 64 bits and a million
-    /// items, the probability of any collision is one in ten million.
-    fn intern(&self, item: T) -> Key {
+    /// Returns the ID of an item. Items with the same digest count as equal. With 64 bits and a
+    /// million items, the probability of any collision is one in ten million.
+    fn intern(&self, item: T) -> InternId {
         let mut keys = lock(&self.keys);
-        let next = Key::try_from(keys.len()).expect("the table fits in a key");
+        let next = InternId::try_from(keys.len()).expect("fewer than 2^32 items are interned");
         *keys.entry(digest(&item)).or_insert_with(|| {
             self.items.put(next, item);
             next
@@ -93,7 +93,7 @@ pub(crate) fn digest(item: &impl Hash) -> u64 {
 pub(crate) struct Table {
     members: Interner<Member>,
     messages: Interner<Message>,
-    cache: RwLock<BTreeMap<(Key, InputKey), Key>>,
+    cache: RwLock<BTreeMap<(InternId, InputKey), InternId>>,
     transitions: Slots<Transition>,
 }
 
@@ -108,18 +108,18 @@ impl Table {
         }
     }
 
-    /// The number of a member state.
-    pub(crate) fn add(&self, member: Member) -> Key {
+    /// The interned ID of a member state.
+    pub(crate) fn add(&self, member: Member) -> InternId {
         self.members.intern(member)
     }
 
     /// The member with this number.
-    pub(crate) fn member(&self, key: Key) -> &Member {
+    pub(crate) fn member(&self, key: InternId) -> &Member {
         self.members.items.get(key)
     }
 
     /// The message with this number.
-    pub(crate) fn message(&self, key: Key) -> &Message {
+    pub(crate) fn message(&self, key: InternId) -> &Message {
         self.messages.items.get(key)
     }
 
@@ -129,13 +129,18 @@ impl Table {
     }
 
     /// The result of an input for a member.
-    pub(crate) fn transition(&self, member: Key, input: InputKey, scope: &Scope) -> &Transition {
+    pub(crate) fn transition(
+        &self,
+        member: InternId,
+        input: InputKey,
+        scope: &Scope,
+    ) -> &Transition {
         let at = (member, input);
         let cached = self.cache.read().unwrap_or_else(PoisonError::into_inner).get(&at).copied();
         let key = cached.unwrap_or_else(|| {
             let transition = self.compute(member, input, scope);
             let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
-            let next = Key::try_from(cache.len()).expect("the table fits in a key");
+            let next = InternId::try_from(cache.len()).expect("fewer than 2^32 items are interned");
             *cache.entry(at).or_insert_with(|| {
                 self.transitions.put(next, transition);
                 next
@@ -144,7 +149,7 @@ impl Table {
         self.transitions.get(key)
     }
 
-    fn compute(&self, member: Key, input: InputKey, scope: &Scope) -> Transition {
+    fn compute(&self, member: InternId, input: InputKey, scope: &Scope) -> Transition {
         let input = match input {
             InputKey::Deliver(key) => Input::Deliver(self.message(key).clone()),
             InputKey::Tick => Input::Tick,

@@ -17,7 +17,8 @@ pub use crate::compat::api::v2::keys::*;
 use crate::state::v2::auth::Access;
 use crate::state::v2::store::{Command, Expiry, Verb, Watch};
 
-/// The maximum number of components of a key. etcd has none, but this tree is walked recursively.
+/// The maximum number of components of a key. etcd has no limit, but Quorate walks its key tree
+/// recursively, so a deeper key could overflow the stack.
 pub const DEPTH_LIMIT: usize = 512;
 
 /// The key that a request addresses.
@@ -34,15 +35,15 @@ pub struct KeyTarget {
 /// A parsed `/v2/keys` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// A non-quorum read, which is served from the view.
+    /// A non-quorum read, which is served from this member's local state.
     Read(LocalRead),
     /// A watch.
     Watch(Watch),
     /// A write or a quorum read, which goes through the log.
     Command {
-        /// The command for the node.
+        /// The command to propose.
         command: Command,
-        /// Whether the reply to a successful write leaves out the stored node.
+        /// Whether the reply to a successful write omits the JSON fields `node` and `prevNode`.
         no_value_on_success: bool,
     },
 }

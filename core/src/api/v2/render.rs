@@ -1,4 +1,4 @@
-//! Renders the node's responses to `/v2/keys` requests as HTTP replies.
+//! Renders a member's responses to `/v2/keys` requests as HTTP replies.
 
 use alloc::borrow::ToOwned as _;
 use alloc::vec::Vec;
@@ -26,7 +26,8 @@ pub struct RenderContext {
     pub cluster: Option<ClusterId>,
     /// The time from which remaining TTLs are computed.
     pub now: WallTime,
-    /// `noValueOnSuccess`: whether the reply to a successful write leaves out the stored node.
+    /// `noValueOnSuccess`: whether the reply to a successful write omits the JSON fields `node` and
+    /// `prevNode`.
     pub no_value_on_success: bool,
 }
 
@@ -48,7 +49,7 @@ pub enum Rendered {
 pub struct KeysReply {
     /// The status code.
     pub status: u16,
-    /// The headers.
+    /// The values of the HTTP headers.
     pub marks: KeysHeaders,
     /// The body.
     pub body: Vec<u8>,
@@ -59,7 +60,7 @@ pub struct KeysReply {
 pub struct KeysHeaders {
     /// The index of the event, or of the store.
     pub index: u64,
-    /// The Raft index and term.
+    /// The indexes at the time of the response. Only the Raft index and term are sent.
     pub stamp: IndexStamp,
     /// The local cluster ID, once it is known.
     pub cluster: Option<ClusterId>,
@@ -110,7 +111,7 @@ pub fn render(response: &Response, context: RenderContext) -> Rendered {
             let error = V2Error::new(V2Code::RaftInternal, failure_message(failure));
             Rendered::Whole(error.reply(context.cluster))
         }
-        // The node never sends these for a key request.
+        // A member never sends these for a key request.
         Response::Members(_) | Response::Progress(_) | Response::Confirmed(_) | Response::V3(_) => {
             Rendered::End
         }

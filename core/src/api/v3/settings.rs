@@ -15,7 +15,7 @@ pub struct V3Settings {
     pub limits: RequestLimits,
     /// The minimum lease TTL, in seconds. A lease must outlast an election.
     pub least_ttl: i64,
-    /// How long a stream that requires a leader stays open without one.
+    /// The timeout after which a stream that requires a leader is closed, if there is no leader.
     pub without_leader: Duration,
     /// The interval of progress notifications for idle watches that request them.
     pub progress_interval: Duration,

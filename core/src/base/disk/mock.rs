@@ -247,8 +247,8 @@ impl MockDisk {
     }
 
     /// Simulates a power loss: any part of the unsynced data may survive.
-    pub(crate) fn crash(&mut self, rng: &mut TestRng) {
-        self.kill();
+    pub(crate) fn lose_power(&mut self, rng: &mut TestRng) {
+        self.kill_process();
         let keep_all = rng.below(4);
         for file in &mut self.files {
             for change in core::mem::take(&mut file.pending) {
@@ -286,7 +286,7 @@ impl MockDisk {
     }
 
     /// Simulates a killed process. Unsynced data survives in the page cache.
-    pub(crate) fn kill(&mut self) {
+    pub(crate) fn kill_process(&mut self) {
         self.queue.clear();
         self.open.clear();
         self.poisoned.clear();

@@ -146,7 +146,7 @@ impl DiscoveryBoot {
             return Ok(DiscoveryDecision::Wait);
         };
         let status = client.answered(now, call, result);
-        fx.notes(client.take_notes());
+        fx.log_all(client.take_notes());
         if status.is_err() && client.record_is_wrong() {
             fx.ops.push(Op::Remove { path: REGISTRATION.into() });
         }
@@ -160,7 +160,7 @@ impl DiscoveryBoot {
             }
             DiscoveryStatus::Full(_, refusal) if self.fallback == Fallback::Exit => Err(refusal),
             DiscoveryStatus::Full(list, _) => {
-                fx.note(Note::DiscoveryFull);
+                fx.log(Note::DiscoveryFull);
                 Ok(DiscoveryDecision::Proxy(list))
             }
         }

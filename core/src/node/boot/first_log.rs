@@ -41,7 +41,7 @@ impl InitialWal {
         identity: Identity,
         ops: &mut DiskOps,
     ) -> Self {
-        let owner = cluster.owner();
+        let owner = cluster.local_ids();
         let entries = cluster.list.bootstrap_entries(&cluster.params.token);
         let hard = HardState { term: 1, vote: None, commit: entries.len() as u64 };
         let members = cluster.members();

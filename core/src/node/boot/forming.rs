@@ -345,6 +345,7 @@ impl ClusterFormation {
         let formed = count(&PeerState::Formed);
         let mut complete = ready + formed + count(&PeerState::Removed) == self.peers.len();
         if planted!(LateByOne) && formed > 0 {
+            // Bug: accept one peer's claim that the cluster has formed.
             complete = true;
         }
         if planted!(FormWithMajority) && formed == 0 && ready + 1 > self.peers.len().div_ceil(2) {

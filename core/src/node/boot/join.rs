@@ -137,7 +137,7 @@ impl ClusterJoin {
 
     /// The member ID and cluster ID, if already known. This member publishes them while it joins,
     /// because another joining member may be waiting to hear that this one has no data.
-    pub(super) const fn owner(&self) -> Option<LogOwner> {
+    pub(super) const fn local_ids(&self) -> Option<LogOwner> {
         match &self.locator {
             MemberLocator::Found { owner, .. } => Some(*owner),
             MemberLocator::Listed { .. } => None,
@@ -285,7 +285,7 @@ impl ClusterJoin {
             JoinStep::CheckingVersion(_, versions) => versions.poll(now, fx),
             JoinStep::Querying if self.retry_at.is_some_and(|retry_at| retry_at <= now) => {
                 if let Some(missing) = self.round.report(now) {
-                    fx.note(Note::WaitingToJoin { missing });
+                    fx.log(Note::WaitingToJoin { missing });
                 }
                 self.query_peers(fx);
             }
@@ -339,6 +339,6 @@ mod tests {
         let config = Config::validate(Settings::new(), [0; 32]).unwrap();
         let owner = LogOwner { member: MemberId(7), cluster: ClusterId(8) };
         let joined = JoinInfo { owner, members: Vec::new(), known: Vec::new() };
-        assert_eq!(ClusterJoin::begin_found(&config, joined, &mut fx).owner(), Some(owner));
+        assert_eq!(ClusterJoin::begin_found(&config, joined, &mut fx).local_ids(), Some(owner));
     }
 }

@@ -47,7 +47,7 @@ impl NewCluster {
     }
 
     /// The member and the cluster that the data directory belongs to.
-    pub(super) fn owner(&self) -> LogOwner {
+    pub(super) fn local_ids(&self) -> LogOwner {
         LogOwner { member: self.local.id, cluster: self.list.cluster_id(&self.params.token) }
     }
 

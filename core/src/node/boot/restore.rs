@@ -332,6 +332,7 @@ impl MemberLoader {
         }
         let mut entries = recovered.log_after(base)?;
         if planted!(LoseTailBehindSnapshot) && base.index > 0 {
+            // Bug: lose the entries after the snapshot.
             entries.clear();
         }
         if let Some(wal::TornTail { file, at, cut }) = recovered.tail.clone() {

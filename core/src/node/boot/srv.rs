@@ -119,7 +119,7 @@ impl SrvSearch {
         }
         if self.reported != missing {
             self.reported.clone_from(&missing);
-            fx.note(Note::WaitingForRecords { domain: self.config.domain.clone(), missing });
+            fx.log(Note::WaitingForRecords { domain: self.config.domain.clone(), missing });
         }
         let due = (now + self.backoff).min(self.give_up_at);
         self.backoff = self.backoff.saturating_mul(2).min(MAX_BACKOFF);

@@ -33,7 +33,7 @@ pub(super) enum BootStage {
     CheckingList(ListCheck),
     /// Asks a running cluster to add this member (`quorate join`). `Joining`, in contrast, is for a
     /// member that has already been added.
-    Enrolling(Box<Enrollment>),
+    RequestingMemberAdd(Box<Enrollment>),
     /// Requests the members of a running cluster, and compares them with the initial cluster.
     Joining(Box<ClusterJoin>),
     /// Gets the member list from a discovery service.
@@ -46,9 +46,9 @@ pub(super) enum BootStage {
     WritingIdentity(AtomicWrite, Identity, BootPath),
     Forming(NewCluster, ClusterFormation),
     /// Records the incarnations (data directory IDs) of the other members.
-    WritingPeers(AtomicWrite, NewCluster),
+    WritingPeerIncarnations(AtomicWrite, NewCluster),
     /// Records the members of the cluster that this member joins.
-    WritingMembers(AtomicWrite, Identity, JoinInfo),
+    WritingJoinedMembers(AtomicWrite, Identity, JoinInfo),
     CreatingLog(Box<InitialWal>),
     /// An ordinary restart: loads the snapshot and the WAL.
     Loading(Box<MemberLoader>),
@@ -94,11 +94,13 @@ impl BootStage {
     }
 
     /// The member ID and cluster ID, once this member publishes them to its peers.
-    pub(super) fn owner(&self) -> Option<LogOwner> {
+    pub(super) fn local_ids(&self) -> Option<LogOwner> {
         match self {
-            Self::Forming(cluster, _) | Self::WritingPeers(_, cluster) => Some(cluster.owner()),
-            Self::Joining(join) => join.owner(),
-            Self::WritingMembers(_, _, joined) => Some(joined.owner),
+            Self::Forming(cluster, _) | Self::WritingPeerIncarnations(_, cluster) => {
+                Some(cluster.local_ids())
+            }
+            Self::Joining(join) => join.local_ids(),
+            Self::WritingJoinedMembers(_, _, joined) => Some(joined.owner),
             Self::CreatingLog(initial_wal) => Some(initial_wal.owner),
             _ => None,
         }
@@ -107,8 +109,10 @@ impl BootStage {
     /// The members of the cluster that is being formed or joined.
     pub(super) fn members(&self) -> Vec<Member> {
         match self {
-            Self::Forming(cluster, _) | Self::WritingPeers(_, cluster) => cluster.members(),
-            Self::WritingMembers(_, _, joined) => joined.members.clone(),
+            Self::Forming(cluster, _) | Self::WritingPeerIncarnations(_, cluster) => {
+                cluster.members()
+            }
+            Self::WritingJoinedMembers(_, _, joined) => joined.members.clone(),
             Self::CreatingLog(initial_wal) => initial_wal.members.clone(),
             _ => Vec::new(),
         }

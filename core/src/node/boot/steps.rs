@@ -70,7 +70,7 @@ impl Boot {
                 let urls = bootstrap.advertise_peer_urls;
                 let enroll =
                     Enrollment::begin(name, urls, config.endpoints.clone(), config.replaces, fx)?;
-                BootStage::Enrolling(Box::new(enroll))
+                BootStage::RequestingMemberAdd(Box::new(enroll))
             }
             // An operator has already added the member.
             MemberSource::Existing(list) => self.join(InitialCluster::parse(&list)?, name, fx)?,
@@ -146,7 +146,7 @@ impl Boot {
                 joined.check_incarnation(identity, &self.config)?;
                 self.log_first_start(joined.owner, &joined.members, fx);
                 let file = join_members::write(&joined.members, fx.ops);
-                BootStage::WritingMembers(file, identity, joined)
+                BootStage::WritingJoinedMembers(file, identity, joined)
             }
             (BootPath::Discover(discovering), Some(_)) => {
                 BootStage::Discovering(discovering.register(now, fx))
@@ -160,13 +160,13 @@ impl Boot {
             &*self.config;
         security.check_listeners(peer, client)?;
         for (flag, url) in security.plaintext_urls_with_certificate(peer, client) {
-            fx.note(Note::CertificateUnused { flag, url: url.clone() });
+            fx.log(Note::CertificateUnused { flag, url: url.clone() });
         }
         // A proxy has no peers.
         let peer = if matches!(path, BootPath::Proxy(_)) { Vec::new() } else { peer.clone() };
         let is_plaintext = |url: &&Url| url.scheme() == Scheme::Http && !url.is_loopback();
         for url in peer.iter().filter(is_plaintext).filter(|_| !path.is_single_member()) {
-            fx.note(Note::PlainPeers { url: url.clone() });
+            fx.log(Note::PlainPeers { url: url.clone() });
         }
         fx.out.push(Output::Listen { peer, client: client.clone() });
         self.stage = BootStage::Listening(path);
@@ -198,7 +198,7 @@ impl Boot {
         identity: Identity,
         fx: &mut Effects<'_>,
     ) -> BootStage {
-        let owner = new_cluster.owner();
+        let owner = new_cluster.local_ids();
         let members = new_cluster.members();
         self.log_first_start(owner, &members, fx);
         let NewCluster { local, params, may_join, .. } = &new_cluster;
@@ -220,9 +220,9 @@ impl Boot {
     /// Logs the IDs, and warns that peer connections bypass the HTTP proxy in the environment.
     fn log_first_start(&self, owner: LogOwner, members: &[Member], fx: &mut Effects<'_>) {
         let LogOwner { member, cluster } = owner;
-        fx.note(Note::BootDecided { member, cluster, restart: false });
+        fx.log(Note::BootDecided { member, cluster, restart: false });
         let peers = members.iter().filter(|peer| peer.id != member);
-        fx.notes(self.config.environment_proxy.bypass_note(peers));
+        fx.log_all(self.config.environment_proxy.bypass_note(peers));
     }
 
     /// The stage that follows a peer's response during cluster formation.
@@ -244,7 +244,10 @@ impl Boot {
                 self.form(now, earlier, identity, fx)
             }
             (FormDecision::Form | FormDecision::Late, Some(_)) => {
-                BootStage::WritingPeers(write_initial(forming.incarnations(), fx.ops), new_cluster)
+                BootStage::WritingPeerIncarnations(
+                    write_initial(forming.incarnations(), fx.ops),
+                    new_cluster,
+                )
             }
             _ => BootStage::Forming(new_cluster, forming),
         })
@@ -253,11 +256,11 @@ impl Boot {
     /// Logs the IDs, the flags that a restart ignores, and the findings of the recovery.
     pub(super) fn log_restart(&self, loaded: &LoadedMember, fx: &mut Effects<'_>) {
         let LogOwner { member, cluster } = loaded.owner;
-        fx.note(Note::BootDecided { member, cluster, restart: true });
+        fx.log(Note::BootDecided { member, cluster, restart: true });
         for flag in self.config.ignored_with_data() {
             let data_dir = self.config.data_dir.clone();
-            fx.note(Note::FlagIgnored { flag, data_dir });
+            fx.log(Note::FlagIgnored { flag, data_dir });
         }
-        fx.notes(loaded.notes.iter().cloned());
+        fx.log_all(loaded.notes.iter().cloned());
     }
 }

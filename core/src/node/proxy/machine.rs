@@ -158,7 +158,7 @@ impl Proxy {
             self.proxy_file = ProxyFile::Written(known.clone());
             // The saved peers are enough to run, so errors in the bootstrap flags are ignored.
             self.source = PeerSource::from_config(&self.config).unwrap_or(PeerSource::Unusable);
-            fx.note(Note::ProxyAgain { data_dir: self.config.data_dir.clone() });
+            fx.log(Note::ProxyAgain { data_dir: self.config.data_dir.clone() });
             self.start_polling(now, known);
             return Ok(());
         }
@@ -254,7 +254,7 @@ impl Proxy {
             PollResult::Members(members) => {
                 let found = self.client_urls(&members);
                 if self.endpoints.set(found.clone(), &mut self.rng) {
-                    fx.note(Note::ProxyEndpoints { found });
+                    fx.log(Note::ProxyEndpoints { found });
                 }
                 self.why = reasons::unusable_members(&members, &self.config.listen_client_urls);
                 self.publish(fx);
@@ -298,7 +298,7 @@ impl Proxy {
     /// Logs `note`, unless one with the same `key` was logged since the last successful poll.
     fn note_once(&mut self, key: String, note: Note, fx: &mut Effects<'_>) {
         if self.logged.len() < MAX_NOTES && self.logged.insert(key) {
-            fx.note(note);
+            fx.log(note);
         }
     }
 

@@ -64,7 +64,7 @@ impl Replica {
         }
         self.cx.bounds_reached.apply_bytes |= self.cx.raft.has_to_apply();
         self.cx.view_dirty = true;
-        fx.note(Note::Applied { last, store_index: self.cx.state.store.as_image().index() });
+        fx.log(Note::Applied { last, store_index: self.cx.state.store.as_image().index() });
         true
     }
 
@@ -180,7 +180,7 @@ impl Replica {
         if cx.is_removed() {
             self.lifecycle.stop.mark_removed(cx.now);
         }
-        fx.note(Note::Applied { last, store_index: cx.state.store.as_image().index() });
+        fx.log(Note::Applied { last, store_index: cx.state.store.as_image().index() });
     }
 }
 

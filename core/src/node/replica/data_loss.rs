@@ -3,12 +3,13 @@
 //! Its data directory may have been truncated, or replaced by an older copy, which the member
 //! cannot detect alone. But each peer records this member's last boot ID (which identifies one
 //! start) and last acknowledgement, and sends that record on every connection. A restarted member
-//! is [unverified](Integrity::Unsure): it neither votes nor acknowledges until all voters have
-//! connected, or an election timeout has passed.
+//! is [`Integrity::Unsure`] until its data is verified: it neither votes nor acknowledges until all
+//! voters have connected, or an election timeout has passed.
 //!
-//! After [data loss](Integrity::Behind), the member stays out of the quorum until it has applied an
-//! entry that it proposed afterwards. That state is durable. Later reports of older boot IDs are
-//! ignored, but acknowledgements are still compared.
+//! After data loss ([`Integrity::Behind`], which does not mean replication lag), the member stays
+//! out of the quorum until it has applied an entry that it proposed afterwards. That state is
+//! durable. After recovery, a peer's record of an unknown earlier boot ID no longer indicates data
+//! loss. A recorded acknowledgement beyond the end of the log still does.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -17,7 +18,7 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use super::context::{Context, Start};
-use super::small_files::release_reserve;
+use super::small_files::free_reserved_disk_space;
 use crate::base::disk::{DiskOps, OpResult};
 use crate::base::id::MemberId;
 use crate::base::note::Note;
@@ -34,7 +35,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct DataLossDetector {
     identity: Identity,
-    /// The highest acknowledgement that the log supported at the start, or at the last recovery.
+    /// The highest position that this member could have acknowledged, given its log at process
+    /// start or at the last recovery from data loss.
     baseline: AckPosition,
     /// The highest acknowledgement sent to each peer since then.
     sent_acks: BTreeMap<MemberId, AckPosition>,
@@ -150,19 +152,20 @@ impl DataLossDetector {
 
     pub(super) fn init_integrity(&mut self, cx: &mut Context, start: Start, fx: &mut Effects<'_>) {
         let identity = self.identity;
-        let alone = cx.is_only_voter();
-        let integrity = match identity.behind {
+        let is_only_voter = cx.is_only_voter();
+        let has_lost_data = identity.behind;
+        let integrity = match has_lost_data {
             // No other voter is left that could rely on the lost acknowledgements.
-            true if alone => {
+            true if is_only_voter => {
                 self.set_identity(Identity { behind: false, ..identity });
                 Integrity::Sound
             }
             true => {
                 let cause = "it stopped before the leader had restored it".into();
-                fx.note(Note::Behind { cause });
+                fx.log(Note::Behind { cause });
                 Integrity::Behind
             }
-            false if start == Start::First || alone => Integrity::Sound,
+            false if start == Start::First || is_only_voter => Integrity::Sound,
             false => Integrity::Unsure,
         };
         cx.raft.set_integrity(cx.now, integrity);
@@ -178,12 +181,13 @@ impl DataLossDetector {
         self.contacted.insert(peer);
         let identity = self.identity;
         // The record may be of another data directory that had this member's ID.
-        let evidence =
-            intro.evidence.filter(|known| known.incarnation == identity.incarnation)?.past;
-        let cause = self.find_loss(peer, evidence)?;
-        if !identity.boots.holds(evidence.boot) {
+        let peer_record =
+            intro.evidence.filter(|record| record.incarnation == identity.incarnation)?;
+        let history = peer_record.past;
+        let cause = self.find_loss(peer, history)?;
+        if !identity.boots.holds(history.boot) {
             self.set_identity(Identity {
-                boots: identity.boots.with_boot(evidence.boot),
+                boots: identity.boots.with_boot(history.boot),
                 ..identity
             });
         }
@@ -215,7 +219,7 @@ impl DataLossDetector {
     }
 
     /// Rejoins the quorum after data loss, because an entry proposed since then has been applied.
-    pub(super) fn mark_restored(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+    pub(super) fn mark_recovered(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
         if cx.raft.integrity() != Integrity::Behind {
             return;
         }
@@ -226,7 +230,7 @@ impl DataLossDetector {
         self.baseline = AckPosition::from_log(cx.raft.term(), cx.raft.log().last());
         self.sent_acks.clear();
         cx.raft.set_integrity(cx.now, Integrity::Sound);
-        fx.note(Note::BroughtBack);
+        fx.log(Note::BroughtBack);
     }
 
     /// Whether messages may be sent. The boot ID, and any known data loss, must be durable first.
@@ -251,7 +255,7 @@ impl DataLossDetector {
     ) -> bool {
         match (core::mem::replace(&mut self.file, IdentityFile::Dirty), &done.result) {
             (_, Err(error)) if error.kind.is_resource_exhausted() => {
-                release_reserve(ops);
+                free_reserved_disk_space(ops);
                 self.retry_at = cx.now + RETRY_INTERVAL;
             }
             (_, Err(error)) => cx.exit_on_disk_error("writing the identity failed", error),
@@ -303,13 +307,13 @@ mod tests {
     fn tail_of_earlier_term_does_not_cover_later_acks() {
         let log = |term, index| AckPosition::from_log(5, LogId { term, index });
         let local = detector(3, log(4, 177));
-        let evidence = |term, index| {
+        let find_loss = |term, index| {
             let acked = AckPosition { term, index };
             local.find_loss(PEER, PeerHistory { boot: local.identity.boots.last(), acked })
         };
-        assert_eq!(evidence(4, 900), None, "a later leader may have truncated those entries");
-        assert_eq!(evidence(5, 0), None, "the member has the term of its vote");
-        assert!(evidence(5, 175).is_some(), "the acknowledged entry 175 was of term 5");
+        assert_eq!(find_loss(4, 900), None, "a later leader may have truncated those entries");
+        assert_eq!(find_loss(5, 0), None, "the member has the term of its vote");
+        assert!(find_loss(5, 175).is_some(), "the acknowledged entry 175 was of term 5");
         assert_eq!(log(5, 177), AckPosition { term: 5, index: 177 });
     }
 

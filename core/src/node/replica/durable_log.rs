@@ -125,9 +125,9 @@ impl DurableLog {
     pub(super) fn check_space(&mut self, now: Instant, fx: &mut Effects<'_>) {
         let full = self.wal.space_error().map(|error| (error.kind, error.message.clone()));
         match (full, self.retry_at) {
-            (Some((DiskErrorKind::NoFiles, cause)), None) => fx.note(Note::NoFiles { cause }),
-            (Some((_, cause)), None) => fx.note(Note::DiskFull { cause }),
-            (None, Some(_)) => fx.note(Note::DiskRecovered),
+            (Some((DiskErrorKind::NoFiles, cause)), None) => fx.log(Note::NoFiles { cause }),
+            (Some((_, cause)), None) => fx.log(Note::DiskFull { cause }),
+            (None, Some(_)) => fx.log(Note::DiskRecovered),
             _ => {}
         }
         self.retry_at = self.wal.space_error().map(|_| now + retry_interval());

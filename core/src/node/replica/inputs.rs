@@ -108,7 +108,7 @@ impl Replica {
             // The held messages may contain votes and acknowledgements that are no longer valid.
             self.log.durability.drop_held();
             self.lifecycle.restart_publish(cx);
-            fx.note(Note::Behind { cause });
+            fx.log(Note::Behind { cause });
             self.peers.exit_if_replaced(cx);
         }
     }

@@ -122,6 +122,7 @@ impl Leases {
     pub(super) fn serve(&mut self, cx: &mut Context, reads: &mut ReadQueue, fx: &mut Effects<'_>) {
         let term = cx.raft.term();
         let is_primary = if planted!(EndLeasesAnywhere) {
+            // Bug: followers expire leases too.
             term == cx.state.term
         } else {
             cx.is_established_leader()

@@ -67,7 +67,7 @@ impl Lifecycle {
     /// Logs an event of the last applied entry, unless an earlier run has logged it.
     pub(super) fn note_unless_replayed(&self, cx: &Context, note: Note, fx: &mut Effects<'_>) {
         if cx.raft.applied_index() > self.replayed_index {
-            fx.note(note);
+            fx.log(note);
         }
     }
 
@@ -75,7 +75,7 @@ impl Lifecycle {
     pub(super) fn check_quorum(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
         let Some(note) = cx.check_quorum() else { return };
         let is_lost = matches!(note, Note::NoQuorum { .. });
-        fx.note(note);
+        fx.log(note);
         if is_lost {
             self.flag_check.run_without_quorum(cx, fx);
         }
@@ -162,10 +162,10 @@ impl Lifecycle {
         }
         self.publish_due = None;
         if !core::mem::replace(&mut cx.ready, true) {
-            fx.note(Note::Ready);
+            fx.log(Note::Ready);
             advertised::check(cx, fx);
             self.flag_check.run_with_quorum(cx, fx);
         }
-        data_loss.mark_restored(cx, fx);
+        data_loss.mark_recovered(cx, fx);
     }
 }

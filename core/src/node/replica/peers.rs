@@ -128,6 +128,7 @@ impl KnownPeers {
             let past = PeerHistory { boot: last_boot(intro.boots), acked: AckPosition::default() };
             let peer = KnownPeer { incarnation, past };
             if planted!(MeetBeforeSync) {
+                // Bug: accept the peer before its incarnation is durable.
                 Arc::make_mut(&mut self.known).insert(from, peer);
                 self.write_due = self.write_due.or(Some(now + WRITE_DELAY));
                 return Admission::Accepted;
@@ -339,7 +340,7 @@ impl KnownPeers {
         fx: &mut Effects<'_>,
     ) {
         if self.refusals.should_log(cx.now, from, &cause) {
-            fx.note(Note::PeerRefused { peer: Some(from), cause });
+            fx.log(Note::PeerRefused { peer: Some(from), cause });
         }
     }
 

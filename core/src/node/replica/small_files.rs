@@ -113,15 +113,15 @@ impl SmallFiles {
                 ops.push(Op::Close { file });
                 self.reserve = Reserve::Creating(ticket);
             }
-            (Reserve::Creating(_), Err(_)) => release_reserve(ops),
+            (Reserve::Creating(_), Err(_)) => free_reserved_disk_space(ops),
             _ => {}
         }
         FileEvent::Handled
     }
 }
 
-/// Removes the reserve to free its space.
-pub(super) fn release_reserve(ops: &mut DiskOps) {
+/// Removes the file that reserves disk space, so that a write to a full disk can succeed.
+pub(super) fn free_reserved_disk_space(ops: &mut DiskOps) {
     ops.push(Op::Remove { path: RESERVE_PATH.into() });
 }
 

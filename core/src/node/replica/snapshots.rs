@@ -301,7 +301,7 @@ impl Snapshots {
         self.dir.on_mark_durable(last, fx.ops);
         let catalog = self.newest.as_ref().and_then(|newest| newest.catalog.as_deref());
         self.files.on_mark_durable(catalog, fx.ops);
-        fx.note(Note::SnapshotSaved { last });
+        fx.log(Note::SnapshotSaved { last });
         // Keep the log from the previous snapshot on, in case this one cannot be read.
         let mut keep_from = self.dir.kept().iter().rev().nth(1).map(|previous| previous.index);
         if planted!(KeepLogForNewest) && keep_from.is_some() {

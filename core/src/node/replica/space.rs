@@ -154,7 +154,7 @@ impl Space {
     ) {
         self.is_scanning = false;
         if let Some(Usage { bytes, limit }) = self.quota.fullest_limit(self.quota_bytes(cx)) {
-            fx.note(Note::StoreFilling { bytes, limit, largest });
+            fx.log(Note::StoreFilling { bytes, limit, largest });
         }
     }
 

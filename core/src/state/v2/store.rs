@@ -39,6 +39,7 @@ const NAMESPACES: [&str; 2] = ["/0", "/1"];
 /// The mutable v2 store of a member.
 #[derive(Clone, Debug)]
 pub struct Store {
+    /// The live data, which writes modify.
     image: StoreImage,
 }
 

@@ -144,8 +144,9 @@ struct KeyspaceState {
     revision: i64,
     /// The oldest readable revision.
     compacted: i64,
-    /// The history is incomplete up to this revision, which is at most `compacted`.
-    swept: i64,
+    /// The sweep has physically removed compacted changes up to this revision, so the history is
+    /// incomplete up to it. At most `compacted`.
+    swept_revision: i64,
     size: SizeStats,
 }
 
@@ -181,7 +182,7 @@ impl KeyspaceState {
             lease_clock: 0,
             revision: 1,
             compacted: -1,
-            swept: -1,
+            swept_revision: -1,
             size: SizeStats::default(),
         }
     }

@@ -120,7 +120,7 @@ fn crash_leaves_complete_file_or_none() {
             let mut ops = DiskOps::default();
             let mut saver = SnapshotWriter::start(OWNER, &snapshot, &mut ops);
             let event = run(&mut saver, &mut ops, &mut disk, steps);
-            disk.crash(&mut TestRng(seed));
+            disk.lose_power(&mut TestRng(seed));
             let found = candidates(&disk.list(DIR));
             if event.is_some() {
                 assert_eq!(event, Some(SaveEvent::Saved(snapshot.last)));

@@ -603,6 +603,7 @@ impl Wal {
             ops.push(Op::Close { file: old.file });
         }
         if planted!(ReleaseFull) {
+            // Bug: remove full segments that no snapshot covers.
             self.to_remove.extend(self.segments.drain(..).map(|segment| segment.path));
             self.remove_next(ops);
         }

@@ -388,7 +388,7 @@ fn write_and_recover(imported: &ImportedMember) -> (RecoveredWal, Vec<(LogOwner,
         }
     }
     assert!(is_done);
-    disk.crash(&mut crate::base::disk::mock::TestRng(1));
+    disk.lose_power(&mut crate::base::disk::mock::TestRng(1));
     let mut replay = WalReader::new(&disk.list(wal::DIR)).unwrap();
     while let Some(path) = replay.next_file() {
         replay.feed(&disk.read(&path)).unwrap();

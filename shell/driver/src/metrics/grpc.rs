@@ -54,7 +54,7 @@ impl GrpcMetrics {
             "Calls that have ended, by their outcome.",
             &[kind, service, name, "grpc_code"],
         );
-        let counts = |method: &RpcMethod| {
+        let new_method_metrics = |method: &RpcMethod| {
             let labels = labels(*method);
             let [kind, service, name] = labels;
             MethodMetrics {
@@ -65,8 +65,8 @@ impl GrpcMetrics {
                 seconds: OnceLock::new(),
             }
         };
-        let calls = Self {
-            methods: RpcMethod::ALL.iter().map(counts).collect(),
+        let metrics = Self {
+            methods: RpcMethod::ALL.iter().map(new_method_metrics).collect(),
             handled,
             seconds: factory.histograms(
                 "grpc_server_handling_seconds",
@@ -84,8 +84,8 @@ impl GrpcMetrics {
             ),
         };
         // Export the histogram's name even before the first call.
-        calls.latency(RpcMethod::Range);
-        calls
+        metrics.latency(RpcMethod::Range);
+        metrics
     }
 
     fn latency(&self, method: RpcMethod) -> &Histogram {
@@ -117,22 +117,22 @@ impl CallTracker {
         Self { metrics, method, started: now, is_finished: false }
     }
 
-    /// Records `bytes` sent to the client, in which `messages` messages start.
+    /// Records a chunk sent to the client. `messages` is the number of messages that begin in it.
     pub(crate) fn record_sent(&self, messages: u64, bytes: usize) {
-        let calls = &self.metrics.registry.grpc;
-        calls.method_metrics(self.method).sent.inc_by(messages);
-        calls.sent_bytes.inc_by(bytes as u64);
+        let metrics = &self.metrics.registry.grpc;
+        metrics.method_metrics(self.method).sent.inc_by(messages);
+        metrics.sent_bytes.inc_by(bytes as u64);
     }
 
     pub(crate) fn finish(&mut self, now: Instant, outcome: &Result<(), Status>) {
         if mem::replace(&mut self.is_finished, true) {
             return;
         }
-        let calls = &self.metrics.registry.grpc;
-        let counts = calls.method_metrics(self.method);
-        calls.latency(self.method).observe(now.since(self.started).as_secs_f64());
+        let metrics = &self.metrics.registry.grpc;
+        let method_metrics = metrics.method_metrics(self.method);
+        metrics.latency(self.method).observe(now.since(self.started).as_secs_f64());
         match outcome {
-            Ok(()) => counts.succeeded.inc(),
+            Ok(()) => method_metrics.succeeded.inc(),
             Err(status) => self.record_code(status.code),
         }
     }

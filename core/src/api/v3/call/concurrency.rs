@@ -205,6 +205,7 @@ impl Contender {
         let won_at_once = matches!(self.predecessor(view, self.entry_revision), Ok(None));
         let mut revision = if won_at_once { self.entry_revision } else { view.keys.revision() };
         if planted!(LockRevisionOfEntry) {
+            // Bug: respond with the revision at which the client began to wait.
             revision = self.entry_revision;
         }
         let header = Some(header(view, revision));

@@ -1,4 +1,5 @@
-//! The calls of the `Maintenance` service that the view can serve, and gRPC's health check.
+//! The calls of the `Maintenance` service that need only this member's published state, and gRPC's
+//! health check.
 
 use alloc::string::ToString as _;
 use alloc::vec::Vec;

@@ -288,6 +288,7 @@ fn new_member_id(cx: &Context, now: Now, urls: &[Url]) -> MemberId {
 fn transfer_if_removed(cx: &mut Context, change: &ConfChange) -> bool {
     let leader_removes = cx.raft.leads() && change.kind == ConfChangeKind::RemoveNode;
     if planted!(CountAtAppend) && leader_removes {
+        // Bug: apply the removal before it is committed.
         cx.raft.change_conf(MemberChange::Remove(change.node));
     }
     leader_removes

@@ -183,6 +183,7 @@ impl Leases {
         if self.is_primary(cx) {
             for request in mem::take(&mut self.requests.queued) {
                 if planted!(AnswerForLeasesAlone) {
+                    // Bug: respond without confirming leadership with a quorum.
                     self.respond(cx, request);
                 } else {
                     reads.add(request.since, request.client, ReadKind::Lease(request));

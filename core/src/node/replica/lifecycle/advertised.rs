@@ -12,7 +12,7 @@ pub(super) fn check(cx: &Context, fx: &mut Effects<'_>) {
     let peers: Vec<&Url> = cx.other_members().flat_map(|member| &member.peer_urls).collect();
     let advertised = &cx.config.advertise_client_urls;
     if is_unreachable(advertised, &peers) {
-        fx.note(Note::AdvertisedLocally { urls: advertised.clone() });
+        fx.log(Note::AdvertisedLocally { urls: advertised.clone() });
     }
 }
 

@@ -32,7 +32,7 @@ impl RootReset {
         };
         match hash {
             Ok(hash) => *self = Self { hash: Some(hash), propose_at: now },
-            Err(cause) => fx.note(Note::RootUnchanged { cause }),
+            Err(cause) => fx.log(Note::RootUnchanged { cause }),
         }
     }
 
@@ -50,7 +50,7 @@ impl RootReset {
             fx.ops.push(Op::Remove { path: new_root::PATH.into() });
             fx.ops.push(Op::SyncDir { path: ROOT.into(), ticket });
             let enabled = cx.state.auth.enabled || cx.state.users.as_image().enabled();
-            fx.note(Note::RootChanged { enabled });
+            fx.log(Note::RootChanged { enabled });
             self.hash = None;
         } else if cx.now >= self.propose_at {
             let command = root.map(|root| {

@@ -353,7 +353,7 @@ impl Download {
     fn log_progress(&self, fx: &mut Effects<'_>) {
         let status = self.status.clone();
         let direction = TransferDirection::Receiving;
-        fx.note(Note::CheckpointTransfer { direction, peer: self.source.leader, status });
+        fx.log(Note::CheckpointTransfer { direction, peer: self.source.leader, status });
     }
 }
 

@@ -190,7 +190,7 @@ impl Snapshots {
 }
 
 pub(super) fn abort_install(cx: &mut Context, cause: String, fx: &mut Effects<'_>) {
-    fx.note(Note::SnapshotFailed { cause });
+    fx.log(Note::SnapshotFailed { cause });
     cx.raft.not_installed(cx.now);
 }
 

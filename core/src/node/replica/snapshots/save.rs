@@ -269,6 +269,7 @@ impl Snapshots {
                 let (catalog, new_segments) = writer.finish();
                 let draft = self.draft.as_mut().expect("a checkpoint has a draft");
                 if planted!(RemoveSegmentsBeforeMark) {
+                    // Bug: remove rewritten segments before the checkpoint is committed.
                     self.files.drop_fallback();
                     self.files.on_mark_durable(Some(&catalog), fx.ops);
                 }
@@ -478,7 +479,7 @@ impl Snapshots {
         let wait = (cx.config.snapshot_count / 10).max(1);
         self.schedule.due = cx.raft.applied_index().saturating_add(wait);
         self.fail_offers(cx, &error.message, fx);
-        fx.note(Note::SnapshotFailed { cause: error.message });
+        fx.log(Note::SnapshotFailed { cause: error.message });
     }
 }
 

@@ -133,7 +133,7 @@ impl UploadTarget {
 
     fn log_progress(&self, peer: MemberId, fx: &mut Effects<'_>) {
         let status = self.status.clone();
-        fx.note(Note::CheckpointTransfer { direction: TransferDirection::Sending, peer, status });
+        fx.log(Note::CheckpointTransfer { direction: TransferDirection::Sending, peer, status });
     }
 }
 

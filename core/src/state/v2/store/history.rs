@@ -85,7 +85,7 @@ impl StoreHistory {
     /// removal of a directory matches every path with that textual prefix.
     ///
     /// # Errors
-    /// 401 if events at or after `since` are no longer kept.
+    /// `EventIndexCleared` (401) if events at or after `since` are no longer kept.
     pub fn scan(
         &self,
         path: &str,

@@ -81,7 +81,7 @@ impl<W: Copy + Ord> WatchHub<W> {
     /// the last change that the hub was notified of.
     ///
     /// # Errors
-    /// 401 if the watch needs events that are no longer kept.
+    /// `EventIndexCleared` (401) if the watch needs events that are no longer kept.
     ///
     /// # Panics
     /// If `id` is already registered.

@@ -64,8 +64,9 @@ impl Store {
     /// Writes a file, or a directory if there is no value. An existing file is replaced.
     ///
     /// # Errors
-    /// 107 for the root, 104 below a file, 102 if a directory exists there. For a refresh, 100 if
-    /// nothing exists there.
+    /// `RootReadOnly` (107) for the root, `NotADirectory` (104) if a parent is a file, `NotAFile`
+    /// (102) if a directory exists there. For a refresh, `KeyNotFound` (100) if nothing exists
+    /// there.
     pub fn set(
         &mut self,
         path: &str,
@@ -79,7 +80,8 @@ impl Store {
     /// Creates a file, or a directory if there is no value.
     ///
     /// # Errors
-    /// 107 for the root, 104 below a file, 105 if the node exists.
+    /// `RootReadOnly` (107) for the root, `NotADirectory` (104) if a parent is a file, `KeyExists`
+    /// (105) if the node exists.
     pub fn create(
         &mut self,
         path: &str,
@@ -94,7 +96,7 @@ impl Store {
     /// index with 20 digits, so it sorts after all earlier names of this kind.
     ///
     /// # Errors
-    /// 104 below a file.
+    /// `NotADirectory` (104) if a parent is a file.
     pub fn create_in_order(
         &mut self,
         directory: &str,
@@ -112,8 +114,9 @@ impl Store {
     /// Gives an existing file a new value and expiry, or a directory a new expiry.
     ///
     /// # Errors
-    /// 107 for the root, 100 if the node does not exist, 104 below a file, 102 for a directory if
-    /// there is a value.
+    /// `RootReadOnly` (107) for the root, `KeyNotFound` (100) if the node does not exist,
+    /// `NotADirectory` (104) if a parent is a file, `NotAFile` (102) for a directory if there is a
+    /// value.
     pub fn update(
         &mut self,
         path: &str,
@@ -133,8 +136,9 @@ impl Store {
     /// Gives a file a new value and expiry if it meets the condition.
     ///
     /// # Errors
-    /// 107 for the root, 100 if the file does not exist, 104 below a file, 102 for a directory, 101
-    /// if the file does not meet the condition.
+    /// `RootReadOnly` (107) for the root, `KeyNotFound` (100) if the file does not exist,
+    /// `NotADirectory` (104) if a parent is a file, `NotAFile` (102) for a directory,
+    /// `CompareFailed` (101) if the file does not meet the condition.
     pub fn compare_and_swap(
         &mut self,
         path: &str,
@@ -152,8 +156,9 @@ impl Store {
     /// Removes a file. `dir` also allows an empty directory, and `recursive` allows any directory.
     ///
     /// # Errors
-    /// 107 for the root, 100 if the node does not exist, 104 below a file, 102 for a directory
-    /// without `dir`, 108 for a directory that is not empty without `recursive`.
+    /// `RootReadOnly` (107) for the root, `KeyNotFound` (100) if the node does not exist,
+    /// `NotADirectory` (104) if a parent is a file, `NotAFile` (102) for a directory without `dir`,
+    /// `DirectoryNotEmpty` (108) for a directory that is not empty without `recursive`.
     pub fn delete(
         &mut self,
         path: &str,
@@ -174,8 +179,9 @@ impl Store {
     /// Removes a file if it meets the condition.
     ///
     /// # Errors
-    /// 100 if the file does not exist, 104 below a file, 102 for a directory, 101 if the file does
-    /// not meet the condition.
+    /// `KeyNotFound` (100) if the file does not exist, `NotADirectory` (104) if a parent is a file,
+    /// `NotAFile` (102) for a directory, `CompareFailed` (101) if the file does not meet the
+    /// condition.
     pub fn compare_and_delete(
         &mut self,
         path: &str,

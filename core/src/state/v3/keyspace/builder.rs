@@ -26,7 +26,7 @@ pub(super) struct RecordDraft<'a> {
 pub(super) struct Revisions {
     pub(super) last: i64,
     pub(super) compacted: i64,
-    pub(super) swept: i64,
+    pub(super) swept_revision: i64,
 }
 
 impl KeyspaceBuilder {
@@ -84,8 +84,14 @@ impl KeyspaceBuilder {
 
     /// Returns the keyspace. `leases` must be sorted by ID.
     pub(super) fn finish(self, revisions: Revisions, leases: Vec<Lease>) -> KeyspaceImage {
-        let Revisions { last, compacted, swept } = revisions;
+        let Revisions { last, compacted, swept_revision } = revisions;
         let leases = Tree::from_sorted(leases);
-        KeyspaceImage::new(KeyspaceState { leases, revision: last, compacted, swept, ..self.state })
+        KeyspaceImage::new(KeyspaceState {
+            leases,
+            revision: last,
+            compacted,
+            swept_revision,
+            ..self.state
+        })
     }
 }

@@ -103,7 +103,7 @@ impl KeyspaceState {
         let Some(change) = self.history.first().cloned() else { return };
         assert!(change.revision() < self.compacted, "only compacted changes are swept");
         self.history.pop_front();
-        self.swept = change.revision();
+        self.swept_revision = change.revision();
         if let Some(before) = change.before() {
             self.size.remove(before);
             // A tombstone was already reported when its own change was swept.

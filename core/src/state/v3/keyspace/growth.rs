@@ -41,7 +41,7 @@ impl KeyCountIndex {
         Self { blocks: PersistentQueue::new(), end, pending: 0 }
     }
 
-    /// Accounts for the newest of `changes`.
+    /// Call after each push to `changes`. Seals a block once enough changes are pending.
     pub(super) fn add(&mut self, key_delta: i8, changes: &PersistentQueue<KeyChange>) {
         self.pending += usize::from(key_delta != 0);
         if self.pending < BLOCK_KEYS && changes.end() - self.end < MAX_BLOCK_CHANGES {
@@ -72,7 +72,7 @@ impl KeyCountIndex {
     }
 
     /// Returns the net number of keys that `span` has gained from the position `at` on.
-    pub(super) fn since(
+    pub(super) fn key_delta_from(
         &self,
         mut at: u64,
         changes: &PersistentQueue<KeyChange>,

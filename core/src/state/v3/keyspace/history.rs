@@ -44,12 +44,12 @@ impl ChangeHistory {
         if latest.mod_revision <= revision {
             return None;
         }
-        let later = |change: &&KeyChange| change.revision() > revision;
+        let is_after_revision = |change: &&KeyChange| change.revision() > revision;
         let mut change = self.changes.get(latest.position)?;
         loop {
             let before = change.before().filter(|before| before.mod_revision > revision);
             let Some(before) = before else { return Some(change) };
-            change = match change.skip_target(&self.changes).filter(later) {
+            change = match change.skip_target(&self.changes).filter(is_after_revision) {
                 Some(far) => far,
                 None => self.changes.get(before.position)?,
             };
@@ -77,7 +77,7 @@ impl ChangeHistory {
 
     /// Returns the net number of keys that `span` has gained from `revision` on.
     pub(super) fn key_delta_since(&self, revision: i64, span: KeySpan<'_>) -> i64 {
-        self.key_counts.since(self.position_of(revision), &self.changes, span)
+        self.key_counts.key_delta_from(self.position_of(revision), &self.changes, span)
     }
 
     /// Returns the position of the first change at or after `revision`.

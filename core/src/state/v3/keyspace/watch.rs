@@ -286,7 +286,7 @@ impl WatchStream {
     fn read(&mut self, state: &KeyspaceState, id: i64, until: i64) -> Option<WatchResponse> {
         let watch = self.watches.get_mut(&id)?;
         assert!(watch.unsynced, "only unsynced watches are queued");
-        if watch.next <= state.swept {
+        if watch.next <= state.swept_revision {
             self.remove_watch(id);
             return Some(compacted_response(id, state));
         }
@@ -340,7 +340,7 @@ impl WatchStream {
         };
         // Checking one watch against the tree costs about as much as scanning 8 changes.
         let has_few_changes = state.history.len_since(from) <= 8 * (self.watches.len() as u64 + 8);
-        if has_few_changes && state.swept < from {
+        if has_few_changes && state.swept_revision < from {
             for change in state.history.since(from) {
                 self.index.find(change.raw_key(), |id| {
                     let watch = self.watches.get_mut(&id);
@@ -352,7 +352,7 @@ impl WatchStream {
         } else {
             for (id, watch) in &mut self.watches {
                 watch.next = watch.next.max(from);
-                if watch.next <= state.swept || read::has_changes(state, watch) {
+                if watch.next <= state.swept_revision || read::has_changes(state, watch) {
                     mark_unsynced(*id, watch);
                 }
             }

@@ -55,8 +55,8 @@ impl<S: Copy + Ord> WatchIndex<S> {
     /// A compaction wakes all streams. Each stream must advance before the sweep, because it could
     /// not tell afterwards whether a removed change matched one of its watches.
     pub fn streams_to_wake(&mut self, image: &KeyspaceImage) -> BTreeSet<S> {
-        let wakes_all =
-            image.compacted() != self.compacted || image.state().swept > self.last_revision;
+        let wakes_all = image.compacted() != self.compacted
+            || image.state().swept_revision > self.last_revision;
         let mut woken = BTreeSet::new();
         if wakes_all {
             woken.extend(self.index.ranges.keys().map(|(stream, _)| *stream));

@@ -97,7 +97,7 @@ fn crash_between_chunks_leaves_complete_file_or_none() {
         let mut disk = MockDisk::default();
         let is_saved = save(&dump, 2000, &mut disk, steps) == Some(SaveEvent::Saved(LAST));
         saved += usize::from(is_saved);
-        disk.crash(&mut TestRng(seed));
+        disk.lose_power(&mut TestRng(seed));
         match &snap::candidates(&disk.list(snap::DIR))[..] {
             [] => assert!(!is_saved),
             [file, ..] => assert!(disk.read(&file.path) == encode_whole(&dump)),

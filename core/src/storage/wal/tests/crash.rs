@@ -63,11 +63,11 @@ pub(super) fn run(world: &mut WalHarness, steps: &[WalOp]) {
             }
             WalOp::BreakNextSync => world.disk.fail_next_sync = true,
             WalOp::Crash => {
-                world.disk.crash(&mut world.rng);
+                world.disk.lose_power(&mut world.rng);
                 world.restart();
             }
             WalOp::Kill => {
-                world.disk.kill();
+                world.disk.kill_process();
                 world.restart();
             }
         }
@@ -100,7 +100,7 @@ proptest! {
         prop_assert_eq!(world.durable, world.history.len() - 1, "all batches become durable");
         prop_assert!(world.wal.has_room(1000));
         prop_assert_eq!(world.recover().unwrap().unwrap().tail, None, "a tail is cut once");
-        world.disk.crash(&mut world.rng);
+        world.disk.lose_power(&mut world.rng);
         world.restart();
         prop_assert_eq!(world.durable, world.history.len() - 1);
     }

@@ -35,11 +35,11 @@ fn full_disk_stops_entries_but_not_votes() {
     assert_eq!(world.durable, world.history.len() - 1);
     assert!(world.files().iter().all(|(_, bytes)| bytes.len() as u64 == SEGMENT_BYTES));
 
-    let changes = world.room_changes;
+    let changes = world.free_space_events;
     world.wal.retry(&mut world.ops);
     world.disk.submit(&mut world.ops);
     world.run_until_idle();
-    assert!(world.room_changes > changes && !world.wal.has_room(600));
+    assert!(world.free_space_events > changes && !world.wal.has_room(600));
 
     world.disk.full = false;
     world.wal.retry(&mut world.ops);
@@ -149,7 +149,7 @@ fn segments_are_removed_in_order() {
     while world.disk.is_busy() || !world.results.is_empty() {
         for seed in 1..40 {
             let mut disk = world.disk.clone();
-            disk.crash(&mut TestRng(seed));
+            disk.lose_power(&mut TestRng(seed));
             core::mem::swap(&mut world.disk, &mut disk);
             let found = world.recover().unwrap().unwrap();
             core::mem::swap(&mut world.disk, &mut disk);
@@ -218,12 +218,12 @@ fn batches_recovered_after_failed_sync_are_rewritten() {
     while world.disk.is_busy() {
         world.disk.step(true);
     }
-    world.disk.kill();
+    world.disk.kill_process();
     world.disk.fail_next_sync = false;
     world.restart();
     assert_eq!(world.history.len(), 4, "the page cache still has the unsynced batches");
     world.run_until_idle();
-    world.disk.crash(&mut world.rng);
+    world.disk.lose_power(&mut world.rng);
     world.restart();
     assert_eq!(world.model().entries.len(), 6);
 }
@@ -251,7 +251,7 @@ fn batches_lost_to_full_disk_are_rewritten() {
     retry(&mut world);
     assert_eq!(world.durable, world.history.len() - 1);
     assert!(world.wal.space_error().is_none() && world.wal.has_room(1));
-    world.disk.crash(&mut world.rng);
+    world.disk.lose_power(&mut world.rng);
     world.restart();
     assert_eq!(world.model().entries.len(), 3);
 }
@@ -262,7 +262,7 @@ fn start_on_full_disk_waits_for_space() {
     world.disk.copy_on_write = true;
     world.append_entries(3, 300, 0);
     world.step_disk();
-    world.disk.kill();
+    world.disk.kill_process();
     world.disk.full = true;
     world.restart();
     world.append_vote();
@@ -290,7 +290,7 @@ fn intermittently_full_disk_loses_nothing() {
                 }
                 7 => world.append_vote(),
                 8 if world.rng.below(8) == 0 => {
-                    world.disk.crash(&mut world.rng);
+                    world.disk.lose_power(&mut world.rng);
                     world.restart();
                 }
                 8 => {

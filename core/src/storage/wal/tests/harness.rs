@@ -24,7 +24,7 @@ pub(super) struct LogModel {
     pub(super) hard_state: HardState,
     pub(super) base: LogId,
     pub(super) entries: Vec<Entry>,
-    pub(super) marks: Vec<LogId>,
+    pub(super) snapshot_records: Vec<LogId>,
 }
 
 impl LogModel {
@@ -37,11 +37,11 @@ impl LogModel {
             if let SnapshotMark::Installed(id) = mark {
                 self.base = id;
                 self.entries.clear();
-                self.marks.clear();
+                self.snapshot_records.clear();
             }
-            self.marks.push(mark.id());
-            let dropped = self.marks.len().saturating_sub(MAX_MARKS);
-            self.marks.drain(..dropped);
+            self.snapshot_records.push(mark.id());
+            let dropped = self.snapshot_records.len().saturating_sub(MAX_MARKS);
+            self.snapshot_records.drain(..dropped);
         }
         for entry in batch.entries {
             self.entries.retain(|old| old.index < entry.index);
@@ -55,7 +55,7 @@ impl LogModel {
         let from = found.base.index;
         let rest = self.entries.iter().filter(|entry| entry.index > from);
         self.hard_state == found.hard_state
-            && self.marks == found.marks
+            && self.snapshot_records == found.marks
             && rest.eq(&found.entries)
             && (self.base.index..=self.last().index).contains(&from)
             && (from == self.base.index || from < retained_from)
@@ -72,7 +72,7 @@ pub(super) struct WalHarness {
     /// The number of batches that are known to be durable.
     pub(super) durable: usize,
     pub(super) results: VecDeque<OpResult>,
-    pub(super) room_changes: usize,
+    pub(super) free_space_events: usize,
     tickets: Vec<(Ticket, usize)>,
     retained_from: u64,
     /// How many batches were found at the last start.
@@ -97,7 +97,7 @@ impl WalHarness {
             history: vec![LogModel::default()],
             durable: 0,
             results: VecDeque::new(),
-            room_changes: 0,
+            free_space_events: 0,
             tickets: Vec::new(),
             retained_from: 0,
             recovered: 0,
@@ -120,10 +120,12 @@ impl WalHarness {
 
     /// Appends entries that replace the last `back` ones, but none that a snapshot covers.
     pub(super) fn append_entries(&mut self, count: usize, size: usize, back: u64) {
-        let now = self.model();
-        let floor = now.marks.last().map_or(0, |mark| mark.index).max(now.base.index);
-        let first = now.last().index.saturating_sub(back).max(floor) + 1;
-        let term = now.hard_state.term.max(now.last().term) + u64::from(first <= now.last().index);
+        let model = self.model();
+        let floor =
+            model.snapshot_records.last().map_or(0, |mark| mark.index).max(model.base.index);
+        let first = model.last().index.saturating_sub(back).max(floor) + 1;
+        let term =
+            model.hard_state.term.max(model.last().term) + u64::from(first <= model.last().index);
         let data: Vec<u8> = (0..size).map(|_| self.rng.below(256) as u8).collect();
         let entries: Vec<Entry> =
             (0..count as u64).map(|n| entry(term.max(1), first + n, &data)).collect();
@@ -140,13 +142,14 @@ impl WalHarness {
         self.append(&WalBatch { hard_state, ..WalBatch::default() });
     }
 
-    /// Marks the newest entry as saved, or a snapshot beyond the log as installed.
+    /// Appends a snapshot record: for a snapshot saved at the newest entry or, with `install`, for
+    /// one installed beyond the log.
     pub(super) fn append_mark(&mut self, install: bool) {
         let LogId { term, index } = self.model().last();
         let mark = if install {
             SnapshotMark::Installed(LogId { term: term + 1, index: index + 5 })
         } else if self.model().entries.is_empty()
-            || self.model().marks.last() == Some(&self.model().last())
+            || self.model().snapshot_records.last() == Some(&self.model().last())
         {
             return;
         } else {
@@ -157,7 +160,7 @@ impl WalHarness {
 
     /// Releases everything before the newest snapshot, durable or not.
     pub(super) fn release(&mut self) {
-        let index = self.model().marks.last().map_or(0, |mark| mark.index);
+        let index = self.model().snapshot_records.last().map_or(0, |mark| mark.index);
         self.retained_from = self.retained_from.max(index + 1);
         self.wal.release(index + 1, &mut self.ops);
         self.disk.submit(&mut self.ops);
@@ -182,10 +185,10 @@ impl WalHarness {
                 WalEvent::Durable(ticket) => {
                     let known = self.tickets.iter().find(|(known, _)| *known == ticket);
                     let (_, count) = known.expect("a ticket of a batch");
-                    assert!(*count > self.durable, "durable in the order of appending");
+                    assert!(*count > self.durable, "batches must become durable in append order");
                     self.durable = *count;
                 }
-                WalEvent::RoomChanged => self.room_changes += 1,
+                WalEvent::RoomChanged => self.free_space_events += 1,
                 WalEvent::Progress => {}
                 WalEvent::Fault(_) => self.failed = true,
                 WalEvent::Unrelated => panic!("{event:?}"),
@@ -222,9 +225,9 @@ impl WalHarness {
                 self.step_disk();
             }
             if self.rng.below(2) == 0 {
-                self.disk.kill();
+                self.disk.kill_process();
             } else {
-                self.disk.crash(&mut self.rng);
+                self.disk.lose_power(&mut self.rng);
             }
             self.restart();
         }

@@ -80,9 +80,10 @@ fn token_is_invalid_after_expiry_or_password_change() {
         assert_eq!(allowed(&users, &token, at(299)), Ok(()));
     }
     assert_eq!(allowed(&users, &token, at(300)), Err(AuthError::InvalidAuthToken));
-    let later = Claims { begin: Some(1_700_000_010), end: None, ..token.clone() };
-    assert_eq!(allowed(&users, &later, at(9)), Err(AuthError::InvalidAuthToken));
-    assert_eq!(allowed(&users, &later, at(10)), Ok(()));
+    // `begin` is the later of `nbf` and `iat`, and `end` is `exp`.
+    let not_yet_valid = Claims { begin: Some(1_700_000_010), end: None, ..token.clone() };
+    assert_eq!(allowed(&users, &not_yet_valid, at(9)), Err(AuthError::InvalidAuthToken));
+    assert_eq!(allowed(&users, &not_yet_valid, at(10)), Ok(()));
     let bob = claims("bob", users.as_image().revision());
     change(&mut users, change_password("ann", "new")).unwrap();
     change(&mut users, delete_user("bob")).unwrap();

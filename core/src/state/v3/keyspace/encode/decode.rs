@@ -83,8 +83,17 @@ pub(super) fn decode(
     }
     let history = ChangeHistory::from_changes(changes);
     let keys = Tree::from_sorted(keys);
-    let swept = if content.lacks_compacted { compacted } else { compacted.max(0) - 1 };
-    Ok(KeyspaceState { keys, history, leases, lease_clock: 0, revision, compacted, swept, size })
+    let swept_revision = if content.lacks_compacted { compacted } else { compacted.max(0) - 1 };
+    Ok(KeyspaceState {
+        keys,
+        history,
+        leases,
+        lease_clock: 0,
+        revision,
+        compacted,
+        swept_revision,
+        size,
+    })
 }
 
 /// The state accumulated while the keys are decoded.

@@ -147,8 +147,11 @@ impl RecordImporter {
         });
         // The compaction may have removed the newest records.
         let last = last.0.max(compacted).max(1);
-        let swept = if lacks_compacted { compacted } else { compacted.max(0) - 1 };
-        Ok((builder.finish(Revisions { last, compacted, swept }, leases.collect()), missing))
+        let swept_revision = if lacks_compacted { compacted } else { compacted.max(0) - 1 };
+        Ok((
+            builder.finish(Revisions { last, compacted, swept_revision }, leases.collect()),
+            missing,
+        ))
     }
 }
 

@@ -30,17 +30,17 @@ fn encoding_matches_golden_bytes() {
         \x00\x02b\x00\x02\x01\x04\x00\x0bsome value\x0e\x03\x03\x00\x00\
         \x00\x02c\x00\x01\x03\x06\x00\x0bsome value\x00\
         \x00\x00\x01\x0e\x78\x00";
-    let section = sample_keyspace().as_image().encode();
-    assert_eq!(section.escape_ascii().to_string(), expected.escape_ascii().to_string());
+    let encoded = sample_keyspace().as_image().encode();
+    assert_eq!(encoded.escape_ascii().to_string(), expected.escape_ascii().to_string());
 }
 
 #[test]
 fn truncated_or_extended_input_is_refused() {
-    let section = sample_keyspace().as_image().encode();
-    for len in 0..section.len() {
-        assert!(KeyspaceImage::decode(&section[..len]).is_err(), "{len}");
+    let encoded = sample_keyspace().as_image().encode();
+    for len in 0..encoded.len() {
+        assert!(KeyspaceImage::decode(&encoded[..len]).is_err(), "{len}");
     }
-    let longer = [&section[..], &[0]].concat();
+    let longer = [&encoded[..], &[0]].concat();
     assert_eq!(
         KeyspaceImage::decode(&longer).unwrap_err().to_string(),
         "not a keyspace: more than a keyspace at byte 109"
@@ -92,12 +92,12 @@ proptest! {
     /// Corrupt input that is accepted must yield a working keyspace.
     #[test]
     fn corrupt_input_is_refused_or_usable(changes in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..4)) {
-        let mut section = sample_keyspace().as_image().encode();
+        let mut encoded = sample_keyspace().as_image().encode();
         for (at, byte) in changes {
-            let at = at % section.len();
-            section[at] = byte;
+            let at = at % encoded.len();
+            encoded[at] = byte;
         }
-        if let Ok(image) = KeyspaceImage::decode(&section) {
+        if let Ok(image) = KeyspaceImage::decode(&encoded) {
             prop_assert_eq!(KeyspaceImage::decode(&image.encode()).unwrap().encode(), image.encode());
             let _ = image.hash_kv(0);
             let mut keys = Keyspace::from_image(image);

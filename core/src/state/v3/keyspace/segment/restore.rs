@@ -23,7 +23,7 @@ pub(crate) struct Outline {
     #[prost(sint64, tag = "2")]
     compacted: i64,
     #[prost(sint64, tag = "3")]
-    swept: i64,
+    swept_revision: i64,
     /// The first record of the history. Each record before it is the only one of its key.
     #[prost(sint64, tag = "4")]
     history_revision: i64,
@@ -47,7 +47,7 @@ struct Grant {
 impl KeyspaceImage {
     /// Takes time linear in the number of leases.
     pub(crate) fn outline(&self) -> Outline {
-        let KeyspaceState { revision, compacted, swept, history, .. } = self.state();
+        let KeyspaceState { revision, compacted, swept_revision, history, .. } = self.state();
         let no_history = RecordId { revision: i64::MAX, sub: 0 };
         let first = history.first().map_or(no_history, |first| first.after().id());
         let grant = |lease: &Lease| Grant {
@@ -59,7 +59,11 @@ impl KeyspaceImage {
             revision: *revision,
             compacted: *compacted,
             // Equal keyspaces must get equal outlines, regardless of how they were swept.
-            swept: if self.needs_sweep() { *swept } else { (*swept).max(compacted - 1) },
+            swept_revision: if self.needs_sweep() {
+                *swept_revision
+            } else {
+                (*swept_revision).max(compacted - 1)
+            },
             history_revision: first.revision,
             history_sub: first.sub,
             leases: self.leases().map(grant).collect(),
@@ -133,7 +137,7 @@ impl SegmentLoader {
 
     /// Sweeps any pending compaction, and returns the keyspace and the swept records.
     pub(crate) fn finish(self) -> Result<(KeyspaceImage, Vec<DroppedRecord>), &'static str> {
-        let Outline { revision, compacted, swept, leases, .. } = self.outline;
+        let Outline { revision, compacted, swept_revision, leases, .. } = self.outline;
         if !(1..=MAX_REVISION.cast_signed()).contains(&revision)
             || !(-1..=revision).contains(&compacted)
         {
@@ -151,7 +155,8 @@ impl SegmentLoader {
         if !attached.is_empty() {
             return Err("a key has an unknown lease");
         }
-        let image = self.builder.finish(Revisions { last: revision, compacted, swept }, leases);
+        let image =
+            self.builder.finish(Revisions { last: revision, compacted, swept_revision }, leases);
         let mut keys = Keyspace::from_image(image);
         let mut dropped = Vec::new();
         keys.sweep_before(compacted, usize::MAX, |record| dropped.push(record));

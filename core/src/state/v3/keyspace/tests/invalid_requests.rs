@@ -90,8 +90,8 @@ proptest! {
     ) {
         let mut keys = Keyspace::new();
         let mut stream = WatchStream::new();
-        for (id, start_revision) in numbers.iter().zip(numbers.iter().rev()) {
-            let _ = keys.grant(&LeaseGrantRequest { id: *id, ttl: *start_revision });
+        for (id, ttl) in numbers.iter().zip(numbers.iter().rev()) {
+            let _ = keys.grant(&LeaseGrantRequest { id: *id, ttl: *ttl });
             let checkpoint = LeaseCheckpoint { id: *id, remaining_ttl: *id };
             keys.checkpoint(&LeaseCheckpointRequest { checkpoints: alloc::vec![checkpoint] });
         }
@@ -108,7 +108,8 @@ proptest! {
                 ..WatchCreateRequest::default()
             };
             stream.create(keys.as_image(), &request);
-            stream.cancel(keys.as_image(), start_revision);
+            let arbitrary_id = start_revision;
+            stream.cancel(keys.as_image(), arbitrary_id);
         }
         for range in &ranges {
             let _ = keys.as_image().range(range);
@@ -121,7 +122,7 @@ proptest! {
             keys.sweep(3);
         }
         while stream.next(keys.as_image(), ResponseHeader::default()).is_some() {}
-        let section = keys.as_image().encode();
-        prop_assert_eq!(KeyspaceImage::decode(&section).unwrap().encode(), section);
+        let encoded = keys.as_image().encode();
+        prop_assert_eq!(KeyspaceImage::decode(&encoded).unwrap().encode(), encoded);
     }
 }

@@ -228,8 +228,8 @@ proptest! {
         for step in &steps {
             keys.apply_op(step);
         }
-        let section = keys.as_image().encode();
-        let mut restored = Keyspace::from_image(KeyspaceImage::decode(&section).unwrap());
+        let encoded = keys.as_image().encode();
+        let mut restored = Keyspace::from_image(KeyspaceImage::decode(&encoded).unwrap());
         for step in &more {
             prop_assert_eq!(keys.apply_op(step), restored.apply_op(step));
         }

@@ -106,7 +106,7 @@ impl Client {
         };
         let id = message.watch_id;
         let revision = message.header.unwrap().revision;
-        let later = |event: Option<&Event>| {
+        let is_absent_or_after_header = |event: Option<&Event>| {
             event.and_then(|event| event.kv.as_ref()).is_none_or(|kv| kv.mod_revision > revision)
         };
         self.highest = self.highest.max(revision);
@@ -120,21 +120,23 @@ impl Client {
             if message.compact_revision != 0 {
                 prop_assert!(message.compact_revision <= image.compacted());
                 let ended = self.watches.remove(&id);
-                prop_assert!(ended.is_none_or(|watch| watch.next <= image.state().swept));
+                prop_assert!(ended.is_none_or(|watch| watch.next <= image.state().swept_revision));
             }
         } else if id == -1 {
             prop_assert!(message.events.is_empty());
             for watch in self.watches.values() {
                 prop_assert!(watch.request.start_revision <= revision);
-                prop_assert!(later(watch.missing.front()));
+                prop_assert!(is_absent_or_after_header(watch.missing.front()));
             }
         } else {
             let watch = self.watches.get_mut(&id).unwrap();
-            prop_assert!(message.events.is_empty() || !later(message.events.last()));
+            prop_assert!(
+                message.events.is_empty() || !is_absent_or_after_header(message.events.last())
+            );
             for event in message.events {
                 prop_assert_eq!(Some(event), watch.missing.pop_front());
             }
-            prop_assert!(later(watch.missing.front()));
+            prop_assert!(is_absent_or_after_header(watch.missing.front()));
             watch.next = revision + 1;
         }
         Ok(true)
@@ -153,7 +155,7 @@ proptest! {
     #[test]
     fn watches_receive_each_event_once(ops in any_ops()) {
         let mut keys = Keyspace::new();
-        let mut interest = WatchIndex::new(keys.as_image());
+        let mut watch_index = WatchIndex::new(keys.as_image());
         let (watches, created) = Default::default();
         let mut client = Client { stream: WatchStream::new(), watches, created, highest: 0 };
         let mut awake = false;
@@ -166,20 +168,20 @@ proptest! {
                     for change in new.changes(image.revision() + 1) {
                         client.expect(change);
                     }
-                    awake |= !interest.streams_to_wake(new).is_empty();
+                    awake |= !watch_index.streams_to_wake(new).is_empty();
                 }
                 WatchOp::Watch(mut request, start) => {
                     let start = start.map(|start| (image.revision() + start).max(1));
                     request.start_revision = start.unwrap_or(0);
                     if let Some(id) = client.create(&image, request.clone()) {
-                        interest.add(1, id, &request);
+                        watch_index.add(1, id, &request);
                     }
                     awake = true;
                 }
                 WatchOp::Cancel(number) => {
                     if let Some(id) = client.watches.keys().copied().nth(number) {
                         prop_assert!(client.stream.cancel(&image, id));
-                        interest.remove(1, id);
+                        watch_index.remove(1, id);
                         client.watches.remove(&id);
                     }
                     prop_assert!(!client.stream.cancel(&image, 1000));
