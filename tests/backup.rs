@@ -81,6 +81,7 @@ fn while_writing(cluster: &Cluster, during: impl FnOnce(&AtomicUsize)) -> Vec<u6
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn backup_under_writes_restores_the_same_keys_and_indexes() {
     let old = Cluster::started(3);
     let expires = old.client.put(&old.url(0, "/v2/keys/expires"), "value=late&ttl=80000");

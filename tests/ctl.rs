@@ -117,6 +117,7 @@ fn ctl_ok(cluster: &Cluster, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn ctl_output_matches_etcdctl() {
     let Some(program) = etcd::client_or_skip("quorate ctl beside etcdctl") else { return };
     let theirs = ready_cluster(1);

@@ -26,6 +26,7 @@ fn form_cluster(service: &DiscoveryProcess) -> String {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn discovery_backend_tolerates_the_loss_of_one_member() {
     let mut store = Cluster::started(3);
     let endpoints = store.client_urls().join(",");

@@ -226,6 +226,7 @@ fn failed_tls_srv_lookup_does_not_fall_back_to_plaintext() {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn incomplete_srv_records_are_refused_with_the_lookup_results() {
     let cluster = Cluster::new(2);
     let server = zone(&cluster, PLAIN_SRV, &[0, 1]);

@@ -52,6 +52,7 @@ fn value_number(read: &TestResponse) -> usize {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn full_disk_refuses_writes_until_it_has_space() {
     let name = "full_disk_refuses_writes_until_it_has_space";
     if !sandbox::enter(module_path!(), name, &["--mount"], &["mount"]) {
@@ -212,6 +213,7 @@ fn leader_with_a_full_disk_transfers_leadership() {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn follower_with_a_full_disk_refuses_writes_and_linearizable_reads() {
     let name = "follower_with_a_full_disk_refuses_writes_and_linearizable_reads";
     if !sandbox::enter(module_path!(), name, &["--mount"], &["mount"]) {

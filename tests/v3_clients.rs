@@ -80,6 +80,7 @@ fn python_etcd3gw_client_works() {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn node_etcd3_client_works() {
     let probe = ["-e", "require('etcd3')"];
     ClientScript { program: NODE, script: "v3_etcd3.js", probe, library: "etcd3" }

@@ -267,6 +267,7 @@ fn compare(session: &str, members: usize) {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn etcdctl_v3_output_matches_etcd_with_one_member() {
     compare(SINGLE_MEMBER_SESSION, 1);
 }
@@ -313,6 +314,7 @@ fn etcdctl_long_running_commands_stream_output() {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn etcdctl_connects_with_mutual_tls() {
     let Some(program) = etcd::client_or_skip("etcdctl with TLS") else { return };
     let mut cluster = Cluster::new(3).with_tls();

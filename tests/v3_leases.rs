@@ -42,6 +42,7 @@ fn transfer_leadership(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn lease_keeps_its_remaining_ttl_when_leaders_change_and_members_restart() {
     let mut cluster = cluster_with_lease(660);
     wait_until("the lease ages", || remaining_ttl(&cluster, 0) < 650);

@@ -54,6 +54,7 @@ fn metric(cluster: &Cluster, member: usize, name: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn stalled_listings_use_little_memory_and_cause_no_election() {
     let cluster = Cluster::started(3);
     fill(&cluster, cluster.leader());

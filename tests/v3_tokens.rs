@@ -73,6 +73,7 @@ fn jwt_is_revoked_only_when_its_user_changes_password() {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn expired_token_opens_no_watch_on_its_stream() {
     let Some(etcdctl) = etcd::client_or_skip("watches with an expired token") else { return };
     let keys = tempfile::tempdir().expect("a directory for the keys");
