@@ -114,8 +114,9 @@ impl StartCase {
         });
         assert!(has_expected(&log), "{label}: {decision}, but\n{log}");
         if decision == "refuse" {
-            assert_eq!(refusal_lines(&log), explained_refusal(&report), "{label}");
+            // The message may be half written until the process has exited.
             assert!(!start.wait().success());
+            assert_eq!(refusal_lines(&start.log()), explained_refusal(&report), "{label}");
         }
     }
 
