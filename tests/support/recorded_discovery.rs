@@ -5,9 +5,9 @@
 type Coverage = (&'static str, &'static str, Option<&'static str>);
 
 const GUIDE_WORDING: Option<&str> = Some("the words are the guide's");
-const NO_PANIC: Option<&str> = Some("a size that is none is told as such; etcd panics");
+const NO_PANIC: Option<&str> = Some("an invalid size gets a clear error; etcd panics");
 const INVALID_URL: Option<&str> = Some(
-    "a URL that leads nowhere is told as such at once; etcd asks again for ever, or says less",
+    "an unusable URL is refused at once with its cause; etcd retries forever, or omits the cause",
 );
 const REFUSED_BEFORE_REGISTERING: Option<&str> = Some(
     "it is told before this member registers, so that the first one of that name is not harmed",
