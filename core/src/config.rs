@@ -10,6 +10,7 @@ pub mod environment;
 pub mod environment_proxy;
 mod etcd3;
 mod exposure;
+mod feature_gates;
 mod file;
 pub mod first_start;
 pub mod flag;

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Flag, closest, sanitize};
+use super::{Flag, closest, feature_gates, sanitize};
 use crate::base::error::Refusal;
 use crate::base::secret::redact;
 
@@ -15,7 +15,7 @@ pub enum Arguments {
     /// `-h` or `-help` was given.
     Help,
     /// The names of the flags, without dashes, and their values. If a flag is repeated, the last
-    /// one wins.
+    /// one wins, except that the lists of `-feature-gates` are joined.
     Flags(Vec<(&'static str, String)>),
 }
 
@@ -30,7 +30,7 @@ pub fn read(
     flags: impl Iterator<Item = &'static Flag>,
 ) -> Result<Arguments, Refusal> {
     let flags: Vec<&Flag> = flags.collect();
-    let mut given = Vec::new();
+    let mut given: Vec<(&str, String)> = Vec::new();
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         if sanitize::is_blank(arg) {
@@ -72,7 +72,10 @@ pub fn read(
                 .next()
                 .ok_or_else(|| syntax_error(format!("flag needs an argument: -{name}")))?,
         };
-        given.push((flag.name, value.to_owned()));
+        match given.iter_mut().find(|(other, _)| name == feature_gates::FLAG && *other == name) {
+            Some((_, list)) => list.extend([",", value]),
+            None => given.push((flag.name, value.to_owned())),
+        }
     }
     Ok(Arguments::Flags(given))
 }

@@ -40,7 +40,7 @@ pub(super) const LEGACY_FLAGS: [(&str, &str, Option<&str>); 4] = [
 impl Settings {
     /// The effective value, and where it comes from.
     pub fn effective(&self, flag: &str) -> (String, Origin) {
-        match self.given(flag) {
+        match self.given.get(flag).filter(|_| self.former_name_in_use(flag).is_none()) {
             Some(given) => {
                 let origin = match given.source {
                     ValueSource::Flag => Origin::Flag,
@@ -75,8 +75,16 @@ impl Settings {
         Duration::from_millis(self.number(flag))
     }
 
+    /// The effective value of a Go duration; zero if it is empty or invalid.
+    pub(super) fn duration(&self, flag: &str) -> Duration {
+        grammar::duration(&self.value(flag)).unwrap_or_default()
+    }
+
     /// The value of a flag that was not given.
     fn implicit_value(&self, flag: &str) -> (String, Origin) {
+        if let Some(former) = self.former_name_in_use(flag) {
+            return (self.value(former), Origin::Derived(former));
+        }
         if let Some(from_legacy) = self.legacy(flag) {
             return from_legacy;
         }

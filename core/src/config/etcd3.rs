@@ -3,8 +3,8 @@
 use super::{Settings, ValueSource, flags};
 use crate::storage::provenance::Provenance;
 
-/// The flags that etcd 3 added, besides those of [`flags::V3`].
-const ADDED_IN_ETCD_3: [&str; 28] = [
+/// The flags that etcd 3 added, besides those of [`flags::V3`] and the `experimental-` ones.
+const ADDED_IN_ETCD_3: &[&str] = &[
     "auto-tls",
     "cipher-suites",
     "client-cert-allowed-hostname",
@@ -12,7 +12,6 @@ const ADDED_IN_ETCD_3: [&str; 28] = [
     "config-file",
     "discovery-srv-name",
     "enable-v2",
-    "experimental-peer-skip-client-san-verification",
     "host-whitelist",
     "initial-election-tick-advance",
     "listen-client-http-urls",
@@ -27,8 +26,10 @@ const ADDED_IN_ETCD_3: [&str; 28] = [
     "peer-cert-allowed-cn",
     "peer-cert-allowed-hostname",
     "peer-crl-file",
+    "peer-skip-client-san-verification",
     "pre-vote",
     "quota-backend-bytes",
+    "snapshot-catchup-entries",
     "tls-max-version",
     "tls-min-version",
     "unsafe-no-fsync",
@@ -40,7 +41,8 @@ const V3_FLAGS_IN_ETCD_2: [&str; 3] =
     ["experimental-auto-compaction-retention", "experimental-gRPC-addr", "experimental-v3demo"];
 
 pub(super) fn is_new_in_etcd_3(name: &str) -> bool {
-    let is_v3_flag = flags::V3.iter().any(|flag| flag.name == name);
+    let is_v3_flag =
+        name.starts_with("experimental-") || flags::V3.iter().any(|flag| flag.name == name);
     ADDED_IN_ETCD_3.contains(&name) || is_v3_flag && !V3_FLAGS_IN_ETCD_2.contains(&name)
 }
 

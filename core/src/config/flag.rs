@@ -75,7 +75,7 @@ pub enum FlagGroup {
     Unsafe,
     /// etcd's v3 API.
     V3,
-    /// The flags of etcd 0.4.
+    /// The flags of etcd 0.4, and the `experimental-` flags that have a successor.
     Deprecated,
     /// Actions other than starting a member.
     Program,
@@ -94,7 +94,7 @@ impl FlagGroup {
             Self::Logging => "Logging flags",
             Self::Unsafe => "Unsafe flags",
             Self::V3 => "Flags of etcd's v3 API",
-            Self::Deprecated => "Deprecated flags of etcd 0.4",
+            Self::Deprecated => "Deprecated flags",
             Self::Program => "Other flags",
         }
     }
@@ -134,6 +134,15 @@ impl Flag {
         Self::new(name, "MS", Grammar::Number, default, help)
     }
 
+    /// A flag whose value is a Go duration.
+    pub(super) const fn duration(
+        name: &'static str,
+        default: &'static str,
+        help: &'static str,
+    ) -> Self {
+        Self::new(name, "TIME", Grammar::Duration, default, help)
+    }
+
     /// A boolean flag that is off by default.
     pub(super) const fn switch(name: &'static str, help: &'static str) -> Self {
         Self::new(name, "", Grammar::Bool, "false", help)
@@ -168,6 +177,9 @@ impl Flag {
     pub fn is_default(&self, text: &str) -> bool {
         match self.grammar {
             Grammar::Bool => grammar::boolean(text) == grammar::boolean(self.default),
+            Grammar::Duration => {
+                grammar::duration(text) == Ok(grammar::duration(self.default).unwrap_or_default())
+            }
             _ => text == self.default,
         }
     }

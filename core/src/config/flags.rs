@@ -1,7 +1,8 @@
-//! The table of all server flags: those of etcd 2.0 to 3.4, and a few that Quorate adds.
+//! The table of all server flags: those of etcd 2.0 to 3.7, and a few that Quorate adds.
 
 mod clustering;
 mod deprecated;
+mod experimental;
 mod limits;
 mod logging;
 mod member;
@@ -13,6 +14,7 @@ mod v3;
 
 pub use clustering::CLUSTERING;
 pub use deprecated::DEPRECATED;
+pub(super) use experimental::renamings;
 pub use limits::LIMITS;
 pub use logging::LOGGING;
 pub use member::MEMBER;

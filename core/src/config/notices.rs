@@ -9,10 +9,11 @@ use super::settings::display_name;
 use super::{Scope, Settings, ValueSource, flags};
 
 impl Settings {
-    /// The warnings to log: one for each reason why given flags have no effect, and one if the
-    /// configuration file omits the advertised client URLs.
+    /// The warnings to log: one for each ignored setting, one for each reason why given flags have
+    /// no effect, and one if the configuration file omits the advertised client URLs.
     pub fn notices(&self) -> Vec<String> {
-        let mut lines = Vec::new();
+        let mut lines = self.gate_notices();
+        lines.extend(self.renaming_notices());
         let mut without_effect: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (name, given) in self.iter() {
             let Some(flag) = flags::find(name) else { continue };
@@ -26,12 +27,25 @@ impl Settings {
                 _ => {}
             }
         }
+        for (why, gate) in self.gates_without_effect() {
+            without_effect.entry(why).or_default().push(gate);
+        }
         lines.extend(without_effect.into_iter().map(|(why, locations)| {
             let verb = if locations.len() == 1 { "has" } else { "have" };
             format!("{} {verb} no effect: {why}", locations.join(", "))
         }));
         lines.extend(self.default_advertise_notice());
         lines
+    }
+
+    /// etcd refuses a flag together with its former name. Earlier releases of Quorate accepted that.
+    fn renaming_notices(&self) -> impl Iterator<Item = String> {
+        flags::renamings().filter_map(|(former, successor)| {
+            let ignored =
+                if self.former_name_in_use(successor).is_some() { successor } else { former };
+            let ignored = display_name(ignored, self.given.get(ignored)?.source);
+            Some(format!("{ignored} is ignored: {} is given", self.location(successor)))
+        })
     }
 
     /// As in etcd, a configuration file may set the listen URLs without the advertised ones.

@@ -125,7 +125,7 @@ pub(super) fn check_supported(settings: &Settings) -> Result<(), Refusal> {
             _ => !inert.contains(&given.text.as_str()),
         };
         if is_requested {
-            let location = display_name(flag.name, given.source);
+            let location = settings.location(flag.name);
             return Err(not_supported(feature)
                 .hint(format!("{location} is {}", given.text))
                 .hint(format!("remove {location}; nothing was changed")));

@@ -41,7 +41,8 @@ enum Sanitized {
 impl Settings {
     /// Strips pasted quotation marks, carriage returns and the like from every value, and
     /// normalizes the case of keywords. An empty value is dropped, unless it is on the command line
-    /// and the flag has a default or lists members. Returns a log line if characters were removed.
+    /// and the flag lists members or has a default other than a duration. Returns a log line if
+    /// characters were removed.
     pub fn sanitize(&mut self) -> Option<String> {
         let mut locations = Vec::new();
         let mut characters = Vec::new();
@@ -77,7 +78,9 @@ impl Settings {
             |flag: &Flag| flag.default.is_empty() && flag.grammar != Grammar::Members;
         self.given.retain(|name, given| {
             let means_unset = given.source != ValueSource::Flag
-                || flags::find(name).is_some_and(has_empty_default);
+                || flags::find(name).is_some_and(|flag| {
+                    has_empty_default(flag) || flag.grammar == Grammar::Duration
+                });
             !(given.text.is_empty() && means_unset)
         });
         characters.sort_unstable();

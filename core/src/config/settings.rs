@@ -6,7 +6,7 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Flag, flags};
+use super::{Flag, feature_gates, flags};
 use crate::base::secret::{Secret, redact};
 use crate::state::entry::redactor::Redactor;
 use crate::storage::provenance::Provenance;
@@ -104,9 +104,20 @@ impl Settings {
         }
     }
 
-    /// The value that was given for a flag, with its source.
+    /// The value that was given for a flag, with its source. It may have been given under the
+    /// flag's former `experimental-` name.
     pub fn given(&self, flag: &str) -> Option<&GivenValue> {
-        self.given.get(flag)
+        self.given.get(self.former_name_in_use(flag).unwrap_or(flag))
+    }
+
+    /// The former name of a flag, if the value that counts was given under it. If both names are
+    /// given, the command line overrides the environment, and otherwise the new name counts.
+    pub(super) fn former_name_in_use(&self, flag: &str) -> Option<&'static str> {
+        let (former, _) = flags::renamings().find(|(_, successor)| *successor == flag)?;
+        let is_argument = |given: &GivenValue| given.source == ValueSource::Flag;
+        let old = self.given.get(former)?;
+        let counts = self.given.get(flag).is_none_or(|new| is_argument(old) && !is_argument(new));
+        counts.then_some(former)
     }
 
     /// The text that was given for a flag.
@@ -120,6 +131,7 @@ impl Settings {
 
     /// The name under which a flag was given, for messages.
     pub(super) fn location(&self, flag: &str) -> String {
+        let flag = self.former_name_in_use(flag).unwrap_or(flag);
         self.given(flag).map_or_else(|| flag.into(), |given| display_name(flag, given.source))
     }
 
@@ -200,9 +212,14 @@ impl Settings {
         self.literal_dir = Some(dir);
     }
 
-    /// Keeps only the flags for which `keep` returns true.
+    /// Keeps only the flags for which `keep` returns true, and the flags that they replaced.
     #[must_use]
     pub fn only(mut self, keep: impl Fn(&str) -> bool) -> Self {
+        let keep = |flag: &str| {
+            keep(flag)
+                || flags::renamings().any(|(former, successor)| former == flag && keep(successor))
+                || feature_gates::is_former_flag(flag) && keep(feature_gates::FLAG)
+        };
         self.given.retain(|flag, _| keep(flag));
         self.secrets.retain(|flag, _| keep(flag));
         self

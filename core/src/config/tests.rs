@@ -1,5 +1,6 @@
 //! Tests the validation of flags.
 
+mod experimental;
 mod first_start;
 mod legacy;
 mod restrictions;

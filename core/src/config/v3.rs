@@ -12,8 +12,8 @@ const DEFAULT_REQUEST_BYTES: usize = 3 << 19;
 const DEFAULT_SESSION_TTL: Duration = Duration::from_secs(300);
 /// The shortest [`V3Config::progress_interval`], as in etcd.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-/// The name of the flag for [`V3Config::progress_interval`] since etcd 3.6.
-const PROGRESS_FLAG: &str = "watch-progress-notify-interval";
+/// etcd's default for [`V3Config::progress_interval`], also used if the flag is 0.
+const DEFAULT_PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// The flags of the v3 API that have an effect.
@@ -23,7 +23,7 @@ pub struct V3Config {
     pub request_bytes: usize,
     /// `-max-txn-ops`: the maximum number of operations in each list of a transaction.
     pub txn_operations: usize,
-    /// `-watch-progress-notify-interval`, or its name before etcd 3.6
+    /// `-watch-progress-notify-interval`
     pub progress_interval: Duration,
     /// `-auth-token-ttl`: how long an auth token is valid after its last use.
     pub session_ttl: Duration,
@@ -47,17 +47,16 @@ pub enum Retention {
 impl V3Config {
     /// Reads the flags, whose syntax must already have been checked.
     pub(super) fn read(settings: &Settings) -> Self {
-        let experimental = settings.value("experimental-watch-progress-notify-interval");
-        let progress = settings.non_empty(PROGRESS_FLAG).unwrap_or(&experimental);
         Self {
             request_bytes: match settings.count("max-request-bytes") {
                 0 => DEFAULT_REQUEST_BYTES,
                 bytes => bytes,
             },
             txn_operations: settings.count("max-txn-ops"),
-            progress_interval: grammar::duration(progress)
-                .unwrap_or_default()
-                .max(MIN_PROGRESS_INTERVAL),
+            progress_interval: match settings.duration("watch-progress-notify-interval") {
+                Duration::ZERO => DEFAULT_PROGRESS_INTERVAL,
+                interval => interval.max(MIN_PROGRESS_INTERVAL),
+            },
             session_ttl: match settings.number("auth-token-ttl") {
                 0 => DEFAULT_SESSION_TTL,
                 seconds => Duration::from_secs(seconds),
@@ -138,9 +137,13 @@ mod tests {
             history: Retention::Time(HOUR),
         };
         assert_eq!(V3Config::read(&settings), expected);
-        let renamed = settings.flag(PROGRESS_FLAG, "5s");
+        let renamed = settings.flag("watch-progress-notify-interval", "5s");
         assert_eq!(V3Config::read(&renamed).progress_interval, Duration::from_secs(5));
         let default = V3Config::default();
+        assert_eq!(
+            V3Config::read(&Settings::new().flag("watch-progress-notify-interval", "0s")),
+            default
+        );
         assert_eq!(
             (default.request_bytes, default.session_ttl),
             (DEFAULT_REQUEST_BYTES, DEFAULT_SESSION_TTL)

@@ -22,7 +22,6 @@ use crate::storage::wal;
 
 const MAX_ELECTION_MS: u64 = 50_000;
 const DEFAULT_SNAPSHOT_COUNT: u64 = 10_000;
-const SNAPSHOT_CATCH_UP_ENTRIES: u64 = 5_000;
 
 impl Config {
     /// Validates the settings and fills in the defaults. `entropy` is random bytes from the
@@ -91,7 +90,7 @@ impl Config {
             heartbeat_interval: Duration::from_millis(heartbeat_ms),
             election_timeout: Duration::from_millis(election_ms),
             snapshot_count,
-            snapshot_catch_up_entries: SNAPSHOT_CATCH_UP_ENTRIES,
+            snapshot_catch_up_entries: settings.number("snapshot-catchup-entries"),
             wal_segment_bytes: wal_segment_bytes(settings.memory()),
             // The flags that are parsed later: at bootstrap, by `Exposure` or by `Resources`.
             first_start: settings.only(|flag| {

@@ -1,5 +1,7 @@
-//! The flags of etcd 0.4, as listed in etcd's clustering guide.
+//! The flags of etcd 0.4, as listed in etcd's clustering guide, and former names of later flags.
 
+use super::experimental::{gated, renamed};
+use crate::config::feature_gates::FeatureGate;
 use crate::config::grammar::Grammar;
 use crate::config::{Flag, Scope};
 
@@ -15,7 +17,8 @@ const fn address(name: &'static str, help: &'static str) -> Flag {
     Flag::new(name, "HOST:PORT", Grammar::Address, "", help)
 }
 
-/// The flags of etcd 0.4. Those that still have an effect are translated to flags of 2.0.
+/// The flags of etcd 0.4, and the `experimental-` flags that etcd 3.6 replaced. Those that still have
+/// an effect are translated to their successors.
 pub const DEPRECATED: &[Flag] = &[
     address(
         "peer-addr",
@@ -51,4 +54,37 @@ pub const DEPRECATED: &[Flag] = &[
     ignored("vv"),
     ignored("test.coverprofile"),
     ignored("test.outputdir"),
+    renamed("experimental-backend-bbolt-freelist-type"),
+    renamed("experimental-bootstrap-defrag-threshold-megabytes"),
+    renamed("experimental-compact-hash-check-time"),
+    renamed("experimental-compaction-batch-limit"),
+    renamed("experimental-compaction-sleep-interval"),
+    renamed("experimental-corrupt-check-time"),
+    renamed("experimental-distributed-tracing-address"),
+    renamed("experimental-distributed-tracing-instance-id"),
+    renamed("experimental-distributed-tracing-sampling-rate"),
+    renamed("experimental-distributed-tracing-service-name"),
+    renamed("experimental-downgrade-check-time"),
+    renamed("experimental-enable-distributed-tracing"),
+    renamed("experimental-memory-mlock"),
+    renamed("experimental-peer-skip-client-san-verification"),
+    renamed("experimental-snapshot-catchup-entries"),
+    renamed("experimental-warning-apply-duration"),
+    renamed("experimental-warning-unary-request-duration"),
+    renamed("experimental-watch-progress-notify-interval"),
+    gated(FeatureGate::InitialCorruptCheck, "Use the feature gate InitialCorruptCheck instead."),
+    gated(FeatureGate::CompactHashCheck, "Use the feature gate CompactHashCheck instead."),
+    gated(FeatureGate::LeaseCheckpoint, "Use the feature gate LeaseCheckpoint instead."),
+    gated(
+        FeatureGate::LeaseCheckpointPersist,
+        "Use the feature gate LeaseCheckpointPersist instead.",
+    ),
+    gated(
+        FeatureGate::StopGrpcServiceOnDefrag,
+        "Use the feature gate StopGRPCServiceOnDefrag instead.",
+    ),
+    gated(
+        FeatureGate::TxnModeWriteWithSharedBuffer,
+        "Use the feature gate TxnModeWriteWithSharedBuffer instead.",
+    ),
 ];

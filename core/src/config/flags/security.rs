@@ -97,7 +97,7 @@ pub const SECURITY: &[Flag] = &[
         "Highest version of TLS: 'TLS1.2' or 'TLS1.3' (default: the latest).",
     ),
     Flag::switch(
-        "experimental-peer-skip-client-san-verification",
+        "peer-skip-client-san-verification",
         "Accept members whose certificate is for other hosts.",
     )
     .with_scope(Scope::NoEffect {

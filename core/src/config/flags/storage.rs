@@ -18,6 +18,12 @@ pub const STORAGE: &[Flag] = &[
         "Number of applied entries between two snapshots. Once they are larger than 64 KiB, they are \
          made less often: after 32 MiB of writes, or as much as the last one holds.",
     ),
+    Flag::count(
+        "snapshot-catchup-entries",
+        "5000",
+        "Number of log entries to keep in memory after a snapshot, so that a lagging follower can \
+         catch up without one. At most 32 MiB of them are kept.",
+    ),
     Flag::count("max-snapshots", "3", "Number of snapshots to keep, at least 2; 0 keeps all."),
     Flag::count(
         "max-wals",

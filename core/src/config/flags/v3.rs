@@ -9,7 +9,8 @@ use crate::config::{Flag, Scope};
 const DATABASE: Scope = no_effect("the v3 keys are not in a database like etcd's");
 const PINGS: Scope = no_effect("clients may send pings as often as they like");
 const CHECKS: Scope = no_effect("this version does not compare the v3 keys of the members");
-const CHECKPOINTS: Scope = no_effect("the remaining time of long leases is always kept");
+const SLOW_REQUESTS: Scope = no_effect("the log has no lines about slow requests");
+const TRACING: Scope = no_effect("this server exports no OpenTelemetry traces");
 const EXPERIMENT: Scope = no_effect("the client port serves the v3 API");
 
 const fn no_effect(why: &'static str) -> Scope {
@@ -17,7 +18,7 @@ const fn no_effect(why: &'static str) -> Scope {
 }
 
 const fn time(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-    Flag::new(name, "TIME", Grammar::Duration, default, help)
+    Flag::duration(name, default, help)
 }
 
 /// A count that etcd declares as a signed integer.
@@ -49,23 +50,16 @@ pub const V3: &[Flag] = &[
     ),
     Flag::count("max-txn-ops", "128", "Maximum number of operations in a transaction."),
     time(
-        "experimental-watch-progress-notify-interval",
+        "watch-progress-notify-interval",
         "10m",
         "Time between two progress notifications of a watch.",
     ),
-    time(
-        "watch-progress-notify-interval",
-        "",
-        "The name of -experimental-watch-progress-notify-interval in etcd 3.6. It wins over that flag.",
-    ),
     Flag::text(
         "feature-gates",
-        "LIST",
-        "Features of etcd 3.6 that are switched on or off, as NAME=true or NAME=false.",
-    )
-    .with_scope(no_effect(
-        "they are about etcd's database, and about checks that this version lacks",
-    )),
+        "NAME=BOOL,...",
+        "List of etcd's feature gates to turn on or off, such as InitialCorruptCheck=true. The flag \
+         may be repeated.",
+    ),
     Flag::new(
         "auth-token",
         "TYPE",
@@ -110,46 +104,63 @@ pub const V3: &[Flag] = &[
     )
     .with_scope(DATABASE),
     Flag::new(
-        "experimental-backend-bbolt-freelist-type",
+        "backend-bbolt-freelist-type",
         "TYPE",
         Grammar::Text,
-        "array",
+        "map",
         "How etcd's database stores the list of its free pages.",
     )
     .with_scope(DATABASE),
+    Flag::count(
+        "bootstrap-defrag-threshold-megabytes",
+        "0",
+        "Free space in etcd's database above which a start defragments it, in megabytes.",
+    )
+    .with_scope(DATABASE),
     integer(
-        "experimental-compaction-batch-limit",
+        "compaction-batch-limit",
         "1000",
         "Maximum number of revisions to delete at a time during a compaction.",
     )
     .with_scope(DATABASE),
-    Flag::switch(
-        "experimental-initial-corrupt-check",
-        "Compare the v3 keys of all members at the start.",
+    time("compaction-sleep-interval", "", "Pause between two batches of a compaction.")
+        .with_scope(DATABASE),
+    Flag::switch("memory-mlock", "Keep the pages of etcd's database in RAM.").with_scope(DATABASE),
+    time("downgrade-check-time", "5s", "Time between two checks of the progress of a downgrade.")
+        .with_scope(no_effect("this server does not run etcd's downgrade procedure")),
+    time("corrupt-check-time", "0s", "Time between two comparisons of the v3 keys of all members.")
+        .with_scope(CHECKS),
+    time(
+        "compact-hash-check-time",
+        "1m",
+        "Time between two comparisons of the hashes of compacted revisions.",
     )
     .with_scope(CHECKS),
-    time(
-        "experimental-corrupt-check-time",
-        "0s",
-        "Time between two comparisons of the v3 keys of all members.",
+    time("warning-apply-duration", "100ms", "Time to apply a request above which it is logged.")
+        .with_scope(SLOW_REQUESTS),
+    time("warning-unary-request-duration", "300ms", "Latency above which a request is logged.")
+        .with_scope(SLOW_REQUESTS),
+    Flag::switch("enable-distributed-tracing", "Export OpenTelemetry traces.").with_scope(TRACING),
+    Flag::new(
+        "distributed-tracing-address",
+        "HOST:PORT",
+        Grammar::Text,
+        "localhost:4317",
+        "Address of the collector of traces.",
     )
-    .with_scope(CHECKS),
-    Flag::switch(
-        "experimental-enable-lease-checkpoint",
-        "Keep the remaining time of leases when the leader changes.",
+    .with_scope(TRACING),
+    Flag::new(
+        "distributed-tracing-service-name",
+        "NAME",
+        Grammar::Text,
+        "etcd",
+        "Name of the service in traces.",
     )
-    .with_scope(CHECKPOINTS),
-    Flag::switch(
-        "experimental-enable-lease-checkpoint-persist",
-        "Keep the remaining time of leases on disk too.",
-    )
-    .with_scope(CHECKPOINTS),
-    time(
-        "experimental-warning-apply-duration",
-        "100ms",
-        "Duration of a request after which etcd logs a warning.",
-    )
-    .with_scope(no_effect("the log has no lines about slow requests")),
+    .with_scope(TRACING),
+    Flag::text("distributed-tracing-instance-id", "ID", "ID of this member in traces.")
+        .with_scope(TRACING),
+    integer("distributed-tracing-sampling-rate", "0", "Number of spans to sample per million.")
+        .with_scope(TRACING),
     Flag::switch("experimental-v3demo", "Serve the v3 API of etcd 2.3.").with_scope(EXPERIMENT),
     Flag::new(
         "experimental-gRPC-addr",

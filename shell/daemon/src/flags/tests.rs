@@ -110,7 +110,8 @@ fn every_flag_has_an_environment_variable() {
         let expected = GivenValue { text: "7".into(), source: ValueSource::Environment };
         assert_eq!(parsed.settings.given(flag.name), Some(&expected), "{variable}");
         let has_no_effect = matches!(flag.scope, Scope::Ignored | Scope::NoEffect { .. });
-        assert_eq!(parsed.notices.is_empty(), !has_no_effect, "{variable}");
+        let is_ignored = has_no_effect || flag.name == "feature-gates";
+        assert_eq!(parsed.notices.is_empty(), !is_ignored, "{variable}");
     }
 }
 
