@@ -181,7 +181,7 @@ impl Platform for TokioPlatform {
             Scheme::Http => Ok(MaybeTlsStream::plain(stream)),
             Scheme::Https => {
                 let remaining = limit.saturating_sub(started.elapsed());
-                with_timeout(remaining, self.tls.connect(to.role, &to.host, stream)).await
+                with_timeout(remaining, self.tls.connect(to.role, &to.host, stream, &[])).await
             }
         }
     }
@@ -193,7 +193,17 @@ impl Platform for TokioPlatform {
         limit: Duration,
     ) -> io::Result<MaybeTlsStream> {
         let stream = stream.into_plain()?;
-        with_timeout(limit, self.tls.connect(to.role, &to.host, stream)).await
+        with_timeout(limit, self.tls.connect(to.role, &to.host, stream, &[])).await
+    }
+
+    async fn secure_http2(
+        &self,
+        stream: MaybeTlsStream,
+        to: &Endpoint,
+        limit: Duration,
+    ) -> io::Result<MaybeTlsStream> {
+        let stream = stream.into_plain()?;
+        with_timeout(limit, self.tls.connect(to.role, &to.host, stream, &[b"h2"])).await
     }
 
     async fn resolve(&self, query: DnsQuery) -> dns::DnsResult {

@@ -21,6 +21,7 @@ mod dialer;
 mod discovery_service;
 pub mod disk;
 mod fetch;
+pub mod grpc_client;
 pub mod http;
 pub mod join;
 pub mod log;

@@ -73,6 +73,17 @@ pub trait Platform: Clone + Send + Sync + 'static {
         timeout: Duration,
     ) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
+    /// Like [`secure`](Self::secure), but negotiates HTTP/2 by ALPN, as gRPC servers require. The
+    /// default does not negotiate.
+    fn secure_http2(
+        &self,
+        stream: Self::Stream,
+        to: &Endpoint,
+        timeout: Duration,
+    ) -> impl Future<Output = io::Result<Self::Stream>> + Send {
+        self.secure(stream, to, timeout)
+    }
+
     /// Sends a query to a DNS resolver.
     fn resolve(&self, query: DnsQuery) -> impl Future<Output = dns::DnsResult> + Send;
 

@@ -7,7 +7,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 pub use crate::compat::api::v3::status::*;
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode, utf8_percent_encode};
 
 /// The characters that gRPC percent-encodes in a message, besides non-ASCII ones.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
@@ -127,6 +127,11 @@ pub fn trailers(outcome: &Result<(), Status>) -> Vec<(&'static str, String)> {
             ("grpc-message", utf8_percent_encode(&status.message, ESCAPED).to_string()),
         ],
     }
+}
+
+/// Decodes the value of the trailer `grpc-message`. Invalid UTF-8 is replaced.
+pub fn decode_message(value: &[u8]) -> String {
+    percent_decode(value).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

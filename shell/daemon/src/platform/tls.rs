@@ -139,7 +139,7 @@ impl TlsManager {
         }
     }
 
-    /// Performs the client handshake on a connection to `host`.
+    /// Performs the client handshake on a connection to `host`, and offers `protocols` by ALPN.
     ///
     /// Loads the files if necessary: `join` and `backup` connect before any port is bound.
     pub(super) async fn connect(
@@ -147,6 +147,7 @@ impl TlsManager {
         role: TlsRole,
         host: &str,
         stream: TcpStream,
+        protocols: &[&[u8]],
     ) -> io::Result<MaybeTlsStream> {
         if role != TlsRole::Public {
             self.ensure_loaded().map_err(io::Error::other)?;
@@ -159,7 +160,8 @@ impl TlsManager {
         let name = host.split_once('%').map_or(host, |(address, _)| address);
         let name = ServerName::try_from(name.to_owned())
             .map_err(|_| io::Error::other(format!("{host:?} is not a valid host name for TLS")))?;
-        let connecting = TlsConnector::from(config).connect(name, stream);
+        let protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
+        let connecting = TlsConnector::from(config).with_alpn(protocols).connect(name, stream);
         match rejection::with_reason(connecting).await {
             (Ok(stream), _) => Ok(MaybeTlsStream::tls(stream.into(), revocation)),
             (Err(error), Some(reason)) => {

@@ -328,7 +328,7 @@ async fn revoked_certificate_fails_new_and_open_connections() {
     let client = end(&bad, &[]).loaded();
     let dialling = async {
         let stream = tokio::net::TcpStream::connect(address).await.unwrap();
-        client.connect(TlsRole::Peer, "a", stream).await.unwrap()
+        client.connect(TlsRole::Peer, "a", stream, &[]).await.unwrap()
     };
     let accepting = async { listener.accept().await.unwrap().establish().await.unwrap() };
     let ((mut accepted, _), mut dialled) = tokio::join!(accepting, dialling);
