@@ -97,7 +97,7 @@ fn imported_fixture_resumes_at_the_last_etcd_index() {
         assert_eq!(cluster.get_quorum(0, &queued).at("/node/value"), "first");
         assert_eq!(cluster.get_quorum(0, "/plain1").status, 404);
         wait_until("the cluster has a version", || {
-            let response = cluster.client.get(&cluster.url(0, "/version"));
+            let response = cluster.client.get(&format!("{}/version", cluster.peer_url(0)));
             response.is_ok_and(|response| response.body.contains(r#""etcdcluster":"3.4.0""#))
         });
         // One recorded key has a TTL. Its expiry takes an index too.

@@ -19,7 +19,7 @@ use crate::upgrade::previous_binary;
 const INITIAL_MEMBERS: [usize; 3] = [0, 1, 2];
 
 fn has_version(cluster: &Cluster, member: usize, version: &str) -> bool {
-    let reported = cluster.client.get(&cluster.url(member, "/version"));
+    let reported = cluster.client.get(&format!("{}/version", cluster.peer_url(member)));
     reported.is_ok_and(|reported| reported.status == 200 && reported.at("/etcdcluster") == version)
 }
 

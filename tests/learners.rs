@@ -80,3 +80,24 @@ fn learner_is_not_promoted_until_asked() {
     let repeated = promote(&cluster, 0, id);
     assert_eq!(repeated.at("/message"), "etcdserver: can only promote a learner member");
 }
+
+#[test]
+fn max_learners_limits_only_explicit_learners() {
+    for (flags, limit) in [(&[][..], 1), (&["-max-learners", "3"], 3)] {
+        let mut cluster = Cluster::new(1).with_flags(flags);
+        cluster.start_all();
+        cluster.await_ready();
+        let add = |port: u16, is_learner: bool| {
+            let url = format!("{}:{port}", cluster.peer_url(0).rsplit_once(':').expect("a port").0);
+            call(&cluster, 0, "add", &json!({"peerURLs": [url], "isLearner": is_learner}))
+        };
+        add(100, false).ok();
+        let ids: Vec<_> = (1..=limit).map(|port| add(port, true).ok().at("/member/ID")).collect();
+        let too_many = "etcdserver: too many learner members in cluster";
+        assert_eq!(add(50, true).at("/message"), too_many);
+        assert_eq!(add(1, true).at("/message"), "etcdserver: Peer URLs already exists");
+        add(101, false).ok();
+        call(&cluster, 0, "remove", &json!({"ID": ids[0]})).ok();
+        add(50, true).ok();
+    }
+}

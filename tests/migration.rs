@@ -267,7 +267,7 @@ fn migrate(etcd: &Path, mode: RemovalMode) {
 fn assert_migrated(cluster: &mut Cluster, members: &[usize]) {
     wait_until("the cluster reports Quorate's version", || {
         members.iter().all(|member| {
-            let response = cluster.client.get(&cluster.url(*member, "/version"));
+            let response = cluster.client.get(&format!("{}/version", cluster.peer_url(*member)));
             response.is_ok_and(|response| {
                 response.body == r#"{"etcdserver":"3.4.45","etcdcluster":"3.4.0"}"#
             })

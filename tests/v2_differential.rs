@@ -335,9 +335,11 @@ fn normalize(body: &str) -> String {
 fn normalize_json(value: &mut Value) {
     match value {
         Value::Object(fields) => {
-            // The two servers may round to different seconds, and report different patch releases
-            // of 3.4.
-            for name in ["expiration", "ttl", "etcdserver"] {
+            // The two servers may round to different seconds, and report different releases.
+            if fields.contains_key("etcdserver") {
+                fields.remove("storage");
+            }
+            for name in ["expiration", "ttl", "etcdserver", "etcdcluster"] {
                 if let Some(field) = fields.get_mut(name) {
                     *field = Value::Bool(true);
                 }

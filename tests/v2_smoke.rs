@@ -145,10 +145,10 @@ fn streaming_watch_delivers_every_event_in_order() {
 fn version_health_machines_and_leader_endpoints_respond() {
     let cluster = Cluster::started(1);
     let get = |path: &str| cluster.client.get(&cluster.url(0, path)).expect("the server responds");
-    let decided = r#"{"etcdserver":"3.4.45","etcdcluster":"3.4.0"}"#;
+    let decided = r#"{"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0"}"#;
     wait_until("the cluster version is decided", || get("/version").body == decided);
     let health = get("/health");
-    assert_eq!((health.status, health.body.as_str()), (200, r#"{"health":"true"}"#));
+    assert_eq!((health.status, health.body.as_str()), (200, r#"{"health":"true","reason":""}"#));
     let machines = get("/v2/machines");
     assert_eq!(machines.body, cluster.url(0, ""));
     let leader = get("/v2/members/leader");

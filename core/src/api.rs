@@ -22,6 +22,7 @@ pub mod router;
 pub mod status;
 pub mod v2;
 pub mod v3;
+pub mod versions;
 
 pub(crate) mod path;
 

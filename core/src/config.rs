@@ -139,6 +139,11 @@ impl Config {
     pub fn wal_entropy(&self) -> u64 {
         wal::salt(&self.entropy)
     }
+
+    /// `-max-learners`: how many members may wait for a client to promote them.
+    pub(crate) fn max_learners(&self) -> usize {
+        self.first_start.count("max-learners")
+    }
 }
 
 #[cfg(test)]

@@ -213,6 +213,7 @@ pub(crate) fn config(
         advertise_client_urls: vec![client_url(host)],
         first_start: bootstrap_flags(options, first_start)
             .flag("initial-advertise-peer-urls", advertised)
+            .flag("max-learners", "8")
             .flag("initial-cluster-token", token),
         endpoints: Vec::new(),
         replaces: false,

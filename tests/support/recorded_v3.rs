@@ -18,6 +18,9 @@ use super::wait::WAIT_TIMEOUT;
 /// a fresh server named `n1`.
 const TRANSCRIPTS: &str = include_str!("../data/v3-transcripts.jsonl");
 
+/// Steps of the transcripts with the responses of etcd 3.6, where it differs from 3.4.
+const OVERRIDES: &str = include_str!("../data/v3-wanted.jsonl");
+
 /// Lists that are unordered, or ordered by random IDs.
 const UNORDERED_FIELDS: [&str; 3] = ["keys", "leases", "members"];
 
@@ -91,16 +94,26 @@ struct V3Expectation {
     events: Option<Vec<Value>>,
 }
 
-/// All recorded scenarios by name, in their order.
+/// All recorded scenarios by name, in their order, with the responses that Quorate must give.
 pub(crate) fn recorded_scenarios() -> Vec<(String, Vec<V3Step>)> {
     let mut scenarios: Vec<(String, Vec<V3Step>)> = Vec::new();
-    for line in TRANSCRIPTS.lines() {
-        let step: V3Step = serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line}"));
+    let parse = |line: &str| -> V3Step {
+        serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line}"))
+    };
+    let mut overrides: Vec<V3Step> = OVERRIDES.lines().map(parse).collect();
+    for mut step in TRANSCRIPTS.lines().map(parse) {
+        let replaces = |new: &mut V3Step| (&new.scenario, new.step) == (&step.scenario, step.step);
+        let replacement = overrides.extract_if(.., replaces).next();
+        if let Some(replacement) = replacement {
+            assert_ne!(step.expect.json, replacement.expect.json, "the override changes nothing");
+            step.expect = replacement.expect;
+        }
         match scenarios.last_mut() {
             Some((name, steps)) if *name == step.scenario => steps.push(step),
             _ => scenarios.push((step.scenario.clone(), vec![step])),
         }
     }
+    assert!(overrides.is_empty(), "nothing was recorded for {overrides:?}");
     scenarios
 }
 

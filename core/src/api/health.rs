@@ -25,8 +25,9 @@ pub struct HealthQuery {
 
 impl HealthQuery {
     pub(crate) fn new(query: &str) -> Self {
-        let excludes =
-            |alarm| query_values(query, "exclude").any(|excluded| excluded == name(alarm));
+        let excludes = |alarm: AlarmType| {
+            query_values(query, "exclude").any(|excluded| excluded == alarm.name())
+        };
         Self {
             serializable: query_values(query, "serializable").next() == Some("true"),
             ignores_nospace: excludes(AlarmType::Nospace),
@@ -43,7 +44,7 @@ impl HealthQuery {
         };
         let mut alarms = view.alarms.iter().map(|raised| raised.alarm());
         match alarms.find(|alarm| !ignored(*alarm)) {
-            Some(alarm) => unhealthy(&format!("ALARM {}", name(alarm))),
+            Some(alarm) => unhealthy(&format!("ALARM {}", alarm.name())),
             None if !self.serializable && view.leader.is_none() => unhealthy("RAFT NO LEADER"),
             None => healthy(),
         }
@@ -51,17 +52,15 @@ impl HealthQuery {
 }
 
 pub(crate) fn healthy() -> Reply {
-    reply::text(200, r#"{"health":"true"}"#)
+    reply::text(200, r#"{"health":"true","reason":""}"#)
 }
 
-/// The reply of an unhealthy server. An empty `reason` is omitted.
+/// The reply of an unhealthy server.
 pub(crate) fn unhealthy(reason: &str) -> Reply {
     let mut body = JsonWriter::default();
     body.object(|fields| {
         fields.plain_string("health", false);
-        if !reason.is_empty() {
-            fields.plain_string("reason", reason);
-        }
+        fields.plain_string("reason", reason);
     });
     reply::text_error(503, body.finish_line())
 }
@@ -168,15 +167,6 @@ fn query_values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a s
     pairs.filter(move |(other, _)| *other == name).map(|(_, value)| value)
 }
 
-/// Returns an alarm's name in the v3 API.
-const fn name(alarm: AlarmType) -> &'static str {
-    match alarm {
-        AlarmType::None => "NONE",
-        AlarmType::Nospace => "NOSPACE",
-        AlarmType::Corrupt => "CORRUPT",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use alloc::string::ToString as _;
@@ -210,7 +200,7 @@ mod tests {
         ] {
             let reply = HealthQuery::new(query).reply(view);
             let wanted = match reason {
-                None => (200, r#"{"health":"true"}"#.to_string()),
+                None => (200, r#"{"health":"true","reason":""}"#.to_string()),
                 Some(reason) => {
                     (503, format!("{{\"health\":\"false\",\"reason\":\"{reason}\"}}\n"))
                 }

@@ -7,7 +7,7 @@ mod transfer;
 use alloc::format;
 use alloc::string::ToString as _;
 
-use super::{status, v3};
+use super::v3;
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::json::JsonWriter;
 use crate::base::member::Member;
@@ -18,6 +18,7 @@ use crate::interface::response::failure_message;
 use crate::interface::{MembershipConfirmation, Response, TaskResult, View};
 use crate::peer::members as headers;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
+use crate::state::cluster::version::NOT_DECIDED;
 
 /// Returns whether a request asks for a member list that a quorum confirms, and the cluster has
 /// formed. If so, the driver has the node contact a quorum, then sends [`quorum_check_reply`].
@@ -130,9 +131,15 @@ pub fn members(view: &View) -> Reply {
     reply
 }
 
-/// `GET /version`
+/// `GET /version`: the etcd release whose peer protocol this member speaks, and the cluster version.
 pub fn version(view: &View) -> Reply {
-    status::version(view)
+    let cluster = view.cluster.version.as_deref().unwrap_or(NOT_DECIDED);
+    let mut body = JsonWriter::default();
+    body.object(|fields| {
+        fields.plain_string("etcdserver", view.personality.server);
+        fields.string("etcdcluster", cluster.as_bytes());
+    });
+    reply::json(200, body.finish())
 }
 
 /// `/raft/probing`: reports that this member is alive, and its wall-clock time.

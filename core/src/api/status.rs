@@ -2,6 +2,7 @@
 
 use alloc::string::String;
 
+use super::versions::ClientVersions;
 use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::status::*;
@@ -9,14 +10,19 @@ use crate::interface::View;
 use crate::interface::condition::{MemberCondition, OpenAccess};
 use crate::state::cluster::version::NOT_DECIDED;
 
-/// `/version`, on both ports: the etcd release that this server emulates, and the cluster version.
-/// Peers and clients infer the server's capabilities from them.
+/// `/version` on the client port. Clients infer the server's capabilities from it.
 pub(crate) fn version(view: &View) -> Reply {
-    let cluster = view.cluster.version.as_deref().unwrap_or(NOT_DECIDED);
+    let ClientVersions { server, cluster, storage } = ClientVersions::of(view);
     let mut body = JsonWriter::default();
     body.object(|fields| {
-        fields.plain_string("etcdserver", view.personality.server);
-        fields.string("etcdcluster", cluster.as_bytes());
+        fields.plain_string("etcdserver", server);
+        match cluster {
+            Some(cluster) => fields.plain_string("etcdcluster", cluster),
+            None => fields.plain_string("etcdcluster", NOT_DECIDED),
+        }
+        if let Some(storage) = storage {
+            fields.plain_string("storage", storage);
+        }
     });
     reply::json(200, body.finish())
 }

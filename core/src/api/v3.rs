@@ -15,6 +15,7 @@ pub mod call;
 pub mod caller;
 pub mod check;
 pub mod chunks;
+pub mod client_version;
 pub mod cost;
 pub mod error;
 pub mod frame;

@@ -94,7 +94,7 @@ impl Config {
             wal_segment_bytes: wal_segment_bytes(settings.memory()),
             // The flags that are parsed later: at bootstrap, by `Exposure` or by `Resources`.
             first_start: settings.only(|flag| {
-                ["name", "peer-addr"].contains(&flag)
+                ["name", "peer-addr", "max-learners"].contains(&flag)
                     || exposure::FLAGS.contains(&flag)
                     || super::resources::FLAGS.contains(&flag)
                     || is_first_start_flag(flag)

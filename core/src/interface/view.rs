@@ -33,7 +33,7 @@ pub struct View {
     pub member: Option<MemberId>,
     /// The cluster's ID; absent until the boot decision.
     pub cluster_id: Option<ClusterId>,
-    /// The versions that this member reports to peers and clients.
+    /// The versions that this member reports to its peers.
     pub personality: VersionProfile,
     /// This member's introduction to its peers: its incarnation (the random ID of its data
     /// directory) once that is durable, and the cluster's nonce (random ID) once that is known.

@@ -20,7 +20,7 @@ use quorate_core::config::arguments::{self, Arguments};
 use quorate_core::config::{
     Flag, GivenValue, Settings, ValueSource, flags, sanitize_value, variable_name,
 };
-use quorate_core::state::cluster::version::VersionProfile;
+use quorate_core::state::cluster::version::ETCD_RELEASE;
 
 pub(crate) use print_config::{ConfigFormat, command_line, print_config};
 
@@ -103,7 +103,7 @@ fn is_true(value: &str) -> bool {
 
 /// The output of `--version`.
 fn version() -> String {
-    format!("quorate {}\netcd API {}\n", env!("CARGO_PKG_VERSION"), VersionProfile::V3_4.server)
+    format!("quorate {}\netcd API {ETCD_RELEASE}\n", env!("CARGO_PKG_VERSION"))
 }
 
 /// Parses the arguments, without the binary's name, and the environment.

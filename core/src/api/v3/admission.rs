@@ -44,7 +44,8 @@ pub fn admit(
     if view.cluster.nonce.is_none() {
         return Err(RpcError::NotCapable);
     }
-    if !is_serializable_read && is_learner(view) {
+    // A backup from a learner takes no resources from the voters.
+    if !is_serializable_read && method != RpcMethod::Snapshot && is_learner(view) {
         return Err(RpcError::NotForLearners);
     }
     if needs_leader && view.leader.is_none() {
@@ -76,6 +77,7 @@ mod tests {
         });
         assert_eq!(range(false, &view, false), Err(RpcError::NotForLearners));
         assert_eq!(range(true, &view, false), Ok(()));
+        assert_eq!(admit(RpcMethod::Snapshot, false, &view, false), Ok(()));
         for view in [&mixed, &view] {
             assert_eq!(admit(RpcMethod::Status, false, view, true), Ok(()));
         }

@@ -187,7 +187,7 @@ fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, S
             Ok(ask_node(NodeRequest::TimeToLive(request.id), Awaiting::TimeToLive(request)))
         }
         RpcRequest::LeaseLeases(_) => Ok(linearizable(ViewRead::Leases)),
-        RpcRequest::MemberAdd(request) => cluster::add(&request, context.view),
+        RpcRequest::MemberAdd(request) => cluster::add(&request),
         RpcRequest::MemberUpdate(request) => cluster::update(&request),
         RpcRequest::MemberRemove(request) => Ok(cluster::remove(request)),
         RpcRequest::MemberList(list) if list.linearizable => Ok(linearizable(ViewRead::Members)),
@@ -203,7 +203,7 @@ fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, S
         RpcRequest::HashKv(request) => Ok(HashKind::Keys.compute(request.revision, context.view)),
         // This only authorizes the call. The driver streams the snapshot itself.
         RpcRequest::Snapshot(_) => Ok(done(SnapshotResponse::default())),
-        RpcRequest::Downgrade(request) => Err(maintenance::downgrade_error(&request).into()),
+        RpcRequest::Downgrade(request) => maintenance::downgrade(&request, context.view).map(done),
         RpcRequest::MoveLeader(request) => {
             Ok(ask_node(NodeRequest::MoveLeader(MemberId(request.target_id)), Awaiting::MoveLeader))
         }

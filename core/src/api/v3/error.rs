@@ -88,6 +88,8 @@ errors! {
         NotLeader "not leader",
         BadTransferee "bad leader transferee",
         NoDowngrade "no inflight downgrade job",
+        NotCapable "not capable",
+        NotForLearners "rpc not supported for learner",
     }
     OutOfRange {
         Compacted "mvcc: required revision has been compacted",
@@ -103,8 +105,6 @@ errors! {
         TimedOutConnectionLost "request timed out, possibly due to connection lost",
         TimedOutApplying "request timed out, waiting for the applied index took too long",
         Unhealthy "unhealthy cluster",
-        NotCapable "not capable",
-        NotForLearners "rpc not supported for learner",
     }
     DataLoss {
         Corrupt "corrupt cluster",

@@ -91,7 +91,7 @@ pub fn refusal(status: &Status) -> Reply {
         fields.string("message", status.message.as_bytes());
         fields.uint("code", status.code as u64);
     });
-    reply::json(status.code.http(), body.finish())
+    reply::json(status.http_status(), body.finish())
 }
 
 /// The head of a streamed reply.
@@ -105,9 +105,9 @@ pub fn line(response: &RpcResponse) -> Bytes {
 }
 
 /// Renders the last line of a failed stream. If it is also the first, the reply can carry the
-/// matching [HTTP status](super::GrpcCode::http).
+/// matching [HTTP status](Status::http_status).
 pub fn error_line(status: &Status) -> Bytes {
-    let http = status.code.http();
+    let http = status.http_status();
     let mut line = JsonWriter::default();
     line.object(|fields| {
         fields.value("error", |writer| {
@@ -116,6 +116,8 @@ pub fn error_line(status: &Status) -> Bytes {
                 fields.uint("http_code", http.into());
                 fields.string("message", status.message.as_bytes());
                 fields.string("http_status", status_name(http).as_bytes());
+                // Newer gateways send only `code` and `message`.
+                fields.uint("code", status.code as u64);
             });
         });
     });
@@ -150,7 +152,7 @@ mod tests {
         let response = RpcResponse::from(LeaseKeepAliveResponse { ttl: 5, ..Default::default() });
         assert_eq!(line(&response), "{\"result\":{\"TTL\":\"5\"}}\n");
         let expected = "{\"error\":{\"grpc_code\":7,\"http_code\":403,\"message\":\"etcdserver: \
-                        permission denied\",\"http_status\":\"Forbidden\"}}\n";
+                        permission denied\",\"http_status\":\"Forbidden\",\"code\":7}}\n";
         assert_eq!(error_line(&RpcError::PermissionDenied.into()), expected);
     }
 

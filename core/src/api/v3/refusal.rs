@@ -1,5 +1,6 @@
 //! Maps the errors of the node and of the state machine to the gRPC statuses that etcd sends.
 
+use super::client_version::ClientApiVersion;
 use super::error::RpcError;
 use super::method::RpcMethod;
 use super::status::{GrpcCode, Status};
@@ -10,11 +11,8 @@ use crate::state::v3::auth::AuthError;
 use crate::state::v3::keyspace::KeyspaceError;
 
 impl Status {
-    /// Returns this status as etcd 3.4 would send it for `method`.
-    ///
-    /// etcd does not translate some errors. Clients then get code 2 (`Unknown`), and some messages
-    /// have another prefix. Maintenance methods do translate an invalid token, so that clients log
-    /// in again.
+    /// Returns this status as etcd would send it for `method`. etcd does not translate some
+    /// errors, so clients get them with code 2 (`Unknown`).
     #[must_use]
     pub fn for_method(self, method: RpcMethod) -> Self {
         let is = |error: RpcError| self.message == error.text();
@@ -28,20 +26,32 @@ impl Status {
             | RpcMethod::Leader
             | RpcMethod::Observe
             | RpcMethod::Resign => Self { code: GrpcCode::Unknown, ..self },
-            RpcMethod::Defragment | RpcMethod::Hash | RpcMethod::HashKv | RpcMethod::Snapshot => {
-                if is(RpcError::EmptyUserName) {
-                    Self::new(GrpcCode::Unknown, "auth: user name is empty")
-                } else if is(RpcError::PermissionDenied) {
-                    Self::new(GrpcCode::Unknown, "auth: permission denied")
-                } else {
-                    self
-                }
-            }
             _ if is(RpcError::NotEnoughStarted) || is(RpcError::TooManyRequests) => {
                 Self { code: GrpcCode::Unknown, ..self }
             }
             _ => self,
         }
+    }
+
+    /// Returns this status for a client that has announced `version`.
+    ///
+    /// etcd 3.6 changed the code with which a learner refuses a call. Older clients try another
+    /// member only if they get the former code.
+    #[must_use]
+    pub fn for_client(self, version: ClientApiVersion) -> Self {
+        if self.message == RpcError::NotForLearners.text() && version.is_before_3_6() {
+            Self { code: GrpcCode::Unavailable, ..self }
+        } else {
+            self
+        }
+    }
+
+    /// Returns the HTTP status that the gateway sends. It is 503 wherever another member may serve
+    /// the call, because HTTP clients and load balancers fail over by the status alone.
+    pub fn http_status(&self) -> u16 {
+        let is = |error: RpcError| self.message == error.text();
+        let is_local = is(RpcError::NotForLearners) || is(RpcError::NotCapable);
+        if is_local { GrpcCode::Unavailable.http() } else { self.code.http() }
     }
 }
 
@@ -198,6 +208,19 @@ mod tests {
             let message = Status::from(error).message;
             assert_eq!(message.strip_prefix("etcdserver: "), Some(&*error.to_string()));
         }
+    }
+
+    #[test]
+    fn learner_refusal_makes_every_client_fail_over() {
+        let refusal = Status::from(RpcError::NotForLearners);
+        let code = |announced: Option<&str>| {
+            let version = ClientApiVersion::parse(announced.map(str::as_bytes)).unwrap();
+            refusal.clone().for_client(version).code
+        };
+        assert_eq!([Some("3.4"), Some("3.5"), None].map(code), [GrpcCode::Unavailable; 3]);
+        assert_eq!([Some("3.6"), Some("3.7")].map(code), [GrpcCode::FailedPrecondition; 2]);
+        assert_eq!(refusal.http_status(), 503);
+        assert_eq!(Status::from(RpcError::LeaseExists).http_status(), 412);
     }
 
     /// Clients retry these at another member.

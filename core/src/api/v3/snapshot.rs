@@ -1,9 +1,12 @@
 //! The `Snapshot` call, which streams the state as an etcd database file.
 
+use alloc::string::ToString as _;
+
 use bytes::BytesMut;
 use sha2::{Digest as _, Sha256};
 
 use super::response::RpcResponse;
+use crate::api::versions::STORAGE_VERSION;
 pub use crate::compat::api::v3::snapshot::*;
 use crate::proto::maintenance::SnapshotResponse;
 use crate::storage::etcd_db::{DatabaseChunks, DatabaseFile};
@@ -52,8 +55,11 @@ impl Iterator for SnapshotStream {
             self.digest.as_mut()?.update(&blob);
             blob
         };
-        let remaining_bytes = self.remaining;
-        Some(SnapshotResponse { remaining_bytes, blob, ..SnapshotResponse::default() }.into())
+        let version = STORAGE_VERSION.to_string();
+        Some(
+            SnapshotResponse { header: None, remaining_bytes: self.remaining, blob, version }
+                .into(),
+        )
     }
 }
 
@@ -73,6 +79,7 @@ mod tests {
         for response in SnapshotStream::new(file) {
             let RpcResponse::Snapshot(message) = response else { panic!("{response:?}") };
             sent.extend_from_slice(&message.blob);
+            assert_eq!(message.version, "3.6.0");
             assert_eq!(message.remaining_bytes, size.saturating_sub(sent.len() as u64));
         }
         assert_eq!(sent, [&database[..], &Sha256::digest(&database)].concat());

@@ -158,10 +158,7 @@ mod tests {
         let unchanged = (GrpcCode::PermissionDenied, denied.text().into());
         assert_eq!(sent(denied, RpcMethod::Put), unchanged);
         assert_eq!(sent(denied, RpcMethod::Lock), (GrpcCode::Unknown, denied.text().into()));
-        assert_eq!(
-            sent(denied, RpcMethod::Hash),
-            (GrpcCode::Unknown, "auth: permission denied".into())
-        );
+        assert_eq!(sent(denied, RpcMethod::Hash), unchanged);
         let quorate_only = RpcError::DeniedByV2;
         assert_eq!(
             sent(quorate_only, RpcMethod::Lock),

@@ -119,6 +119,12 @@ pub const CLUSTERING: &[Flag] = &[
         "strict-reconfig-check",
         "Reject membership changes that would leave too few started members for a quorum.",
     ),
+    Flag::count(
+        "max-learners",
+        "1",
+        "Maximum number of members that were added as learners and are not promoted yet. A cluster \
+         has at most 8 learners.",
+    ),
     Flag::switch_on(
         "pre-vote",
         "Hold a pre-vote before each election, so that a member that was cut off does not disrupt \

@@ -46,7 +46,8 @@ pub enum ConfChangeError {
 /// The limit on learners in a mixed cluster (one that may have etcd members), as in etcd 3.4.
 const MAX_LEARNERS_MIXED: usize = 1;
 
-/// The limit on learners otherwise. The leader sends each of them the whole state.
+/// The limit on learners otherwise. The leader sends each of them the whole state. All members must
+/// apply the same limit, so `-max-learners` can only lower it, before the proposal.
 const MAX_LEARNERS: usize = 8;
 
 /// The effects of a membership change.
@@ -150,7 +151,7 @@ impl Cluster {
         Ok(deleted.into_iter().chain(tombstone).collect())
     }
 
-    fn check_urls(&self, id: MemberId, urls: &[Url]) -> Result<(), ConfChangeError> {
+    pub(crate) fn check_urls(&self, id: MemberId, urls: &[Url]) -> Result<(), ConfChangeError> {
         let mut others = self.members.values().filter(|member| member.id != id);
         let taken = others.any(|member| member.peer_urls.iter().any(|url| urls.contains(url)));
         if taken { Err(ConfChangeError::UrlExists) } else { Ok(()) }

@@ -18,7 +18,7 @@ pub(crate) fn add_manual_mark(mut json: String) -> String {
     json + MANUAL_MARK
 }
 
-pub(super) fn has_manual_mark(json: &[u8]) -> bool {
+pub(crate) fn has_manual_mark(json: &[u8]) -> bool {
     json.ends_with(MANUAL_MARK.as_bytes())
 }
 

@@ -22,6 +22,10 @@ pub struct Version {
 /// What members report as the cluster's version before one is decided.
 pub const NOT_DECIDED: &str = "not_decided";
 
+/// The etcd release whose behavior clients get, and the version that they hear. It has no suffix,
+/// because some clients parse only digits and dots. Peers hear a [`VersionProfile`] instead.
+pub const ETCD_RELEASE: Version = Version::new(3, 6, 14);
+
 /// The first etcd release without the v2 API. Its members exit when they apply a v2 write.
 const FIRST_WITHOUT_V2: Version = Version::new(3, 6, 0);
 
@@ -69,8 +73,8 @@ impl fmt::Display for Version {
     }
 }
 
-/// The versions that a member reports in headers and responses. All members of a cluster use the
-/// same profile, because none fits both etcd 2.3 and 3.4.
+/// The versions that a member reports to its peers. All members of a cluster use the same profile,
+/// because none fits both etcd 2.3 and 3.4.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionProfile {
     /// The version of the server.
@@ -84,9 +88,8 @@ pub struct VersionProfile {
 impl VersionProfile {
     /// The profile among etcd 3.4 members, and if all members run Quorate.
     ///
-    /// Clients enable features by server version: Kubernetes requests watch progress from 3.4.31
-    /// on. The last 3.4 release has all the fixes that Quorate follows. Reporting 3.5 would imply
-    /// other status codes in the gateway, and lead to a cluster version that 3.4 members refuse.
+    /// Reporting more would lead to a cluster version that etcd 3.4 and earlier releases of Quorate
+    /// refuse.
     pub const V3_4: Self = Self {
         server: Version::new(3, 4, 45),
         cluster: Version::new(3, 4, 0),

@@ -150,7 +150,7 @@ fn unknown_variables_are_listed_in_one_notice() {
 fn version_lists_quorate_before_etcd_api() {
     for args in [&["--version"][..], &["-version"], &["-name", "a", "-version=t"]] {
         let lines: Vec<_> = printed(args).lines().map(str::to_owned).collect();
-        assert_eq!(lines, [concat!("quorate ", env!("CARGO_PKG_VERSION")), "etcd API 3.4.45"]);
+        assert_eq!(lines, [concat!("quorate ", env!("CARGO_PKG_VERSION")), "etcd API 3.6.14"]);
     }
     assert_eq!(parse_args(&["-version=false"]).unwrap().command, Command::Serve);
     assert!(parse_args(&["-version", "-foo"]).is_err(), "later flags are still checked");

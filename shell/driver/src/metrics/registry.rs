@@ -6,10 +6,12 @@ use prometheus::{
     Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry,
     TextEncoder,
 };
+use quorate_core::api::versions::ClientVersions;
 use quorate_core::base::http::Method;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::interface::View;
+use quorate_core::state::cluster::version::Version;
 
 use super::grpc::GrpcMetrics;
 use super::keys::{MvccCounters, MvccGauges};
@@ -276,7 +278,7 @@ impl ScrapedMetrics {
             id: factory.gauges("etcd_server_id", "The ID of this member.", &["server_id"]),
             server_version: factory.gauges(
                 "etcd_server_version",
-                "The etcd release whose protocols this member speaks.",
+                "The etcd release whose behavior clients get.",
                 &["server_version"],
             ),
             cluster_version: factory.gauges(
@@ -300,7 +302,7 @@ impl ScrapedMetrics {
     }
 
     fn update(&self, input: &ScrapeInput<'_>, leader_changes: u64) {
-        let View { member, leader, cluster, stamp, applied, personality, store, .. } = input.view;
+        let View { member, leader, cluster, stamp, applied, store, .. } = input.view;
         let is_leader = leader.is_some() && leader == member;
         let record = member.and_then(|id| cluster.members.get(&id));
         self.has_leader.set(leader.is_some().into());
@@ -312,10 +314,12 @@ impl ScrapedMetrics {
         if let Some(member) = member {
             self.id.with_label_values(&[&member.to_string()]).set(1);
         }
-        self.server_version.with_label_values(&[&personality.server.to_string()]).set(1);
-        if let Some(version) = &cluster.version {
+        let versions = ClientVersions::of(input.view);
+        self.server_version.reset();
+        self.server_version.with_label_values(&[&versions.server.to_string()]).set(1);
+        if let Some(Version { major, minor, .. }) = versions.cluster {
             self.cluster_version.reset();
-            self.cluster_version.with_label_values(&[version]).set(1);
+            self.cluster_version.with_label_values(&[&format!("{major}.{minor}")]).set(1);
         }
         self.watchers.set(input.watchers.cast_signed());
         self.store.update(&store.stats());

@@ -2,7 +2,6 @@ use alloc::string::ToString as _;
 use alloc::vec;
 
 use super::{leader, list, machines, unknown, without_id};
-use crate::api::status;
 use crate::api::v2::fixture::{CLUSTER, header, text, view, with_cluster};
 use crate::base::id::MemberId;
 use crate::base::member::Member;
@@ -66,15 +65,6 @@ fn machines_lists_sorted_client_urls() {
     let reply = machines(&view);
     assert_eq!(text(&reply), "http://1, http://127.0.0.1:2379, http://b");
     assert_eq!(header(&reply, "Content-Type"), Some("text/plain; charset=utf-8"));
-}
-
-#[test]
-fn version_reports_server_and_cluster_version() {
-    let reply = status::version(&view());
-    assert_eq!(text(&reply), r#"{"etcdserver":"3.4.45","etcdcluster":"3.4.0"}"#);
-    let early = with_cluster(&view(), |cluster| cluster.version = None);
-    let reply = status::version(&early);
-    assert_eq!(text(&reply), r#"{"etcdserver":"3.4.45","etcdcluster":"not_decided"}"#);
 }
 
 #[test]

@@ -19,21 +19,15 @@ use crate::proto::cluster::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MemberChange {
     Added,
-    Updated(MemberId),
+    Updated,
     Removed,
     Promoted(MemberId),
 }
 
 /// Adds a member as a learner, which becomes a voter once it has caught up. An explicit learner
-/// also waits for [`promote`]; as in etcd, it can be added only while there is no other learner.
-pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<CallStep, Status> {
+/// also waits for [`promote`].
+pub(super) fn add(request: &MemberAddRequest) -> Result<CallStep, Status> {
     let peer_urls = urls(&request.peer_ur_ls)?;
-    let is_url_in_use =
-        view.cluster.iter().any(|one| one.peer_urls.iter().any(|url| peer_urls.contains(url)));
-    // For a duplicate URL, the node's error is more helpful.
-    if request.is_learner && !is_url_in_use && view.cluster.iter().any(|member| member.learner) {
-        return Err(RpcError::TooManyLearners.into());
-    }
     let request = if request.is_learner {
         MembersRequest::AddLearner { peer_urls }
     } else {
@@ -58,7 +52,7 @@ pub(super) fn promote(id: MemberId, view: &View) -> Result<CallStep, Status> {
 pub(super) fn update(request: &MemberUpdateRequest) -> Result<CallStep, Status> {
     let id = MemberId(request.id);
     let peer_urls = urls(&request.peer_ur_ls)?;
-    Ok(change_step(MembersRequest::Update { id, peer_urls }, MemberChange::Updated(id)))
+    Ok(change_step(MembersRequest::Update { id, peer_urls }, MemberChange::Updated))
 }
 
 pub(super) fn remove(request: MemberRemoveRequest) -> CallStep {
@@ -79,7 +73,7 @@ pub(super) fn respond(
     change: MemberChange,
     view: &View,
 ) -> Result<CallStep, Status> {
-    let MembersResponse { header, mut members } = members(view);
+    let MembersResponse { header, members } = members(view);
     match change {
         MemberChange::Added => {
             // Prefer the view's record: the member's role may differ from the proposed one.
@@ -87,14 +81,7 @@ pub(super) fn respond(
                 .map(|added| to_proto(view.cluster.members.get(&added.id).unwrap_or(&added)));
             return Ok(done(MemberAddResponse { header, member, members }));
         }
-        // In this response, etcd never marks the member as a learner.
-        MemberChange::Updated(id) => {
-            result?;
-            if let Some(updated) = members.iter_mut().find(|member| member.id == id.0) {
-                updated.is_learner = false;
-            }
-        }
-        MemberChange::Removed => drop(result?),
+        MemberChange::Updated | MemberChange::Removed => drop(result?),
         // Only the outcome matters, because a concurrent promotion may have come first.
         MemberChange::Promoted(id) => {
             if view.cluster.members.get(&id).ok_or(RpcError::MemberNotFound)?.learner {

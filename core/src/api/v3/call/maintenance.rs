@@ -1,18 +1,21 @@
 //! The calls of the `Maintenance` service that need only this member's published state, and gRPC's
 //! health check.
 
-use alloc::string::ToString as _;
-use alloc::vec::Vec;
+use alloc::format;
+use alloc::string::{String, ToString as _};
 
 use super::{Awaiting, CallContext, CallStep, Continuation, header};
 use crate::api::is_learner;
 use crate::api::v3::{GrpcCode, RpcError, RpcResponse, Status};
+use crate::api::versions::{ClientVersions, STORAGE_VERSION};
 use crate::interface::{Task, View};
 use crate::proto::ResponseHeader;
 use crate::proto::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use crate::proto::maintenance::{
-    DowngradeAction, DowngradeRequest, HashKvResponse, HashResponse, StatusResponse,
+    AlarmMember, DowngradeAction, DowngradeInfo, DowngradeRequest, DowngradeResponse,
+    HashKvResponse, HashResponse, StatusResponse,
 };
+use crate::state::cluster::version::Version;
 use crate::state::v3::keyspace::KvHash;
 
 /// Reports this member's status. The size is that of the keys and values, which the quota limits.
@@ -21,19 +24,33 @@ pub(super) fn status(CallContext { view, settings, .. }: CallContext<'_>) -> Sta
     let number = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
     let size = number(view.bytes());
     let no_leader = view.leader.is_none().then(|| RpcError::NoLeader.text().to_string());
+    let versions = ClientVersions::of(view);
     StatusResponse {
         header: Some(header(view, view.keys.revision())),
-        version: view.personality.server.to_string(),
+        version: versions.server.to_string(),
         db_size: size,
         db_size_in_use: size,
         leader: view.leader.unwrap_or_default().0,
         raft_index: view.stamp.raft_index,
         raft_term: view.term,
         raft_applied_index: view.applied,
-        errors: Vec::from_iter(no_leader),
+        errors: no_leader
+            .into_iter()
+            .chain(view.alarms.iter().map(|alarm| describe(&alarm)))
+            .collect(),
         db_size_quota: settings.quota.map_or(0, number),
         is_learner: is_learner(view),
-        ..StatusResponse::default()
+        storage_version: versions.storage.map(|version| version.to_string()).unwrap_or_default(),
+        downgrade_info: Some(DowngradeInfo::default()),
+    }
+}
+
+/// Formats an alarm in protobuf's text format, as etcd does: with a space after each field.
+fn describe(alarm: &AlarmMember) -> String {
+    let kind = alarm.alarm().name();
+    match alarm.member_id {
+        0 => format!("alarm:{kind} "),
+        member => format!("memberID:{member} alarm:{kind} "),
     }
 }
 
@@ -61,17 +78,25 @@ impl HashKind {
     }
 }
 
-/// Returns the error for a downgrade, which is always refused: no earlier release could take over.
-/// The errors are those of etcd 3.5, which validates the version first.
-pub(super) fn downgrade_error(request: &DowngradeRequest) -> RpcError {
-    let is_number = |part: &str| part.parse::<u64>().is_ok();
-    let parts = request.version.split('.');
-    match request.action() {
-        DowngradeAction::Cancel => RpcError::NoDowngrade,
-        _ if parts.clone().all(is_number) && (2..=3).contains(&parts.count()) => {
-            RpcError::InvalidDowngradeTarget
+/// Serves `Downgrade`. No target is valid, because no etcd could take over a data directory. As in
+/// etcd, it is no error to cancel a downgrade that was never enabled.
+pub(super) fn downgrade(
+    request: &DowngradeRequest,
+    view: &View,
+) -> Result<DowngradeResponse, Status> {
+    match DowngradeAction::try_from(request.action) {
+        Ok(DowngradeAction::Cancel) => Ok(DowngradeResponse {
+            header: Some(header(view, view.keys.revision())),
+            version: format!("{}.{}", STORAGE_VERSION.major, STORAGE_VERSION.minor),
+        }),
+        Ok(DowngradeAction::Validate | DowngradeAction::Enable) => {
+            let target = &request.version;
+            match Version::parse(target).or_else(|| Version::parse(&format!("{target}.0"))) {
+                Some(_) => Err(RpcError::InvalidDowngradeTarget.into()),
+                None => Err(RpcError::WrongDowngradeFormat.into()),
+            }
         }
-        _ => RpcError::WrongDowngradeFormat,
+        Err(_) => Err(Status::new(GrpcCode::Unknown, "etcdserver: unknown method")),
     }
 }
 

@@ -18,7 +18,7 @@ use crate::proto::lease::{LeaseLeasesResponse, LeaseStatus};
 use crate::proto::lock::LeaderResponse;
 use crate::proto::log::Proposal;
 use crate::state::v3::auth::AuthError;
-use crate::state::v3::keyspace::Keyspace;
+use crate::state::v3::keyspace::{Keyspace, Lease};
 
 /// A range that needs more memory is streamed, which reads it twice. A page of a Kubernetes list
 /// stays below this limit.
@@ -73,7 +73,11 @@ impl ViewRead {
                 context.permissions()?.may_read(&range.key, &range.range_end)
             }
             Self::Txn(request) => context.permissions()?.may_txn(request, |_| [b""; 0]),
-            Self::Leases => context.permissions()?.may_list(),
+            Self::Leases => {
+                let permissions = context.permissions()?;
+                permissions.may_list()?;
+                permissions.may_read_each(context.view.keys.leases().flat_map(Lease::raw_keys))
+            }
             Self::Leader(name) => may_contend(name, context),
             Self::Users(query) => authorize(query, context).map(drop),
             // Clients list the members before they log in, and the v2 API shows them to all.
@@ -95,12 +99,7 @@ impl ViewRead {
                 TxnResponse { header, ..written.response }.into()
             }
             Self::Leases => {
-                // A client sees only the leases whose keys it may read.
-                let permissions = context.permissions()?;
-                let visible = keys
-                    .leases()
-                    .filter(|lease| permissions.may_read_each(lease.raw_keys()).is_ok());
-                let leases = visible.map(|lease| LeaseStatus { id: lease.id() }).collect();
+                let leases = keys.leases().map(|lease| LeaseStatus { id: lease.id() }).collect();
                 LeaseLeasesResponse { header, leases }.into()
             }
             Self::Members => cluster::members(view).into(),

@@ -10,7 +10,7 @@ use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::base::url::Url;
 use crate::interface::v3::{NodeError, WriteOutcome, WriteRequest};
-use crate::proto::cluster::{MemberAddRequest, MemberPromoteRequest, MemberUpdateRequest};
+use crate::proto::cluster::{MemberPromoteRequest, MemberUpdateRequest};
 use crate::proto::kv::{
     CompactionRequest, Operation, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
@@ -19,7 +19,12 @@ use crate::proto::lock::{
     CampaignRequest, LeaderKey, LeaderRequest, LockRequest, ProclaimRequest, ResignRequest,
     UnlockRequest,
 };
+use crate::proto::maintenance::{
+    AlarmAction, AlarmRequest, AlarmType, DowngradeAction, DowngradeInfo, DowngradeRequest,
+    StatusRequest,
+};
 use crate::state::cluster::identity::Nonce;
+use crate::state::v3::alarms::Alarms;
 use crate::state::v3::keyspace::Keyspace;
 
 struct TestServer {
@@ -358,28 +363,46 @@ fn promotion_is_refused_unless_the_member_is_a_learner() {
 }
 
 #[test]
-fn second_learner_is_refused() {
+fn status_has_the_fields_of_3_6_and_lists_alarms() {
     let mut server = TestServer::new();
-    let add = |url: &str, is_learner| {
-        RpcRequest::MemberAdd(MemberAddRequest { peer_ur_ls: [url.into()].into(), is_learner })
+    let mut alarms = Alarms::default();
+    for (member_id, alarm) in [(0, AlarmType::Corrupt), (7, AlarmType::Nospace)] {
+        let action = AlarmAction::Activate.into();
+        alarms.apply(&AlarmRequest { action, member_id, alarm: alarm.into() });
+    }
+    server.view.alarms = alarms.into();
+    let Ok(RpcResponse::Status(mut status)) = server.finish(RpcRequest::Status(StatusRequest {}))
+    else {
+        panic!("expected a status");
     };
-    let begins = |server: &TestServer, request| {
-        matches!(begin(request, server.call_context()), CallStep::Change(..))
+    assert_eq!([status.version, status.storage_version], ["3.6.14", "3.6.0"]);
+    assert_eq!(status.downgrade_info, Some(DowngradeInfo::default()));
+    status.errors.sort();
+    assert_eq!(status.errors, ["alarm:CORRUPT ", "memberID:7 alarm:NOSPACE "]);
+}
+
+#[test]
+fn downgrade_has_no_valid_target_and_can_be_canceled() {
+    let mut server = TestServer::new();
+    let mut downgrade = |action: i32, version: &str| {
+        let request = DowngradeRequest { action, version: version.into() };
+        match server.finish(RpcRequest::Downgrade(request))? {
+            RpcResponse::Downgrade(response) => Ok::<_, Status>(response.version),
+            other => panic!("{other:?}"),
+        }
     };
-    assert!(begins(&server, add("http://10.0.0.8:2380", true)));
-    let url = Url::parse("http://10.0.0.9:2380").unwrap();
-    server.view = with_cluster(&server.view, |cluster| {
-        let id = MemberId(9);
-        let peer_urls = [url].into();
-        cluster.members.insert(
-            id,
-            Member { id, name: "".into(), peer_urls, client_urls: Vec::new(), learner: true },
-        );
-    });
-    let refused = server.finish(add("http://10.0.0.8:2380", true));
-    assert_eq!(refused, Err(RpcError::TooManyLearners.into()));
-    assert!(begins(&server, add("http://10.0.0.8:2380", false)), "a voter may still be added");
-    assert!(begins(&server, add("http://10.0.0.9:2380", true)), "the node rejects duplicate URLs");
+    for action in [DowngradeAction::Validate, DowngradeAction::Enable] {
+        for target in ["3.5", "3.5.0", "3.5.0-rc.1", "3.6"] {
+            let invalid = Err(RpcError::InvalidDowngradeTarget.into());
+            assert_eq!(downgrade(action.into(), target), invalid, "{target}");
+        }
+        for target in ["", "3", "v3.5", "3.5.0.0", "+3.5"] {
+            let malformed = Err(RpcError::WrongDowngradeFormat.into());
+            assert_eq!(downgrade(action.into(), target), malformed, "{target}");
+        }
+    }
+    assert_eq!(downgrade(DowngradeAction::Cancel.into(), ""), Ok("3.6".into()));
+    assert_eq!(downgrade(7, "3.5").unwrap_err().message, "etcdserver: unknown method");
 }
 
 #[test]
@@ -396,10 +419,8 @@ fn uncontended_campaign_has_the_revision_at_which_it_began() {
     assert_eq!(["a", "b", "b"].map(&mut revision), [2, 2, 3]);
 }
 
-/// Later member lists show the member as a learner again. etcd 3.4 keeps showing it as a voter,
-/// and never promotes it.
 #[test]
-fn member_update_response_shows_learner_as_voter() {
+fn member_update_response_shows_learner_as_learner() {
     let mut server = TestServer::new();
     let id = MemberId(9);
     let peer_urls = [Url::parse("http://10.0.0.9:2380").unwrap()].into();
@@ -419,7 +440,5 @@ fn member_update_response_shows_learner_as_voter() {
     else {
         panic!("expected a member list");
     };
-    assert!(response.members.iter().any(|member| member.id == 9));
-    assert!(response.members.iter().all(|member| !member.is_learner));
-    assert!(cluster::members(&server.view).members.iter().any(|member| member.is_learner));
+    assert!(response.members.iter().any(|member| member.id == 9 && member.is_learner));
 }

@@ -23,8 +23,9 @@ use crate::node::replica::promote;
 use crate::raft::{Entry, EntryKind, MemberChange, ProposeResult};
 use crate::state::cluster::change::ConfChangeError;
 use crate::state::cluster::json::{ConfChangeContext, encode_member};
-use crate::state::cluster::learner::add_manual_mark;
+use crate::state::cluster::learner::{add_manual_mark, has_manual_mark, needs_manual_promotion};
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
+use crate::state::machine::State;
 
 /// The most queued changes; more are refused.
 const MAX_WAITING: usize = 64;
@@ -60,6 +61,19 @@ impl QueuedChange {
 
     fn adds_voter(&self) -> bool {
         self.added.as_ref().is_some_and(|member| !member.learner)
+    }
+
+    /// Whether the change adds an explicit learner beyond `-max-learners`. Members that are
+    /// promoted automatically do not count, because etcd would have added them as voters.
+    fn exceeds_learner_limit(&self, cx: &Context) -> bool {
+        let is_explicit = has_manual_mark(&self.change.context);
+        let Some(added) = self.added.as_ref().filter(|_| is_explicit) else { return false };
+        let State { cluster, store, .. } = &cx.state;
+        // For a duplicate URL, the error from applying the change is more helpful.
+        let is_duplicate = cluster.check_urls(added.id, &added.peer_urls).is_err();
+        let learners =
+            cluster.iter().filter(|member| needs_manual_promotion(store.as_image(), member.id));
+        !is_duplicate && learners.count() >= cx.config.max_learners()
     }
 
     fn is_retryable(&self) -> bool {
@@ -175,6 +189,10 @@ impl ConfChanges {
                 }
             }
             let change = first.change.clone();
+            if first.proposed.is_none() && first.exceeds_learner_limit(cx) {
+                self.reject_first(cx, Response::Members(Err(MembersFailure::TooManyLearners)));
+                continue;
+            }
             // Only a running learner is promoted, so a promotion cannot cost the quorum.
             if first.proposed.is_none()
                 && change.node != promote::UNAPPROVED

@@ -29,7 +29,7 @@ impl KeyspaceImage {
     /// rebuilds etcd's database records, so it takes time linear in the size of the keyspace.
     ///
     /// # Errors
-    /// The revision is in the future, or not after the compacted revision.
+    /// The revision is in the future, or before the compacted revision.
     pub fn hash_kv(&self, revision: i64) -> Result<KvHash, KeyspaceError> {
         let state = self.state();
         let mut digest = CASTAGNOLI.digest();
@@ -37,10 +37,6 @@ impl KeyspaceImage {
         if revision < 0 {
             // As in etcd, a negative revision covers no record.
             return Ok(KvHash { hash: digest.finalize(), revision, compacted: state.compacted });
-        }
-        // The compacted revision is readable, but the compaction has removed some of its records.
-        if revision > 0 && revision == state.compacted {
-            return Err(KeyspaceError::Compacted);
         }
         let revision = state.resolve_revision(revision)?;
         let mut row = Vec::new();

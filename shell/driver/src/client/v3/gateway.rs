@@ -191,7 +191,7 @@ fn upgrade_refusal() -> Reply {
 
 /// Returns the response for a stream that failed before its first message.
 fn stream_error_reply(status: &Status) -> Reply {
-    Reply { status: status.code.http(), body: error_line(status), ..stream() }
+    Reply { status: status.http_status(), body: error_line(status), ..stream() }
 }
 
 /// A streamed response body with one JSON line per chunk.

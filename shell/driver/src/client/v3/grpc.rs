@@ -8,6 +8,7 @@ use hyper::http::request::Parts;
 use hyper::{HeaderMap, Response};
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
 use quorate_core::api::v3::chunks::{FramedResponse, framed};
+use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, frame, timeout};
@@ -42,6 +43,11 @@ impl<P: Platform> ClientPort<P> {
         let (head, body) = call.into_parts();
         let parsed = self.parse_call(&head, &body, caller, audience).await;
         let is_health_watch = head.uri.path() == health::WATCH_PATH;
+        let version = head.headers.get(ClientApiVersion::HEADER).map(HeaderValue::as_bytes);
+        let (parsed, version) = match ClientApiVersion::parse(version) {
+            Ok(version) => (parsed, version),
+            Err(status) => (Err(status), ClientApiVersion::default()),
+        };
         // Free the headers now, not when the call completes.
         drop(head);
         let result = match parsed {
@@ -72,7 +78,7 @@ impl<P: Platform> ClientPort<P> {
             Ok(body) => *response.body_mut() = body,
             // Without a body, the trailers are sent as headers.
             Err(status) => {
-                *response.headers_mut() = status_trailers(&Err(status));
+                *response.headers_mut() = status_trailers(&Err(status.for_client(version)));
                 // gRPC requires this header when a compressed message is refused.
                 let identity = HeaderValue::from_static("identity");
                 response.headers_mut().insert("grpc-accept-encoding", identity);

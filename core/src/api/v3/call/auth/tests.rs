@@ -295,13 +295,13 @@ fn requests_are_authorized_by_role() {
             assert_eq!(outcome(&root), Ok(()), "{request:?}");
         }
     }
-    assert_eq!(
-        (leases(&mut server, &root), leases(&mut server, &ann)),
-        ([5, 6].into(), [6].into())
-    );
+    assert_eq!(leases(&mut server, &root), [5, 6]);
+    let list = RpcRequest::LeaseLeases(Default::default());
+    assert_eq!(server.call(&ann, list), Err(RpcError::PermissionDenied), "5 has a foreign key");
     // The member has not yet published the grant when the request arrives.
     server.call(&root, permit("b", "c")).unwrap();
     server.call(&ann, put("b", 0)).unwrap();
+    assert_eq!(leases(&mut server, &ann), [5, 6]);
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn limit_applies_before_sorting_without_sort_order() {
 }
 
 #[test]
-fn hash_kv_needs_a_revision_after_compaction() {
+fn hash_kv_needs_a_readable_revision() {
     let mut keys = sample_keyspace();
     let none = Keyspace::new().as_image().hash_kv(0).unwrap().hash;
     assert_eq!(keys.as_image().hash_kv(-1).unwrap().hash, none);
@@ -45,7 +45,7 @@ fn hash_kv_needs_a_revision_after_compaction() {
     let hash = |revision| keys.as_image().hash_kv(revision).map(|hash| hash.revision);
     let found = vec![hash(-5), hash(0), hash(3), hash(4), hash(5)];
     let compacted = Err(KeyspaceError::Compacted);
-    assert_eq!(found, [Ok(-5), Ok(4), compacted, compacted, Err(KeyspaceError::FutureRevision)]);
+    assert_eq!(found, [Ok(-5), Ok(4), compacted, Ok(4), Err(KeyspaceError::FutureRevision)]);
 }
 
 /// etcd misses that the deletion covers the key, and crashes on the put.
