@@ -111,7 +111,7 @@ async fn connect(
         let to = Endpoint { role: TlsRole::Peer, scheme, host: host.into(), port: address.port() };
         let mut stream = match to.scheme {
             Scheme::Http => MaybeTlsStream::plain(stream),
-            Scheme::Https => client.connect(to.role, &to.host, stream).await?,
+            Scheme::Https => client.connect(to.role, &to.host, stream, &[]).await?,
         };
         stream.write_all(b"GET / HTTP/1.1\r\n\r\n").await?;
         stream.flush().await?;
