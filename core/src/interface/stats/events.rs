@@ -98,7 +98,8 @@ impl EventHistory {
                 missing.iter().map(|line| format!("{domain} in DNS: {line}")).collect()
             }
             Note::Discovered { missing, .. } if *missing > 0 => {
-                [format!("{missing} more members must register with the discovery service")].into()
+                let members = if *missing == 1 { "member" } else { "members" };
+                [format!("{missing} more {members} to register with the discovery service")].into()
             }
             Note::DiscoveryFailed { service, cause, .. } => [format!("{service}: {cause}")].into(),
             Note::NoQuorum { missing, .. } => {
