@@ -166,7 +166,7 @@ fn subcommands_warn_about_unknown_environment_variables() {
 fn informational_commands_create_no_files() {
     for (args, expected) in [
         (&["-help"][..], "Clustering flags:"),
-        (&["--version"], "etcd API 3.6.14"),
+        (&["--version"], "etcd Version: 3.6.14"),
         (&["man"], ".TH quorate"),
         (&["completions", "bash"], "--initial-cluster-token"),
         (&["-print-config"], "  initial-cluster-token = \"etcd-cluster\" (default)"),

@@ -37,6 +37,7 @@ mod import_v3;
 mod join;
 mod joining;
 mod learners;
+mod logging;
 mod malformed_requests;
 mod members;
 mod metrics;

@@ -47,6 +47,7 @@ page_tests! {
     readme_commands_work: "README.md",
     bootstrap_page_commands_work: "docs/bootstrap.md",
     client_page_commands_work: "docs/client.md",
+    configuration_page_commands_work: "docs/configuration.md",
     keys_page_commands_work: "docs/keys.md",
     #[ignore = "slow: runs in CI"]
     discovery_page_commands_work: "docs/discovery.md",

@@ -354,3 +354,17 @@ fn signals_do_not_fail_wal_preallocation() {
     signals.wait().expect("the shell exits");
     assert!(count_segments(&dir.path().join("quorate/wal")) > 1, "space was reserved meanwhile");
 }
+
+#[test]
+fn memory_mlock_locks_the_segments() {
+    let mut cluster = Cluster::new(1).with_flags(&["-memory-mlock", "-snapshot-count=2"]);
+    cluster.start_all();
+    cluster.await_ready();
+    let status = format!("/proc/{}/status", cluster.process(0).id());
+    let put = format!(r#"{{"key":"aw==","value":"{}"}}"#, "eHh4".repeat(100_000));
+    wait_until("the process has locked memory", || {
+        let _ = cluster.client.post_json(&cluster.url(0, "/v3/kv/put"), &put);
+        let status = fs::read_to_string(&status).expect("the process has a status");
+        status.lines().any(|line| line.starts_with("VmLck:") && !line.ends_with(" 0 kB"))
+    });
+}

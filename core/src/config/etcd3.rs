@@ -4,6 +4,7 @@ use super::{Settings, ValueSource, flags};
 use crate::storage::provenance::Provenance;
 
 /// The flags that etcd 3 added, besides those of [`flags::V3`] and the `experimental-` ones.
+/// `-log-format` is left out: Quorate had it first, so it does not point to etcd 3.
 const ADDED_IN_ETCD_3: &[&str] = &[
     "auto-tls",
     "cipher-suites",
@@ -11,6 +12,7 @@ const ADDED_IN_ETCD_3: &[&str] = &[
     "client-crl-file",
     "config-file",
     "discovery-srv-name",
+    "enable-log-rotation",
     "enable-v2",
     "host-whitelist",
     "initial-election-tick-advance",
@@ -19,7 +21,9 @@ const ADDED_IN_ETCD_3: &[&str] = &[
     "log-level",
     "log-output",
     "log-outputs",
+    "log-rotation-config-json",
     "logger",
+    "max-learners",
     "max-request-bytes",
     "metrics",
     "peer-auto-tls",
@@ -29,6 +33,8 @@ const ADDED_IN_ETCD_3: &[&str] = &[
     "peer-skip-client-san-verification",
     "pre-vote",
     "quota-backend-bytes",
+    "raft-read-timeout",
+    "raft-write-timeout",
     "snapshot-catchup-entries",
     "tls-max-version",
     "tls-min-version",

@@ -21,6 +21,10 @@ use crate::base::secret::redact;
 const SECTIONS: [(&str, &str); 2] =
     [("client-transport-security", "client-"), ("peer-transport-security", "peer-")];
 
+/// The keys that etcd spells differently from their flags.
+const OTHER_SPELLINGS: [(&str, &str); 1] =
+    [("experimental-snapshot-catch-up-entries", "experimental-snapshot-catchup-entries")];
+
 #[derive(Debug)]
 struct YamlEntry<'a> {
     key: Cow<'a, str>,
@@ -157,6 +161,8 @@ impl ConfigFile {
 
 /// The flag for a key. As in etcd, keys are case-insensitive.
 fn flag(key: &str) -> Option<&'static Flag> {
+    let other_spelling = OTHER_SPELLINGS.iter().find(|(other, _)| other.eq_ignore_ascii_case(key));
+    let key = other_spelling.map_or(key, |(_, name)| name);
     flags::all().filter(|flag| is_key(flag)).find(|flag| flag.name.eq_ignore_ascii_case(key))
 }
 

@@ -17,6 +17,18 @@ pub struct LogConfig {
     pub outputs: Vec<LogOutput>,
 }
 
+/// The format of log lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LogFormat {
+    /// Time, level and message, for people.
+    Text,
+    /// etcd's default: one JSON object per line.
+    Json,
+    /// etcd's tab-separated columns.
+    Console,
+}
+
 /// A destination of log lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogOutput {
@@ -49,7 +61,16 @@ impl Settings {
         if outputs.is_empty() {
             outputs.push(LogOutput::Stderr);
         }
-        LogConfig { json: self.value("log-format") == "json", level, outputs }
+        LogConfig { json: self.log_format() == LogFormat::Json, level, outputs }
+    }
+
+    /// The format of log lines. An invalid value reads as the default.
+    pub fn log_format(&self) -> LogFormat {
+        match self.value("log-format").as_str() {
+            "json" => LogFormat::Json,
+            "console" => LogFormat::Console,
+            _ => LogFormat::Text,
+        }
     }
 }
 
@@ -118,6 +139,8 @@ mod tests {
         assert!(logging(&[("logger", "zap")]).json);
         assert!(!logging(&[("logger", "zap"), ("log-format", "text")]).json);
         assert!(logging(&[("logger", "capnslog"), ("log-format", "json")]).json);
+        let console = Settings::new().flag("logger", "zap").flag("log-format", "console");
+        assert_eq!(console.log_format(), LogFormat::Console);
     }
 
     #[test]

@@ -34,6 +34,8 @@ impl Settings {
             let verb = if locations.len() == 1 { "has" } else { "have" };
             format!("{} {verb} no effect: {why}", locations.join(", "))
         }));
+        lines.extend(self.log_rotation_notices());
+        lines.extend(self.kept_v2_keys_notice());
         lines.extend(self.default_advertise_notice());
         lines
     }
@@ -45,6 +47,15 @@ impl Settings {
                 if self.former_name_in_use(successor).is_some() { successor } else { former };
             let ignored = display_name(ignored, self.given.get(ignored)?.source);
             Some(format!("{ignored} is ignored: {} is given", self.location(successor)))
+        })
+    }
+
+    /// These stages of `-v2-deprecation` ask for a deletion, which a flag must not cause.
+    fn kept_v2_keys_notice(&self) -> Option<String> {
+        let stage = self.text("v2-deprecation")?;
+        ["write-only-drop-data", "gone"].contains(&stage).then(|| {
+            let location = self.location("v2-deprecation");
+            format!("{location} is {stage}: the v2 keys are not served, but none is deleted")
         })
     }
 
@@ -89,6 +100,13 @@ mod tests {
         ];
         assert_eq!(lines.len(), expected.len(), "{lines:?}");
         assert!(expected.iter().all(|line| lines.iter().any(|other| other == line)), "{lines:?}");
+    }
+
+    #[test]
+    fn only_stages_that_would_delete_v2_keys_get_a_notice() {
+        assert_eq!(notices(&[("v2-deprecation", "write-only")]), [""; 0]);
+        let lines = notices(&[("v2-deprecation", "write-only-drop-data")]);
+        assert!(lines[0].ends_with("none is deleted"), "{lines:?}");
     }
 
     #[test]

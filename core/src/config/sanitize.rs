@@ -182,7 +182,10 @@ fn unquoted(text: &str) -> Option<&str> {
 }
 
 fn ambiguous_char(text: &str, quoted: bool, source: ValueSource) -> Option<char> {
-    if let Some(invisible) = text.chars().find(|c| *c != ' ' && is_invisible(*c)) {
+    // A JSON object may span several lines.
+    let is_json = text.starts_with('{') && text.ends_with('}');
+    let is_blank = |c: char| c == ' ' || is_json && c.is_ascii_whitespace();
+    if let Some(invisible) = text.chars().find(|c| !is_blank(*c) && is_invisible(*c)) {
         return Some(invisible);
     }
     if quoted {

@@ -62,6 +62,10 @@ const QUOTA_DIVISOR: u64 = 4;
 /// of them (`vm.max_map_count`).
 const MAX_DISK_QUOTA: u64 = 64 << 30;
 
+/// Locked files get the usable memory divided by this. The heap of the store and the clients may
+/// take 65 %, and the kernel cannot reclaim any of the three.
+const LOCKED_DIVISOR: u64 = 4;
+
 /// The quota in bytes for a value of `-quota-backend-bytes`, given the usable `memory` and the size
 /// of the file system. `None` means no limit.
 fn quota_bytes(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64> {
@@ -98,6 +102,17 @@ impl Settings {
     }
 }
 
+impl Settings {
+    /// How many bytes of memory-mapped files may be locked in RAM. 0 without `-memory-mlock`.
+    pub fn lockable_bytes(&self) -> u64 {
+        match self.memory() {
+            _ if !self.is_on("memory-mlock") => 0,
+            Some(memory) => memory / LOCKED_DIVISOR,
+            None => FALLBACK_QUOTA,
+        }
+    }
+}
+
 impl Default for RecordingConfig {
     fn default() -> Self {
         Settings::new().recording()
@@ -107,6 +122,14 @@ impl Default for RecordingConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mlock_may_take_a_quarter_of_the_memory() {
+        let mut settings = Settings::new();
+        settings.memory_found(4 << 30);
+        assert_eq!(settings.lockable_bytes(), 0);
+        assert_eq!(settings.flag("experimental-memory-mlock", "true").lockable_bytes(), 1 << 30);
+    }
 
     #[test]
     fn quota_follows_the_flag_or_the_machine() {

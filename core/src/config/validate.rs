@@ -47,6 +47,7 @@ impl Config {
         require_advertised(&settings)?;
         check_supported(&settings)?;
         exposure::check(&settings)?;
+        settings.log_rotation()?;
         let security = Security::read(&settings)?;
         let listen_peer_urls = urls(&settings, "listen-peer-urls");
         let listen_client_urls = urls(&settings, "listen-client-urls");
@@ -95,6 +96,7 @@ impl Config {
             // The flags that are parsed later: at bootstrap, by `Exposure` or by `Resources`.
             first_start: settings.only(|flag| {
                 ["name", "peer-addr", "max-learners"].contains(&flag)
+                    || super::peer_links::FLAGS.contains(&flag)
                     || exposure::FLAGS.contains(&flag)
                     || super::resources::FLAGS.contains(&flag)
                     || is_first_start_flag(flag)

@@ -32,6 +32,7 @@ pub fn run(input: &[u8]) {
     let ignored = settings.take_environment(variables, |_| true);
     assert!(ignored.shadowed.iter().all(|flag| settings.given(flag).is_some()));
 
+    with_alloc_limit(input.len(), || settings.notices());
     let checked = with_alloc_limit(input.len(), || check_first_start(&settings));
     if let Err(refusal) = &checked {
         assert_explained(refusal);

@@ -101,9 +101,9 @@ fn is_true(value: &str) -> bool {
     value.starts_with(['1', 't', 'T'])
 }
 
-/// The output of `--version`.
+/// The output of `--version`. Installers search it for the second line, which is worded as in etcd.
 fn version() -> String {
-    format!("quorate {}\netcd API {ETCD_RELEASE}\n", env!("CARGO_PKG_VERSION"))
+    format!("quorate {}\netcd Version: {ETCD_RELEASE}\n", env!("CARGO_PKG_VERSION"))
 }
 
 /// Parses the arguments, without the binary's name, and the environment.

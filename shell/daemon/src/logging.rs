@@ -1,14 +1,16 @@
 //! Sets up logging with `tracing`: format, level and outputs.
 
 mod outputs;
+mod rotation;
+mod zap;
 
 use std::fmt::Debug;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use quorate_core::base::error::Refusal;
-use quorate_core::config::LogConfig;
 use quorate_core::config::logging::Level;
+use quorate_core::config::{LogFormat, Settings};
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::fmt::FormatFields;
@@ -19,6 +21,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, fmt};
 
 use outputs::LogSinks;
+use zap::ZapFormat;
 
 /// The fields that text lines show besides the message. All other fields repeat the message, for
 /// consumers of the JSON format.
@@ -38,18 +41,19 @@ static ON_STDERR: OnceLock<bool> = OnceLock::new();
 /// Starts logging as configured.
 ///
 /// # Errors
-/// A log file cannot be opened for writing.
-pub(crate) fn start(logging: &LogConfig) -> Result<(), Refusal> {
-    let outputs = LogSinks::open(&logging.outputs)?;
+/// A log file cannot be opened for writing, or the settings of its rotation are malformed.
+pub(crate) fn start(settings: &Settings) -> Result<(), Refusal> {
+    let logging = settings.logging();
+    let outputs = LogSinks::open(&logging.outputs, settings.log_rotation()?)?;
     let _ = ON_STDERR.set(outputs.has_stderr());
     let layer = fmt::layer().with_ansi(outputs.is_terminal()).with_writer(outputs);
-    let layer = layer.with_target(false);
+    let layer = layer.with_target(false).fmt_fields(text_fields());
     let (level, handle) = reload::Layer::new(filter(logging.level));
     let registry = tracing_subscriber::registry().with(level);
-    if logging.json {
-        registry.with(layer.json().flatten_event(true)).init();
-    } else {
-        registry.with(layer.fmt_fields(text_fields())).init();
+    match settings.log_format() {
+        LogFormat::Json => registry.with(layer.event_format(ZapFormat::Json)).init(),
+        LogFormat::Console => registry.with(layer.event_format(ZapFormat::Console)).init(),
+        _ => registry.with(layer).init(),
     }
     let first = LEVEL.set(handle).is_ok();
     assert!(first, "the log must start only once");

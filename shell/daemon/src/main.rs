@@ -73,7 +73,7 @@ const EXIT_FAULT: u8 = 70;
 /// # Errors
 /// An output of the log cannot be opened.
 fn start_log(cli: &CommandLine) -> Result<(), Refusal> {
-    logging::start(&cli.settings.logging())?;
+    logging::start(&cli.settings)?;
     for notice in &cli.notices {
         tracing::warn!("{notice}");
     }

@@ -5,7 +5,8 @@
 #![allow(unsafe_code)]
 
 use std::fs::File;
-use std::sync::{LazyLock, mpsc};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, Once, OnceLock, mpsc};
 use std::{io, panic, process, thread};
 
 use bytes::Bytes;
@@ -16,6 +17,46 @@ use crate::EXIT_FAULT;
 
 const CORRUPTION_HINT: &str =
     "  hint: check the disk, then start again: a start verifies every file\n";
+
+/// How many more bytes of mapped files may be locked in RAM. Unset without `-memory-mlock`.
+static LOCKABLE_BYTES: OnceLock<AtomicU64> = OnceLock::new();
+
+/// Locks the files that are mapped from now on in RAM, as long as they take at most `bytes`.
+pub(crate) fn lock_up_to(bytes: u64) {
+    if bytes > 0 {
+        let _ = LOCKABLE_BYTES.set(AtomicU64::new(bytes));
+    }
+}
+
+/// Locks a mapping, if that is enabled and possible. A failure costs only latency, so it is logged
+/// once, and the member continues.
+fn lock(mapping: &Mmap) -> Option<LockedBytes> {
+    static WARNING: Once = Once::new();
+    let bytes = mapping.len() as u64;
+    let reserve = |left: u64| left.checked_sub(bytes);
+    let cause =
+        match LOCKABLE_BYTES.get()?.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve) {
+            Ok(_) => {
+                let locked = LockedBytes(bytes);
+                let Err(error) = mapping.lock() else { return Some(locked) };
+                format!("{error}; raise LimitMEMLOCK= in the systemd unit, or ulimit -l")
+            }
+            Err(_) => "they exceed a quarter of the usable memory".to_owned(),
+        };
+    WARNING.call_once(|| tracing::warn!("-memory-mlock cannot lock all files in RAM: {cause}"));
+    None
+}
+
+/// A part of [`LOCKABLE_BYTES`], which is returned when this is dropped.
+struct LockedBytes(u64);
+
+impl Drop for LockedBytes {
+    fn drop(&mut self) {
+        if let Some(left) = LOCKABLE_BYTES.get() {
+            left.fetch_add(self.0, Ordering::Relaxed);
+        }
+    }
+}
 
 /// Maps an immutable file. The file may be closed, renamed or removed afterwards.
 ///
@@ -29,7 +70,8 @@ pub(crate) fn map(file: &File) -> io::Result<Bytes> {
     // anyway, readers see different bytes, which they treat as untrusted: they check bounds and
     // checksums. If it truncates one, `exit_on_corruption` terminates the process.
     let mapping = unsafe { MmapOptions::new().map_copy_read_only(file) }?;
-    Ok(Bytes::from_owner(MappedFile(Some(mapping))))
+    let locked = lock(&mapping);
+    Ok(Bytes::from_owner(MappedFile(Some((mapping, locked)))))
 }
 
 /// Makes the process exit with a message if a mapped page is unreadable or a value is corrupt.
@@ -77,11 +119,11 @@ pub(crate) fn drop_in_background(value: impl Send + 'static) {
 }
 
 /// A mapping that is unmapped in the background. `None` only while it is being dropped.
-struct MappedFile(Option<Mmap>);
+struct MappedFile(Option<(Mmap, Option<LockedBytes>)>);
 
 impl AsRef<[u8]> for MappedFile {
     fn as_ref(&self) -> &[u8] {
-        self.0.as_deref().unwrap_or_default()
+        self.0.as_ref().map_or(&[], |(mapping, _)| mapping)
     }
 }
 

@@ -10,7 +10,7 @@ use quorate_core::Node;
 use quorate_core::api::discovery_service::ServiceConfig;
 use quorate_core::base::error::Refusal;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
-use quorate_core::config::{Config, RecordingConfig, Resources, Settings};
+use quorate_core::config::{Config, PeerLinkConfig, RecordingConfig, Resources, Settings};
 use quorate_core::interface::Exit;
 use quorate_core::storage::disk_state::ROOT;
 use quorate_core::storage::provenance::Provenance;
@@ -28,7 +28,7 @@ use crate::new_dir::nearest_dir;
 use crate::notify::ServiceManager;
 use crate::platform::{DataDir, TokioPlatform, resolve_wal_dir};
 use crate::recording::{RecordedNode, RecordingToggle};
-use crate::{console, fd_limit, memory, signals, start_log};
+use crate::{console, fd_limit, memory, mmap, signals, start_log};
 
 /// One member in this process.
 pub(crate) struct MemberRunner {
@@ -44,6 +44,7 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     let mut config = config(&cli)?;
     start_log(&cli)?;
     fd_limit::raise_and_assign([&mut config]);
+    mmap::lock_up_to(cli.settings.lockable_bytes());
     info!("quorate {} with data directory {}", env!("CARGO_PKG_VERSION"), config.data_dir);
     let command_line = flags::command_line(&cli.settings);
     let recording = cli.settings.recording();
@@ -159,6 +160,7 @@ impl MemberRunner {
         let recording = recorded.toggle();
         let driver = Driver::new(platform, recorded, options).with_exposure(config.exposure());
         let driver = driver.with_resources(Resources::of(config));
+        let driver = driver.with_peer_links(PeerLinkConfig::of(config));
         Self { driver, recording, span }
     }
 

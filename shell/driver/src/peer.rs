@@ -44,12 +44,8 @@ pub(crate) const fn port_limits(limits: &ClientLimits) -> PortLimits {
 pub(crate) const PIPELINE_WORKERS: usize = 4;
 /// Interval of the link heartbeats that keep the reader of a stream from timing out.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1600);
-/// A dialed stream that is silent for this long is closed.
-const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const REDIAL_DELAY: Duration = Duration::from_millis(100);
 /// Delay after a peer reported that this member was removed. The peer may be wrong, so it is
 /// dialed again.
 const REMOVED_REDIAL_DELAY: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for a pipeline request.
-const POST_TIMEOUT: Duration = Duration::from_secs(5);

@@ -17,7 +17,7 @@ use std::task::Poll;
 use quorate_core::api::budget::Budget;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
-use quorate_core::config::{Exposure, Resources};
+use quorate_core::config::{Exposure, PeerLinkConfig, Resources};
 use quorate_core::interface::{Exit, Input, Output};
 use quorate_core::node::Node;
 
@@ -63,6 +63,7 @@ pub struct Driver<P: Platform, M> {
     options: DriverOptions,
     exposure: Arc<Exposure>,
     resources: Resources,
+    peer_links: PeerLinkConfig,
     inbox: Inbox,
     mailbox: Mailbox,
     probe: LivenessProbe,
@@ -76,8 +77,20 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         let probe = LivenessProbe::new(mailbox.control.clone());
         let exposure = Arc::default();
         let resources = Resources::default();
+        let peer_links = PeerLinkConfig::default();
         let listener = None;
-        Self { platform, machine, options, exposure, resources, inbox, mailbox, probe, listener }
+        Self {
+            platform,
+            machine,
+            options,
+            exposure,
+            resources,
+            peer_links,
+            inbox,
+            mailbox,
+            probe,
+            listener,
+        }
     }
 
     /// Serves only what [`Config::exposure`](quorate_core::Config::exposure) allows. By default,
@@ -91,6 +104,12 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
     #[must_use]
     pub fn with_resources(self, resources: Resources) -> Self {
         Self { resources, ..self }
+    }
+
+    /// Configures the connections between members. By default, the flags' default values apply.
+    #[must_use]
+    pub fn with_peer_links(self, peer_links: PeerLinkConfig) -> Self {
+        Self { peer_links, ..self }
     }
 
     /// Reports the readiness of the node to `listener`.
@@ -116,6 +135,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
             options,
             exposure,
             resources,
+            peer_links,
             mut inbox,
             mailbox,
             probe,
@@ -127,8 +147,17 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         let node = NodeClient::new(mailbox.clone());
         let published = Arc::new(PublishedView::new());
         let budget = Budget::new(resources.memory_bytes);
-        let shared =
-            Shared { options, exposure, resources, budget, mailbox, node, published, metrics };
+        let shared = Shared {
+            options,
+            exposure,
+            resources,
+            peer_links,
+            budget,
+            mailbox,
+            node,
+            published,
+            metrics,
+        };
         let mut effects = Effects::new(platform.clone(), tasks, shared, disk, listener);
         let exit = run_loop(&platform, &mut machine, &mut inbox, &mut effects, &probe).await;
         let disk = effects.into_disk();

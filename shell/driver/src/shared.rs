@@ -10,7 +10,7 @@ use quorate_core::api::discovery_service::ServiceConfig;
 use quorate_core::api::v3;
 use quorate_core::base::http::gate::OriginPolicy;
 use quorate_core::base::url::Url;
-use quorate_core::config::{ClientLimits, Exposure, Resources};
+use quorate_core::config::{ClientLimits, Exposure, PeerLinkConfig, Resources};
 use quorate_core::state::v3::auth::jwt::JwtOptions;
 
 use crate::mailbox::Mailbox;
@@ -27,6 +27,7 @@ pub(crate) struct Shared {
     pub(crate) options: DriverOptions,
     pub(crate) exposure: Arc<Exposure>,
     pub(crate) resources: Resources,
+    pub(crate) peer_links: PeerLinkConfig,
     /// The memory budget of all clients.
     pub(crate) budget: Budget,
     pub(crate) mailbox: Mailbox,

@@ -125,6 +125,16 @@ pub const CLUSTERING: &[Flag] = &[
         "Maximum number of members that were added as learners and are not promoted yet. A cluster \
          has at most 8 learners.",
     ),
+    Flag::duration(
+        "raft-read-timeout",
+        "5s",
+        "Silence after which a stream from another member is dialed again; at least 5s.",
+    ),
+    Flag::duration(
+        "raft-write-timeout",
+        "5s",
+        "Timeout for sending a message to another member outside a stream; at least 5s.",
+    ),
     Flag::switch_on(
         "pre-vote",
         "Hold a pre-vote before each election, so that a member that was cut off does not disrupt \

@@ -66,6 +66,8 @@ pub const DEPRECATED: &[Flag] = &[
     renamed("experimental-distributed-tracing-service-name"),
     renamed("experimental-downgrade-check-time"),
     renamed("experimental-enable-distributed-tracing"),
+    // Only the build of etcd in OpenShift has this name.
+    renamed("experimental-max-learners"),
     renamed("experimental-memory-mlock"),
     renamed("experimental-peer-skip-client-san-verification"),
     renamed("experimental-snapshot-catchup-entries"),

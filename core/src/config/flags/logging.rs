@@ -25,9 +25,19 @@ pub const LOGGING: &[Flag] = &[
     Flag::new(
         "log-format",
         "FORMAT",
-        Grammar::OneOf(&["text", "json"]),
+        Grammar::OneOf(&["text", "json", "console"]),
         "text",
-        "Log format: 'text', or 'json' with one object per line.",
+        "Log format: 'text', or one of etcd's: 'json' with one object per line, or 'console' with \
+         tab-separated columns.",
+    ),
+    Flag::switch("enable-log-rotation", "Rotate the files of -log-outputs when they are full."),
+    Flag::new(
+        "log-rotation-config-json",
+        "JSON",
+        Grammar::Text,
+        r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
+        "Limits of log rotation: the size of a file in MiB, and the age in days and the number of \
+         its backups, where 0 keeps all.",
     ),
     Flag::new(
         "logger",

@@ -1,7 +1,7 @@
 //! The flags for TLS.
 
+use crate::config::Flag;
 use crate::config::grammar::Grammar;
-use crate::config::{Flag, Scope};
 
 const fn file(name: &'static str, help: &'static str) -> Flag {
     Flag::text(name, "FILE", help)
@@ -98,9 +98,6 @@ pub const SECURITY: &[Flag] = &[
     ),
     Flag::switch(
         "peer-skip-client-san-verification",
-        "Accept members whose certificate is for other hosts.",
-    )
-    .with_scope(Scope::NoEffect {
-        why: "the certificate of a member must be valid for one of its peer URLs",
-    }),
+        "Accept a connecting member whose certificate is not valid for its peer URLs.",
+    ),
 ];

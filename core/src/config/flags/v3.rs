@@ -125,7 +125,10 @@ pub const V3: &[Flag] = &[
     .with_scope(DATABASE),
     time("compaction-sleep-interval", "", "Pause between two batches of a compaction.")
         .with_scope(DATABASE),
-    Flag::switch("memory-mlock", "Keep the pages of etcd's database in RAM.").with_scope(DATABASE),
+    Flag::switch(
+        "memory-mlock",
+        "Lock the files of the v3 keys in RAM, up to a quarter of the usable memory.",
+    ),
     time("downgrade-check-time", "5s", "Time between two checks of the progress of a downgrade.")
         .with_scope(no_effect("this server does not run etcd's downgrade procedure")),
     time("corrupt-check-time", "0s", "Time between two comparisons of the v3 keys of all members.")

@@ -119,7 +119,7 @@ static RESTORE_FLAGS: [Flag; 4] = [
 ];
 
 /// The member flags that `quorate discovery` accepts.
-const DISCOVERY_MEMBER_FLAGS: [&str; 21] = [
+const DISCOVERY_MEMBER_FLAGS: [&str; 23] = [
     "data-dir",
     "cert-file",
     "key-file",
@@ -139,6 +139,8 @@ const DISCOVERY_MEMBER_FLAGS: [&str; 21] = [
     "log-outputs",
     "log-output",
     "log-format",
+    "enable-log-rotation",
+    "log-rotation-config-json",
     "logger",
     "help",
 ];

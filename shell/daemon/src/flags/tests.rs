@@ -110,7 +110,8 @@ fn every_flag_has_an_environment_variable() {
         let expected = GivenValue { text: "7".into(), source: ValueSource::Environment };
         assert_eq!(parsed.settings.given(flag.name), Some(&expected), "{variable}");
         let has_no_effect = matches!(flag.scope, Scope::Ignored | Scope::NoEffect { .. });
-        let is_ignored = has_no_effect || flag.name == "feature-gates";
+        let is_ignored =
+            has_no_effect || ["feature-gates", "log-rotation-config-json"].contains(&flag.name);
         assert_eq!(parsed.notices.is_empty(), !is_ignored, "{variable}");
     }
 }
@@ -147,10 +148,10 @@ fn unknown_variables_are_listed_in_one_notice() {
 }
 
 #[test]
-fn version_lists_quorate_before_etcd_api() {
+fn version_lists_quorate_before_etcd() {
     for args in [&["--version"][..], &["-version"], &["-name", "a", "-version=t"]] {
         let lines: Vec<_> = printed(args).lines().map(str::to_owned).collect();
-        assert_eq!(lines, [concat!("quorate ", env!("CARGO_PKG_VERSION")), "etcd API 3.6.14"]);
+        assert_eq!(lines, [concat!("quorate ", env!("CARGO_PKG_VERSION")), "etcd Version: 3.6.14"]);
     }
     assert_eq!(parse_args(&["-version=false"]).unwrap().command, Command::Serve);
     assert!(parse_args(&["-version", "-foo"]).is_err(), "later flags are still checked");

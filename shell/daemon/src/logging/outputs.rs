@@ -3,21 +3,23 @@
 //! A line that cannot be written is dropped, and the member continues: a full disk or a closed
 //! terminal is no reason to stop serving.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, IsTerminal as _, Write, stderr, stdout};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::net::UnixDatagram;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 use quorate_core::base::error::Refusal;
-use quorate_core::config::LogOutput;
+use quorate_core::config::{LogOutput, LogRotation};
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
+
+use super::rotation::{RotatingFile, open_append};
 
 /// The socket of systemd's journal.
 const JOURNAL_SOCKET: &str = "/run/systemd/journal/socket";
 /// Longer lines are truncated, because the size of a datagram is limited.
 const MAX_JOURNAL_BYTES: usize = 64 << 10;
-const FILE_MODE: u32 = 0o640;
 
 /// All outputs. Each gets every line.
 pub(super) struct LogSinks(Vec<LogSink>);
@@ -26,6 +28,7 @@ enum LogSink {
     Stderr,
     Stdout,
     File(File),
+    Rotating(Mutex<RotatingFile>),
     Journal(UnixDatagram),
 }
 
@@ -34,8 +37,15 @@ impl LogSinks {
     ///
     /// # Errors
     /// A file cannot be written.
-    pub(super) fn open(outputs: &[LogOutput]) -> Result<Self, Refusal> {
-        outputs.iter().map(LogSink::open).collect::<Result<_, _>>().map(Self)
+    pub(super) fn open(
+        outputs: &[LogOutput],
+        rotation: Option<LogRotation>,
+    ) -> Result<Self, Refusal> {
+        outputs
+            .iter()
+            .map(|output| LogSink::open(output, rotation))
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 
     /// Whether a terminal is the only output.
@@ -54,21 +64,30 @@ impl LogSinks {
 }
 
 impl LogSink {
-    fn open(output: &LogOutput) -> Result<Self, Refusal> {
+    fn open(output: &LogOutput, rotation: Option<LogRotation>) -> Result<Self, Refusal> {
         Ok(match output {
             LogOutput::Stderr => Self::Stderr,
             LogOutput::Stdout => Self::Stdout,
             LogOutput::Journal => connect_journal().map_or(Self::Stderr, Self::Journal),
             LogOutput::File(path) => {
-                let mut options = OpenOptions::new();
-                let file = options.append(true).create(true).mode(FILE_MODE).open(path);
-                Self::File(file.map_err(|cause| {
+                Self::open_file(Path::new(path), rotation).map_err(|cause| {
                     Refusal::new(format!("cannot write the log to {path}: {cause}")).hint(
-                        "set -log-outputs to stderr, stdout, systemd/journal, or a file that the \
-                         user of this process can write to",
-                    )
-                })?)
+                    "set -log-outputs to stderr, stdout, systemd/journal, or a file that the user \
+                     of this process can write to",
+                )
+                })?
             }
+        })
+    }
+
+    fn open_file(path: &Path, rotation: Option<LogRotation>) -> io::Result<Self> {
+        let file = open_append(path)?;
+        Ok(match rotation {
+            // A device or a pipe must never be renamed.
+            Some(rotation) if file.metadata()?.is_file() => {
+                Self::Rotating(Mutex::new(RotatingFile::new(file, path, rotation)?))
+            }
+            _ => Self::File(file),
         })
     }
 
@@ -77,6 +96,9 @@ impl LogSink {
             Self::Stderr => stderr().write_all(line.as_bytes()),
             Self::Stdout => stdout().write_all(line.as_bytes()),
             Self::File(file) => (&*file).write_all(line.as_bytes()),
+            Self::Rotating(file) => {
+                file.lock().unwrap_or_else(PoisonError::into_inner).write_line(line.as_bytes())
+            }
             Self::Journal(socket) => socket.send(&journal_entry(line, level)).map(drop),
         }
     }
@@ -158,11 +180,11 @@ mod tests {
         let path = dir.path().join("log");
         std::fs::write(&path, "before\n").unwrap();
         let file = LogOutput::File(path.display().to_string());
-        let outputs = LogSinks::open(&[file]).unwrap();
+        let outputs = LogSinks::open(&[file], None).unwrap();
         outputs.make_writer().write_all(b"after\n").unwrap();
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "before\nafter\n");
         assert!(!outputs.has_stderr());
-        let refusal = LogSinks::open(&[LogOutput::File(format!("{}/x", path.display()))]);
+        let refusal = LogSinks::open(&[LogOutput::File(format!("{}/x", path.display()))], None);
         assert!(refusal.is_err_and(|refusal| refusal.message.starts_with("cannot write the log")));
     }
 }

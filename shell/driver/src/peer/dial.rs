@@ -11,11 +11,11 @@ use quorate_core::interface::{Input, LinkEvent};
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::peer::message::PeerFrame;
 use quorate_core::state::cluster::identity::Introduction;
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 use super::codec::{StreamDecoder, read_intro, removal_event};
 use super::handle::{LinkHandle, UrlPicker, build_request};
-use super::{READ_TIMEOUT, REDIAL_DELAY, REMOVED_REDIAL_DELAY};
+use super::{REDIAL_DELAY, REMOVED_REDIAL_DELAY};
 use crate::http::{ClientBody, CollectedBody, HttpError, collect_body};
 use crate::platform::Platform;
 use crate::timer::with_timeout;
@@ -130,6 +130,7 @@ async fn attempt<P: Platform>(
     };
     let self_id = local.member;
     let platform = &link.context.platform;
+    let read_timeout = link.context.shared.peer_links.read_timeout;
     let opening = async {
         let mut connection = link.connect(url).await?;
         let mut headers = local.stream_headers(link.peer);
@@ -140,11 +141,16 @@ async fn attempt<P: Platform>(
         // The connection must stay open while the body is read.
         Ok((connection, response))
     };
-    let opened = with_timeout(platform, READ_TIMEOUT, opening).await;
+    let opened = with_timeout(platform, read_timeout, opening).await;
     match opened.unwrap_or_else(|| Err("no answer".to_owned())) {
         Err(cause) => DialOutcome::Failed(cause),
         Ok((connection, response)) if response.status() == StatusCode::OK => {
             link.report(LinkEvent::Connected);
+            if kind == StreamKind::Message {
+                // The wording is etcd's: the start scripts of container images wait for it.
+                let label = link.label();
+                info!(peer = %link.peer, "established TCP streaming connection with remote peer {label}");
+            }
             let decoder = StreamDecoder::new(kind, self_id, link.peer);
             let intro = read_intro(&response);
             // The response headers are the peer's handshake.
@@ -166,7 +172,7 @@ async fn attempt<P: Platform>(
                 return DialOutcome::ClusterMismatch(cause);
             }
             let body = collect_body(response.into_body(), MAX_REASON_BYTES);
-            let body = with_timeout(platform, READ_TIMEOUT, body).await;
+            let body = with_timeout(platform, read_timeout, body).await;
             let detail = body.as_ref().map(reason).unwrap_or_default();
             let cause = format!("it answered with status {status}{detail}");
             if status == 404 {
@@ -200,8 +206,9 @@ async fn read_stream<P: Platform>(
     intro: Introduction,
     mut body: Incoming,
 ) -> DialOutcome {
+    let read_timeout = link.context.shared.peer_links.read_timeout;
     loop {
-        let Some(frame) = with_timeout(&link.context.platform, READ_TIMEOUT, body.frame()).await
+        let Some(frame) = with_timeout(&link.context.platform, read_timeout, body.frame()).await
         else {
             return DialOutcome::Lost("no data arrived in time".to_owned());
         };

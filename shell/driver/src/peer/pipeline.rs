@@ -10,7 +10,6 @@ use quorate_core::raft::{self, Message};
 use tokio::sync::{Mutex, mpsc};
 use tracing::debug;
 
-use super::POST_TIMEOUT;
 use super::codec::removal_event;
 use super::handle::{LinkHandle, UrlPicker, build_request};
 use crate::http::{ClientBody, ClientConnection, CollectedBody, HttpError, collect_body};
@@ -27,10 +26,11 @@ pub(super) async fn run_worker<P: Platform>(
 ) {
     let mut picker = UrlPicker::default();
     let mut connection = None;
+    let timeout = link.context.shared.peer_links.write_timeout;
     loop {
         let Some(message) = messages.lock().await.recv().await else { return };
         let posting = post(&link, &picker, &mut connection, &message);
-        let posted = with_timeout(&link.context.platform, POST_TIMEOUT, posting).await;
+        let posted = with_timeout(&link.context.platform, timeout, posting).await;
         match posted.unwrap_or_else(|| Err("no answer".to_owned())) {
             Ok((StatusCode::NO_CONTENT, _)) => continue,
             Ok((_, Some(event))) => link.report(event),

@@ -178,8 +178,9 @@ impl<P: Platform> PeerPort<P> {
         from: MemberId,
         caller: &ConnectInfo,
     ) -> Result<(), Reply> {
-        let checked =
-            local.check_certificate(from, &sender_peer_urls(head), caller.certificate.as_ref());
+        let is_checked = self.context.shared.peer_links.checks_certificate_hosts;
+        let certificate = caller.certificate.as_ref().filter(|_| is_checked);
+        let checked = local.check_certificate(from, &sender_peer_urls(head), certificate);
         checked.inspect_err(|refusal| {
             let cause = String::from_utf8_lossy(&refusal.body);
             debug!(%from, cause = cause.trim_end(), "refused a peer");

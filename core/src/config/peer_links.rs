@@ -1,0 +1,66 @@
+//! The settings of the connections between members.
+
+use super::{Config, Settings};
+use crate::base::time::Duration;
+
+/// The flags that [`PeerLinkConfig`] is read from. A [`Config`] keeps them as they were given.
+pub(super) const FLAGS: [&str; 3] =
+    ["raft-read-timeout", "raft-write-timeout", "peer-skip-client-san-verification"];
+
+/// As in etcd, shorter timeouts are raised to this: an idle peer sends only three link heartbeats
+/// in this time.
+const MIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The settings of the connections between members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PeerLinkConfig {
+    /// `-raft-read-timeout`: how long a stream from a peer may be silent before it is dialed again.
+    pub read_timeout: Duration,
+    /// `-raft-write-timeout`: how long a peer may take to accept a message outside a stream.
+    pub write_timeout: Duration,
+    /// Whether the certificate of a connecting peer must be valid for one of its peer URLs.
+    /// `-peer-skip-client-san-verification` turns this off.
+    pub checks_certificate_hosts: bool,
+}
+
+impl PeerLinkConfig {
+    /// The settings of a configuration.
+    pub fn of(config: &Config) -> Self {
+        Self::read(&config.first_start)
+    }
+
+    fn read(settings: &Settings) -> Self {
+        Self {
+            read_timeout: settings.duration("raft-read-timeout").max(MIN_TIMEOUT),
+            write_timeout: settings.duration("raft-write-timeout").max(MIN_TIMEOUT),
+            checks_certificate_hosts: !settings.is_on("peer-skip-client-san-verification"),
+        }
+    }
+}
+
+impl Default for PeerLinkConfig {
+    fn default() -> Self {
+        Self::read(&Settings::new())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_are_read_and_short_timeouts_are_raised() {
+        let settings = Settings::new()
+            .flag("raft-read-timeout", "1m")
+            .flag("raft-write-timeout", "1s")
+            .flag("experimental-peer-skip-client-san-verification", "true");
+        let expected = PeerLinkConfig {
+            read_timeout: Duration::from_secs(60),
+            write_timeout: MIN_TIMEOUT,
+            checks_certificate_hosts: false,
+        };
+        assert_eq!(PeerLinkConfig::of(&Config::validate(settings, [0; 32]).unwrap()), expected);
+        assert!(PeerLinkConfig::default().checks_certificate_hosts);
+    }
+}
