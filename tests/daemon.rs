@@ -21,6 +21,7 @@ mod discovery;
 mod discovery_backend;
 mod discovery_https;
 mod discovery_service;
+mod discovery_v3;
 mod dns;
 mod docs;
 mod etcd_discovery;

@@ -37,7 +37,7 @@ const fn column_label(column: StartMode) -> &'static str {
         StartMode::New => "state `new`",
         StartMode::Existing => "state `existing`",
         StartMode::Auto => "state `auto`",
-        StartMode::Discovery => "`-discovery`",
+        StartMode::Discovery => "`-discovery`, `-discovery-endpoints`",
         StartMode::Srv => "`-discovery-srv`",
         StartMode::Unreadable => "malformed or conflicting",
         StartMode::Proxy => "`-proxy`",

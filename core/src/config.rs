@@ -5,6 +5,7 @@
 
 pub mod arguments;
 mod bounds;
+mod discovery_v3;
 pub mod effective;
 pub mod environment;
 pub mod environment_proxy;
@@ -34,6 +35,7 @@ mod validate;
 
 pub use crate::compat::config::*;
 pub use bounds::{Bounds, BoundsReached};
+pub use discovery_v3::DiscoveryTls;
 pub use effective::Origin;
 pub use exposure::Exposure;
 pub(crate) use exposure::V2Keys;

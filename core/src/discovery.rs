@@ -1,25 +1,30 @@
-//! etcd's v2 discovery protocol, by which members that do not know each other form a cluster.
+//! etcd's discovery protocols, by which members that do not know each other form a cluster.
 //!
-//! The service is any server with the v2 API. A token is a directory whose key `_config/size` holds
-//! the size of the cluster. Each member registers by creating a key in that directory. The first
-//! `size` registrations form the cluster, so all members derive the same initial cluster. The
-//! token's URL serves as the cluster token.
+//! The service is any server with the v2 or the v3 API. A token is a key prefix, below which
+//! `_config/size` holds the size of the cluster. Each member registers by creating a key there. The
+//! first `size` registrations form the cluster, so all members derive the same initial cluster. The
+//! token serves as the cluster token. The two protocols differ only in their requests.
 //!
 //! [`DiscoveryClient`] is the client's state machine; [`crate::api::discovery_service`] implements
 //! a public service.
 
 mod client;
+mod query;
 mod refusals;
 mod registered;
 mod registration;
 pub(crate) mod response;
 mod token;
+mod v2;
+mod v3;
 
 pub use crate::compat::discovery::*;
 pub use client::DiscoveryClient;
+pub(crate) use query::WATCH_TIMEOUT;
 pub use registration::Registration;
 pub use response::{DiscoveryEntry, TokenListing};
 pub use token::DiscoveryToken;
+pub(crate) use token::V3Options;
 
 use crate::base::error::Refusal;
 use crate::state::cluster::list::InitialCluster;

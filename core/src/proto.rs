@@ -7,6 +7,7 @@
 
 pub mod auth;
 pub mod bbolt;
+pub mod call;
 pub mod cluster;
 pub mod health;
 pub mod kv;

@@ -21,8 +21,8 @@ pub enum TlsRole {
     Peer,
     /// Between a member and its clients, configured by `-cert-file` and the related flags.
     Client,
-    /// To an external server, such as a discovery service. No certificate is presented, and the CAs
-    /// of `-discovery-ca-file` or of the system are trusted.
+    /// To an external server, such as a discovery service. The CAs of `-discovery-ca-file` or of
+    /// the system are trusted. Only v3 discovery has further flags, and may present a certificate.
     Public,
 }
 

@@ -105,7 +105,15 @@ impl Settings {
             {
                 (self.value("max-request-bytes"), Origin::Derived("max-request-bytes"))
             }
-            "initial-cluster" if is_given("discovery") || is_given("discovery-srv") => {
+            // The releases of etcd with v3 discovery have no proxy.
+            "discovery-fallback" if is_given("discovery-endpoints") => {
+                ("exit".to_owned(), Origin::Derived("discovery-endpoints"))
+            }
+            "initial-cluster"
+                if ["discovery", "discovery-endpoints", "discovery-srv"]
+                    .into_iter()
+                    .any(is_given) =>
+            {
                 (String::new(), Origin::Default)
             }
             "initial-cluster" => {

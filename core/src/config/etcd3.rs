@@ -11,6 +11,7 @@ const ADDED_IN_ETCD_3: &[&str] = &[
     "client-cert-allowed-hostname",
     "client-crl-file",
     "config-file",
+    "discovery-endpoints",
     "discovery-srv-name",
     "enable-log-rotation",
     "enable-v2",

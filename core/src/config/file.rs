@@ -4,6 +4,8 @@
 //! `peer-transport-security`, without their `peer-` prefix. As in etcd, a file replaces all flags
 //! and environment variables.
 
+mod discovery;
+
 use alloc::borrow::{Cow, ToOwned as _};
 use alloc::format;
 use alloc::string::String;
@@ -15,7 +17,7 @@ use super::grammar::Grammar;
 use super::settings::display_name;
 use super::{Flag, GivenValue, Scope, Settings, ValueSource, closest, flags};
 use crate::base::error::Refusal;
-use crate::base::secret::redact;
+use crate::base::secret::{REDACTED, redact};
 
 /// The sections of a file, each with the prefix of its flags on the command line.
 const SECTIONS: [(&str, &str); 2] =
@@ -56,6 +58,8 @@ impl ParseError {
                 .hint("indent the line with spaces: YAML does not allow tabs there");
         }
         let at = redact(lines.next().map_or("", |(_, text)| text.trim()));
+        let hidden = discovery::before_credentials(&at).map(|key| format!("{key}: {REDACTED}"));
+        let at = hidden.as_deref().unwrap_or(&at);
         read_error(path, &format!("line {line}: {cause}")).hint(format!("the line is {at:?}"))
     }
 }
@@ -118,6 +122,9 @@ impl ConfigFile {
                 (Some((name, _)), _) => {
                     let cause = format!("{name} must have keys of its own below it");
                     return Err(ParseError { cause, line: entry.line });
+                }
+                (None, _) if entry.key.eq_ignore_ascii_case(discovery::SECTION) => {
+                    contents.add_discovery(discovery::SECTION, entry)?;
                 }
                 (None, _) => contents.add(entry, flag(&entry.key))?,
             }
@@ -235,7 +242,7 @@ fn entries(text: &str) -> Result<Vec<YamlEntry<'_>>, ParseError> {
             Event::StreamStart | Event::DocumentStart(_) | Event::Nothing => {}
             Event::StreamEnd | Event::DocumentEnd => return Ok(Vec::new()),
             Event::Scalar(text, ScalarStyle::Plain, ..) if is_null(&text) => return Ok(Vec::new()),
-            Event::MappingStart(..) => return mapping(&mut parser, 0),
+            Event::MappingStart(..) => return mapping(&mut parser, 0, 1),
             _ => return Err(error_at("it must consist of lines of the form KEY: VALUE", at)),
         }
     }
@@ -251,8 +258,12 @@ fn next<'a>(parser: &mut Events<'a>) -> Result<(Event<'a>, Marker), ParseError> 
     }
 }
 
-/// Parses a mapping to its end. Only the mapping at `depth` 0 may contain other mappings.
-fn mapping<'a>(parser: &mut Events<'a>, depth: u8) -> Result<Vec<YamlEntry<'a>>, ParseError> {
+/// Parses a mapping to its end. The file itself is the mapping at `depth` 0.
+fn mapping<'a>(
+    parser: &mut Events<'a>,
+    depth: u8,
+    max_depth: u8,
+) -> Result<Vec<YamlEntry<'a>>, ParseError> {
     let mut entries = Vec::new();
     loop {
         let (key, line) = match next(parser)? {
@@ -260,10 +271,14 @@ fn mapping<'a>(parser: &mut Events<'a>, depth: u8) -> Result<Vec<YamlEntry<'a>>,
             (Event::Scalar(key, ..), at) => (key, at.line()),
             (_, at) => return Err(error_at("a key must be a single word", at)),
         };
+        let is_deep = depth == 0 && key.eq_ignore_ascii_case(discovery::SECTION);
+        let max_depth = if is_deep { discovery::MAX_DEPTH } else { max_depth };
         let value = match next(parser)? {
             (Event::Scalar(text, style, ..), _) => YamlValue::Text(text, style),
             (Event::SequenceStart(..), _) => YamlValue::List(sequence(parser)?),
-            (Event::MappingStart(..), _) if depth == 0 => YamlValue::Section(mapping(parser, 1)?),
+            (Event::MappingStart(..), _) if depth < max_depth => {
+                YamlValue::Section(mapping(parser, depth + 1, max_depth)?)
+            }
             (Event::Alias(_), at) => {
                 let cause = "references (*) are not supported: write the value itself";
                 return Err(error_at(cause, at));

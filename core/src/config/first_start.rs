@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::refusals::{check_conflict, check_value, flag_error};
 use super::settings::display_name;
-use super::{Config, GivenValue, ProxyMode, Scope, Settings, flags, grammar};
+use super::{Config, GivenValue, ProxyMode, Scope, Settings, discovery_v3, flags, grammar};
 use crate::base::error::Refusal;
 use crate::base::http::HttpProxy;
 use crate::base::secret::redact;
@@ -71,10 +71,10 @@ pub enum ClusterState {
     Auto,
 }
 
-/// `-discovery` and the flags that belong to it.
+/// The flags of a discovery service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Discovery {
-    /// `-discovery`
+    /// `-discovery`, or `-discovery-token` with the other flags of v3 discovery.
     pub token: DiscoveryToken,
     /// `-discovery-proxy`
     pub via: Option<HttpProxy>,
@@ -101,7 +101,8 @@ pub enum FormPolicy {
 }
 
 /// The flags that select the source of the member list. At most one may be given.
-const SOURCE_FLAGS: [&str; 3] = ["initial-cluster", "discovery", "discovery-srv"];
+const SOURCE_FLAGS: [&str; 4] =
+    ["initial-cluster", "discovery", "discovery-endpoints", "discovery-srv"];
 
 impl Config {
     /// Parses the bootstrap flags, except for the member list itself.
@@ -123,11 +124,11 @@ impl Config {
         };
         let given = |flag: &str| settings.text(flag).map(String::from);
         let list = settings.expose("initial-cluster");
-        let members = match (given("discovery"), given("discovery-srv")) {
-            (Some(url), _) if state == ClusterState::Existing => {
-                return Err(discovery_conflict(&url));
+        let members = match (discovery(settings)?, given("discovery-srv")) {
+            (Some(_), _) if state == ClusterState::Existing => {
+                return Err(discovery_conflict(settings));
             }
-            (Some(_), _) => MemberSource::Discovery(discovery(settings)?),
+            (Some(discovery), _) => MemberSource::Discovery(discovery),
             (None, Some(domain)) => {
                 let service = settings.value("discovery-srv-name");
                 let patience = settings.millis("discovery-srv-timeout");
@@ -182,16 +183,21 @@ impl Config {
     }
 }
 
-fn discovery(settings: &Settings) -> Result<Discovery, Refusal> {
-    let token = DiscoveryToken::parse(&settings.expose("discovery"))
-        .map_err(|cause| flag_error(&format!("-discovery: {cause}")))?;
+/// Reads the flags of a discovery service, if the settings name one.
+fn discovery(settings: &Settings) -> Result<Option<Discovery>, Refusal> {
+    let token = match (discovery_v3::token(settings)?, settings.given("discovery")) {
+        (Some(token), _) => token,
+        (None, Some(_)) => DiscoveryToken::parse(&settings.expose("discovery"))
+            .map_err(|cause| flag_error(&format!("-discovery: {cause}")))?,
+        (None, None) => return Ok(None),
+    };
     let proxy = settings.expose("discovery-proxy");
     let via = if proxy.is_empty() { None } else { Some(parse_proxy(&proxy)?) };
     let fallback = match settings.value("discovery-fallback").as_str() {
         "exit" => Fallback::Exit,
         _ => Fallback::Proxy,
     };
-    Ok(Discovery { token, via, fallback })
+    Ok(Some(Discovery { token, via, fallback }))
 }
 
 /// Parses `-discovery-proxy`. As in etcd, the default scheme is http.
@@ -215,10 +221,12 @@ fn check_single_source(settings: &Settings) -> Result<(), Refusal> {
     if given.len() < 2 {
         return Ok(());
     }
-    let refusal = flag_error(
+    // etcd's message has the fourth flag only since 3.6.
+    let v3 = settings.given("discovery-endpoints").map_or("", |_| ", \"discovery-endpoints\"");
+    let refusal = flag_error(&format!(
         "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \
-         \"discovery\" or \"discovery-srv\"",
-    );
+         \"discovery\"{v3} or \"discovery-srv\""
+    ));
     let both = given
         .iter()
         .map(|(flag, given)| format!("{} is {}", display_name(flag, given.source), given.text));
@@ -227,11 +235,15 @@ fn check_single_source(settings: &Settings) -> Result<(), Refusal> {
         .hint("keep the setting that this cluster should use, and remove the others"))
 }
 
-fn discovery_conflict(url: &str) -> Refusal {
+fn discovery_conflict(settings: &Settings) -> Refusal {
+    let (flag, remove) = match settings.given("discovery") {
+        Some(_) => ("discovery", "-discovery"),
+        None => ("discovery-endpoints", "-discovery-endpoints and -discovery-token"),
+    };
     Refusal::new("discovery URL should not be set when joining existing initial cluster")
-        .hint(format!("-discovery is {url}; -initial-cluster-state is existing"))
-        .hint(
+        .hint(format!("-{flag} is {}; -initial-cluster-state is existing", settings.value(flag)))
+        .hint(format!(
             "a discovery token only forms new clusters; to join a running cluster, list its \
-             members in -initial-cluster and remove -discovery",
-        )
+             members in -initial-cluster and remove {remove}"
+        ))
 }

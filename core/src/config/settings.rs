@@ -7,7 +7,7 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use super::{Flag, feature_gates, flags};
-use crate::base::secret::{Secret, redact};
+use crate::base::secret::{REDACTED, Secret, redact};
 use crate::state::entry::redactor::Redactor;
 use crate::storage::provenance::Provenance;
 
@@ -15,7 +15,7 @@ use crate::storage::provenance::Provenance;
 /// an explicit `-listen-client-urls` requires an explicit `-advertise-client-urls`, even if it
 /// repeats the default.
 ///
-/// Passwords in URLs are stored separately. Only [`Settings::expose`] returns unredacted values.
+/// Passwords are stored separately. Only [`Settings::expose`] returns unredacted values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     pub(super) given: BTreeMap<String, GivenValue>,
@@ -135,18 +135,19 @@ impl Settings {
         self.given(flag).map_or_else(|| flag.into(), |given| display_name(flag, given.source))
     }
 
-    /// Drops all passwords, and redacts the token in the discovery URL.
+    /// Drops all passwords, and redacts the discovery token.
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
         self.secrets.clear();
-        for given in [
-            self.given.get_mut("discovery").map(|given| &mut given.text),
-            self.originals.get_mut("discovery"),
-        ] {
-            let Some(url) = given else { continue };
-            let from = url.trim_end_matches('/').rfind('/').map_or(0, |slash| slash + 1);
-            let token = redactor.replace_with_letters(&url.as_bytes()[from..]);
-            url.truncate(from);
-            url.extend(token.into_iter().map(char::from));
+        for flag in ["discovery", "discovery-token"] {
+            let given = self.given.get_mut(flag).map(|given| &mut given.text);
+            for text in given.into_iter().chain(self.originals.get_mut(flag)) {
+                // In a URL, the token is the last component.
+                let slash = text.trim_end_matches('/').rfind('/').filter(|_| flag == "discovery");
+                let from = slash.map_or(0, |slash| slash + 1);
+                let token = redactor.replace_with_letters(&text.as_bytes()[from..]);
+                text.truncate(from);
+                text.extend(token.into_iter().map(char::from));
+            }
         }
     }
 
@@ -226,12 +227,13 @@ impl Settings {
     }
 }
 
-/// Redacts the passwords in a value, if its flag takes addresses.
+/// Redacts the passwords in the value of a flag.
 pub(super) fn redacted(flag: &str, text: &str) -> String {
-    if flags::find(flag).is_some_and(Flag::takes_addresses) {
-        redact(text).into()
-    } else {
-        text.into()
+    match (flag, text.split_once(':')) {
+        ("discovery-password", _) if !text.is_empty() => REDACTED.into(),
+        ("discovery-user", Some((name, _))) => format!("{name}:{REDACTED}"),
+        _ if flags::find(flag).is_some_and(Flag::takes_addresses) => redact(text).into(),
+        _ => text.into(),
     }
 }
 

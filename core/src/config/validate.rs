@@ -208,7 +208,10 @@ fn require_advertised(settings: &Settings) -> Result<(), Refusal> {
     }
     let advertised = ["advertise-client-urls", "addr"].iter().any(|f| settings.given(f).is_some());
     let may_be_proxy = settings.value("proxy") != "off"
-        || (settings.given("discovery").is_some()
+        || (settings
+            .given("discovery")
+            .or_else(|| settings.given("discovery-endpoints"))
+            .is_some()
             && settings.value("discovery-fallback") != "exit");
     if advertised || may_be_proxy {
         return Ok(());

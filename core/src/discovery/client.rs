@@ -1,4 +1,4 @@
-//! The discovery client: turns the URL of a token into the list of initial members.
+//! The discovery client: turns a token into the list of initial members.
 //!
 //! ```text
 //!   size ─▶ listing ─┬─▶ Register: the caller records the registration ─▶ create ─┐
@@ -14,36 +14,27 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-
+use super::query::{Outcome, Query};
 use super::registered::evaluate;
 use super::registration::Registrant;
-use super::response::{ServiceError, ServiceResponse};
-use super::{DiscoveryStatus, DiscoveryToken, Registration, TokenListing, refusals};
+use super::v2::V2Session;
+use super::v3::V3Session;
+use super::{DiscoveryStatus, DiscoveryToken, Registration, TokenListing};
 use crate::base::error::Refusal;
-use crate::base::http::{Call, CallResponse, HttpProxy, Method};
+use crate::base::http::{Call, CallResponse, HttpProxy};
 use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::rng::Rng;
 use crate::base::secret::redact;
-use crate::base::server_url::ServerUrl;
 use crate::base::time::{Duration, Instant};
-use crate::base::tls::TlsRole;
 use crate::state::cluster::list::InitialCluster;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Bounds each watch, so that a silently dead connection is noticed.
-const WATCH_TIMEOUT: Duration = Duration::from_secs(20);
-/// The delay after a failure, and after a watch without an event.
+/// The delay after all endpoints have failed, and after a watch without an event.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The backoff doubles with each consecutive failure, at most this many times.
-const MAX_DOUBLINGS: u32 = 5;
-const MAX_REDIRECTS: u32 = 10;
-
-// Error codes of the v2 API.
-const KEY_NOT_FOUND: u64 = 100;
-const NODE_EXIST: u64 = 105;
-const EVENT_INDEX_CLEARED: u64 = 401;
+/// The delay after a failure, while other endpoints are yet to be tried.
+const FAILOVER_DELAY: Duration = Duration::from_millis(100);
+/// The backoff doubles each time that all endpoints have failed, at most this many times.
+const MAX_DOUBLINGS: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NextCall {
@@ -61,11 +52,32 @@ enum NextCall {
     Done,
 }
 
+impl NextCall {
+    fn query(self, local: Option<&Registrant>) -> Option<Query<'_>> {
+        match self {
+            Self::Size => Some(Query::Size),
+            Self::List { .. } => Some(Query::List),
+            Self::Create => Some(Query::Create(&local?.registration)),
+            Self::Watch { since } => Some(Query::Watch { since }),
+            Self::AwaitPersist | Self::Done => None,
+        }
+    }
+}
+
+/// The protocol of the service, with its state.
+#[derive(Debug)]
+enum Session {
+    V2(V2Session),
+    V3(V3Session),
+}
+
 /// The state machine by which a new member, or a proxy, discovers its cluster.
 #[derive(Debug)]
 pub struct DiscoveryClient {
     token: DiscoveryToken,
-    via: Option<HttpProxy>,
+    session: Session,
+    /// The index of the endpoint in use.
+    endpoint: usize,
     local: Option<Registrant>,
     data_dir: String,
     rng: Rng,
@@ -73,12 +85,8 @@ pub struct DiscoveryClient {
     /// When the next call is due; `None` while a call is in flight.
     due: Option<Instant>,
     call: Option<CallId>,
-    /// The target of the last redirect, and the number of redirects for this request.
-    redirected: Option<(String, u32)>,
     /// The number of consecutive failures.
-    failures: u32,
-    /// Whether the server has proved to be a discovery service.
-    verified: bool,
+    failures: usize,
     /// Whether the registration is persisted in the data directory.
     is_persisted: bool,
     /// Whether the caller has called [`Self::register`].
@@ -90,8 +98,8 @@ pub struct DiscoveryClient {
 }
 
 impl DiscoveryClient {
-    /// Creates a client for `token` that connects through the HTTP proxy `via`, if any. `data_dir`
-    /// is only used in messages, and `rng` for jitter.
+    /// Creates a client for `token`. It reaches a v2 service through the HTTP proxy `via`, if any.
+    /// `data_dir` is only used in messages, and `rng` for jitter.
     pub fn new(
         token: DiscoveryToken,
         via: Option<HttpProxy>,
@@ -99,18 +107,21 @@ impl DiscoveryClient {
         rng: Rng,
         now: Instant,
     ) -> Self {
+        let session = match token.v3_options() {
+            None => Session::V2(V2Session::new(via)),
+            Some(options) => Session::V3(V3Session::new(options.clone())),
+        };
         Self {
             token,
-            via,
+            session,
+            endpoint: 0,
             local: None,
             data_dir,
             rng,
             step: NextCall::Size,
             due: Some(now),
             call: None,
-            redirected: None,
             failures: 0,
-            verified: false,
             is_persisted: false,
             may_register: false,
             just_created: false,
@@ -218,54 +229,15 @@ impl DiscoveryClient {
 
     fn schedule(&mut self, step: NextCall, at: Instant) {
         self.step = step;
-        self.redirected = None;
         self.due = Some(at);
     }
 
     fn request(&self) -> Option<Call> {
-        let mut call = match self.step {
-            NextCall::Size => self.get("_config/size?quorum=true", REQUEST_TIMEOUT),
-            // A quorum read, because a lagging server could omit an earlier registration.
-            NextCall::List { .. } => {
-                self.get("?quorum=true&recursive=false&sorted=true", REQUEST_TIMEOUT)
-            }
-            NextCall::Create => self.create()?,
-            NextCall::Watch { since } => {
-                self.get(&format!("?recursive=true&wait=true&waitIndex={since}"), WATCH_TIMEOUT)
-            }
-            NextCall::AwaitPersist | NextCall::Done => return None,
-        };
-        if let Some((url, _)) = &self.redirected {
-            call.url.clone_from(url);
-        }
-        // Credentials go only to the service itself, never to another redirect target.
-        let server = self.token.server();
-        let is_service =
-            ServerUrl::parse(&call.url).is_ok_and(|(other, _)| other.is_same_server(server));
-        if is_service && let Some(credentials) = &server.credentials {
-            call.headers.push(("Authorization".into(), credentials.clone()));
-        }
-        call.via.clone_from(&self.via);
-        Some(call)
-    }
-
-    fn get(&self, rest: &str, timeout: Duration) -> Call {
-        let url = match rest.strip_prefix('?') {
-            Some(query) => format!("{}?{query}", self.token.url("")),
-            None => self.token.url(rest),
-        };
-        Call::get(url, TlsRole::Public, timeout)
-    }
-
-    fn create(&self) -> Option<Call> {
-        let Registration { key, value, .. } = &self.local.as_ref()?.registration;
-        let form =
-            form_urlencoded::Serializer::new(String::new()).append_pair("value", value).finish();
-        Some(Call {
-            method: Method::Put,
-            headers: [("Content-Type".into(), "application/x-www-form-urlencoded".into())].into(),
-            body: Bytes::from(form),
-            ..self.get(&format!("{key}?prevExist=false"), REQUEST_TIMEOUT)
+        let query = self.step.query(self.local.as_ref())?;
+        let token = &self.token;
+        Some(match &self.session {
+            Session::V2(session) => session.call(token, query),
+            Session::V3(session) => session.call(token, &token.servers()[self.endpoint], query),
         })
     }
 
@@ -274,81 +246,32 @@ impl DiscoveryClient {
         now: Instant,
         result: Result<CallResponse, String>,
     ) -> Result<DiscoveryStatus, Refusal> {
-        let response = match result {
-            Ok(response) => response,
-            Err(cause) => return Ok(self.handle_failure(now, cause)),
-        };
-        if self.redirect(now, &response) {
+        let Some(query) = self.step.query(self.local.as_ref()) else {
             return Ok(DiscoveryStatus::Wait);
-        }
-        let parsed = match ServiceResponse::parse(&response) {
-            Ok(parsed) => parsed,
-            Err(ServiceError::Transient(cause)) => return Ok(self.handle_failure(now, cause)),
-            // The server has responded correctly before, so treat this as a temporary outage.
-            Err(ServiceError::NotDiscovery(cause)) if self.verified => {
-                return Ok(self.handle_failure(now, cause));
-            }
-            Err(ServiceError::NotDiscovery(cause)) => {
-                let url = self.request().map(|call| call.url).unwrap_or_default();
-                return Err(refusals::bad_endpoint(&self.token, &url, &cause));
-            }
-            Err(ServiceError::Denied(cause)) => {
-                return Err(refusals::denied(&self.token, &cause));
+        };
+        let token = &self.token;
+        let outcome = match &mut self.session {
+            Session::V2(session) => session.handle_result(token, query, result)?,
+            Session::V3(session) => {
+                session.handle_result(token, &token.servers()[self.endpoint], query, result)?
             }
         };
-        self.verified = true;
-        match (self.step, parsed) {
-            (NextCall::Size, ServiceResponse::Node { entry, .. }) => {
-                let size = parse_size(&entry.value)
-                    .ok_or_else(|| refusals::bad_size(&self.token, &entry.value))?;
-                self.schedule(NextCall::List { size }, now);
+        match (outcome, self.step) {
+            (Outcome::Size(size), _) => self.schedule(NextCall::List { size }, now),
+            (Outcome::Listing(listing), NextCall::List { size }) => {
+                return self.handle_listing(now, &listing, size);
             }
-            (
-                NextCall::Size | NextCall::List { .. },
-                ServiceResponse::Error { code: KEY_NOT_FOUND, cause, .. },
-            ) => return Err(refusals::no_size(&self.token, &cause)),
-            (NextCall::List { size }, ServiceResponse::Node { children, index, .. }) => {
-                return self.handle_listing(now, &TokenListing::new(children, index), size);
-            }
-            (NextCall::Create, ServiceResponse::Node { .. }) => {
+            (Outcome::Created, _) => {
                 self.just_created = true;
                 self.mark_key_possibly_created();
                 self.schedule(NextCall::Size, now);
             }
-            (NextCall::Create, ServiceResponse::Error { code: NODE_EXIST, .. })
-            | (NextCall::Watch { .. }, ServiceResponse::Node { .. }) => {
-                self.schedule(NextCall::Size, now);
-            }
-            (NextCall::Watch { .. }, ServiceResponse::Error { code: EVENT_INDEX_CLEARED, .. }) => {
-                self.schedule(NextCall::Size, now + RETRY_DELAY);
-            }
-            (_, ServiceResponse::Error { code, message, cause }) => {
-                let url = self.request().map(|call| call.url).unwrap_or_default();
-                let description = format!("error {code}: {message} ({cause})");
-                return Err(refusals::bad_request(&url, &description));
-            }
-            (NextCall::AwaitPersist | NextCall::Done, ServiceResponse::Node { .. }) => {}
+            (Outcome::Changed | Outcome::Listing(_), _) => self.schedule(NextCall::Size, now),
+            (Outcome::WatchLost, _) => self.schedule(NextCall::Size, now + RETRY_DELAY),
+            (Outcome::Repeat, step) => self.schedule(step, now),
+            (Outcome::Failed(cause), _) => return Ok(self.handle_failure(now, cause)),
         }
         Ok(DiscoveryStatus::Wait)
-    }
-
-    /// Follows a redirect. Returns false if the response is not a redirect, or there were too many.
-    fn redirect(&mut self, now: Instant, response: &CallResponse) -> bool {
-        let Some(location) = response.header("location").filter(|_| response.status / 100 == 3)
-        else {
-            return false;
-        };
-        let redirects = self.redirected.as_ref().map_or(0, |(_, redirects)| *redirects) + 1;
-        let current = self.redirected.as_ref().map_or(self.token.as_str(), |(url, _)| url);
-        let url = match ServerUrl::parse(current) {
-            Ok((server, _)) if location.starts_with('/') => format!("{server}{location}"),
-            _ => location.to_string(),
-        };
-        if redirects <= MAX_REDIRECTS {
-            self.redirected = Some((url, redirects));
-            self.due = Some(now);
-        }
-        redirects <= MAX_REDIRECTS
     }
 
     /// Records that the service may now hold a registration from this member.
@@ -358,24 +281,34 @@ impl DiscoveryClient {
         }
     }
 
-    /// Schedules a retry with backoff.
+    /// Counts a failure, and returns the delay before the next attempt.
+    fn next_backoff(&mut self) -> Duration {
+        let endpoints = self.token.servers().len();
+        self.failures += 1;
+        if !self.failures.is_multiple_of(endpoints) {
+            return FAILOVER_DELAY;
+        }
+        // In proxy mode there is no backoff: the process has no other work, and clients wait.
+        let doublings = if self.local.is_some() { MAX_DOUBLINGS } else { 0 };
+        RETRY_DELAY.saturating_mul(1 << (self.failures / endpoints - 1).min(doublings))
+    }
+
+    /// Schedules a retry with backoff, at the next endpoint.
     fn handle_failure(&mut self, now: Instant, cause: String) -> DiscoveryStatus {
-        let mut pause = RETRY_DELAY;
         // A watch may time out, or be cut off by an HTTP proxy. That is not a failure yet: the
         // next request shows whether the service is down.
         let is_watch = matches!(self.step, NextCall::Watch { .. });
-        if !is_watch {
-            // In proxy mode there is no backoff: the process has no other work, and clients wait.
-            let doublings = if self.local.is_some() { MAX_DOUBLINGS } else { 0 };
-            pause = RETRY_DELAY.saturating_mul(1 << self.failures.min(doublings));
-            self.failures += 1;
-        }
+        let mut pause = if is_watch { RETRY_DELAY } else { self.next_backoff() };
         // Jitter keeps members that started together from retrying together.
         let millis = u64::try_from(pause.as_millis()).unwrap_or_default();
         pause += Duration::from_millis(self.rng.below(millis / 2 + 1));
         if !is_watch {
-            let service = self.token.server().to_string();
+            let servers = self.token.servers();
+            let service = servers[self.endpoint].to_string();
             self.notes.push(Note::DiscoveryFailed { service, cause, pause });
+            if !planted!(NeverFailOver) {
+                self.endpoint = (self.endpoint + 1) % servers.len();
+            }
         }
         if self.step == NextCall::Create {
             self.mark_key_possibly_created();
@@ -434,11 +367,7 @@ impl DiscoveryClient {
     }
 }
 
-/// Parses a positive decimal integer without a sign.
-fn parse_size(text: &str) -> Option<usize> {
-    let digits = text.bytes().all(|byte| byte.is_ascii_digit());
-    text.parse().ok().filter(|size| digits && *size > 0)
-}
-
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod v3_tests;

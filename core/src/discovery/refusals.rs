@@ -1,6 +1,7 @@
 //! The fatal errors of discovery, worded as in etcd and its clustering guide.
 
 use alloc::format;
+use alloc::string::String;
 
 use super::registration::Registrant;
 use super::response::join_values;
@@ -11,7 +12,51 @@ use crate::base::secret::redact;
 const NEW_TOKEN_HINT: &str = "a token forms only one cluster: create a new token for this cluster, and \
                          use it on all its members";
 
-/// The size key is missing. `cause` is the path that the service did not find.
+/// Quotes `text` for a shell, if it needs that.
+pub(super) fn shell_word(text: &str) -> String {
+    if text.chars().all(|c| c.is_ascii_alphanumeric() || "/_-.:".contains(c)) {
+        text.into()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+/// The URL or the v3 key of the cluster's size.
+fn size_location(token: &DiscoveryToken) -> String {
+    match token.v3_options() {
+        None => token.url("_config/size"),
+        Some(_) => token.key("_config/size"),
+    }
+}
+
+/// The URL or the v3 key of a registration.
+fn entry_location(token: &DiscoveryToken, entry: &DiscoveryEntry) -> String {
+    match token.v3_options() {
+        None => token.url(&entry.key),
+        Some(_) => token.key(&format!("members/{}", entry.key.escape_debug())),
+    }
+}
+
+fn etcdctl(token: &DiscoveryToken) -> String {
+    format!("etcdctl --endpoints {}", token.server())
+}
+
+pub(super) fn set_size_command(token: &DiscoveryToken) -> String {
+    let location = size_location(token);
+    match token.v3_options() {
+        None => format!("curl -X PUT {location} -d value=3"),
+        Some(_) => format!("{} put {} 3", etcdctl(token), shell_word(&location)),
+    }
+}
+
+fn list_command(token: &DiscoveryToken) -> String {
+    match token.v3_options() {
+        None => format!("curl {}", token.url("")),
+        Some(_) => format!("{} get --prefix {}", etcdctl(token), shell_word(&token.key("members"))),
+    }
+}
+
+/// The size key of a v2 token is missing. `cause` is the path that the service did not find.
 pub(super) fn no_size(token: &DiscoveryToken, cause: &str) -> Refusal {
     let config_url = token.url("_config");
     let refusal = Refusal::new(format!(
@@ -21,7 +66,7 @@ pub(super) fn no_size(token: &DiscoveryToken, cause: &str) -> Refusal {
     if is_config_path {
         refusal
             .hint("the service knows the token, but not the size of its cluster")
-            .hint(format!("set the size: curl -X PUT {config_url}/size -d value=3"))
+            .hint(format!("set the size: {}", set_size_command(token)))
     } else {
         refusal
             .hint(format!("the service {} does not know this token", token.server()))
@@ -31,10 +76,10 @@ pub(super) fn no_size(token: &DiscoveryToken, cause: &str) -> Refusal {
 }
 
 pub(super) fn bad_size(token: &DiscoveryToken, value: &str) -> Refusal {
-    let key = token.url("_config/size");
+    let key = size_location(token);
     Refusal::new("discovery: size key is bad")
         .hint(format!("{key} is {value:?}, but must be a whole number, 1 or more"))
-        .hint(format!("correct it: curl -X PUT {key} -d value=3"))
+        .hint(format!("correct it: {}", set_size_command(token)))
 }
 
 pub(super) fn bad_endpoint(token: &DiscoveryToken, url: &str, cause: &str) -> Refusal {
@@ -140,7 +185,7 @@ pub(super) fn duplicate_name(token: &DiscoveryToken, name: &str, owners: &[&str]
         "member with duplicated name has registered with discovery service token({token})."
     ))
     .hint(format!("the name {name:?} is registered in {}", owners.join(" and in ")))
-    .hint(format!("to see all registrations, run: curl {}", token.url("")))
+    .hint(format!("to see all registrations, run: {}", list_command(token)))
     .hint("use a different -name for each member, and a new discovery token for all of them")
 }
 
@@ -151,10 +196,11 @@ pub(super) fn duplicate_url(token: &DiscoveryToken, list: &[DiscoveryEntry], url
 }
 
 pub(super) fn bad_value(token: &DiscoveryToken, entry: &DiscoveryEntry, cause: &str) -> Refusal {
-    Refusal::new("discovery: invalid URL")
+    let what = if token.v3_options().is_some() { "peer URL" } else { "URL" };
+    Refusal::new(format!("discovery: invalid {what}"))
         .hint(format!(
             "{} holds {:?}, which is not NAME=http://HOST:PORT: {cause}",
-            token.url(&entry.key),
+            entry_location(token, entry),
             redact(&entry.value)
         ))
         .hint(format!("it takes the place of a member. {NEW_TOKEN_HINT}"))

@@ -19,7 +19,7 @@ const FILE: SmallFile = SmallFile { path: REGISTRATION, magic: b"QUORDISC", vers
 /// A registration with a discovery service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
-    /// The URL of the token.
+    /// The token: its URL in v2 discovery.
     pub token: String,
     /// The key: the ID of the member under that token, in hexadecimal.
     pub key: String,

@@ -15,7 +15,7 @@ pub struct DiscoveryEntry {
     pub key: String,
     /// The value; empty for a directory.
     pub value: String,
-    /// The index at which the key was created.
+    /// The index or revision at which the key was created.
     pub created: u64,
 }
 
@@ -24,7 +24,7 @@ pub struct DiscoveryEntry {
 pub struct TokenListing {
     /// The registrations, in the order of their creation.
     pub entries: Vec<DiscoveryEntry>,
-    /// The service's index at the time of the response.
+    /// The service's index or revision at the time of the response.
     pub index: u64,
 }
 
@@ -121,6 +121,11 @@ impl TokenListing {
     /// Selects the registrations among a token's keys. Keys with a leading underscore are hidden.
     pub(crate) fn new(mut entries: Vec<DiscoveryEntry>, index: u64) -> Self {
         entries.retain(|entry| !entry.key.starts_with('_'));
+        Self::sorted(entries, index)
+    }
+
+    /// Puts registrations into the order of their creation.
+    pub(super) fn sorted(mut entries: Vec<DiscoveryEntry>, index: u64) -> Self {
         entries.sort_by(|a, b| (a.created, &a.key).cmp(&(b.created, &b.key)));
         // A key is created only once, so a repeated key is the same registration.
         entries.dedup_by(|a, b| a.key == b.key);

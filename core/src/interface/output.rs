@@ -42,7 +42,7 @@ pub enum Output {
     },
     /// Execute a disk operation.
     Disk(Op),
-    /// Send an HTTP request to another server.
+    /// Send an HTTP request to another server, or make a [gRPC call](crate::proto::call).
     Http {
         /// The ID that the result will carry.
         call: CallId,

@@ -39,6 +39,10 @@ bugs! {
     FormBeforeLast,
     /// A member whose registration got no response registers again under another ID.
     RegisterTwice,
+    /// A member does not log in to the discovery service again when its auth token has expired.
+    KeepExpiredToken,
+    /// A member retries only the first endpoint of the discovery service.
+    NeverFailOver,
     /// An interrupted first start generates a new incarnation the next time.
     DrawAgain,
     /// A member whose data directory was wiped takes part again (as in etcd).

@@ -26,11 +26,13 @@ use alloc::vec::Vec;
 use crate::base::disk::{DirEntry, Op, OpOutput, OpResult, Ticket};
 use crate::base::dns::DnsQuery;
 use crate::base::error::Refusal;
+use crate::base::http::Call;
 use crate::base::id::{CallId, LogOwner};
 use crate::base::time::{Duration, Instant, Now};
 use crate::config::Config;
 use crate::interface::View;
 use crate::node::{Exit, Input, Node, Output, Timer};
+use crate::proto::call::GrpcCall;
 use crate::state::cluster::Cluster;
 use crate::storage::disk_state;
 use findings::BootState;
@@ -163,7 +165,7 @@ impl Explainer {
         }
         match output {
             Output::Disk(op) => return self.intercept_op(op, out),
-            Output::Http { ref request, .. } if !request.method.is_safe() => {
+            Output::Http { ref request, .. } if is_write(request) => {
                 self.findings.mark_registering();
             }
             Output::Dns { call, ref query } => {
@@ -258,4 +260,9 @@ impl Explainer {
         self.findings.peers = peers;
         survey
     }
+}
+
+/// Whether a call would change the data of its server. Every gRPC call is a POST.
+fn is_write(call: &Call) -> bool {
+    GrpcCall::from_call(call).map_or_else(|| !call.method.is_safe(), |call| call.is_write())
 }

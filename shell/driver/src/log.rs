@@ -32,7 +32,7 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
     match note {
         // Flags that contradict the data directory. The first message is quoted from etcd's
         // Clustering Guide.
-        Note::FlagIgnored { flag: flag @ "discovery", data_dir } => warn!(
+        Note::FlagIgnored { flag: flag @ ("discovery" | "discovery-token"), data_dir } => warn!(
             flag,
             "discovery token ignored since a cluster has already been initialized. Valid log \
              found at {data_dir}"

@@ -1,4 +1,6 @@
-//! Makes HTTP calls to other servers, such as members and discovery services.
+//! Makes HTTP and gRPC calls to other servers, such as members and discovery services.
+
+mod grpc;
 
 use std::time::Duration;
 
@@ -10,6 +12,7 @@ use hyper::{Request, Response, Uri};
 use quorate_core::base::http::{Call, CallResponse, HttpProxy, Method};
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, split_escaped_host};
+use quorate_core::proto::call::GrpcCall;
 
 use crate::http::{ClientBody, ClientConnection, CollectedBody, authority, collect_body};
 use crate::platform::{Endpoint, Platform};
@@ -26,7 +29,16 @@ pub(crate) async fn call<P: Platform>(
     call: Call,
 ) -> Result<CallResponse, String> {
     let timeout = call.timeout;
-    let calling = async { send(platform, tasks, &call).await?.collect().await };
+    let calling = async {
+        match GrpcCall::from_call(&call) {
+            None => send(platform, tasks, &call).await?.collect().await,
+            Some(rpc) => {
+                let to = RequestTarget::parse(&rpc.server, call.role)?.endpoint;
+                // Boxed, so that the futures of all other calls stay small.
+                Box::pin(grpc::call(platform, &to, &rpc)).await
+            }
+        }
+    };
     with_timeout(platform, timeout, calling).await.unwrap_or_else(|| Err(no_response(timeout)))
 }
 

@@ -8,10 +8,12 @@ use alloc::borrow::ToOwned as _;
 use alloc::string::ToString;
 use alloc::vec;
 
+use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
 use crate::base::disk::mock::TestRng;
+use crate::base::http::Method;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::url::Url;
 use service::{CallFault, MockService};

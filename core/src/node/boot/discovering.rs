@@ -1,4 +1,4 @@
-//! Boots a member through a discovery service (`-discovery`).
+//! Boots a member through a discovery service (`-discovery` or `-discovery-endpoints`).
 //!
 //! At first the member only queries the service, so a wrong or used-up token leaves no trace. If
 //! the cluster has a free slot, the member binds its ports, and writes its identity and a record of

@@ -51,7 +51,7 @@ pub enum StartMode {
     Existing,
     /// `-initial-cluster-state auto`
     Auto,
-    /// `-discovery`
+    /// `-discovery` or `-discovery-endpoints`
     Discovery,
     /// `-discovery-srv`
     Srv,

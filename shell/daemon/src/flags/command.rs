@@ -188,7 +188,7 @@ static DISCOVERY_FLAGS: [Flag; 5] = [
 
 /// The member flags that `quorate join` rejects, mostly because it learns the bootstrap settings
 /// from the cluster.
-const JOIN_EXCLUDED_FLAGS: [&str; 15] = [
+const JOIN_EXCLUDED_FLAGS: [&str; 17] = [
     "initial-cluster",
     "initial-cluster-state",
     "initial-cluster-token",
@@ -199,6 +199,8 @@ const JOIN_EXCLUDED_FLAGS: [&str; 15] = [
     "discovery-srv-timeout",
     "discovery-proxy",
     "discovery-fallback",
+    "discovery-token",
+    "discovery-endpoints",
     "force-new-cluster",
     "proxy",
     "peers",

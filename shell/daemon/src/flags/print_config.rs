@@ -14,7 +14,7 @@ pub(crate) enum ConfigFormat {
     Json,
 }
 
-/// Returns each effective value with its origin. Passwords in URLs are redacted. So are discovery
+/// Returns each effective value with its origin. Passwords are redacted. So are discovery
 /// tokens, because anyone who has a token can register with it.
 pub(crate) fn print_config(settings: &Settings, format: ConfigFormat) -> String {
     match format {
@@ -91,16 +91,21 @@ fn effective(settings: &Settings, flag: &Flag) -> (String, Origin) {
     let (value, origin) = settings.effective(flag.name);
     match flag.name {
         "discovery" => (redact_token(&value), origin),
+        "discovery-token" if !value.is_empty() => (token_prefix(&value), origin),
         _ => (value, origin),
     }
 }
 
-/// Redacts all but the start of the token, which is enough to tell two tokens apart.
+/// Redacts the token at the end of a discovery URL.
 fn redact_token(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let Some((before, token)) = rest.trim_end_matches('/').rsplit_once('/') else {
         return url.to_owned();
     };
-    let prefix: String = token.chars().take(4).collect();
-    format!("{scheme}://{before}/{prefix}{REDACTED}")
+    format!("{scheme}://{before}/{}", token_prefix(token))
+}
+
+/// Redacts all but the start of a token, which is enough to tell two tokens apart.
+fn token_prefix(token: &str) -> String {
+    token.chars().take(4).chain(REDACTED.chars()).collect()
 }

@@ -107,7 +107,9 @@ fn every_flag_has_an_environment_variable() {
     for flag in flags::all().filter(is_read) {
         let variable = quorate_core::config::variable_name(flag.name);
         let parsed = parse_with(&[], &[(&variable, "7")]).unwrap();
-        let expected = GivenValue { text: "7".into(), source: ValueSource::Environment };
+        assert_eq!(parsed.settings.expose(flag.name), "7", "{variable}");
+        let text = if flag.name == "discovery-password" { "***" } else { "7" };
+        let expected = GivenValue { text: text.into(), source: ValueSource::Environment };
         assert_eq!(parsed.settings.given(flag.name), Some(&expected), "{variable}");
         let has_no_effect = matches!(flag.scope, Scope::Ignored | Scope::NoEffect { .. });
         let is_ignored =

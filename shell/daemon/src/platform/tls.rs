@@ -34,7 +34,7 @@ use arc_swap::ArcSwapOption;
 use quorate_core::Config;
 use quorate_core::base::tls::{CipherSuites, HandshakeError, TlsRole};
 use quorate_core::config::security::CertSource;
-use quorate_core::config::{Exposure, Security};
+use quorate_core::config::{DiscoveryTls, Exposure, Security};
 use quorate_core::interface::condition::CertificateSummary;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
@@ -61,6 +61,8 @@ pub(crate) struct TlsManager {
     /// Held while the files are read for the first time, so that this happens once.
     init_lock: Mutex<()>,
     public: TlsContext,
+    /// With v3 discovery, these settings replace those of `public`.
+    discovery: Option<DiscoveryTls>,
 }
 
 /// The contexts built from the most recently loaded files.
@@ -88,6 +90,7 @@ impl TlsManager {
             loaded: ArcSwapOption::empty(),
             generation: AtomicU64::new(0),
             init_lock: Mutex::new(()),
+            discovery: config.discovery_tls(),
         }
     }
 
@@ -153,7 +156,12 @@ impl TlsManager {
             self.ensure_loaded().map_err(io::Error::other)?;
         }
         let revocation = RevocationCheck::new(self, role);
-        let config = self.with_context(role, TlsContext::client_config);
+        let discovery = self.discovery.as_ref().filter(|_| role == TlsRole::Public);
+        let host = discovery.and_then(|tls| tls.server_name.as_deref()).unwrap_or(host);
+        let config = match discovery {
+            Some(tls) => Some(self.public.discovery_config(tls)),
+            None => self.with_context(role, TlsContext::client_config),
+        };
         let config = config.unwrap_or_else(|| Err("the TLS files were not read".to_owned()));
         let config = config.map_err(io::Error::other)?;
         // The zone of an IPv6 address is part of the route, not of the server's name.

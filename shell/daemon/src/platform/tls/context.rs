@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use quorate_core::base::tls::{AllowedCerts, CipherSuites, TlsRole, TlsVersion};
+use quorate_core::config::DiscoveryTls;
 use quorate_core::config::security::{CertSource, TlsConfig};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
@@ -185,6 +186,18 @@ impl TlsContext {
             None => Arc::new(self.build_client_config()?),
         };
         Ok(Arc::clone(self.client_config.get_or_init(|| built)))
+    }
+
+    /// Returns the configuration for a connection to a v3 discovery service. It reads the files each
+    /// time, so a waiting member picks up files that appear late or are corrected.
+    pub(super) fn discovery_config(&self, tls: &DiscoveryTls) -> Result<Arc<ClientConfig>, String> {
+        let trust = TlsConfig { authorities: tls.authorities.clone(), ..TlsConfig::default() };
+        let mut context = Self::public(&trust, &self.shared);
+        context.verifies_server = tls.verifies_server;
+        if let Some((certificate, key)) = &tls.identity {
+            context.identity = Some(files::load_identity(certificate, key, &self.shared.provider)?);
+        }
+        context.client_config()
     }
 
     fn build_client_config(&self) -> Result<ClientConfig, String> {

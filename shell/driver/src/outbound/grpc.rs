@@ -1,0 +1,43 @@
+//! Makes the gRPC calls of the core, which it expresses as HTTP calls.
+
+use bytes::Bytes;
+use quorate_core::base::http::CallResponse;
+use quorate_core::proto::call::{GrpcCall, GrpcFailure, encode_result};
+
+use crate::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
+use crate::platform::{Endpoint, Platform};
+use crate::timer::with_timeout;
+
+/// Makes a call over a new connection.
+pub(super) async fn call<P: Platform>(
+    platform: &P,
+    to: &Endpoint,
+    call: &GrpcCall,
+) -> Result<CallResponse, String> {
+    let channel = GrpcChannel::connect(platform, to, &ChannelOptions::new(call.dial_timeout)).await;
+    let channel = channel.map_err(|error| error.to_string())?;
+    match with_timeout(platform, call.timeout, exchange(&channel, call)).await {
+        None => Err(super::no_response(call.timeout)),
+        Some(Ok(message)) => Ok(encode_result(Ok(message))),
+        Some(Err(GrpcError::Status { code, message })) => {
+            Ok(encode_result(Err(GrpcFailure::new(code, message))))
+        }
+        Some(Err(error)) => Err(error.to_string()),
+    }
+}
+
+async fn exchange(channel: &GrpcChannel, call: &GrpcCall) -> Result<Bytes, GrpcError> {
+    let token = call.token.as_deref().map(|token| ("token", token));
+    let (mut sender, mut receiver) = channel.call(call.method, token.as_slice()).await?;
+    sender.send(call.message.clone()).await;
+    // etcd's gRPC proxy cancels a watch whose client has finished sending.
+    if !call.is_stream() {
+        sender.finish();
+    }
+    while let Some(message) = receiver.receive().await? {
+        if call.is_response(&message) {
+            return Ok(message);
+        }
+    }
+    Err(GrpcError::Broken("the call ended without a response".into()))
+}
