@@ -19,7 +19,8 @@
 //! - **DNS** ([`external::dns`]): SRV records and addresses that are late, partial or wrong,
 //!   resolvers that fail or time out. Each host has its own resolver.
 //! - **Discovery** ([`external::discovery`]): a service that is slow or unreachable, drops
-//!   registrations, lists members twice, or loses the responses to requests that took effect.
+//!   registrations, lists members twice, or loses the responses to requests that took effect. A v3
+//!   service also restarts, compacts its history, lets logins expire, and has a dead endpoint.
 //! - **Operators**: wrong member lists and tokens; wiped, swapped and restored data directories; a
 //!   second process with a member's flags; conflicting membership changes.
 //! - **Clients**: they lose responses, time out, and continue at another member. Only `lockstep`

@@ -25,6 +25,9 @@ pub(crate) const CLIENT_PORT: u16 = 2379;
 /// The host name of the discovery service.
 pub(crate) const DISCOVERY_HOST: &str = "discovery";
 
+/// The token of v3 discovery.
+const V3_TOKEN: &str = "token";
+
 /// The address of a host, without the host's number at the end.
 const ADDRESS_PREFIX: &str = "10.0.0.";
 
@@ -91,6 +94,7 @@ fn url(text: &str) -> Url {
 /// The initial member list and its token, with the error `wrong` if one is given.
 fn initial_cluster(options: &Options, wrong: Option<WrongList>) -> (String, String) {
     let token = match wrong {
+        _ if options.has_v3_discovery() => V3_TOKEN.to_owned(),
         _ if options.discovery > 0 => token_url(options),
         Some(WrongList::Token) => "other".to_owned(),
         _ => "simulated".to_owned(),
@@ -108,15 +112,32 @@ fn initial_cluster(options: &Options, wrong: Option<WrongList>) -> (String, Stri
     (hosts.map(entry).collect::<Vec<_>>().join(","), token)
 }
 
-/// The path of the discovery token: below the keys of a cluster, or the short form of a public
-/// service.
+/// The path of the discovery token: a v3 key prefix, below the v2 keys of a cluster, or the short
+/// form of a public service.
 pub(crate) const fn token_path(options: &Options) -> &'static str {
-    if options.has_real_service() { "/v2/keys/token" } else { "/token" }
+    match (options.has_v3_discovery(), options.has_real_service()) {
+        (true, _) => "/_etcd/registry/token",
+        (false, true) => "/v2/keys/token",
+        (false, false) => "/token",
+    }
 }
 
 /// The URL of the discovery token, which replaces `-initial-cluster`.
 fn token_url(options: &Options) -> String {
     format!("http://{DISCOVERY_HOST}:{CLIENT_PORT}{}", token_path(options))
+}
+
+/// The flags of v3 discovery. An extra member becomes a proxy, as it does with v2 discovery.
+fn v3_discovery_flags(options: &Options) -> Settings {
+    let dead = if options.discovery_dead_endpoint > 0 { "gone:2379," } else { "" };
+    let settings = Settings::default()
+        .flag("discovery-token", V3_TOKEN)
+        .flag("discovery-endpoints", format!("{dead}{DISCOVERY_HOST}:{CLIENT_PORT}"))
+        .flag("discovery-fallback", "proxy");
+    match options.discovery_login_calls {
+        0 => settings,
+        _ => settings.flag("discovery-user", "member:password"),
+    }
 }
 
 /// The ID of the member on `host`, according to the correct `-initial-cluster`.
@@ -140,6 +161,9 @@ fn bootstrap_flags(options: &Options, first_start: &FirstStart) -> Settings {
     }
     let wrong = first_start.wrong_list();
     let (list, _) = initial_cluster(options, wrong);
+    if options.has_v3_discovery() {
+        return v3_discovery_flags(options);
+    }
     if options.discovery > 0 {
         return Settings::default().flag("discovery", token_url(options));
     }

@@ -175,6 +175,13 @@ options! {
     discovery_mean_ms,
     /// Mean length of a failure of the discovery service.
     discovery_length_ms,
+    /// Whether the discovery service speaks the v3 protocol. This option and the next two apply only
+    /// in `lockstep`.
+    discovery_v3,
+    /// Calls after which an auth token of that service expires; 0 if it needs no login.
+    discovery_login_calls,
+    /// Whether the first endpoint of that service never responds.
+    discovery_dead_endpoint,
     /// Mean time between two failures of a host's resolver. The first is at time 0.
     dns_mean_ms,
     /// Mean length of a failure of a resolver.
@@ -309,6 +316,7 @@ impl Options {
         options.draw_checkpoints(rng);
         options.v3_lockers = if options.v3_leases > 1 { 3 } else { 0 };
         options.draw_members(seed);
+        options.draw_v3_discovery(seed);
         options.normalized()
     }
 
@@ -422,6 +430,18 @@ impl Options {
         }
     }
 
+    /// Gives half of the runs with a discovery service one of v3. A separate random stream keeps
+    /// all other options of a seed unchanged.
+    fn draw_v3_discovery(&mut self, seed: u64) {
+        let mut rng = SimRng::new(seed, RngStream::Discovery);
+        if self.discovery > 0 && rng.coin() {
+            self.discovery_v3 = 1;
+            // A member needs at least five calls, so each of these tokens expires.
+            self.discovery_login_calls = [0, 1, 2, 3, 4][rng.index(5)];
+            self.discovery_dead_endpoint = u64::from(rng.below(5) > 0);
+        }
+    }
+
     /// Draws how the cluster starts and grows, and whether followers run out of log space. A
     /// separate random stream keeps all other options of a seed unchanged.
     fn draw_members(&mut self, seed: u64) {
@@ -456,6 +476,7 @@ impl Options {
         self.extra = 0;
         // The parity of a drawn length serves as a random bit, which saves a new draw.
         self.real_service = self.discovery_length_ms % 2;
+        self.discovery_v3 = 0;
         self.dead_addresses = self.dns_length_ms % 2;
         self.exact_moments = 1;
         self.manual_learners = 0;
@@ -468,6 +489,11 @@ impl Options {
     /// later does not.
     pub(crate) const fn uses_discovery(&self, host: usize) -> bool {
         self.discovery > 0 && host < self.members as usize
+    }
+
+    /// Whether the members use v3 discovery.
+    pub(crate) const fn has_v3_discovery(&self) -> bool {
+        self.discovery > 0 && self.discovery_v3 > 0
     }
 
     /// Whether the discovery service is itself a cluster.

@@ -26,6 +26,8 @@ pub enum RngStream {
     /// The options for bootstrap, member addition and followers with full disks. They have their
     /// own stream so that drawing them does not change the other options of a seed.
     Members = 9,
+    /// The options of v3 discovery.
+    Discovery = 12,
 }
 
 /// The random streams that a world draws from during a run.

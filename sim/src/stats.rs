@@ -154,6 +154,8 @@ counters! {
     wrong_lists,
     /// Failures of the discovery service.
     service_troubles,
+    /// Members that formed their cluster through v3 discovery.
+    discovered_v3,
     /// Faults of the certificate of a host.
     certificate_troubles,
     /// Handshakes that failed because of a certificate.

@@ -10,11 +10,13 @@ use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
 
 const RUNS: u64 = 200;
+const V3_RUNS: u64 = 48;
 const WORLD_RUNS: u64 = 40;
 
 fn options(seed: u64) -> Options {
     let mut options = Options::draw(seed);
     options.discovery = 1;
+    options.discovery_v3 = 0;
     options.discovery_mean_ms = [0, 2000, 5000][seed as usize % 3];
     options.discovery_length_ms = 3000;
     options.extra = u64::from(seed.is_multiple_of(2) && options.members > 2);
@@ -53,6 +55,45 @@ fn token_forms_one_cluster_despite_faults() {
     assert!(excluded > RUNS / 5, "a member found the token full in {excluded} runs only");
     let written = runs_with(&|stats| stats.acknowledged >= 10);
     assert!(written > RUNS / 2, "only {written} runs acknowledged writes");
+}
+
+/// The service also restarts, compacts its history, and lets auth tokens expire.
+#[test]
+#[ignore = "slow: runs in CI"]
+fn v3_token_forms_one_cluster_despite_faults() {
+    let scenario = |seed| {
+        let options = Options {
+            discovery_v3: 1,
+            discovery_login_calls: seed % 5,
+            discovery_dead_endpoint: seed / 2 % 2,
+            safety_ms: 20_000,
+            ..options(seed)
+        };
+        Scenario::with(seed, options)
+    };
+    let reports = run_checked(WorldKind::Lockstep, V3_RUNS, &scenario);
+    let reports = reports.unwrap_or_else(|failure| panic!("{failure}"));
+    let runs_with = |test: &dyn Fn(&sim::stats::Stats) -> bool| {
+        reports.iter().filter(|report| test(&report.stats)).count() as u64
+    };
+    let formed = runs_with(&|stats| stats.discovered_v3 > 0);
+    assert!(formed > V3_RUNS * 3 / 4, "a cluster formed in {formed} runs only");
+    let faulty = runs_with(&|stats| stats.service_troubles > 0);
+    assert!(faulty > V3_RUNS / 2, "the service had faults in {faulty} runs only");
+    let excluded = runs_with(&|stats| stats.no_place > 0);
+    assert!(excluded > V3_RUNS / 5, "a member found the token full in {excluded} runs only");
+}
+
+/// The search for planted bugs depends on these shares.
+#[test]
+fn ordinary_runs_use_v3_discovery_with_logins_and_dead_endpoints() {
+    let drawn: Vec<Options> = (0..2000).map(Options::draw).collect();
+    let percent = |option: fn(&Options) -> u64| {
+        drawn.iter().filter(|options| option(options) > 0).count() * 100 / drawn.len()
+    };
+    assert!(percent(|options| options.discovery - options.discovery_v3) >= 6);
+    assert!(percent(|options| options.discovery_login_calls) >= 5);
+    assert!(percent(|options| options.discovery_dead_endpoint) >= 5);
 }
 
 /// In half of the runs the service is a model, in the rest a Quorate cluster that loses power.

@@ -17,7 +17,7 @@ const RUNS: u64 = 145;
 const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: inherently rare events, and those of `lockstep` only.
-const RARE_COUNTERS: [&str; 20] = [
+const RARE_COUNTERS: [&str; 21] = [
     "undecided",
     "torn_tails",
     "cleared",
@@ -26,6 +26,7 @@ const RARE_COUNTERS: [&str; 20] = [
     "stranded",
     "untold",
     "no_place",
+    "discovered_v3",
     "leaders_removed",
     "removed_apart",
     "grown_to_two",

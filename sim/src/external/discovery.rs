@@ -1,9 +1,11 @@
-//! A discovery service, as a joining member sees it: the keys below one token of the v2 API.
+//! A discovery service, as a joining member sees it: the keys below one token, in the v2 or
+//! the v3 API.
 //!
 //! The service works correctly unless a [`DiscoveryFault`] is set. It has no clock: a long poll
 //! completes when a later call registers a member.
 
 mod reply;
+mod v3;
 
 #[cfg(test)]
 mod tests;
@@ -12,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::base::http::{Call, CallResponse, Method};
 use quorate_core::base::id::MemberId;
+use quorate_core::proto::call::GrpcCall;
 use serde::{Deserialize, Serialize};
 
 use crate::members::token_path;
@@ -23,7 +26,7 @@ use crate::options::Options;
 pub enum DiscoveryFault {
     /// Responses are delayed by this many milliseconds.
     Slow(u64),
-    /// Requests fail with status 503 and have no effect.
+    /// Requests fail as unavailable, and have no effect.
     Unavailable,
     /// Requests take effect, but the responses are lost.
     LosesAnswers,
@@ -31,6 +34,10 @@ pub enum DiscoveryFault {
     Forgets,
     /// Each registration is listed twice.
     Duplicates,
+    /// A v3 service is down. It breaks its watches, and forgets all logins.
+    Restarts,
+    /// A v3 service compacts its history, which cancels its watches.
+    Compacts,
 }
 
 /// The outcome of a call.
@@ -60,6 +67,13 @@ pub struct Discovery {
     waiting: BTreeMap<u64, u64>,
     last_poll: u64,
     fault: Option<DiscoveryFault>,
+    is_v3: bool,
+    /// The oldest revision from which a v3 watch can start.
+    compacted: u64,
+    /// The calls after which a v3 auth token expires; 0 without authentication.
+    login_calls: u64,
+    /// The remaining calls of each auth token.
+    logins: Vec<u64>,
 }
 
 impl Discovery {
@@ -74,21 +88,35 @@ impl Discovery {
             waiting: BTreeMap::new(),
             last_poll: 0,
             fault: None,
+            is_v3: false,
+            compacted: 0,
+            login_calls: 0,
+            logins: Vec::new(),
         }
     }
 
     /// The service of a run, with the token that its members use.
     pub fn for_run(options: &Options) -> Self {
-        Self::new(token_path(options), Some(&options.discovery_size().to_string()))
+        Self {
+            is_v3: options.has_v3_discovery(),
+            login_calls: options.discovery_login_calls,
+            ..Self::new(token_path(options), Some(&options.discovery_size().to_string()))
+        }
     }
 
     /// Sets or clears the fault.
-    pub const fn set_fault(&mut self, fault: Option<DiscoveryFault>) {
+    pub fn set_fault(&mut self, fault: Option<DiscoveryFault>) {
+        if fault == Some(DiscoveryFault::Restarts) {
+            self.logins.fill(0);
+        }
         self.fault = fault;
     }
 
     /// Serves a call.
     pub fn serve(&mut self, call: &Call) -> Handled {
+        if let Some(call) = GrpcCall::from_call(call) {
+            return self.serve_v3(&call);
+        }
         if self.fault == Some(DiscoveryFault::Unavailable) {
             return Handled::Ready(reply::unavailable(), 0);
         }
@@ -99,7 +127,11 @@ impl Discovery {
         let key = key.trim_start_matches('/');
         let response = match (call.method, key) {
             (Method::Get, "_config/size") => self.size(path),
-            (Method::Get, "") if has_param(query, "wait", "true") => return self.wait(query),
+            (Method::Get, "") if has_param(query, "wait", "true") => {
+                let from = query.split('&').find_map(|pair| pair.strip_prefix("waitIndex="));
+                return self
+                    .wait(from.and_then(|text| text.parse().ok()).unwrap_or(self.index + 1));
+            }
             (Method::Get, "") => self.directory(),
             (Method::Get, key) => self.member(key, path),
             (Method::Put, key) if !key.is_empty() && !key.contains('/') => {
@@ -178,9 +210,7 @@ impl Discovery {
         reply::node(201, action, path, &value, index, index)
     }
 
-    fn wait(&mut self, query: &str) -> Handled {
-        let from = query.split('&').find_map(|pair| pair.strip_prefix("waitIndex="));
-        let from = from.and_then(|text| text.parse().ok()).unwrap_or(self.index + 1);
+    fn wait(&mut self, from: u64) -> Handled {
         match self.event_since(from) {
             Some(response) => self.reply_with(response),
             None => {
@@ -193,6 +223,9 @@ impl Discovery {
 
     /// The first registration at this index or later.
     fn event_since(&self, from: u64) -> Option<CallResponse> {
+        if self.is_v3 {
+            return self.watch_response(from);
+        }
         let first =
             self.members.iter().filter(|(_, r)| r.index >= from).min_by_key(|(_, r)| r.index);
         let (key, r) = first?;

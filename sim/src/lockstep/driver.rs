@@ -159,6 +159,8 @@ impl<M: Machine> World<M> {
             if let Output::Note(note) = output {
                 verdict = verdict.and_then(|()| self.oracles.on_note(host, &running.machine, note));
                 if self.options.uses_discovery(host) {
+                    self.stats.discovered_v3 +=
+                        u64::from(self.options.has_v3_discovery() && matches!(note, Note::Formed));
                     let own_id = || initial_id(&self.options, host);
                     let first_registered = || self.discovery.first_registered();
                     let discovery_verdict = Oracles::on_discovery_note(

@@ -116,6 +116,7 @@ fn correct_toy_passes_all_oracles() {
         "names_refused",
         "service_troubles",
         "no_place",
+        "discovered_v3",
     ];
     for (name, value) in stats.values() {
         // The toy has no v3 API.

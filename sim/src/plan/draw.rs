@@ -259,8 +259,12 @@ impl PlanBuilder<'_> {
             DiscoveryFault::LosesAnswers,
             DiscoveryFault::Forgets,
             DiscoveryFault::Duplicates,
+            DiscoveryFault::Restarts,
+            DiscoveryFault::Compacts,
         ];
-        let trouble = choices[self.rng.index(choices.len())];
+        // The last two exist only in a v3 service.
+        let count = choices.len() - if self.options.has_v3_discovery() { 0 } else { 2 };
+        let trouble = choices[self.rng.index(count)];
         let length_us = self.rng.exp_delay(self.options.discovery_length_ms * MS);
         Fault::Service { trouble, length_us }
     }

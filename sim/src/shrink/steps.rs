@@ -12,6 +12,9 @@ const MIN_LENGTH_US: u64 = 100_000;
 const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("extra", &[0]),
     ("real_service", &[0]),
+    ("discovery_login_calls", &[0]),
+    ("discovery_dead_endpoint", &[0]),
+    ("discovery_v3", &[0]),
     ("discovery", &[0]),
     ("srv", &[0]),
     ("addresses", &[0]),
