@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::base::http::CallResponse;
+use quorate_core::base::url::Scheme;
 use quorate_core::proto::call::{GrpcCall, GrpcFailure, encode_result};
 
 use crate::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
@@ -21,6 +22,10 @@ pub(super) async fn call<P: Platform>(
         Some(Ok(message)) => Ok(encode_result(Ok(message))),
         Some(Err(GrpcError::Status { code, message })) => {
             Ok(encode_result(Err(GrpcFailure::new(code, message))))
+        }
+        // A wrong port shows only here, as an obscure error of HTTP/2.
+        Some(Err(error)) if to.scheme == Scheme::Http => {
+            Err(format!("{error}; if this persists, check that it is a client port without TLS"))
         }
         Some(Err(error)) => Err(error.to_string()),
     }
