@@ -1,7 +1,7 @@
 //! Streams a backup of this member's state to a client.
 
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use quorate_core::api::budget::Account;
@@ -19,6 +19,7 @@ use super::ClientPort;
 use super::pinned::HistoryPin;
 use super::read_ahead::ReadAhead;
 use crate::http::{BodyError, BodyStream, ServerResponse};
+use crate::metrics::NodeMetrics;
 use crate::platform::{ConnectInfo, Platform};
 
 /// Maximum number of concurrent backups. Each pins the version of the keys that it started with.
@@ -27,12 +28,17 @@ pub(super) const MAX_BACKUPS: usize = 1;
 struct BackupBody<P> {
     chunks: ReadAhead<P, BackupWriter>,
     pinned: HistoryPin,
+    metrics: Arc<NodeMetrics>,
     _permit: OwnedSemaphorePermit,
 }
 
 impl<P: Platform> BodyStream for BackupBody<P> {
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
-        self.chunks.poll_next(cx).map(|chunk| chunk.map(Ok))
+        let chunk = ready!(self.chunks.poll_next(cx));
+        if chunk.is_none() {
+            self.metrics.registry.record_backup(self.chunks.platform().wall());
+        }
+        Poll::Ready(chunk.map(Ok))
     }
 
     fn check_budget(&mut self) -> Result<(), BodyError> {
@@ -76,6 +82,7 @@ impl<P: Platform> ClientPort<P> {
             self.platform.run_blocking(move || BackupWriter::streaming(header, state)).await;
         let chunks = ReadAhead::new(self.platform.clone(), chunks);
         let head = Reply { status: 200, headers: backup::headers(), body: Bytes::new() };
-        Ok(ServerResponse::streaming(head, BackupBody { chunks, pinned, _permit: permit }))
+        let metrics = Arc::clone(&self.shared.metrics);
+        Ok(ServerResponse::streaming(head, BackupBody { chunks, pinned, metrics, _permit: permit }))
     }
 }

@@ -28,6 +28,10 @@ impl<P: Platform, I: Iterator<Item: Send> + Send + 'static> ReadAhead<P, I> {
         Self { platform, ready: Vec::new().into_iter(), next }
     }
 
+    pub(super) const fn platform(&self) -> &P {
+        &self.platform
+    }
+
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<I::Item>> {
         if let Some(chunk) = self.ready.next() {
             return Poll::Ready(Some(chunk));

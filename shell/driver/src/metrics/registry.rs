@@ -10,6 +10,7 @@ use quorate_core::api::versions::ClientVersions;
 use quorate_core::base::http::Method;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
+use quorate_core::base::time::WallTime;
 use quorate_core::interface::View;
 use quorate_core::state::cluster::version::Version;
 
@@ -50,6 +51,7 @@ pub(crate) struct MetricsRegistry {
     elections: IntCounter,
     snapshots: IntCounterVec,
     disk_full: IntGauge,
+    last_backup: IntGauge,
     refused_peers: IntCounter,
     refused_peer_requests: IntCounter,
     /// The metrics that are sampled at scrape time. The lock serializes scrapes.
@@ -156,6 +158,11 @@ impl MetricsRegistry {
                 &["outcome"],
             ),
             disk_full: factory.gauge("quorate_disk_full", "Whether the disk is full."),
+            last_backup: factory.gauge(
+                "quorate_last_backup_timestamp_seconds",
+                "Unix time at which this member last served a whole backup or snapshot; 0 if it \
+                 has served none since its start.",
+            ),
             refused_peers: factory.counter(
                 "quorate_peers_refused_total",
                 "Causes for refusing peers, each counted once, when it is logged.",
@@ -180,6 +187,11 @@ impl MetricsRegistry {
             Note::PeerRefused { .. } => self.refused_peers.inc(),
             _ => {}
         }
+    }
+
+    /// Records that the last chunk of a backup, or of a snapshot for etcd, was sent at `now`.
+    pub(crate) fn record_backup(&self, now: WallTime) {
+        self.last_backup.set(now.unix_nanos() / 1_000_000_000);
     }
 
     fn record_snapshot(&self, outcome: &str) {

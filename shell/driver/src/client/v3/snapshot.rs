@@ -1,7 +1,7 @@
 //! The `Snapshot` stream, which sends this member's state as an etcd database file.
 
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::api::v3::{GrpcCode, RpcRequest, RpcResponse, Status, snapshot};
@@ -12,6 +12,7 @@ use tracing::info;
 use super::{CallMetadata, ResponseStream, StreamCloser};
 use crate::client::ClientPort;
 use crate::client::read_ahead::ReadAhead;
+use crate::metrics::NodeMetrics;
 use crate::platform::Platform;
 
 /// Maximum number of concurrent snapshots. Each pins the version of the keys that it started with.
@@ -21,6 +22,7 @@ pub(super) struct SnapshotStream<P> {
     responses: ReadAhead<P, snapshot::SnapshotStream>,
     history: PinnedHistory,
     closer: StreamCloser,
+    metrics: Arc<NodeMetrics>,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -50,7 +52,8 @@ impl<P: Platform> ClientPort<P> {
         let to = metadata.address.map(|address| address.to_string()).unwrap_or_default();
         info!(to, "sending a snapshot for etcd: revision {revision}, {} bytes", file.size());
         let responses = ReadAhead::new(self.platform.clone(), snapshot::SnapshotStream::new(file));
-        Ok(SnapshotStream { responses, history, closer, _permit: permit })
+        let metrics = Arc::clone(&self.shared.metrics);
+        Ok(SnapshotStream { responses, history, closer, metrics, _permit: permit })
     }
 }
 
@@ -59,7 +62,11 @@ impl<P: Platform> ResponseStream for SnapshotStream<P> {
         if let Poll::Ready(status) = self.closer.poll(cx) {
             return Poll::Ready(Some(Err(status)));
         }
-        self.responses.poll_next(cx).map(|response| response.map(Ok))
+        let response = ready!(self.responses.poll_next(cx));
+        if response.is_none() {
+            self.metrics.registry.record_backup(self.responses.platform().wall());
+        }
+        Poll::Ready(response.map(Ok))
     }
 
     fn pinned_history(&self) -> Option<PinnedHistory> {
