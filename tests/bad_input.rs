@@ -244,14 +244,12 @@ fn unprivileged_start(cluster: &Cluster) -> Option<Command> {
 }
 
 #[test]
-fn foreign_data_dir_is_refused_and_left_unchanged() {
+fn etcd_data_dir_is_refused_and_left_unchanged() {
     for (file, line) in [
         ("member/wal/0000000000000000-0000000000000000.wal", "was written by etcd"),
         ("member/snap/db", "was written by etcd"),
         ("proxy/cluster", "was written by etcd"),
         ("wal/0000000000000000-0000000000000000.wal", "was written by etcd"),
-        ("notes.txt", "holds files that are not Quorate's"),
-        ("PG_VERSION", "holds files that are not Quorate's"),
     ] {
         let cluster = Cluster::new(1);
         let dir = cluster.data_dir(0);

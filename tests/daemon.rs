@@ -27,6 +27,7 @@ mod docs;
 mod etcd_discovery;
 mod etcd_drop_in;
 mod etcd_peers;
+mod etcd_restores;
 mod etcd_rollback;
 mod explain;
 mod fd_limits;

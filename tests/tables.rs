@@ -25,9 +25,9 @@ const fn row_label(row: DirKind) -> &'static str {
     match row {
         DirKind::Empty => "empty",
         DirKind::BesideEtcd => "empty, etcd's beside",
-        DirKind::Member => "a member",
+        DirKind::Member => "a member, or a fresh restore of etcd",
         DirKind::Proxy => "a proxy",
-        DirKind::Etcd => "etcd's",
+        DirKind::Etcd => "etcd's, after etcd has run",
         DirKind::Foreign => "foreign",
     }
 }

@@ -108,13 +108,13 @@ const COVERED_BY_OTHER_TESTS: &[(&str, &str, Option<&str>)] = &[
     ("-proxy on over a member data dir", "member_with_data_ignores_the_proxy_flag", None),
     (
         "data dir has member and proxy",
-        "foreign_data_dir_is_refused_and_left_unchanged",
-        Some("a directory that etcd wrote is refused, whatever is in it, and not touched"),
+        "etcd_data_dir_is_refused_and_left_unchanged",
+        Some("a directory on which etcd has run is refused, and not touched"),
     ),
     (
         "member/wal exists but holds no *.wal",
-        "foreign_data_dir_is_refused_and_left_unchanged",
-        Some("a directory that etcd wrote is refused, whatever is in it, and not touched"),
+        "foreign_files_are_left_alone_and_wal_dir_may_be_among_them",
+        Some("without files of etcd, the directory counts as empty"),
     ),
     (
         "second process on the data dir of a running member",

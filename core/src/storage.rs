@@ -7,6 +7,8 @@ pub mod disk_state;
 pub mod dump;
 pub mod etcd;
 pub mod etcd_db;
+pub(crate) mod etcd_dir;
+pub(crate) mod etcd_files;
 pub mod identity;
 pub(crate) mod join_members;
 pub(crate) mod peers;
@@ -23,7 +25,7 @@ fn sync_dirs(dirs: &[&str], ops: &mut DiskOps) -> Vec<Ticket> {
     dirs.iter().map(|dir| sync_dir(dir, ops)).collect()
 }
 
-fn sync_dir(dir: &str, ops: &mut DiskOps) -> Ticket {
+pub(crate) fn sync_dir(dir: &str, ops: &mut DiskOps) -> Ticket {
     let ticket = ops.ticket();
     ops.push(Op::SyncDir { path: dir.into(), ticket });
     ticket

@@ -113,7 +113,7 @@ pub enum Op {
         /// The file.
         file: FileId,
     },
-    /// Rename a file, replacing the target if it exists.
+    /// Rename a file, replacing the target if it exists, or rename a directory to an unused name.
     Rename {
         /// The old name.
         from: Arc<str>,

@@ -26,6 +26,19 @@ pub enum Note {
         /// Whether the data directory held a member already.
         restart: bool,
     },
+    /// The data directory is fresh from `etcdutl snapshot restore`, and becomes that of a member.
+    TakingOver {
+        /// This member.
+        member: MemberId,
+        /// The restored cluster.
+        cluster: ClusterId,
+        /// Its members.
+        members: Vec<Member>,
+        /// The revision of its v3 keys.
+        revision: i64,
+        /// The name in the data directory under which etcd's files are kept.
+        kept_as: String,
+    },
     /// A flag is ignored because the data directory holds a member.
     FlagIgnored {
         /// The flag, without dashes.

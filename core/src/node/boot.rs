@@ -12,6 +12,8 @@
 //! Nothing is created or changed before the member list is valid and the ports are bound, so a
 //! wrong flag leaves no trace. Until then, a member that uses a discovery service only queries it.
 //! The member registers after its identity is written. The registrations then form the member list.
+//! A directory that is fresh from `etcdutl snapshot restore` is taken over after the lock, and the
+//! member then restarts from it.
 
 mod discovering;
 mod enroll;
@@ -29,6 +31,7 @@ pub(crate) mod srv;
 mod stage;
 mod steps;
 pub mod table;
+mod takeover;
 pub(crate) mod versions;
 
 use alloc::boxed::Box;
@@ -53,12 +56,11 @@ use crate::config::{Config, MemberSource};
 use crate::interface::{Effects, ListenError, Output, TaskResult};
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::storage::checkpoint::Completion;
-use crate::storage::disk_state::DiskState;
 use discovering::DiscoveryDecision;
 use first_log::InitialWal;
 use force::ForceNewCluster;
 pub(crate) use outcome::{BootOutcome, BootResult, RestoredSnapshot};
-use probe::DirProbe;
+use probe::{DirProbe, ProbeResult};
 use restore::{LoadResult, MemberLoader};
 use srv::SrvRefresh;
 use stage::{BootPath, BootStage};
@@ -210,14 +212,20 @@ impl Boot {
                 let discovering = discovering.handle_disk(&self.config, now, done, fx)?;
                 self.stage = BootStage::Discovering(discovering);
             }
+            BootStage::TakingOver(takeover) => {
+                match takeover.handle_disk(&self.config, &done, fx)? {
+                    Some(takeover) => self.stage = BootStage::TakingOver(takeover),
+                    None => self.advance(now, BootPath::Restart, fx)?,
+                }
+            }
             BootStage::Probing(mut probe) => match probe.handle_disk(&self.config, done, fx.ops)? {
                 None => self.stage = BootStage::Probing(probe),
-                Some(disk) => self.decide(now, &disk, fx)?,
+                Some(found) => self.decide(now, found, fx)?,
             },
             BootStage::Reprobing(mut probe, path) => {
                 match probe.handle_disk(&self.config, done, fx.ops)? {
                     None => self.stage = BootStage::Reprobing(probe, path),
-                    Some(disk) => self.decide_again(now, &disk, path, fx)?,
+                    Some(found) => self.decide_again(now, found, path, fx)?,
                 }
             }
             stage => {
@@ -320,10 +328,11 @@ impl Boot {
     fn decide_again(
         &mut self,
         now: Instant,
-        disk: &DiskState,
+        found: ProbeResult,
         path: BootPath,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
+        let ProbeResult::Dir(disk) = &found else { return self.decide(now, found, fx) };
         // Consult the boot decision table again. `BootPlan::First` means a first start.
         let is_unchanged = match (table::decide(disk, &self.config)?, &path) {
             (BootPlan::First(_), BootPath::Form(_) | BootPath::Join(_) | BootPath::Discover(_))
@@ -337,7 +346,7 @@ impl Boot {
             return self.advance(now, path, fx);
         }
         // Another process used the directory between the two probes.
-        self.decide(now, disk, fx)
+        self.decide(now, found, fx)
     }
 
     /// Handles the result of a DNS lookup.

@@ -26,7 +26,7 @@ pub use work::{CheckpointResult, CheckpointTask};
 pub(crate) use work::{ResultKind, TaskKind};
 pub(crate) use writer::CheckpointWriter;
 
-use super::snap;
+use super::{etcd_files, snap};
 use crate::base::disk::{DiskError, DiskOps, OpResult};
 use crate::base::id::CallId;
 use crate::state::v3::keyspace::segment::{self, SegmentId};
@@ -39,6 +39,7 @@ pub const SEGMENT_DIR: &str = segment::DIR;
 pub fn is_immutable(path: &str) -> bool {
     path.starts_with(SEGMENT_DIR) && path.ends_with(".seg")
         || path.starts_with(snap::DIR) && path.ends_with(".snap")
+        || etcd_files::is_read_by_takeover(path)
 }
 
 /// The size limits of a checkpoint, in bytes.

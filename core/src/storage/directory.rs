@@ -1,7 +1,8 @@
 //! Creates a complete data directory from a backup, or from the data of an etcd member.
 //!
 //! The caller has the directory written under a temporary name, and renames it once it is durable.
-//! So an interrupted run leaves nothing that a member could start from.
+//! So an interrupted run leaves nothing that a member could start from. Content without entries
+//! needs no such name: its log appears atomically, after all other files.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -57,7 +58,8 @@ pub struct DataDirWriter {
 
 #[derive(Debug)]
 enum DataDirStage {
-    Locking(Ticket),
+    /// Waits until the directory is ready for the first write.
+    Preparing(Ticket),
     Identity(AtomicWrite),
     WalLocation(AtomicWrite),
     Snapshot(SnapshotWriter, Option<SnapshotEncoder>),
@@ -77,7 +79,18 @@ impl DataDirWriter {
     ) -> Self {
         let ticket = ops.ticket();
         ops.push(Op::Lock { ticket });
-        let stage = DataDirStage::Locking(ticket);
+        Self::begin_after(ticket, content, entropy, segment_bytes)
+    }
+
+    /// Like [`begin`](Self::begin), in a directory that this process has already locked. Starts
+    /// writing once the operation with `ticket` has succeeded.
+    pub(crate) const fn begin_after(
+        ticket: Ticket,
+        content: DataDirContent,
+        entropy: [u8; 32],
+        segment_bytes: u64,
+    ) -> Self {
+        let stage = DataDirStage::Preparing(ticket);
         Self {
             content,
             entropy,
@@ -118,7 +131,7 @@ impl DataDirWriter {
     pub fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> Result<bool, Refusal> {
         let stage = core::mem::replace(&mut self.stage, DataDirStage::Finished);
         self.stage = match stage {
-            DataDirStage::Locking(ticket) if ticket == done.ticket => {
+            DataDirStage::Preparing(ticket) if ticket == done.ticket => {
                 check_result(done)?;
                 if let Some(provenance) = self.provenance {
                     provenance.write_marker(ops);
@@ -150,6 +163,7 @@ impl DataDirWriter {
             },
             DataDirStage::Log(mut wal, last) => match wal.handle(done, ops) {
                 wal::WalEvent::Durable(ticket) if ticket == last => {
+                    wal.close(ops);
                     let tickets = sync_dirs(&[snap::DIR, wal::DIR, ROOT, ""], ops);
                     DataDirStage::Directories(tickets.into_iter().collect())
                 }
@@ -187,7 +201,10 @@ impl DataDirWriter {
 
     fn write_log(&self, base: LogId, ops: &mut DiskOps) -> DataDirStage {
         let DataDirContent { owner, hard_state, entries, .. } = &self.content;
-        let start = HardState { commit: base.index, ..HardState::default() };
+        let start = match entries.is_empty() {
+            true => *hard_state,
+            false => HardState { commit: base.index, ..HardState::default() },
+        };
         let mut wal =
             Wal::create(*owner, wal::salt(&self.entropy), self.segment_bytes, start, base, ops);
         let mut rest = entries.as_slice();

@@ -3,6 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::etcd_files::{self, FIRST_SEGMENT, Listings, has};
 use crate::base::disk::DirEntry;
 pub use crate::compat::storage::disk_state::*;
 
@@ -40,28 +41,45 @@ pub enum DiskState {
     Proxy,
     /// etcd's data, with the directory entries that identify it.
     Etcd(Vec<String>),
-    /// Unknown data, with the unrecognized directory entries.
+    /// No data, but these entries of other programs, which a member leaves alone.
     Foreign(Vec<String>),
 }
 
-/// Classifies a data directory by its listing and the listing of its log directory.
+/// Classifies a data directory by its listing and the listing of its log directory. It judges
+/// etcd's directories by their names, whereas a start also looks into them.
 pub fn classify(root: &[DirEntry], wal: &[DirEntry]) -> DiskState {
-    if wal.iter().any(|entry| is_segment(&entry.name)) {
-        return DiskState::Member;
+    let listings = [("".into(), root.to_vec()), (WAL.into(), wal.to_vec())];
+    classify_listings(&listings.into()).0
+}
+
+/// Classifies a data directory. Also returns etcd's files, even if they are beside Quorate's.
+pub(crate) fn classify_listings(listings: &Listings) -> (DiskState, Vec<String>) {
+    let [root, wal] = ["", WAL].map(|path| listings.get(path).map_or(&[][..], Vec::as_slice));
+    let is_used = has(root, ROOT);
+    let is_proxy = has(root, PROXY);
+    let mut etcd = etcd_files::find(root, wal, listings);
+    etcd.retain(|name| !(is_used || is_proxy) || !etcd_files::is_legacy(name));
+    let mut segments = wal.iter().map(|entry| &entry.name).filter(|name| is_segment(name));
+    let has_log = segments.clone().next().is_some();
+    let has_own_log = is_used && segments.any(|name| name != FIRST_SEGMENT);
+    if has_own_log && has(wal, FIRST_SEGMENT) {
+        etcd.push(FIRST_SEGMENT.into());
     }
-    if root.iter().any(|entry| entry.name == PROXY) {
-        return DiskState::Proxy;
-    }
-    let named = |filter: fn(&str) -> bool| -> Vec<String> {
-        root.iter().map(|e| e.name.clone()).filter(|name| filter(name)).collect()
+    let names = root.iter().map(|entry| entry.name.clone());
+    let other: Vec<String> =
+        names.filter(|name| !is_quorate_file(name) && !is_system_file(name)).collect();
+    let state = if has_own_log || has_log && etcd.is_empty() {
+        DiskState::Member
+    } else if is_proxy {
+        DiskState::Proxy
+    } else if !etcd.is_empty() {
+        DiskState::Etcd(etcd.clone())
+    } else if is_used || other.is_empty() {
+        DiskState::Empty
+    } else {
+        DiskState::Foreign(other)
     };
-    let etcd = named(is_etcd_file);
-    let unknown = named(|name| !is_quorate_file(name) && !is_system_file(name));
-    match (root.iter().any(|e| e.name == ROOT), etcd.is_empty(), unknown.is_empty()) {
-        (true, _, _) | (_, true, true) => DiskState::Empty,
-        (false, false, _) => DiskState::Etcd(etcd),
-        (false, true, false) => DiskState::Foreign(unknown),
-    }
+    (state, etcd)
 }
 
 /// Whether a directory has only lock and system files, so that a data directory can go there.
@@ -79,15 +97,6 @@ fn is_lock_file(name: &str) -> bool {
 
 fn is_quorate_file(name: &str) -> bool {
     is_lock_file(name) || name == ROOT || name == PROXY || name.strip_suffix(".tmp") == Some(PROXY)
-}
-
-/// Whether etcd creates this top-level entry: 0.4 has `conf`, `log`, `snapshot` and
-/// `standby_info`, 2.0.0 has `wal` and `snap`, and later releases have `member` and `proxy`.
-fn is_etcd_file(name: &str) -> bool {
-    matches!(
-        name,
-        "member" | "proxy" | "wal" | "snap" | "conf" | "log" | "snapshot" | "standby_info"
-    )
 }
 
 /// Whether a file system or desktop may leave this entry in any directory.
@@ -128,6 +137,47 @@ mod tests {
         ];
         for (root, wal, expected) in table {
             assert_eq!(classify(&entries(root), &entries(wal)), expected, "{root:?} {wal:?}");
+        }
+    }
+
+    /// Classifies a directory with these files, and its log in `wal_dir`.
+    fn classify_files(paths: &[&str], wal_dir: &str) -> (DiskState, Vec<String>) {
+        let list = |dir: &str| {
+            let below = paths.iter().filter_map(|path| path.strip_prefix(dir));
+            let mut names: Vec<&str> = below.filter_map(|rest| rest.split('/').next()).collect();
+            names.dedup();
+            entries(&names)
+        };
+        let root = list("");
+        let dirs = root.iter().flat_map(|entry| etcd_files::dirs_below(&entry.name));
+        let mut listings: Listings =
+            dirs.map(|dir| (dir.as_str().into(), list(&(dir + "/")))).collect();
+        listings.extend([("".into(), root), (WAL.into(), list(wal_dir))]);
+        classify_listings(&listings)
+    }
+
+    #[test]
+    fn only_files_of_etcd_count_as_its_data() {
+        let own = "0000000000000000-0000000000000001.wal";
+        let [in_wal, in_member, in_default] =
+            ["wal", "member/wal", WAL].map(|dir| alloc::format!("{dir}/{own}"));
+        let etcd_log = alloc::format!("wal/{FIRST_SEGMENT}");
+        let table: [(&[&str], &str, &str, &[&str]); 10] = [
+            (&["wal/quorate-wal.lock"], "wal/", "Foreign", &[]),
+            (&["log", "conf/x", "snap/notes", "member/x", "proxy/x"], "-", "Foreign", &[]),
+            (&["quorate/identity", &in_wal], "wal/", "Member", &[]),
+            (&["quorate/identity", &in_member], "member/wal/", "Member", &[]),
+            (&["member.imported/snap/db", &in_default], "quorate/wal/", "Member", &[]),
+            (&["member/snap/db", &in_default], "quorate/wal/", "Member", &["member"]),
+            (&["member/snap/db", "quorate/identity"], "-", "Etcd", &["member"]),
+            (&["member/snap/db", &in_wal], "wal/", "Etcd", &["member"]),
+            (&["quorate/identity", &etcd_log, &in_wal], "wal/", "Member", &[FIRST_SEGMENT]),
+            (&["conf", "log", "snapshot/1"], "-", "Etcd", &["conf", "log", "snapshot"]),
+        ];
+        for (paths, wal_dir, kind, etcd) in table {
+            let found = classify_files(paths, wal_dir);
+            assert!(alloc::format!("{:?}", found.0).starts_with(kind), "{paths:?}: {found:?}");
+            assert_eq!(found.1, etcd, "{paths:?}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the v3 state from etcd's bbolt database, for imports and restores.
+//! Reads the v3 state and the members from etcd's bbolt database, for imports and restores.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -8,14 +8,25 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::dump::V3State;
+use crate::base::id::MemberId;
 pub use crate::compat::storage::etcd::*;
 use crate::proto::bbolt::read::{BoltError, Bucket, Database};
 use crate::proto::kv::KeyValue;
 use crate::proto::maintenance::{AlarmAction, AlarmMember, AlarmRequest};
+use crate::state::cluster::Cluster;
+use crate::state::cluster::json::ConfChangeContext;
+use crate::state::cluster::version::Version;
 use crate::state::v3::alarms::Alarms;
 use crate::state::v3::auth;
 use crate::state::v3::keyspace::RecordImporter;
 use crate::storage::etcd_db::LeaseRecord;
+
+/// The latest storage version whose format this release knows.
+const LATEST_FORMAT: Version = Version::new(3, 7, 0);
+
+/// The remedy if [`check_format`] fails.
+pub(crate) const LATER_FORMAT_HINT: &str =
+    "use a later release of quorate, or first downgrade the cluster to etcd 3.7";
 
 /// The content of an etcd database.
 #[derive(Clone, Debug)]
@@ -40,8 +51,9 @@ impl EtcdDatabaseState {
 /// Reads an etcd database.
 ///
 /// # Errors
-/// Returns a message if the database is damaged.
+/// Returns a message if the database is damaged, or has the format of a later etcd than 3.7.
 pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
+    check_format(file)?;
     let database = Database::open(file).map_err(|error| error.to_string())?;
     let meta = read_bucket(&database, "meta")?;
     let meta = |name: &str| meta.get(name.as_bytes()).copied();
@@ -55,6 +67,11 @@ pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
         let (id, record) = pair.map_err(|error| error.to_string())?;
         let (id, is_tombstone) =
             parse_revision_key(id).ok_or("a key has an impossible revision")?;
+        // `etcdutl snapshot restore --bump-revision` marks the raised revision with an empty record,
+        // and compacts up to it. No later compaction removes that record.
+        if record.is_empty() && compacted.is_some_and(|compacted| id.0 <= compacted) {
+            continue;
+        }
         let kv = KeyValue::decode(file.slice_ref(record));
         let kv = kv.map_err(|error| format!("the record of revision {}: {error}", id.0))?;
         records.add(id, is_tombstone, kv).map_err(|error| error.to_string())?;
@@ -82,6 +99,36 @@ pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
     }
     let index = meta("consistent_index").and_then(number).unwrap_or_default();
     Ok(EtcdDatabaseState { index, v3: V3State { keys, users, alarms }, missing_leases })
+}
+
+/// The storage version, which etcd records from 3.6 on. [`read`] reports a damaged database.
+pub(crate) fn storage_version(file: &[u8]) -> Option<Version> {
+    let meta = read_bucket(&Database::open(file).ok()?, "meta").ok()?;
+    Version::parse(str::from_utf8(meta.get(&b"storageVersion"[..])?).ok()?)
+}
+
+/// Fails with a message if a later etcd wrote the database, whose records may mean something else.
+pub(crate) fn check_format(file: &[u8]) -> Result<(), String> {
+    match storage_version(file) {
+        Some(version) if version.without_patch() > LATEST_FORMAT => Err(format!(
+            "its storageVersion is {version}, but this release reads only up to {LATEST_FORMAT}"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Reads the members and the removed IDs. Before etcd 3.6, these buckets are not reliable.
+pub(crate) fn read_members(file: &[u8]) -> Result<Cluster, String> {
+    let database = Database::open(file).map_err(|error| error.to_string())?;
+    let members = read_bucket(&database, "members")?.into_values();
+    let members = members.map(|json| ConfChangeContext::decode(json).map(|record| record.member));
+    let cluster: Result<Cluster, _> = members.collect();
+    let mut cluster = cluster.map_err(|error| format!("a member: {error}"))?;
+    for id in read_bucket(&database, "members_removed")?.into_keys() {
+        let id = str::from_utf8(id).ok().and_then(MemberId::parse_hex);
+        cluster.removed.insert(id.ok_or("a removed member has an invalid ID")?);
+    }
+    Ok(cluster)
 }
 
 fn open_bucket<'a>(database: &Database<'a>, name: &str) -> Result<Option<Bucket<'a>>, String> {

@@ -3,6 +3,9 @@
 //! The result is a [`bbolt`](crate::proto::bbolt) file that etcd can start from or receive with a
 //! snapshot. Numbers are 8 bytes, big-endian.
 //!
+//! The later fields `term`, `confState` and `storageVersion` are left out. etcd 3.5 and 3.6 add
+//! them, and without a storage version no release refuses the file.
+//!
 //! | bucket | key | value |
 //! |---|---|---|
 //! | `alarm` | the alarm, in protobuf | |

@@ -5,8 +5,10 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use super::disk_state::{IDENTITY, ROOT};
+use super::etcd_files::{self, IMPORTING, MEMBER};
 use crate::base::disk::{DirEntry, DiskOps, Op};
 
 const CURRENT_MARKER: &str = "strict-defaults";
@@ -20,7 +22,7 @@ pub enum Provenance {
     EarlierRelease,
     /// This release or a later one. Also used for a directory that does not exist yet.
     Current,
-    /// An import or a restore of data that etcd 3 wrote.
+    /// An import, a restore or a takeover of data that etcd 3 wrote.
     Etcd3,
 }
 
@@ -36,6 +38,18 @@ impl Provenance {
         } else {
             Self::EarlierRelease
         }
+    }
+
+    /// Determines the provenance of a data directory, also if the next start will take it over from
+    /// etcd. `list` lists a path in it. Returns `None` if [`ROOT`] cannot be listed.
+    pub fn detect(mut list: impl FnMut(&str) -> Option<Vec<DirEntry>>) -> Option<Self> {
+        let has_database = |dir| {
+            list(&etcd_files::snap_dir(dir)).is_some_and(|files| etcd_files::has(&files, "db"))
+        };
+        if [MEMBER, IMPORTING].into_iter().any(has_database) {
+            return Some(Self::Etcd3);
+        }
+        list(ROOT).map(|entries| Self::of(&entries))
     }
 
     /// Writes the marker. Write the identity file next: its directory sync makes both durable.
@@ -60,9 +74,21 @@ fn path(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec::Vec;
-
     use super::*;
+
+    /// Otherwise the start that takes over would admit clients that every later start refuses.
+    #[test]
+    fn restored_directory_is_from_etcd_3_before_its_takeover() {
+        for (dir, expected) in [
+            ("member/snap", Provenance::Etcd3),
+            ("member.importing/snap", Provenance::Etcd3),
+            ("member.imported/snap", Provenance::Current),
+        ] {
+            let database = DirEntry { name: "db".into(), is_dir: false, len: 0 };
+            let list = |path: &str| Some(Vec::from_iter((path == dir).then(|| database.clone())));
+            assert_eq!(Provenance::detect(list), Some(expected), "{dir}");
+        }
+    }
 
     #[test]
     fn identity_without_marker_means_earlier_release() {

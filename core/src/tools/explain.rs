@@ -23,18 +23,19 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::base::disk::{DirEntry, Op, OpOutput, OpResult, Ticket};
+use crate::base::disk::{Op, OpOutput, OpResult, Ticket};
 use crate::base::dns::DnsQuery;
 use crate::base::error::Refusal;
 use crate::base::http::Call;
 use crate::base::id::{CallId, LogOwner};
+use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now};
 use crate::config::Config;
 use crate::interface::View;
 use crate::node::{Exit, Input, Node, Output, Timer};
 use crate::proto::call::GrpcCall;
 use crate::state::cluster::Cluster;
-use crate::storage::disk_state;
+use crate::storage::{disk_state, etcd_files};
 use findings::BootState;
 use survey::Survey;
 
@@ -57,6 +58,9 @@ pub struct Explainer {
     listings: Listings,
     lookups: BTreeMap<CallId, DnsQuery>,
     view: Option<Arc<View>>,
+    /// The member and the cluster that a takeover would write. The node cannot load them, because
+    /// a dry run writes nothing.
+    restored: Option<(LogOwner, Cluster)>,
     survey: Option<Survey>,
     is_done: bool,
 }
@@ -65,7 +69,7 @@ pub struct Explainer {
 #[derive(Debug, Default)]
 struct Listings {
     pending: BTreeMap<Ticket, Arc<str>>,
-    found: BTreeMap<Arc<str>, Vec<DirEntry>>,
+    found: etcd_files::Listings,
 }
 
 impl Explainer {
@@ -80,6 +84,7 @@ impl Explainer {
             listings: Listings::default(),
             lookups: BTreeMap::new(),
             view: None,
+            restored: None,
             survey: None,
             is_done: false,
         }
@@ -182,6 +187,10 @@ impl Explainer {
             }
             Output::Note(note) => {
                 self.findings.observe_note(&note);
+                if let Note::TakingOver { member, cluster, members, .. } = &note {
+                    let owner = LogOwner { member: *member, cluster: *cluster };
+                    self.restored = Some((owner, members.iter().cloned().collect()));
+                }
                 out.push(Output::Note(note));
             }
             Output::Halt(Exit::Refused(refusal) | Exit::Fault(refusal)) => {
@@ -225,12 +234,17 @@ impl Explainer {
     /// Records the directory listings and DNS results that the driver returns.
     fn observe(&mut self, input: &Input) {
         match input {
-            Input::Disk(OpResult { ticket, result: Ok(OpOutput::Entries(entries)) }) => {
+            Input::Disk(OpResult { ticket, result }) => {
                 let Some(path) = self.listings.pending.remove(ticket) else { return };
-                self.listings.found.insert(path, entries.clone());
-                let list = |path: &str| self.listings.found.get(path).map(Vec::as_slice);
-                if let (Some(root), Some(wal)) = (list(""), list(disk_state::WAL)) {
-                    self.findings.set_disk_state(&disk_state::classify(root, wal));
+                let found = &mut self.listings.found;
+                match result {
+                    Ok(OpOutput::Entries(entries)) => found.insert(path, entries.clone()),
+                    _ if ["", disk_state::WAL].contains(&&*path) => return,
+                    // A foreign file may have the name of one of etcd's directories.
+                    _ => found.insert(path, Vec::new()),
+                };
+                if found.contains_key("") && found.contains_key(disk_state::WAL) {
+                    self.findings.set_disk_state(&disk_state::classify_listings(found).0);
                 }
             }
             Input::Dns { call, answer } => {
@@ -248,10 +262,13 @@ impl Explainer {
         let published = view
             .and_then(|view| Some(LogOwner { member: view.member?, cluster: view.cluster_id? }));
         let owner = self.node.local_ids().or(published);
+        let restored = self.restored.as_ref();
+        let owner = restored.map(|(owner, _)| *owner).or(owner);
         if let Some(LogOwner { member, cluster }) = owner {
             self.findings.set_identity(member, cluster);
         }
         let known = self.node.inspect().map(|inspection| inspection.cluster);
+        let known = restored.map(|(_, cluster)| cluster).or(known);
         let cluster = known.or_else(|| view.map(|view| &*view.cluster));
         let local = owner.map(|owner| owner.member);
         let others = cluster.into_iter().flat_map(Cluster::iter);

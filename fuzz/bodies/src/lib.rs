@@ -8,6 +8,7 @@ mod checksums;
 pub mod cluster;
 pub mod database;
 pub mod discovery;
+pub mod etcd_log;
 pub mod flags;
 pub mod hpack;
 pub mod http;
@@ -26,7 +27,7 @@ use quorate_core::base::error::Refusal;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets. Each has a corpus of the same name.
-pub const TARGETS: [Target; 14] = [
+pub const TARGETS: [Target; 15] = [
     ("flags", flags::run),
     ("urls", urls::run),
     ("discovery", discovery::run),
@@ -35,6 +36,7 @@ pub const TARGETS: [Target; 14] = [
     ("http2", http2::run),
     ("peer", peer::run),
     ("log", log::run),
+    ("etcd_log", etcd_log::run),
     ("image", image::run),
     ("backup", backup::run),
     ("cluster", cluster::run),

@@ -2,13 +2,15 @@
 //!
 //! The core decides the contents. They are written to a sibling staging directory, which is renamed
 //! once it is durable. An existing target may be a mount point or a symbolic link, which cannot be
-//! replaced, so in that case the staging directory is inside the target.
+//! replaced, so in that case the staging directory is inside the target. It also is if the target
+//! holds `-wal-dir`.
 
+use std::ffi::OsStr;
 use std::fmt::Display;
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt as _;
-use std::path::{Path, PathBuf};
+use std::path::{self, Path, PathBuf};
 
 use quorate_core::base::disk::{DiskOps, Op};
 use quorate_core::base::error::Refusal;
@@ -44,7 +46,8 @@ impl<'a> DataDirBuilder<'a> {
         wal_dir: Option<&'a str>,
         operation: &str,
     ) -> Result<Self, Refusal> {
-        let is_nested = Path::new(dir).is_dir();
+        let inner_wal_dir = wal_dir.and_then(|wal_dir| relative_to(dir, wal_dir));
+        let is_nested = Path::new(dir).is_dir() || inner_wal_dir.is_some();
         let staging = match is_nested {
             true => Path::new(dir).join(format!("quorate.{operation}")),
             false => PathBuf::from(format!("{}.{operation}", dir.trim_end_matches('/'))),
@@ -52,9 +55,10 @@ impl<'a> DataDirBuilder<'a> {
         if staging.exists() {
             return Err(staging_exists(&staging));
         }
-        require_empty(dir, "data directory", "-data-dir")?;
+        let wal_entry = inner_wal_dir.as_ref().and_then(|path| path.iter().next());
+        require_empty(dir, wal_entry, "data directory", "-data-dir")?;
         if let Some(wal_dir) = wal_dir {
-            require_empty(wal_dir, "log directory", "-wal-dir")?;
+            require_empty(wal_dir, None, "log directory", "-wal-dir")?;
         }
         Ok(Self { dir, wal_dir, staging, is_nested })
     }
@@ -144,12 +148,27 @@ impl<'a> DataDirBuilder<'a> {
     }
 }
 
-/// Fails if a directory holds anything but lock files and entries that the system creates.
-fn require_empty(dir: &str, label: &str, flag: &str) -> Result<(), Refusal> {
-    let listing = DataDir::new(dir.into()).list("").map_err(|error| {
+/// Returns the path of `inner` within `dir`, if it is there. Neither needs to exist.
+fn relative_to(dir: &str, inner: &str) -> Option<PathBuf> {
+    let [dir, inner] = [dir, inner].map(|path| path::absolute(path).ok());
+    inner?.strip_prefix(dir?).ok().map(Path::to_owned)
+}
+
+/// Fails if a directory holds anything but lock files, entries that the system creates, and
+/// `wal_entry`, which leads to `-wal-dir`.
+fn require_empty(
+    dir: &str,
+    wal_entry: Option<&OsStr>,
+    label: &str,
+    flag: &str,
+) -> Result<(), Refusal> {
+    let mut listing = DataDir::new(dir.into()).list("").map_err(|error| {
         Refusal::new(format!("cannot use the {label} {dir}: {}", error.message))
             .hint(format!("nothing was changed; use another {flag}"))
     })?;
+    // These two entries may also hold the data of a member.
+    let wal_entry = wal_entry.filter(|name| *name != ROOT && *name != "member");
+    listing.retain(|entry| wal_entry != Some(entry.name.as_ref()));
     if is_vacant(&listing) {
         return Ok(());
     }
@@ -232,6 +251,22 @@ mod tests {
             for path in [parent.path(), dir.as_path()] {
                 assert_eq!(fs::read_dir(path).unwrap().count(), 1, "a staging directory is left");
             }
+        }
+    }
+
+    #[test]
+    fn wal_dir_may_be_inside_the_new_directory() {
+        for (inner, exists) in [("wal", false), ("wal", true), ("member/wal", false), ("", false)] {
+            let parent = tempfile::tempdir().unwrap();
+            let dir = parent.path().join("infra0");
+            let wal_dir = dir.join(inner);
+            if exists {
+                fs::create_dir_all(&wal_dir).unwrap();
+            }
+            let new = DataDirBuilder::new(dir.to_str().unwrap(), wal_dir.to_str(), "importing");
+            new.unwrap().create(content(), None, Provenance::Current).unwrap();
+            assert!(dir.join("quorate/identity").exists(), "{inner}");
+            assert!(wal_dir.join("0000000000000000-0000000000000002.wal").exists(), "{inner}");
         }
     }
 

@@ -33,21 +33,27 @@ const DEFAULT_TMPDIR: &str = "/var/tmp";
 pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let from = cli.subcommand_flag("from").filter(|from| !from.is_empty());
     let from = from.ok_or_else(|| {
-        backup::missing_flag("restore", "from", "a file written by 'quorate backup'")
+        backup::missing_flag("restore", "from", "a backup, or a snapshot of etcd")
     })?;
     let revisions = cli.subcommand_flag("bump-revision").unwrap_or("0");
     let bump = RevisionBump::parse(revisions, cli.is_subcommand_flag_set("mark-compacted"))?;
+    let skips_hash = cli.is_subcommand_flag_set("skip-hash-check");
     if cli.is_subcommand_flag_set("check") {
         let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
         let dir = dir.map_or_else(|| DEFAULT_TMPDIR.into(), PathBuf::from);
-        let (header, _) = read(from, SpoolFile::new(&dir, "TMPDIR"))?;
-        return Ok(vec![format!("{from} is {header}"), "it is intact".to_owned()]);
+        let (header, _) = read(from, skips_hash, SpoolFile::new(&dir, "TMPDIR"))?;
+        let verdict = match skips_hash && is_etcd_snapshot(from) {
+            true => "it is readable; its checksum was not verified",
+            false => "it is intact",
+        };
+        return Ok(vec![format!("{from} is {header}"), verdict.to_owned()]);
     }
     let mut config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     resolve_wal_dir(&mut config);
     let dir =
         DataDirBuilder::new(&config.data_dir, config.storage.wal_dir.as_deref(), "restoring")?;
-    let (header, state) = read(from, SpoolFile::new(dir.nearest_existing_dir(), "-data-dir"))?;
+    let spool = SpoolFile::new(dir.nearest_existing_dir(), "-data-dir");
+    let (header, state) = read(from, skips_hash, spool)?;
     let bump = bump.unwrap_or_else(|| RevisionBump::default_for(&header));
     let (restored, state) = backup::restore_bumped(&header, state, &config, bump)?;
     let RestoredMember { content, store_index } = restored;
@@ -70,7 +76,12 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
 }
 
 /// Reads a backup or an etcd snapshot. If it is large, its long values stay in a mapped file.
-fn read(path: &str, mut spool: SpoolFile<'_>) -> Result<(BackupHeader, StateSnapshot), Refusal> {
+/// `skips_hash` applies only to an etcd snapshot.
+fn read(
+    path: &str,
+    skips_hash: bool,
+    mut spool: SpoolFile<'_>,
+) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     let unreadable = |error: io::Error| backup::unreadable(path, &error.to_string());
     let mut file = File::open(path).map_err(unreadable)?;
     let bar = progress_bar("reading", file.metadata().map_err(unreadable)?.len());
@@ -85,7 +96,11 @@ fn read(path: &str, mut spool: SpoolFile<'_>) -> Result<(BackupHeader, StateSnap
         bar.inc(len as u64);
         match reader.push(&chunk[..len]) {
             Err(BackupError::Foreign) if has_bbolt_header(&chunk[..len]) => {
-                return backup::decode_etcd_unbumped(path, &map(&file).map_err(unreadable)?);
+                let file = map(&file).map_err(unreadable)?;
+                return match skips_hash {
+                    true => backup::decode_etcd_unverified(path, &file),
+                    false => backup::decode_etcd_unbumped(path, &file),
+                };
             }
             pushed => pushed.map_err(|damage| damage.to_refusal(path))?,
         }
@@ -168,12 +183,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let absent = dir.path().join("absent");
         let (small, _) = write_backup(dir.path(), 10);
-        read(&small, SpoolFile::new(&absent, "TMPDIR")).unwrap();
+        read(&small, false, SpoolFile::new(&absent, "TMPDIR")).unwrap();
 
         let (large, dump) = write_backup(dir.path(), MAX_IN_MEMORY_BYTES);
-        let refusal = read(&large, SpoolFile::new(&absent, "TMPDIR")).unwrap_err();
+        let refusal = read(&large, false, SpoolFile::new(&absent, "TMPDIR")).unwrap_err();
         assert!(refusal.message.starts_with("cannot keep a temporary copy"), "{refusal:?}");
-        let (_, state) = read(&large, SpoolFile::new(dir.path(), "TMPDIR")).unwrap();
+        let (_, state) = read(&large, false, SpoolFile::new(dir.path(), "TMPDIR")).unwrap();
         assert!(state.encode() == dump);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 2, "a temporary file is left");
     }

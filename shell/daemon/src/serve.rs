@@ -12,7 +12,6 @@ use quorate_core::base::error::Refusal;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
 use quorate_core::config::{Config, PeerLinkConfig, RecordingConfig, Resources, Settings};
 use quorate_core::interface::Exit;
-use quorate_core::storage::disk_state::ROOT;
 use quorate_core::storage::provenance::Provenance;
 use quorate_shell::{
     Driver, DriverOptions, FileOps as _, Platform as _, ReadinessListener, Stopper,
@@ -116,8 +115,9 @@ pub(crate) fn probe_host(settings: &mut Settings) {
 
 /// Records the data directory's provenance (what created it). Startup reports any read error.
 pub(crate) fn detect_data_dir_origin(settings: &mut Settings) {
-    if let Ok(entries) = DataDir::new(settings.data_dir().into()).list(ROOT) {
-        settings.provenance_found(Provenance::of(&entries));
+    let mut dir = DataDir::new(settings.data_dir().into());
+    if let Some(provenance) = Provenance::detect(|path| dir.list(path).ok()) {
+        settings.provenance_found(provenance);
     }
 }
 

@@ -72,6 +72,12 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             let label = names.self_label(*member);
             info!(%member, %cluster, "starting member {label} in cluster {cluster}");
         }
+        Note::TakingOver { members, revision, kept_as, .. } => info!(
+            revision,
+            members = members.len(),
+            "taking over a restored snapshot of etcd at revision {revision}: etcd's files are kept \
+             as {kept_as} in the data directory, and can be deleted once this member serves"
+        ),
         Note::PlainPeers { url } => warn!(
             "the peer port {url} has no TLS: anybody who can connect can act as a member; see \
              -peer-cert-file, -peer-trusted-ca-file and -peer-client-cert-auth"

@@ -53,6 +53,7 @@ impl FileChange {
 enum DirChange {
     Link(Arc<str>, usize),
     Rename(Arc<str>, Arc<str>, usize),
+    RenameDir(Arc<str>, Arc<str>),
     Unlink(Arc<str>),
 }
 
@@ -66,6 +67,13 @@ impl DirChange {
                 names.retain(|path, named| path != from || named != file);
                 names.insert(to.clone(), *file);
             }
+            Self::RenameDir(from, to) => {
+                let rename = |(path, file): (Arc<str>, usize)| match below(from, &path) {
+                    Some(rest) => (format!("{to}/{rest}").into(), file),
+                    None => (path, file),
+                };
+                *names = core::mem::take(names).into_iter().map(rename).collect();
+            }
             Self::Unlink(path) => {
                 names.remove(path);
             }
@@ -73,13 +81,25 @@ impl DirChange {
     }
 
     fn is_in(&self, dir: &str) -> bool {
-        let (Self::Link(path, _) | Self::Rename(_, path, _) | Self::Unlink(path)) = self;
+        let (Self::Link(path, _)
+        | Self::Rename(_, path, _)
+        | Self::RenameDir(_, path)
+        | Self::Unlink(path)) = self;
         parent(path) == dir
     }
 }
 
 fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(dir, _)| dir)
+}
+
+/// The rest of `path`, if it is below `dir`.
+fn below<'a>(dir: &str, path: &'a str) -> Option<&'a str> {
+    if dir.is_empty() { Some(path) } else { path.strip_prefix(dir)?.strip_prefix('/') }
+}
+
+fn ancestors(path: &str) -> impl Iterator<Item = &str> {
+    path.match_indices('/').map(|(at, _)| &path[..at])
 }
 
 /// An in-memory disk. Operations are queued until [`step`](Self::step) executes them.
@@ -105,6 +125,23 @@ pub(crate) struct MockDisk {
 impl MockDisk {
     pub(crate) fn submit(&mut self, ops: &mut DiskOps) {
         self.queue.extend(ops.drain());
+    }
+
+    pub(crate) fn push(&mut self, op: Op) {
+        self.queue.push_back(op);
+    }
+
+    /// Adds or replaces a file, as another program would that has synced everything.
+    pub(crate) fn add_durable(&mut self, path: &str, content: &[u8]) {
+        self.dirs.extend(ancestors(path).map(|dir| (dir.into(), true)));
+        self.files.push(Inode {
+            visible: content.into(),
+            durable: content.into(),
+            pending: Vec::new(),
+        });
+        for names in [&mut self.names, &mut self.durable_names] {
+            names.insert(path.into(), self.files.len() - 1);
+        }
     }
 
     pub(crate) fn is_busy(&self) -> bool {
@@ -180,6 +217,15 @@ impl MockDisk {
             Op::Close { file } => {
                 self.open.remove(&file);
             }
+            Op::Rename { from, to } if self.dirs.contains_key(&*from) => {
+                let change = DirChange::RenameDir(from, to.clone());
+                change.apply(&mut self.names);
+                self.dir_changes.push(change);
+                // The files decide under which name the directory survives a crash.
+                let moved = self.names.keys().filter(|path| below(&to, path).is_some());
+                self.dirs
+                    .extend(moved.flat_map(|path| ancestors(path)).map(|dir| (dir.into(), true)));
+            }
             Op::Rename { from, to } => {
                 let inode = self.names.remove(&from).expect("the renamed file exists");
                 self.names.insert(to.clone(), inode);
@@ -200,8 +246,17 @@ impl MockDisk {
                 return Some(OpResult { ticket, result: Ok(OpOutput::Nothing) });
             }
             Op::Lock { ticket } => return Some(OpResult { ticket, result: Ok(OpOutput::Nothing) }),
-            Op::List { .. } | Op::Read { .. } => {
-                panic!("this disk does not support {op:?}: tests read its content directly")
+            Op::List { path, ticket } => {
+                return Some(OpResult { ticket, result: Ok(OpOutput::Entries(self.list(&path))) });
+            }
+            Op::Read { path, ticket } => {
+                let result = match self.names.contains_key(&path) {
+                    true => Ok(OpOutput::Bytes(self.read(&path))),
+                    false => {
+                        Err(DiskError { kind: DiskErrorKind::NotFound, message: path.to_string() })
+                    }
+                };
+                return Some(OpResult { ticket, result });
             }
         }
         None
@@ -278,10 +333,8 @@ impl MockDisk {
             *durable |= rng.below(2) == 0;
             *durable
         });
-        self.durable_names.retain(|path, _| {
-            let mut ancestors = path.match_indices('/').map(|(at, _)| &path[..at]);
-            !has_dirs || ancestors.all(|dir| self.dirs.contains_key(dir))
-        });
+        self.durable_names
+            .retain(|path, _| !has_dirs || ancestors(path).all(|dir| self.dirs.contains_key(dir)));
         self.names = self.durable_names.clone();
     }
 
@@ -292,13 +345,17 @@ impl MockDisk {
         self.poisoned.clear();
     }
 
+    /// Lists the files in `dir`, and the directories that have files.
     pub(crate) fn list(&self, dir: &str) -> Vec<DirEntry> {
-        let child_name = |path: &str| Some(path.strip_prefix(dir)?.strip_prefix('/')?.to_string());
         let entry = |(path, inode): (&Arc<str>, &usize)| {
-            let len = self.files[*inode].visible.len() as u64;
-            Some(DirEntry { name: child_name(path)?, is_dir: false, len })
+            let rest = below(dir, path)?;
+            let (name, len) = match rest.split_once('/') {
+                Some((name, _)) => (name, 0),
+                None => (rest, self.files[*inode].visible.len() as u64),
+            };
+            Some((name.to_string(), DirEntry { name: name.into(), is_dir: name != rest, len }))
         };
-        self.names.iter().filter_map(entry).collect()
+        self.names.iter().filter_map(entry).collect::<BTreeMap<_, _>>().into_values().collect()
     }
 
     pub(crate) fn read(&self, path: &str) -> Bytes {

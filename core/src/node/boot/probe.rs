@@ -1,84 +1,183 @@
 //! Classifies the contents of a data directory without changing it.
 
-use super::{Listing, list_dir, read_file, refusals};
-use crate::base::disk::{DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::takeover::{RestoreCandidate, TakeoverPlan};
+use super::{list_dir, optional_file, read_file, refusals};
+use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::config::Config;
-use crate::storage::disk_state::{self, DiskState};
+use crate::storage::disk_state::{self, DiskState, ROOT, WAL};
+use crate::storage::etcd_files::{self, FIRST_SEGMENT, IMPORTING, Listings, MEMBER};
 use crate::storage::wal::location;
 
-/// The directory listings that the boot decision needs.
+/// What a data directory holds.
 #[derive(Debug)]
+pub(super) enum ProbeResult {
+    /// The boot table decides.
+    Dir(DiskState),
+    /// A restore of etcd, which becomes a member before the boot table decides.
+    Takeover(Box<TakeoverPlan>),
+}
+
+/// Gathers what the boot decision needs: listings first, then at most two files.
+#[derive(Debug, Default)]
 pub(super) struct DirProbe {
-    root: Listing,
-    wal: Listing,
-    /// The default WAL location in the data directory. Listed only if `-wal-dir` is set.
-    default_wal: Option<Listing>,
-    /// The read of the file that records the WAL location. Issued only if no WAL is found.
-    location_read: Option<Ticket>,
+    pending: BTreeMap<Ticket, Arc<str>>,
+    listings: Listings,
+    read: Option<(Ticket, ProbeRead)>,
+}
+
+/// A file that is read only if the directory has no log of Quorate.
+#[derive(Debug)]
+enum ProbeRead {
+    /// The location of the log. If that file exists, the log is missing.
+    WalLocation(DiskState),
+    /// etcd's log, which shows whether etcd has run.
+    EtcdLog(Box<RestoreCandidate>, DiskState),
 }
 
 impl DirProbe {
     pub(super) fn begin(config: &Config, ops: &mut DiskOps) -> Self {
-        let root = list_dir("", ops);
-        let wal = list_dir(disk_state::WAL, ops);
-        let default_wal =
-            config.storage.wal_dir.as_ref().map(|_| list_dir(location::IN_DATA_DIR, ops));
-        Self { root, wal, default_wal, location_read: None }
+        let mut probe = Self::default();
+        probe.list("", ops);
+        probe.list(WAL, ops);
+        if config.storage.wal_dir.is_some() {
+            probe.list(location::IN_DATA_DIR, ops);
+        }
+        probe
+    }
+
+    fn list(&mut self, path: &str, ops: &mut DiskOps) {
+        self.pending.insert(list_dir(path, ops).0, path.into());
+    }
+
+    fn listing(&self, path: &str) -> &[DirEntry] {
+        self.listings.get(path).map_or(&[], Vec::as_slice)
     }
 
     /// Handles the result of a disk operation. Returns the directory's state once it is known.
     ///
     /// # Errors
-    /// The directory cannot be read, or the log is not where the flags say.
+    /// The directory cannot be read, the log is not where the flags say, or etcd's data is beside
+    /// Quorate's.
     pub(super) fn handle_disk(
         &mut self,
         config: &Config,
         done: OpResult,
         ops: &mut DiskOps,
-    ) -> Result<Option<DiskState>, Refusal> {
-        let is_location_read = self.location_read == Some(done.ticket);
-        let found = match done.result {
-            Err(error) if is_location_read && error.kind == DiskErrorKind::NotFound => {
-                OpOutput::Nothing
-            }
-            result => result.map_err(|error| refusals::disk(&config.data_dir, &error))?,
-        };
-        let data_dir = &config.data_dir;
-        let wal_dir = config.storage.wal_dir.as_deref();
-        match found {
-            OpOutput::Entries(entries) => {
-                let mut listings =
-                    [&mut self.root, &mut self.wal].into_iter().chain(&mut self.default_wal);
-                if let Some(listing) = listings.find(|listing| listing.0 == done.ticket) {
-                    listing.1 = Some(entries);
+    ) -> Result<Option<ProbeResult>, Refusal> {
+        if let Some((_, read)) = self.read.take_if(|(ticket, _)| *ticket == done.ticket) {
+            return match (read, optional_file(config, done.result)?) {
+                (ProbeRead::WalLocation(_), Some(file)) => Err(self.missing_wal(config, &file)),
+                (ProbeRead::WalLocation(state), None) => Ok(self.check_for_restore(state, ops)),
+                (ProbeRead::EtcdLog(candidate, state), file) => {
+                    let plan = file.and_then(|file| candidate.into_plan(&file));
+                    Ok(Some(plan.map_or(ProbeResult::Dir(state), ProbeResult::Takeover)))
                 }
-            }
-            OpOutput::Bytes(file) if is_location_read => {
-                return Err(location::wal_not_found(data_dir, wal_dir, &location::decode(&file)?));
-            }
-            OpOutput::Nothing if is_location_read => return Ok(Some(DiskState::Empty)),
-            OpOutput::Bytes(_) | OpOutput::Nothing => {}
+            };
         }
-        let (Some(root), Some(wal)) = (self.root.1.as_deref(), self.wal.1.as_deref()) else {
-            return Ok(None);
+        let path = self.pending.remove(&done.ticket);
+        let entries = match done.result {
+            Ok(OpOutput::Entries(entries)) => entries,
+            Err(error) if error.kind != DiskErrorKind::Other || !self.is_file(path.as_deref()) => {
+                return Err(refusals::disk(&config.data_dir, &error));
+            }
+            _ => Vec::new(),
         };
-        match (&self.default_wal, wal_dir) {
-            (Some((_, None)), _) => return Ok(None),
-            (Some((_, Some(default_wal))), Some(wal_dir)) if location::has_wal(default_wal) => {
-                let both = location::has_wal(wal);
-                let refusal =
-                    if both { location::duplicate_wal } else { location::wal_in_data_dir };
-                return Err(refusal(data_dir, wal_dir));
+        let Some(path) = path else { return Ok(None) };
+        if path.is_empty() {
+            let is_used = etcd_files::has(&entries, ROOT);
+            let names = entries.iter().map(|entry| entry.name.as_str());
+            let names = names.filter(|name| !is_used || !etcd_files::is_legacy(name));
+            for dir in names.flat_map(etcd_files::dirs_below) {
+                self.list(&dir, ops);
             }
-            _ => {}
         }
-        let state = disk_state::classify(root, wal);
-        let has_root = root.iter().any(|entry| entry.name == disk_state::ROOT);
-        if state == DiskState::Empty && has_root && self.location_read.is_none() {
-            self.location_read = Some(read_file(location::LOCATION_FILE.into(), ops));
-            return Ok(None);
+        self.listings.insert(path, entries);
+        if self.pending.is_empty() { self.classify(config, ops) } else { Ok(None) }
+    }
+
+    /// Whether `path` leads through a foreign file that has the name of one of etcd's directories.
+    fn is_file(&self, path: Option<&str>) -> bool {
+        let name = path.and_then(|path| path.split('/').next()).filter(|name| *name != ROOT);
+        self.listing("").iter().any(|entry| Some(&*entry.name) == name && !entry.is_dir)
+    }
+
+    fn classify(
+        &mut self,
+        config: &Config,
+        ops: &mut DiskOps,
+    ) -> Result<Option<ProbeResult>, Refusal> {
+        if let Some(wal_dir) = &config.storage.wal_dir
+            && location::has_wal(self.listing(location::IN_DATA_DIR))
+        {
+            let both = location::has_wal(self.listing(WAL));
+            let refusal = if both { location::duplicate_wal } else { location::wal_in_data_dir };
+            return Err(refusal(&config.data_dir, wal_dir));
         }
-        Ok(Some(state))
+        let (state, etcd) = disk_state::classify_listings(&self.listings);
+        let is_resuming = etcd == [IMPORTING];
+        match state {
+            DiskState::Member if is_resuming => {
+                let plan = TakeoverPlan::finishing(self.listing(""));
+                Ok(Some(ProbeResult::Takeover(Box::new(plan))))
+            }
+            DiskState::Member | DiskState::Proxy if !etcd.is_empty() => {
+                Err(refusals::etcd_beside_own_data(config, &state, &etcd))
+            }
+            DiskState::Etcd(_) if !is_resuming && etcd.iter().any(|name| name == IMPORTING) => {
+                Err(refusals::second_restore(&config.data_dir))
+            }
+            DiskState::Etcd(_) if self.has_two_logs() => Err(refusals::stale_wal_dir(config)),
+            // A takeover records the location before it writes the log.
+            DiskState::Empty | DiskState::Etcd(_)
+                if !is_resuming && etcd_files::has(self.listing(""), ROOT) =>
+            {
+                let ticket = read_file(location::LOCATION_FILE.into(), ops);
+                self.read = Some((ticket, ProbeRead::WalLocation(state)));
+                Ok(None)
+            }
+            state => Ok(self.check_for_restore(state, ops)),
+        }
+    }
+
+    /// Whether etcd's log is in `member`, and the log of an earlier member is still in `-wal-dir`.
+    fn has_two_logs(&self) -> bool {
+        let inner = self.listing(&etcd_files::wal_dir(MEMBER));
+        let is_other = |file: &DirEntry| {
+            let is_segment = file.name.ends_with(".wal") && file.name != FIRST_SEGMENT;
+            is_segment && !etcd_files::has(inner, &file.name)
+        };
+        etcd_files::has(inner, FIRST_SEGMENT) && self.listing(WAL).iter().any(is_other)
+    }
+
+    /// Returns the result, unless etcd's log must be read to tell whether it is a fresh restore.
+    fn check_for_restore(&mut self, state: DiskState, ops: &mut DiskOps) -> Option<ProbeResult> {
+        let candidate = match &state {
+            DiskState::Etcd(entries) => RestoreCandidate::find(entries, &self.listings),
+            _ => None,
+        };
+        let Some(candidate) = candidate else { return Some(ProbeResult::Dir(state)) };
+        let ticket = read_file(candidate.log_path(), ops);
+        self.read = Some((ticket, ProbeRead::EtcdLog(Box::new(candidate), state)));
+        None
+    }
+
+    /// The refusal if there is no log, although `file` records where it was.
+    fn missing_wal(&self, config: &Config, file: &[u8]) -> Refusal {
+        let dir = &config.data_dir;
+        let not_found = |recorded: String| {
+            location::wal_not_found(dir, config.storage.wal_dir.as_deref(), &recorded)
+        };
+        let refusal = location::decode(file).map_or_else(|damaged| damaged, not_found);
+        if self.listing(&etcd_files::snap_dir(MEMBER)).is_empty() {
+            return refusal;
+        }
+        refusal.hint(refusals::use_etcd_data_hint(dir))
     }
 }

@@ -1,6 +1,7 @@
 //! The error messages and hints of a refused start.
 
 use alloc::format;
+use alloc::string::String;
 
 use crate::base::disk::{DiskError, DiskErrorKind};
 use crate::base::error::Refusal;
@@ -8,7 +9,9 @@ use crate::base::id::{LogOwner, MemberId};
 use crate::config::Config;
 use crate::interface::ListenError;
 use crate::state::cluster::Cluster;
-use crate::storage::disk_state;
+use crate::storage::disk_state::{self, DiskState, PROXY, ROOT};
+use crate::storage::etcd::LATER_FORMAT_HINT;
+use crate::storage::etcd_files::{IMPORTING, MEMBER};
 
 /// `-force-new-cluster` is set, but this member is not in the `cluster` that its log describes.
 pub(super) fn not_a_member(local: MemberId, cluster: &Cluster, dir: &str) -> Refusal {
@@ -76,6 +79,61 @@ pub(super) fn no_identity(config: &Config) -> Refusal {
     Refusal::new(format!("the file {file} in the data directory {dir} is missing"))
         .hint("the directory has a log, so the file was lost; nothing was changed")
         .hint("restore it from a copy, or replace this member")
+}
+
+/// The data directory has a member or proxy of Quorate, and the `etcd` entries with etcd's data.
+pub(super) fn etcd_beside_own_data(config: &Config, own: &DiskState, etcd: &[String]) -> Refusal {
+    let dir = config.data_dir.trim_end_matches('/');
+    let etcd = etcd.join(", ");
+    let use_etcd_data = match (own, &config.storage.wal_dir) {
+        (DiskState::Proxy, _) => format!("to start from etcd's data, delete {dir}/{PROXY}"),
+        (_, Some(wal_dir)) => {
+            format!("{}, and also Quorate's files in -wal-dir {wal_dir}", use_etcd_data_hint(dir))
+        }
+        (_, None) => use_etcd_data_hint(dir),
+    };
+    Refusal::new(format!("the data directory {dir} has data of Quorate, and of etcd in {etcd}"))
+        .hint(use_etcd_data)
+        .hint(format!("to continue with Quorate's data, move {etcd} away; nothing was changed"))
+}
+
+/// etcd's data in the data directory has its own log, but `-wal-dir` has another.
+pub(super) fn stale_wal_dir(config: &Config) -> Refusal {
+    let dir = config.data_dir.trim_end_matches('/');
+    let wal_dir = config.storage.wal_dir.as_deref().unwrap_or_default();
+    Refusal::new(format!(
+        "there are two logs: one in -wal-dir {wal_dir}, one in {dir}/{MEMBER}/wal"
+    ))
+    .hint("after a restore, the one in -wal-dir is that of the earlier member: move it away")
+    .hint("nothing was changed")
+}
+
+/// The remedy if a restore was copied beside the files of an earlier member.
+pub(super) fn use_etcd_data_hint(dir: &str) -> String {
+    format!("to start from etcd's data in {MEMBER}, as after a restore, move {dir}/{ROOT} away")
+}
+
+/// etcd's data was put into a directory whose takeover had been interrupted.
+pub(super) fn second_restore(dir: &str) -> Refusal {
+    Refusal::new(format!("the data directory {dir} has both {MEMBER} and {IMPORTING}"))
+        .hint(format!("{IMPORTING} is an earlier restore of etcd, whose takeover was interrupted"))
+        .hint("move the one that is not wanted away; nothing was changed")
+}
+
+/// The database of a restored directory cannot be imported.
+pub(super) fn unusable_restore(dir: &str, cause: Refusal) -> Refusal {
+    let remedy = cause.hints.into_iter().find(|hint| hint == LATER_FORMAT_HINT);
+    let restore_again = || "restore the snapshot again, into an empty directory".into();
+    Refusal::new(format!("cannot take over the restored data in {dir}: {}", cause.message))
+        .hint(remedy.unwrap_or_else(restore_again))
+        .hint("etcd's files were not changed")
+}
+
+/// A takeover could not write Quorate's files.
+pub(super) fn interrupted_takeover(dir: &str, cause: Refusal) -> Refusal {
+    Refusal::new(cause.message)
+        .hint(format!("a takeover needs space in {dir} for a copy of etcd's data, and for a log"))
+        .hint(format!("etcd's data is intact in {IMPORTING}; the next start continues from there"))
 }
 
 /// The data directory cannot be used.

@@ -14,6 +14,7 @@ use super::new_cluster::{ClusterParams, NewCluster};
 use super::probe::DirProbe;
 use super::restore::MemberLoader;
 use super::srv::SrvSearch;
+use super::takeover::{Takeover, TakeoverPlan};
 use crate::base::disk::{AtomicWrite, Ticket};
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
@@ -41,6 +42,8 @@ pub(super) enum BootStage {
     Listening(BootPath),
     Locking(Ticket, BootPath),
     Reprobing(DirProbe, BootPath),
+    /// Imports a directory that is fresh from a restore by etcd's tools.
+    TakingOver(Takeover),
     /// Reads the identity file. At a first start, only an earlier attempt can have left one.
     ReadingIdentity(Ticket, BootPath),
     WritingIdentity(AtomicWrite, Identity, BootPath),
@@ -63,6 +66,8 @@ pub(super) enum BootStage {
 pub(super) enum BootPath {
     /// Restart from the WAL.
     Restart,
+    /// Take over a restore by etcd's tools, then restart.
+    TakeOver(Box<TakeoverPlan>),
     /// Form a new cluster of these members.
     Form(NewCluster),
     /// Join a running cluster.

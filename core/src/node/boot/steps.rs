@@ -12,10 +12,12 @@ use super::forming::{ClusterFormation, FormDecision};
 use super::join::ClusterJoin;
 use super::list_check::ListCheck;
 use super::new_cluster::{ClusterParams, NewCluster};
+use super::probe::ProbeResult;
 use super::restore::{LoadedMember, MemberLoader};
 use super::srv::{SrvList, SrvRefresh, SrvSearch};
 use super::stage::{BootPath, BootStage};
 use super::table::{self, BootPlan};
+use super::takeover::Takeover;
 use super::{Boot, BootResult, read_file};
 use crate::base::disk::{DiskOps, Op};
 use crate::base::error::Refusal;
@@ -38,10 +40,14 @@ impl Boot {
     pub(super) fn decide(
         &mut self,
         now: Instant,
-        disk: &DiskState,
+        found: ProbeResult,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
-        match table::decide(disk, &self.config)? {
+        let disk = match found {
+            ProbeResult::Dir(disk) => disk,
+            ProbeResult::Takeover(plan) => return self.advance(now, BootPath::TakeOver(plan), fx),
+        };
+        match table::decide(&disk, &self.config)? {
             BootPlan::Restart => self.advance(now, BootPath::Restart, fx),
             BootPlan::Proxy => self.advance(now, BootPath::Proxy(InitialCluster::default()), fx),
             BootPlan::First(bootstrap) => self.begin_bootstrap(now, *bootstrap, fx),
@@ -135,6 +141,7 @@ impl Boot {
                 self.result = Some(BootResult::Proxy(members));
                 BootStage::Finished
             }
+            (BootPath::TakeOver(plan), _) => BootStage::TakingOver(Takeover::begin(*plan, fx.ops)),
             (path, None) => {
                 BootStage::ReadingIdentity(read_file(disk_state::IDENTITY.into(), fx.ops), path)
             }
@@ -182,7 +189,7 @@ impl Boot {
     ) -> Result<(), Refusal> {
         self.identity = None;
         self.blank_segments = segments;
-        self.decide(now, &DiskState::Empty, fx)
+        self.decide(now, ProbeResult::Dir(DiskState::Empty), fx)
     }
 
     /// Removes the empty WAL segments of an earlier start, before this start writes anything.

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::format;
+use alloc::string::String;
 
 use crate::base::error::Refusal;
 use crate::config::{Bootstrap, Config, MemberSource, ProxyMode};
@@ -9,8 +10,7 @@ use crate::storage::disk_state::DiskState;
 // The short names keep the columns of `TABLE` narrow.
 use BootAction::{
     Discover, Force, Form, FormOrJoin, Join, LookUp, Proxy, RefuseBeside as Beside,
-    RefuseEtcd as Etcd, RefuseFlags as Flags, RefuseForeign as Foreign, RefuseNoData as NoData,
-    Restart,
+    RefuseEtcd as Etcd, RefuseFlags as Flags, RefuseNoData as NoData, Restart,
 };
 
 /// How a member starts.
@@ -35,9 +35,9 @@ pub enum DirKind {
     Member,
     /// A proxy of Quorate.
     Proxy,
-    /// Data of etcd.
+    /// Data of etcd, unless it is fresh from a restore: a start first makes that a [`Self::Member`].
     Etcd,
-    /// Files of another program.
+    /// Only files of other programs, which are left alone.
     Foreign,
 }
 
@@ -90,7 +90,7 @@ pub enum BootAction {
     RefuseBeside,
     /// Refuse: the directory is etcd's.
     RefuseEtcd,
-    /// Refuse: the directory belongs to another program.
+    /// No cell has this action any more: files of other programs are left alone.
     RefuseForeign,
 }
 
@@ -125,7 +125,7 @@ pub const TABLE: [[BootAction; 8]; 6] = [
     /* member      */ [Restart, Restart,  Restart,    Restart,   Restart, Restart,    Restart, Force],
     /* proxy       */ [Proxy,   Proxy,    Proxy,      Proxy,     Proxy,   Proxy,      Proxy,   NoData],
     /* etcd        */ [Etcd,    Etcd,     Etcd,       Etcd,      Etcd,    Etcd,       Etcd,    Etcd],
-    /* foreign     */ [Foreign, Foreign,  Foreign,    Foreign,   Foreign, Foreign,    Foreign, Foreign],
+    /* foreign     */ [Form,    Join,     FormOrJoin, Discover,  LookUp,  Flags,      Proxy,   NoData],
 ];
 
 /// Decides how to start.
@@ -155,7 +155,9 @@ pub fn cell(row: DirKind, column: StartMode) -> BootAction {
 
 fn row(disk: &DiskState, config: &Config) -> DirKind {
     match disk {
-        DiskState::Empty if config.etcd_dir.is_some() => DirKind::BesideEtcd,
+        DiskState::Empty | DiskState::Foreign(_) if config.etcd_dir.is_some() => {
+            DirKind::BesideEtcd
+        }
         DiskState::Empty => DirKind::Empty,
         DiskState::Member => DirKind::Member,
         DiskState::Proxy => DirKind::Proxy,
@@ -198,17 +200,11 @@ fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
                 .hint(format!("found in it: {}", entries.join(", ")))
                 .hint(format!(
                     "nothing was changed; to start with this data and the same settings, stop \
-                     etcd, then run as the user of this process: mv {old} {old}.etcd && quorate \
-                     import -from {old}.etcd -data-dir {old}",
-                    old = dir.trim_end_matches('/')
+                     etcd, then run as the user of this process: {}",
+                    import_command(dir, config.storage.wal_dir.as_deref())
                 ))
                 .hint("to start without it, use another -data-dir (or ETCD_DATA_DIR)")
         }
-        (Foreign, DiskState::Foreign(entries)) => Refusal::new(format!(
-            "the data directory {dir} holds files that are not Quorate's"
-        ))
-        .hint(format!("found in it: {}", entries.join(", ")))
-        .hint("nothing was changed; start with a -data-dir that is empty or does not exist yet"),
         (_, disk) => {
             let found = if *disk == DiskState::Proxy { "belongs to a proxy" } else { "is empty" };
             Refusal::new("-force-new-cluster needs the data of a member, but none was found")
@@ -216,6 +212,23 @@ fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
                 .hint("if the data is in another directory, use that -data-dir")
                 .hint("to form a new cluster without data, omit -force-new-cluster")
         }
+    }
+}
+
+/// The command line that moves etcd's data aside, and imports it into its former place.
+fn import_command(dir: &str, wal_dir: Option<&str>) -> String {
+    let dir = dir.trim_end_matches('/');
+    let import = format!("mv {dir} {dir}.etcd && quorate import -from {dir}.etcd -data-dir {dir}");
+    let Some(wal_dir) = wal_dir.map(|wal_dir| wal_dir.trim_end_matches('/')) else { return import };
+    // The platform has made `-wal-dir` absolute.
+    let suffix = format!("/{}/", dir.trim_start_matches("./").trim_start_matches('/'));
+    let wal_path = format!("{wal_dir}/");
+    match wal_path.split_once(&suffix).filter(|(head, _)| head.is_empty() || !dir.starts_with('/'))
+    {
+        Some((_, inner)) => format!("{import} -from-wal-dir {dir}.etcd/{inner} -wal-dir {wal_dir}"),
+        None => format!(
+            "mv {wal_dir} {wal_dir}.etcd && {import} -from-wal-dir {wal_dir}.etcd -wal-dir {wal_dir}"
+        ),
     }
 }
 

@@ -60,10 +60,15 @@ impl SpareSegment {
 
     /// Drops the spare after the pending operation has failed for lack of space.
     pub(super) fn discard(&mut self, error: DiskError, ops: &mut DiskOps) {
+        self.remove(ops);
+        *self = Self::Full(error);
+    }
+
+    /// Closes and removes the file, if there is one.
+    pub(super) fn remove(&self, ops: &mut DiskOps) {
         if let Self::Allocating(file, _) | Self::Syncing(file, _) | Self::Ready(file) = *self {
             ops.push(Op::Close { file });
             ops.push(Op::Remove { path: Self::path() });
         }
-        *self = Self::Full(error);
     }
 }

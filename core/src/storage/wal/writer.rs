@@ -158,6 +158,12 @@ impl Wal {
         wal
     }
 
+    /// Closes the files of a log whose batches are all durable, so that it can be opened again.
+    pub(crate) fn close(self, ops: &mut DiskOps) {
+        ops.extend(self.current.map(|segment| Op::Close { file: segment.file }));
+        self.spare.remove(ops);
+    }
+
     /// Continues a recovered log, once `writes` are durable at their offsets in the last segment.
     pub(super) fn reopen(
         owner: LogOwner,

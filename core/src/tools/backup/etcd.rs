@@ -43,18 +43,52 @@ pub fn decode_etcd_unbumped(
     name: &str,
     file: &Bytes,
 ) -> Result<(BackupHeader, StateSnapshot), Refusal> {
-    let damaged = |cause: &str| {
-        refusals::unreadable(name, cause)
-            .hint("take another one with 'etcdctl snapshot save', or import a member's directory")
-    };
-    if file.len() % ALIGNMENT != HASH_LEN {
-        return Err(damaged("it is no complete snapshot of etcd: its checksum is missing"));
+    let (database, hash) = split_hash(file);
+    if hash.is_empty() {
+        let cause = "it is no complete snapshot of etcd: its checksum is missing";
+        return Err(refusals::unreadable(name, cause).hint(
+            "if it is a copy of member/snap/db, which has none, add -skip-hash-check; otherwise \
+             take another one with 'etcdctl snapshot save'",
+        ));
     }
-    let (database, hash) = file.split_at(file.len() - HASH_LEN);
-    if Sha256::digest(database)[..] != *hash {
-        return Err(damaged("its checksum is wrong"));
+    if Sha256::digest(&database)[..] != *hash {
+        return Err(damaged(name, "its checksum is wrong"));
     }
-    let imported = etcd::read(&file.slice_ref(database)).map_err(|cause| damaged(&cause))?;
+    decode_database(name, &database, &hash)
+}
+
+/// Like [`decode_etcd_unbumped`], but the checksum may be missing or wrong (`-skip-hash-check`).
+///
+/// # Errors
+/// The structure of the database is corrupt.
+pub fn decode_etcd_unverified(
+    name: &str,
+    file: &Bytes,
+) -> Result<(BackupHeader, StateSnapshot), Refusal> {
+    let (database, _) = split_hash(file);
+    decode_database(name, &database, &Sha256::digest(&database))
+}
+
+/// Splits a file into the database and its checksum, which is empty if the file has none.
+fn split_hash(file: &Bytes) -> (Bytes, Bytes) {
+    let len = file.len() - if file.len() % ALIGNMENT == HASH_LEN { HASH_LEN } else { 0 };
+    (file.slice(..len), file.slice(len..))
+}
+
+fn damaged(name: &str, cause: &str) -> Refusal {
+    refusals::unreadable(name, cause)
+        .hint("take another one with 'etcdctl snapshot save', or import a member's directory")
+}
+
+/// `hash` is the SHA-256 of `database`, and identifies the backup.
+fn decode_database(
+    name: &str,
+    database: &Bytes,
+    hash: &[u8],
+) -> Result<(BackupHeader, StateSnapshot), Refusal> {
+    etcd::check_format(database)
+        .map_err(|cause| refusals::unreadable(name, &cause).hint(etcd::LATER_FORMAT_HINT))?;
+    let imported = etcd::read(database).map_err(|cause| damaged(name, &cause))?;
     let store = Store::new().image();
     let store_index = store.index();
     let dump = StateSnapshot { store, v3: Some(imported.v3) };

@@ -16,7 +16,7 @@ use crate::storage::disk_state::DiskState;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum StartDecision {
-    /// Restart as the member in the data directory.
+    /// Restart as the member in the data directory, or as the one that etcd's tools restored there.
     Restart,
     /// Form a new cluster, or start as a late member if the listed peers have just formed it.
     Form,
@@ -82,6 +82,7 @@ struct ObservedStart {
     formed: bool,
     joined: bool,
     forced: bool,
+    takes_over: bool,
     /// Why the node becomes a proxy, if it does.
     proxy: Option<&'static str>,
     /// Whether the proxy has completed a poll of the members, successful or not.
@@ -175,7 +176,7 @@ impl Findings {
             DiskState::Proxy => "a proxy".to_string(),
             DiskState::Etcd(entries) => format!("data of etcd: {}", entries.join(", ")),
             DiskState::Foreign(entries) => {
-                format!("files of another program: {}", entries.join(", "))
+                format!("no member yet; other files are left alone: {}", entries.join(", "))
             }
         };
     }
@@ -200,6 +201,14 @@ impl Findings {
     pub(super) fn observe_note(&mut self, note: &Note) {
         match note {
             Note::BootDecided { member, cluster, .. } => self.set_identity(*member, *cluster),
+            Note::TakingOver { revision, kept_as, .. } => {
+                self.observed.takes_over = true;
+                self.decision = Some(StartDecision::Restart);
+                self.reason = format!(
+                    "its data directory is fresh from a restore of etcd, at revision {revision}. \
+                     etcd's files would be kept as {kept_as}"
+                );
+            }
             Note::Formed => self.observed.formed = true,
             Note::Joined => self.observed.joined = true,
             Note::Forced { .. } => self.observed.forced = true,
@@ -215,6 +224,11 @@ impl Findings {
             Note::Discovered { registered, .. } => self.registered.clone_from(registered),
             _ => {}
         }
+    }
+
+    /// Whether the start would take over a restore of etcd.
+    pub(super) const fn takes_over(&self) -> bool {
+        self.observed.takes_over
     }
 
     /// Records that the node runs as a proxy.

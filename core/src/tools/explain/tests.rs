@@ -7,7 +7,7 @@ use alloc::vec;
 use bytes::Bytes;
 
 use super::*;
-use crate::base::disk::{DiskError, DiskErrorKind};
+use crate::base::disk::{DirEntry, DiskError, DiskErrorKind};
 use crate::base::http::CallResponse;
 use crate::base::time::WallTime;
 use crate::config::Settings;
@@ -37,7 +37,11 @@ fn explain(
         for output in outputs {
             inputs.extend(match output {
                 Output::Disk(Op::List { path, ticket }) => {
-                    let entries = if path.is_empty() { entries.clone() } else { Vec::new() };
+                    let entries = match &*path {
+                        "" => entries.clone(),
+                        "member/snap" => vec![entry(&"db")],
+                        _ => Vec::new(),
+                    };
                     Some(Input::Disk(OpResult { ticket, result: Ok(OpOutput::Entries(entries)) }))
                 }
                 Output::Disk(Op::Read { path, ticket }) => {

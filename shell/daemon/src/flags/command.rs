@@ -20,7 +20,7 @@ static IMPORT_FLAGS: [Flag; 5] = [
         "DIR",
         Grammar::Text,
         "",
-        "Data directory of a stopped member of etcd 2.0 to 3.4. It is not changed.",
+        "Data directory of a stopped member of etcd 2.0 to 3.7. It is not changed.",
     ),
     Flag::new(
         "from-wal-dir",
@@ -92,8 +92,22 @@ const RESTORE_MEMBER_FLAGS: [&str; 7] = [
     "help",
 ];
 
-static RESTORE_FLAGS: [Flag; 4] = [
-    Flag::new("from", "FILE", Grammar::Text, "", "Backup file, written by 'quorate backup'."),
+static RESTORE_FLAGS: [Flag; 5] = [
+    Flag::new(
+        "from",
+        "FILE",
+        Grammar::Text,
+        "",
+        "File written by 'quorate backup', or by 'etcdctl snapshot save' from Quorate or from etcd \
+         up to 3.7.",
+    ),
+    Flag::new(
+        "skip-hash-check",
+        "",
+        Grammar::Bool,
+        "false",
+        "Do not verify the checksum of a snapshot of etcd. A copy of member/snap/db has none.",
+    ),
     Flag::new(
         "bump-revision",
         "N",
@@ -308,8 +322,8 @@ pub(super) static BACKUP: Subcommand = Subcommand {
 
 pub(super) static RESTORE: Subcommand = Subcommand {
     name: "restore",
-    about: "Create a member's data directory from a backup, for a new cluster. Restore each of \
-            its members from the same file.",
+    about: "Create a member's data directory from a backup or a snapshot of etcd, for a new \
+            cluster. Restore each of its members from the same file.",
     own_flags: &RESTORE_FLAGS,
     accepts: |name| RESTORE_MEMBER_FLAGS.contains(&name),
 };

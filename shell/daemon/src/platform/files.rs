@@ -13,6 +13,7 @@ use quorate_core::Config;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
 use quorate_core::storage::disk_state::{LOCK, LOG_LOCK};
 use quorate_core::storage::{checkpoint, wal};
+use quorate_core::tools::import::LAYOUTS;
 use quorate_shell::FileOps;
 use rustix::fs::{
     Access, FallocateFlags, IFlags, access, fallocate, ioctl_getflags, ioctl_setflags,
@@ -73,6 +74,7 @@ impl FileOps for DataDir {
     type File = File;
 
     fn lock(&mut self) -> Result<(), DiskError> {
+        check_etcd_lock(&self.root)?;
         if self.is_dry_run {
             check_lock(&self.root, LOCK)?;
             return self.wal_dir.iter().try_for_each(|log| check_lock(log, LOG_LOCK));
@@ -224,9 +226,9 @@ pub(crate) fn resolve_wal_dir(config: &mut Config) {
 /// location inside the data directory.
 pub(crate) fn separate_wal_dir(data_dir: &str, wal_dir: Option<&str>) -> Option<String> {
     let wal_dir = path::absolute(wal_dir?).ok()?;
-    let default = Path::new(data_dir).join(wal::DIR).canonicalize();
-    let same =
-        matches!((wal_dir.canonicalize(), default), (Ok(real), Ok(default)) if real == default);
+    let default = path::absolute(Path::new(data_dir).join(wal::DIR)).ok()?;
+    let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let same = real(&wal_dir) == real(&default);
     (!same).then(|| wal_dir.to_string_lossy().into_owned())
 }
 
@@ -261,6 +263,15 @@ fn check_lock(dir: &Path, name: &str) -> Result<(), DiskError> {
     let locks = Locks::current().map(|locks| locks.0).unwrap_or_default();
     let held = |lock: &procfs::Lock| lock.lock_type == LockType::FLock && lock.inode == file.ino();
     if locks.iter().any(held) { Err(locked_error(&path)) } else { Ok(()) }
+}
+
+/// Fails while etcd or its restore has the database open, so that no start takes it over then.
+fn check_etcd_lock(root: &Path) -> Result<(), DiskError> {
+    let path = root.join(LAYOUTS[0].snap).join("db");
+    match File::open(&path).map(|database| database.try_lock_shared()) {
+        Ok(Err(TryLockError::WouldBlock)) => Err(locked_error(&path)),
+        _ => Ok(()),
+    }
 }
 
 /// Checks that `dir` could be created: its nearest existing ancestor must be writable.

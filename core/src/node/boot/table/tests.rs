@@ -55,9 +55,7 @@ fn expected_prefix(cell: BootAction, column: StartMode) -> &'static str {
             "-data-dir is not set: the default default.quorate is empty"
         }
         (BootAction::RefuseEtcd, _) => "the data directory default.quorate was written by etcd",
-        (BootAction::RefuseForeign, _) => {
-            "the data directory default.quorate holds files that are not"
-        }
+        (BootAction::RefuseForeign, _) => panic!("foreign files are left alone"),
     }
 }
 
@@ -116,11 +114,25 @@ fn last_column_wins_if_flags_request_several() {
 
 #[test]
 fn refusals_name_directory_contents() {
-    for (row, found) in [(DirKind::Etcd, "member"), (DirKind::Foreign, "notes.txt")] {
-        let refusal = decide(&disk(row), &config(row, Settings::default())).unwrap_err();
-        assert!(refusal.hints[0].contains(found), "{refusal:?}");
-    }
+    let row = DirKind::Etcd;
+    let refusal = decide(&disk(row), &config(row, Settings::default())).unwrap_err();
+    assert!(refusal.hints[0].contains("member"), "{refusal:?}");
     let refusal = decide(&DiskState::Empty, &config(DirKind::BesideEtcd, Settings::default()));
     let hints = refusal.unwrap_err().hints.join("\n");
     assert!(hints.contains("-data-dir default.quorate") && hints.contains("default.etcd"));
+}
+
+#[test]
+fn import_hint_follows_the_wal_dir() {
+    for (dir, wal_dir, start, from_wal_dir) in [
+        ("/var/etcd/", "/var/etcd/wal", "mv /var/etcd ", "/var/etcd.etcd/wal/"),
+        ("./data", "/home/a/data/member/wal", "mv ./data ", "./data.etcd/member/wal/"),
+        ("/etcd", "/etcd", "mv /etcd ", "/etcd.etcd/"),
+        ("/etcd", "/fast/etcd/wal", "mv /fast/etcd/wal ", "/fast/etcd/wal.etcd"),
+        ("/etcd", "/etcd-wal", "mv /etcd-wal ", "/etcd-wal.etcd"),
+    ] {
+        let command = import_command(dir, Some(wal_dir));
+        let end = std::format!(" -from-wal-dir {from_wal_dir} -wal-dir {wal_dir}");
+        assert!(command.starts_with(start) && command.ends_with(&end), "{command}");
+    }
 }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::crc32c::update_crc;
-use crate::peer::state::decode_snapshot;
 use crate::raft::Snapshot;
+use crate::state::entry::raft_state::decode_snapshot;
 use crate::state::v2::store::StoreImage;
 
 /// `snappb.Snapshot`

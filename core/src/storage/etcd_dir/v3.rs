@@ -25,6 +25,9 @@ use crate::state::v3::auth::password;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::etcd::EtcdDatabaseState;
 
+/// The directory of the clients' keys in the v2 store.
+const V2_KEYS_DIR: &str = "/1";
+
 /// A summary of the imported v3 data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct V3ImportSummary {
@@ -43,6 +46,16 @@ pub(super) fn is_v3(entry: &Entry) -> bool {
     entry.kind == EntryKind::Normal
         && !entry.data.is_empty()
         && matches!(EntryRequest::decode(&entry.data), Ok(EntryRequest::V3(_)))
+}
+
+/// Whether the v2 API has keys at the end of the log.
+pub(super) fn has_v2_keys(before: Option<&Snapshot>, entries: &[Entry]) -> bool {
+    V2Replay::new(before).is_ok_and(|mut state| {
+        for entry in entries {
+            state.apply(entry);
+        }
+        state.store.as_image().has_children(V2_KEYS_DIR)
+    })
 }
 
 /// Merges the database and the v2 store at the same entry into a snapshot, and removes the entries

@@ -7,11 +7,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::log::EtcdLog;
-use super::{ImportedMember, refusals, snap, v3};
+use super::translate::translate;
+use super::{ImportedMember, membership, refusals, restored, snap, v3};
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
 use crate::base::id::{LogId, MemberId};
 use crate::raft::{Entry, EntryKind, Snapshot};
+use crate::state::cluster::version::Version;
 use crate::state::entry::conf_change::ConfChange;
 use crate::state::entry::request::EntryRequest;
 use crate::storage::dump::StateSnapshot;
@@ -33,10 +35,13 @@ pub const LAYOUTS: [EtcdLayout; 2] = [
 ];
 
 /// The bbolt database of the v3 API, in the snapshot directory.
-const DATABASE_FILE: &str = "db";
+pub(crate) const DATABASE_FILE: &str = "db";
 
 /// The suffix, after the snapshot index, of a database that was received from the leader.
 const SNAP_DB_SUFFIX: &str = ".snap.db";
+
+/// The first storage version without a v2 store.
+const FIRST_WITHOUT_V2: Version = Version::new(3, 6, 0);
 
 /// A subdirectory of etcd's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +72,33 @@ pub struct EtcdDirReader {
     snapshot: Option<Snapshot>,
     unreadable: Vec<String>,
     databases: Vec<EtcdFile>,
-    database: Option<EtcdDatabaseState>,
+    database: Option<Database>,
+}
+
+#[derive(Debug)]
+struct Database {
+    name: String,
+    file: Bytes,
+    state: EtcdDatabaseState,
+}
+
+impl Database {
+    fn read(name: String, file: &Bytes) -> Result<Self, Refusal> {
+        etcd::check_format(file).map_err(|cause| refusals::later_format(&name, &cause))?;
+        let state = etcd::read(file).map_err(|cause| refusals::damaged_database(&name, &cause))?;
+        Ok(Self { name, file: file.clone(), state })
+    }
+
+    fn is_from_3_6(&self) -> bool {
+        etcd::storage_version(&self.file).is_some_and(|version| version >= FIRST_WITHOUT_V2)
+    }
+
+    /// The snapshot with the members of this database. See [`membership::snapshot_at`].
+    fn snapshot(&self, marks: &[LogId], entries: &mut Vec<Entry>) -> Result<Snapshot, Refusal> {
+        let cluster = etcd::read_members(&self.file);
+        let cluster = cluster.map_err(|cause| refusals::damaged_database(&self.name, &cause))?;
+        membership::snapshot_at(self.state.index, &cluster, marks, entries)
+    }
 }
 
 impl EtcdDirReader {
@@ -128,18 +159,29 @@ impl EtcdDirReader {
         self.segments.front().or_else(|| self.next_snapshot()).or_else(database)
     }
 
+    /// Whether the whole log has been read, and shows that the directory is as
+    /// `etcdutl snapshot restore` left it.
+    pub(crate) fn is_fresh_from_restore(&self) -> bool {
+        self.segments.is_empty() && self.log.is_fresh_from_restore()
+    }
+
     fn next_snapshot(&self) -> Option<&EtcdFile> {
-        let mut snapshots = self.snapshots.iter().filter(|_| self.snapshot.is_none());
+        // Each release of etcd's tool writes another v2 store for the same members. Replaying the
+        // restored log instead gives all members the same one.
+        let is_needed = self.snapshot.is_none() && !self.is_fresh_from_restore();
+        let mut snapshots = self.snapshots.iter().filter(|_| is_needed);
         snapshots.find(|(id, _)| self.is_committed_snapshot(*id)).map(|(_, file)| file)
     }
 
     /// The position of the next database to read. If etcd was interrupted while it installed a
     /// snapshot from the leader, that snapshot's database does not have its final name yet.
     fn next_database(&self) -> Option<usize> {
-        let base = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index);
+        let base = self.log.committed_snapshots().map(|id| id.index).max().unwrap_or_default();
         let name = match &self.database {
             None => DATABASE_FILE.into(),
-            Some(found) if found.index < base => alloc::format!("{base:016x}{SNAP_DB_SUFFIX}"),
+            Some(found) if found.state.index < base => {
+                alloc::format!("{base:016x}{SNAP_DB_SUFFIX}")
+            }
             Some(_) => return None,
         };
         self.databases.iter().position(|file| file.name == name)
@@ -157,8 +199,7 @@ impl EtcdDirReader {
         if self.next_snapshot().is_none() {
             if let Some(position) = self.next_database() {
                 let file = self.databases.remove(position);
-                let damaged = |cause: String| refusals::damaged_database(&file.name, &cause);
-                self.database = Some(etcd::read(bytes).map_err(damaged)?);
+                self.database = Some(Database::read(file.name, bytes)?);
             }
             return Ok(());
         }
@@ -177,7 +218,7 @@ impl EtcdDirReader {
 
     /// Whether the log mentions a snapshot, and all of its entries were committed.
     fn is_committed_snapshot(&self, id: LogId) -> bool {
-        self.log.snapshots.contains(&id) && id.index <= self.log.hard_state.commit
+        self.log.committed_snapshots().any(|committed| committed == id)
     }
 
     /// Like [`finish_with_state`](Self::finish_with_state), but with all data in memory: the
@@ -200,11 +241,28 @@ impl EtcdDirReader {
     /// # Errors
     /// The WAL, snapshots and database are inconsistent, or an entry cannot be applied.
     pub fn finish_with_state(self) -> Result<(ImportedMember, Option<StateSnapshot>), Refusal> {
-        let Self { log, snapshot, unreadable, database, .. } = self;
+        let is_restored = self.is_fresh_from_restore();
+        let Self { log, mut snapshot, unreadable, database, .. } = self;
+        let marks: Vec<LogId> = log.committed_snapshots().collect();
         let EtcdLog { owner, mut hard_state, mut entries, torn_tail: cut, .. } = log;
-        let owner = owner.ok_or_else(refusals::no_owner)?;
-        let base = snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
+        let mut owner = owner.ok_or_else(refusals::no_owner)?;
+        let is_from_3_6 =
+            translate(&mut entries) || database.as_ref().is_some_and(Database::is_from_3_6);
+        let mut base = snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
         entries.retain(|entry| entry.index > base.index);
+        // After a downgrade to 3.5, a cluster can have v2 keys again.
+        let is_v3_only =
+            is_restored || is_from_3_6 && !v3::has_v2_keys(snapshot.as_ref(), &entries);
+        match &database {
+            Some(database) if is_restored => {
+                owner.cluster = restored::cluster_id(owner.cluster, &database.state.v3);
+            }
+            Some(database) if is_v3_only => {
+                base = snapshot.insert(database.snapshot(&marks, &mut entries)?).last;
+            }
+            None if is_v3_only => return Err(refusals::no_database()),
+            _ => {}
+        }
         if let Some(first) = entries.first().filter(|first| first.index != base.index + 1) {
             return Err(refusals::missing_entries(base.index, first.index, &unreadable));
         }
@@ -212,9 +270,10 @@ impl EtcdDirReader {
         if hard_state.commit > last {
             return Err(refusals::truncated_log(hard_state.commit, last));
         }
-        let is_used =
-            |found: &EtcdDatabaseState| found.has_v3_data() || entries.iter().any(v3::is_v3);
-        let database = database.filter(is_used);
+        let is_used = |found: &EtcdDatabaseState| {
+            is_v3_only || found.has_v3_data() || entries.iter().any(v3::is_v3)
+        };
+        let database = database.map(|database| database.state).filter(is_used);
         entries.iter().try_for_each(|entry| check_entry(entry, database.is_some()))?;
         let Some(database) = database else {
             return Ok((

@@ -1,9 +1,10 @@
-//! The error messages and hints of `quorate import`. After any of them, nothing has been written.
+//! The error messages and hints for reading etcd's directory. After any of them, nothing has been written.
 
 use alloc::format;
 use alloc::string::String;
 
 use crate::base::error::Refusal;
+use crate::storage::etcd::LATER_FORMAT_HINT;
 
 const UNCHANGED_HINT: &str = "nothing was imported, and etcd's directory was not changed";
 
@@ -13,7 +14,7 @@ fn refusal(message: String) -> Refusal {
 
 pub(super) fn no_log() -> Refusal {
     refusal("the directory has no etcd log".into()).hint(
-        "give the data directory of a member of etcd 2.0 to 3.4, which has member/wal or wal in \
+        "give the data directory of a member of etcd 2.0 to 3.7, which has member/wal or wal in \
          it; let etcd 2 upgrade a directory of 0.4 first",
     )
     .hint("if the member used --wal-dir, give that directory with -from-wal-dir")
@@ -51,7 +52,7 @@ pub(super) fn truncated_log(commit: u64, last: u64) -> Refusal {
 
 pub(super) fn unsupported_entry(index: u64, cause: &str) -> Refusal {
     refusal(format!("entry {index} of etcd's log cannot be applied: {cause}"))
-        .hint("only data of etcd 2.0 to 3.4 can be imported")
+        .hint("only data of etcd 2.0 to 3.7 can be imported")
         .hint("if it is a request of the v3 API, the file 'db' must be beside the snapshots")
 }
 
@@ -68,4 +69,22 @@ pub(super) fn database_mismatch(database: u64, snapshot: u64, last: u64) -> Refu
     ))
     .hint("they are of different times, or the end of the log is lost")
     .hint("import another member, or start etcd once on this directory and stop it again")
+}
+
+pub(super) fn later_format(file: &str, cause: &str) -> Refusal {
+    refusal(format!("etcd's database {file} cannot be read: {cause}")).hint(LATER_FORMAT_HINT)
+}
+
+pub(super) fn pending_membership_change(entry: u64, database: u64) -> Refusal {
+    refusal(format!(
+        "entry {entry} of etcd's log changes the members, but its database ends with entry \
+         {database}"
+    ))
+    .hint("start the etcd cluster once more, stop it with SIGTERM, and import all members again")
+    .hint("if it cannot start: quorate restore -from DIR/member/snap/db -skip-hash-check")
+}
+
+pub(super) fn no_database() -> Refusal {
+    refusal("etcd's database member/snap/db is missing".into())
+        .hint("it has all keys; import another member, or an intact copy of this one")
 }

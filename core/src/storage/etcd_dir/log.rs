@@ -1,6 +1,6 @@
 //! Replays etcd's WAL, one segment at a time.
 //!
-//! Source: `wal/` of etcd 2.0 to 3.4, in whose format only the padding has changed.
+//! Source: `wal/` of etcd 2.0 to 3.7. Its format has only gained padding and optional fields.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -13,8 +13,8 @@ use super::frames::{FrameResult, Record, is_torn, next_frame};
 use super::refusals;
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
-use crate::peer::state::{decode_entry, decode_hard_state, encode_hard_state};
 use crate::raft::{Entry, HardState};
+use crate::state::entry::raft_state::{decode_entry, decode_hard_state};
 
 const METADATA_TYPE: i64 = 1;
 const ENTRY_TYPE: i64 = 2;
@@ -38,6 +38,17 @@ struct SnapshotMark {
     index: u64,
     #[prost(uint64, required, tag = "2")]
     term: u64,
+}
+
+/// `raftpb.HardState`, with the fields that were written. etcd 3.7 may omit those that are zero.
+#[derive(Clone, PartialEq, prost::Message)]
+struct HardStateFields {
+    #[prost(uint64, optional, tag = "1")]
+    term: Option<u64>,
+    #[prost(uint64, optional, tag = "2")]
+    vote: Option<u64>,
+    #[prost(uint64, optional, tag = "3")]
+    commit: Option<u64>,
 }
 
 /// The position of a torn write at the end of etcd's WAL. etcd had acknowledged none of it.
@@ -66,8 +77,8 @@ impl EtcdLog {
     /// Reads a segment. `is_last` is true for the segment that etcd was writing to.
     ///
     /// # Errors
-    /// The segment is corrupt, does not follow the previous one, or has content that etcd 2.x and
-    /// 3.4 do not write.
+    /// The segment is corrupt, does not follow the previous one, or has content that etcd does
+    /// not write.
     pub(super) fn read_segment(
         &mut self,
         file: &str,
@@ -96,6 +107,11 @@ impl EtcdLog {
         }
         self.torn_tail = Some(EtcdTornTail { file: file.into(), at: at as u64 });
         Ok(())
+    }
+
+    /// The snapshots that the log mentions, and whose entries were all committed.
+    pub(super) fn committed_snapshots(&self) -> impl Iterator<Item = LogId> {
+        self.snapshots.iter().copied().filter(|id| id.index <= self.hard_state.commit)
     }
 
     /// Verifies the checksum of a record. If it matches, the next record's checksum continues it.
@@ -142,7 +158,7 @@ impl EtcdLog {
     fn apply_hard_state(&mut self, data: &Bytes) -> Result<(), String> {
         let state = or_decode_error(decode_hard_state(data.clone()))?;
         let before = self.hard_state;
-        if encode_hard_state(&state) != data {
+        if or_decode_error(HardStateFields::decode(data.clone()))?.encode_to_vec() != *data {
             return Err("a hard state has unexpected content".into());
         }
         if state.term < before.term || state.commit < before.commit {

@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::{EtcdDirReader, EtcdSubdir, ImportComparison, ImportedMember, compare};
+use super::{EtcdDirReader, EtcdSubdir, ImportedMember};
 use crate::base::disk::mock::MockDisk;
 use crate::base::disk::{DirEntry, DiskOps};
 use crate::base::error::Refusal;
@@ -27,6 +27,7 @@ use crate::storage::directory::DataDirWriter;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::snap;
 use crate::storage::wal::{self, RecoveredWal, WalReader};
+use crate::tools::import::{ImportComparison, compare};
 use etcd_wal::{SegmentBuilder, normal};
 
 type Files = Vec<(String, Bytes)>;
@@ -43,13 +44,17 @@ macro_rules! recorded {
     };
     ($release:literal, $name:literal) => {
         Bytes::from_static(include_bytes!(concat!(
-            "../../../tests/data/etcd-",
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/data/etcd-",
             $release,
             "/",
             $name
         )))
     };
 }
+
+// After the macro, which it uses.
+mod since_3_5;
 
 /// A member that never made a snapshot, as etcd 3.4.23 left it when it was killed.
 fn without_snapshots() -> Files {

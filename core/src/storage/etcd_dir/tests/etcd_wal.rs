@@ -8,11 +8,11 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use crate::base::id::MemberId;
-use crate::peer::state::{encode_entry, encode_hard_state};
 use crate::raft::{Entry, EntryKind, HardState};
+use crate::state::entry::raft_state::{encode_entry, encode_hard_state};
 use crate::state::v2::store::{Command, Verb};
-use crate::tools::import::crc32c::update_crc;
-use crate::tools::import::frames::Record;
+use crate::storage::etcd_dir::crc32c::update_crc;
+use crate::storage::etcd_dir::frames::Record;
 
 /// An entry that sets a key.
 pub(super) fn normal(term: u64, index: u64) -> Entry {
@@ -29,9 +29,14 @@ pub(super) struct SegmentBuilder {
 }
 
 impl SegmentBuilder {
+    /// A first segment without any record.
+    pub(super) const fn empty() -> Self {
+        Self { sequence: 0, index: 0, crc: 0, bytes: Vec::new() }
+    }
+
     /// The first segment of member 1 in cluster 2.
     pub(super) fn first() -> Self {
-        let mut segment = Self { sequence: 0, index: 0, crc: 0, bytes: Vec::new() };
+        let mut segment = Self::empty();
         segment.write_header();
         segment.snapshot(0, 0);
         segment

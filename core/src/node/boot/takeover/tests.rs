@@ -1,0 +1,158 @@
+//! Tests the takeover of a directory that etcdutl 3.5.30 restored, with a crash at every step.
+
+use alloc::collections::VecDeque;
+
+use super::*;
+use crate::base::disk::mock::{MockDisk, TestRng};
+use crate::base::time::{Instant, Now, WallTime};
+use crate::config::Settings;
+use crate::interface::{Exit, Input, Output};
+use crate::node::Node;
+use crate::storage::wal::MIN_SEGMENT_BYTES;
+
+/// One of three members, restored with `--bump-revision 1000`.
+const LOG: &[u8] = include_bytes!(
+    "../../../../tests/data/etcd-3.5.30/restored/0000000000000000-0000000000000000.wal"
+);
+const DATABASE: &[u8] = include_bytes!("../../../../tests/data/etcd-3.5.30/restored/db");
+const REVISION: i64 = 1009;
+
+/// The log of a member that has run.
+const USED_LOG: &[u8] = include_bytes!(
+    "../../../../tests/data/etcd-3.5.30/killed/0000000000000000-0000000000000000.wal"
+);
+
+/// The places of etcd's log: in its directory, or in `-wal-dir`.
+const WAL_DIRS: [&str; 2] = ["member/wal", WAL];
+
+fn restore_into(disk: &mut MockDisk, wal_dir: &str) {
+    disk.add_durable("member/snap/db", DATABASE);
+    disk.add_durable(&format!("{wal_dir}/{FIRST_SEGMENT}"), LOG);
+}
+
+fn restored(wal_dir: &str) -> MockDisk {
+    let mut disk = MockDisk::default();
+    restore_into(&mut disk, wal_dir);
+    disk
+}
+
+/// Boots a node. Returns `None` if it needs more than `max_ops` disk operations.
+fn boot(disk: &mut MockDisk, wal_dir: &str, max_ops: usize) -> Option<Result<Node, Refusal>> {
+    let mut config = Config::validate(Settings::new(), [7; 32]).unwrap();
+    config.wal_segment_bytes = MIN_SEGMENT_BYTES;
+    config.storage.wal_dir = (wal_dir == WAL).then(|| "/log".into());
+    let now = Now { mono: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(1) };
+    let mut node = Node::new(config, [1; 32], now);
+    let mut inputs = VecDeque::from([Input::Wake]);
+    disk.kill_process();
+    for _ in 0..max_ops {
+        while let Some(input) = inputs.pop_front() {
+            let mut outputs = Vec::new();
+            node.handle(now, input, &mut outputs);
+            for output in outputs {
+                match output {
+                    Output::Disk(op) => disk.push(op),
+                    Output::Listen { .. } => inputs.push_back(Input::Listening { result: Ok(()) }),
+                    Output::Halt(Exit::Refused(refusal)) => return Some(Err(refusal)),
+                    _ => {}
+                }
+            }
+        }
+        if node.has_started() {
+            return Some(Ok(node));
+        }
+        assert!(disk.is_busy(), "the boot waits for something other than the disk");
+        inputs.extend(disk.step(false).into_iter().map(Input::Disk));
+    }
+    None
+}
+
+fn start(disk: &mut MockDisk, wal_dir: &str) -> Result<Node, Refusal> {
+    boot(disk, wal_dir, usize::MAX).unwrap()
+}
+
+fn root_names(disk: &MockDisk) -> Vec<String> {
+    disk.list("").into_iter().map(|entry| entry.name).collect()
+}
+
+fn assert_taken_over(disk: &mut MockDisk, wal_dir: &str) {
+    let node = start(disk, wal_dir).unwrap();
+    let member = node.inspect().unwrap();
+    assert_eq!((member.keys.revision(), member.keys.compacted()), (REVISION, REVISION));
+    assert_eq!((member.cluster.members.len(), member.raft.term()), (3, 1));
+    assert_eq!(root_names(disk), ["member.imported", ROOT]);
+    assert_eq!(Provenance::of(&disk.list(ROOT)), Provenance::Etcd3);
+    let log = match wal_dir {
+        WAL => format!("{WAL}/{IMPORTED_SEGMENT}"),
+        _ => format!("member.imported/wal/{FIRST_SEGMENT}"),
+    };
+    assert!(disk.read("member.imported/snap/db") == DATABASE && disk.read(&log) == LOG);
+}
+
+#[test]
+fn takeover_survives_crashes_at_every_step() {
+    let mut rng = TestRng(1);
+    for wal_dir in WAL_DIRS {
+        let is_enough = |ops: &usize| boot(&mut restored(wal_dir), wal_dir, *ops).is_some();
+        let total = (1..).find(is_enough).unwrap();
+        assert!(total > 40, "{total}");
+        for (first, round) in (0..=total).flat_map(|ops| (0..4).map(move |round| (ops, round))) {
+            let mut disk = restored(wal_dir);
+            for (ops, loses_power) in [(first, round > 0), (rng.below(total), true)] {
+                let refusal = boot(&mut disk, wal_dir, ops).and_then(Result::err);
+                assert_eq!(refusal, None, "{wal_dir}, after {first} operations");
+                if loses_power {
+                    disk.lose_power(&mut rng);
+                }
+            }
+            assert_taken_over(&mut disk, wal_dir);
+        }
+    }
+}
+
+#[test]
+fn takeover_continues_after_the_disk_was_full() {
+    for (wal_dir, copy_on_write) in WAL_DIRS.into_iter().zip([false, true]) {
+        let mut disk = restored(wal_dir);
+        (disk.full, disk.copy_on_write) = (true, copy_on_write);
+        let refusal = start(&mut disk, wal_dir).unwrap_err();
+        assert!(refusal.hints[1].contains("intact in member.importing"), "{refusal:?}");
+        disk.full = false;
+        assert_taken_over(&mut disk, wal_dir);
+    }
+}
+
+#[test]
+fn second_restore_is_refused_until_the_earlier_member_is_gone() {
+    let wal_dir = WAL_DIRS[0];
+    let mut disk = restored(wal_dir);
+    assert_taken_over(&mut disk, wal_dir);
+    restore_into(&mut disk, wal_dir);
+    let refusal = start(&mut disk, wal_dir).unwrap_err();
+    assert!(refusal.message.ends_with("has data of Quorate, and of etcd in member"), "{refusal:?}");
+
+    disk.push(Op::Rename { from: ROOT.into(), to: "old".into() });
+    disk.run_all();
+    start(&mut disk, wal_dir).unwrap();
+    assert_eq!(root_names(&disk), ["member.imported", "member.imported.2", "old", ROOT]);
+}
+
+#[test]
+fn directory_that_is_not_a_complete_restore_is_refused_unchanged() {
+    let log = format!("member/wal/{FIRST_SEGMENT}");
+    let earlier = format!("{WAL}/0000000000000000-0000000000000001.wal");
+    for (path, content, message) in [
+        (&*log, USED_LOG, "was written by etcd"),
+        (&*log, &LOG[..LOG.len() / 2], "was written by etcd"),
+        ("member/snap/db", &DATABASE[..9000], "cannot take over the restored data"),
+        ("member.importing/snap/db", DATABASE, "has both member and member.importing"),
+        (&*earlier, LOG, "of etcd in member"),
+    ] {
+        let mut disk = restored(WAL_DIRS[0]);
+        disk.add_durable(path, content);
+        let before = root_names(&disk);
+        let refusal = start(&mut disk, WAL_DIRS[0]).unwrap_err();
+        assert!(refusal.message.contains(message) && refusal.hints.len() > 1, "{refusal:?}");
+        assert_eq!(root_names(&disk), before, "{message}");
+    }
+}

@@ -1,0 +1,79 @@
+//! Builds the snapshot of a member of etcd 3.6 or later from the members in its database.
+//!
+//! These releases have no v2 store. Their snapshot files are made anew from the member list, and
+//! 3.7 does not read them. Quorate keeps the members in its v2 store, whose index must be equal on
+//! all members, although each imported database may end at another entry. So the store is built
+//! from the membership alone, and no entry of the remaining log may write to it.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::refusals;
+use crate::base::error::Refusal;
+use crate::base::id::LogId;
+use crate::raft::{ConfState, Entry, EntryKind, Snapshot};
+use crate::state::cluster::Cluster;
+use crate::state::cluster::json::{Attributes, RaftAttributes};
+use crate::state::cluster::record::{REMOVED_DIR, attributes_path, raft_attributes_path};
+use crate::state::entry::request::EntryRequest;
+use crate::state::v2::store::Store;
+
+/// Returns the snapshot at `index`, where the database with the members of `cluster` ends, and
+/// removes the entries up to there from the log. `marks` are the log's snapshot records.
+///
+/// # Errors
+/// The log does not continue the database, or it has a membership change that the database lacks.
+pub(super) fn snapshot_at(
+    index: u64,
+    cluster: &Cluster,
+    marks: &[LogId],
+    entries: &mut Vec<Entry>,
+) -> Result<Snapshot, Refusal> {
+    let ids = marks.iter().copied().chain(entries.iter().map(Entry::id));
+    let Some(last) = ids.clone().find(|id| id.index == index) else {
+        let end = ids.map(|id| id.index).max().unwrap_or_default();
+        let base = entries.first().map_or(end, |first| first.index - 1);
+        return Err(refusals::database_mismatch(index, base, end));
+    };
+    // A snapshot from the leader may have replaced uncommitted entries of an earlier term.
+    entries.retain(|entry| entry.index > last.index && entry.term >= last.term);
+    for entry in entries {
+        if entry.kind == EntryKind::ConfChange {
+            return Err(refusals::pending_membership_change(entry.index, index));
+        }
+        // Each start publishes the member's attributes again, and the leader decides the version.
+        if matches!(EntryRequest::decode(&entry.data), Ok(EntryRequest::V2(_))) {
+            entry.data = Bytes::new();
+        }
+    }
+    let ids = |learner| {
+        let members = cluster.iter().filter(move |member| member.learner == learner);
+        members.map(|member| member.id).collect()
+    };
+    let conf = ConfState { voters: ids(false), learners: ids(true) };
+    if conf.voters.is_empty() {
+        return Err(refusals::damaged_database("db", "it lists no voting member"));
+    }
+    Ok(Snapshot { last, conf, data: store_of(cluster).image().encode() })
+}
+
+fn store_of(cluster: &Cluster) -> Store {
+    let members = cluster.iter().cloned().flat_map(|member| {
+        let raft = RaftAttributes { peer_urls: member.peer_urls, learner: member.learner };
+        // Written even if they are empty, so that the index does not depend on who has published.
+        let published = Attributes { name: member.name, client_urls: member.client_urls };
+        [
+            (raft_attributes_path(member.id), raft.encode()),
+            (attributes_path(member.id), published.encode()),
+        ]
+    });
+    let removed = cluster.removed.iter().map(|id| (format!("{REMOVED_DIR}/{id}"), "".into()));
+    let mut store = Store::new();
+    for (path, value) in members.chain(removed) {
+        // The paths are distinct, so no write fails.
+        let _ = store.create(&path, Some(value.as_bytes()), None);
+    }
+    store
+}
