@@ -53,6 +53,7 @@ mod released_api;
 mod released_example;
 mod restart_messages;
 mod restrictions;
+mod scheduled_backups;
 mod stale_data_dir;
 mod static_bootstrap;
 mod status_page;

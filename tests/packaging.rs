@@ -1,6 +1,7 @@
-//! Tests the packaged files: systemd unit, settings, manual page and shell completions.
+//! Tests the packaged files: systemd units, settings, manual page and shell completions.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,12 +10,15 @@ use crate::support::client::Client;
 use crate::support::cluster::clear_etcd_env;
 use crate::support::generated::{assert_file, root};
 use crate::support::process::{Process, Signal};
+use crate::support::refusal::assert_refused;
 use crate::support::systemd_unit::SystemdUnit;
 use crate::support::wait::wait_until;
 use crate::support::{QUORATE, SkipReason, report_skipped, sandbox};
 
 const SETTINGS: &str = "/etc/default/quorate";
 const STATE_DIR: &str = "/var/lib/quorate";
+const BACKUP_SETTINGS: &str = "/etc/default/quorate-backup";
+const BACKUP_DIR: &str = "/var/backups/quorate";
 const TOOLS: &[&str] = &["ip", "mount", "nsenter", "setpriv"];
 
 fn packaged(file: &str) -> PathBuf {
@@ -65,13 +69,16 @@ fn systemd_accepts_the_unit() {
         return report_skipped(test, SkipReason::Program("systemd-analyze".to_owned()));
     }
     let dir = tempfile::tempdir().expect("a directory for the test");
-    let path = dir.path().join("quorate.service");
-    let text = read(&packaged("debian/quorate.service"));
-    let text = text.replace("=/usr/bin/quorate ", &format!("={QUORATE} "));
-    fs::write(&path, text.replace("man:quorate(1) ", "")).expect("a file is written");
+    let paths = ["quorate.service", "quorate-backup.service", "quorate-backup.timer"].map(|name| {
+        let path = dir.path().join(name);
+        let text = read(&packaged("debian").join(name));
+        let text = text.replace("=/usr/bin/quorate ", &format!("={QUORATE} "));
+        fs::write(&path, text.replace("man:quorate(1) ", "")).expect("a file is written");
+        path
+    });
     let mut command = Command::new("systemd-analyze");
     let output =
-        command.args(["verify", "--man=no"]).arg(&path).output().expect("the command runs");
+        command.args(["verify", "--man=no"]).args(&paths).output().expect("the command runs");
     let stderr = String::from_utf8_lossy(&output.stderr);
     let is_relevant = |line: &&str| line.contains("quorate");
     let complaints: Vec<&str> = stderr.lines().filter(is_relevant).collect();
@@ -127,6 +134,51 @@ fn packaged_unit_starts_a_member() {
     assert!(!log.contains("ETCD_"), "{log}");
     member.signal(Signal::TERM);
     assert!(member.wait().success());
+}
+
+#[test]
+fn packaged_backup_unit_logs_in_without_a_password_in_its_arguments() {
+    let test = "packaged_backup_unit_logs_in_without_a_password_in_its_arguments";
+    if !sandbox::enter(module_path!(), test, &["--net", "--mount"], TOOLS) {
+        return;
+    }
+    sandbox::run(Command::new("ip").args(["link", "set", "lo", "up"])).expect("a loopback");
+    install();
+    let script = format!("mount -t tmpfs none /var/backups; install -d -o quorate {BACKUP_DIR}");
+    sandbox::run(Command::new("sh").args(["-e", "-c", &script])).expect("a directory is created");
+    let dir = tempfile::tempdir().expect("a directory for logs");
+    let program = Path::new("/usr/local/bin/quorate");
+    let mut command = unit().command(program);
+    command.args(["-bcrypt-cost", "4"]);
+    let _member = start(command, dir.path(), "member");
+    let client = Client::new();
+    await_write(&client, "localhost");
+    for (path, body) in [
+        ("user/add", r#"{"name":"root","password":"p@ss: w%rd"}"#),
+        ("user/grant", r#"{"user":"root","role":"root"}"#),
+        ("enable", "{}"),
+    ] {
+        let url = format!("http://localhost:2379/v3/auth/{path}");
+        client.post_json(&url, body).expect("the member responds").ok();
+    }
+    let back_up = |settings: &str| {
+        fs::write(BACKUP_SETTINGS, settings).expect("settings are written");
+        let unit = SystemdUnit::read(&packaged("debian/quorate-backup.service"));
+        let mut command = unit.command(program);
+        assert!(!command.get_args().any(|arg| arg.to_string_lossy().contains("p@ss")));
+        command.output().expect("the command runs")
+    };
+    let settings = read(&packaged("debian/quorate-backup.default"));
+    assert_refused(&back_up(&settings), "no member gave a backup");
+    let settings = settings.replace("#QUORATE_", "QUORATE_").replace("PASSWORD", "p@ss: w%rd");
+    let settings = settings.replace("#BACKUP_KEEP=7", "BACKUP_KEEP=1");
+    for is_second in [false, true] {
+        let output = back_up(&settings);
+        assert!(output.status.success(), "{output:?}");
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(printed.contains(&format!("saved to {BACKUP_DIR}/quorate-")), "{printed}");
+        assert_eq!(printed.contains("was deleted"), is_second, "{printed}");
+    }
 }
 
 /// Uncomments one block of the settings file, as its instructions say. Each machine gets its own
@@ -295,7 +347,15 @@ fn package_keeps_data_until_it_is_purged() {
     };
 
     dpkg(&["--install", &old]);
-    with_member(&|| await_write(&client, "localhost"));
+    let is_enabled = |link: &str| Path::new("/etc/systemd/system").join(link).is_symlink();
+    assert!(is_enabled("multi-user.target.wants/quorate.service"));
+    assert!(!is_enabled("timers.target.wants/quorate-backup.timer"));
+    assert_eq!(fs::metadata(BACKUP_SETTINGS).expect("it is installed").mode() & 0o777, 0o600);
+    with_member(&|| {
+        await_write(&client, "localhost");
+        let unit = SystemdUnit::read(Path::new("/usr/lib/systemd/system/quorate-backup.service"));
+        sandbox::run(&mut unit.command(Path::new("/usr/bin/quorate"))).expect("a backup is taken");
+    });
     let changed = read(Path::new(SETTINGS)) + "ETCD_MAX_WATCHERS=77\n";
     fs::write(SETTINGS, &changed).expect("settings are written");
     dpkg(&["--install", &new]);
@@ -310,4 +370,6 @@ fn package_keeps_data_until_it_is_purged() {
 
     dpkg(&["--purge", "quorate"]);
     assert!(!Path::new(STATE_DIR).exists() && !Path::new(SETTINGS).exists());
+    assert!(!Path::new(BACKUP_SETTINGS).exists());
+    assert!(Path::new(BACKUP_DIR).exists(), "a purge keeps the backups");
 }

@@ -77,18 +77,23 @@ impl SystemdUnit {
         };
         for word in &self.exec[1..] {
             match word.strip_prefix('$') {
-                Some(name) => {
-                    // The last definition wins, and is split at blanks.
-                    let definition = self.environment.iter().rev().find(|(other, _)| other == name);
-                    command
-                        .args(definition.map(|(_, value)| split_words(value)).unwrap_or_default());
+                // `${NAME}` is one argument, and `$NAME` is split at blanks.
+                Some(name) if name.starts_with('{') => {
+                    command.arg(self.variable(name.trim_matches(['{', '}'])));
                 }
+                Some(name) => drop(command.args(split_words(self.variable(name)))),
                 None => drop(command.arg(word)),
             }
         }
         super::cluster::clear_etcd_env(&mut command);
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         command
+    }
+
+    /// The last definition of a variable.
+    fn variable(&self, name: &str) -> &str {
+        let definition = self.environment.iter().rev().find(|(other, _)| other == name);
+        definition.map_or("", |(_, value)| value)
     }
 }
 

@@ -16,6 +16,7 @@ pub mod fetch;
 mod file;
 mod refusals;
 mod restore;
+pub mod retention;
 #[cfg(test)]
 mod tests;
 
@@ -34,7 +35,7 @@ use crate::storage::dump::StateSnapshot;
 pub use bump::RevisionBump;
 pub use etcd::{decode_etcd, decode_etcd_unbumped, decode_etcd_unverified, read_etcd};
 pub use file::{BackupError, BackupReader, BackupWriter, CHUNK_BYTES};
-pub use refusals::{exists, missing_flag, unreadable, unwritable};
+pub use refusals::{directory_in_use, exists, missing_flag, undeletable, unreadable, unwritable};
 pub use restore::{RestoredMember, decode, restore, restore_bumped, restore_state};
 
 /// The metadata of a backup.

@@ -1,10 +1,14 @@
-//! `quorate backup`: saves a backup from a running member to a file.
+//! `quorate backup`: saves a backup from a running member to a file, or into a directory.
 //!
 //! `quorate_core::tools::backup` builds the requests and verifies the response. This module writes
 //! the file.
 
-use std::io::{Error, ErrorKind, Seek as _, SeekFrom, Write as _};
-use std::path::PathBuf;
+mod directory;
+
+use std::env;
+use std::fs::File;
+use std::io::{self, Error, ErrorKind, Read as _, Seek as _, Write as _};
+use std::path::{Path, PathBuf};
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
@@ -12,36 +16,73 @@ use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::tools::backup::fetch::BackupSources;
 use quorate_core::tools::backup::{self, BackupError, BackupHeader, BackupReader};
 use quorate_shell::{FetchResult, fetch};
+use rustix::fs::{Advice, fadvise};
 use tempfile::NamedTempFile;
 
 use crate::flags::CommandLine;
 use crate::new_dir::progress_bar;
 use crate::platform::{TokioPlatform, parent_dir, sync_dir};
 use crate::serve::runtime;
+use directory::BackupDir;
 
 /// The default client URL of a member on this machine.
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379";
 
-/// Tries the endpoints in turn until one sends an intact backup. Returns the lines to print.
+/// Holds `USER:PASSWORD`. It has no flag, because other users can read a command line.
+const USER_VARIABLE: &str = "QUORATE_BACKUP_USER";
+
+/// Where the backup goes.
+enum Target<'a> {
+    File(&'a str),
+    /// A directory, and how many backups it keeps.
+    Dir(&'a str, usize),
+}
+
+impl<'a> Target<'a> {
+    fn of(cli: &'a CommandLine) -> Result<Self, Refusal> {
+        let flag = |name| cli.subcommand_flag(name).filter(|value| !value.is_empty());
+        let refusal = match (flag("to"), flag("to-dir"), flag("keep")) {
+            (Some(file), None, None) => return Ok(Self::File(file)),
+            (None, Some(dir), keep) => match keep.unwrap_or("0").parse() {
+                Ok(keep) => return Ok(Self::Dir(dir, keep)),
+                Err(_) => Refusal::new("-keep needs the number of backups to keep, or 0 for all"),
+            },
+            (Some(_), Some(_), _) => Refusal::new("set only one of -to and -to-dir"),
+            (_, None, Some(_)) => Refusal::new("-keep needs -to-dir"),
+            (None, None, None) => backup::missing_flag("backup", "to", "the file to write"),
+        };
+        let usage = "use -to FILE for one backup, or -to-dir DIR -keep N for the last N";
+        Err(refusal.hint(usage).into_syntax_error())
+    }
+}
+
+/// Takes a backup. Returns the lines to print.
 pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
-    let to = cli.subcommand_flag("to").filter(|to| !to.is_empty());
-    let to = to.ok_or_else(|| backup::missing_flag("backup", "to", "the file to write"))?;
+    let target = Target::of(cli)?;
     let endpoints = cli.subcommand_flag("endpoints").unwrap_or(DEFAULT_ENDPOINTS);
     let mut sources = BackupSources::parse(endpoints, cli.is_subcommand_flag_set("local"))?;
+    if let Some(user) = env::var_os(USER_VARIABLE).filter(|user| !user.is_empty()) {
+        sources = sources.with_user(USER_VARIABLE, &user.to_string_lossy())?;
+    }
     let config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
-    let runtime = runtime()?;
-    let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
-    let mut target = BackupFile::create(to)?;
-    loop {
-        let call = sources.next_call()?;
-        match runtime.block_on(target.download(&platform, &call))? {
-            Ok(header) => {
-                target.persist()?;
-                return Ok(vec![header.to_string(), format!("it was saved to {to}")]);
+    match target {
+        Target::File(to) => {
+            let path = PathBuf::from(to);
+            if path.symlink_metadata().is_ok() {
+                return Err(backup::exists(to));
             }
-            Err(DownloadError::Refused(response)) => sources.refused(&response),
-            Err(DownloadError::Damaged(damage)) => sources.damaged(&damage),
-            Err(DownloadError::Transport(cause)) => sources.failed(&cause),
+            let file =
+                tempfile::Builder::new().prefix(".quorate-backup-").tempfile_in(parent_dir(&path));
+            let mut file = BackupFile::new(to, file)?;
+            let header = file.download_from_any(sources, &config)?;
+            file.persist(&header, &path)
+        }
+        Target::Dir(to, keep) => {
+            let dir = BackupDir::open(to, keep)?;
+            let mut file = BackupFile::new(to, dir.create_partial())?;
+            let header = file.download_from_any(sources, &config)?;
+            let saved = file.persist(&header, &dir.path_for(&header))?;
+            Ok([saved, dir.delete_expired(&header)?].concat())
         }
     }
 }
@@ -60,23 +101,36 @@ enum AbortReason {
 }
 
 /// The backup file. It has a temporary name until the backup is complete, and is deleted if the
-/// command fails.
-struct BackupFile {
-    path: PathBuf,
+/// command fails. Only its owner can read it.
+struct BackupFile<'a> {
+    /// The value of `-to` or `-to-dir`, for messages.
+    target: &'a str,
     file: NamedTempFile,
 }
 
-impl BackupFile {
-    fn create(to: &str) -> Result<Self, Refusal> {
-        let path = PathBuf::from(to);
-        if path.symlink_metadata().is_ok() {
-            return Err(backup::exists(to));
+impl<'a> BackupFile<'a> {
+    fn new(target: &'a str, created: io::Result<NamedTempFile>) -> Result<Self, Refusal> {
+        let file = created.map_err(|error| backup::unwritable(target, &error.to_string()))?;
+        Ok(Self { target, file })
+    }
+
+    /// Tries the endpoints in turn until one sends an intact backup.
+    fn download_from_any(
+        &mut self,
+        mut sources: BackupSources,
+        config: &Config,
+    ) -> Result<BackupHeader, Refusal> {
+        let runtime = runtime()?;
+        let platform = TokioPlatform::new(runtime.handle().clone(), config, None);
+        loop {
+            let call = sources.next_call()?;
+            match runtime.block_on(self.download(&platform, &call))? {
+                Ok(header) => return Ok(header),
+                Err(DownloadError::Refused(response)) => sources.refused(&response),
+                Err(DownloadError::Damaged(damage)) => sources.damaged(&damage),
+                Err(DownloadError::Transport(cause)) => sources.failed(&cause),
+            }
         }
-        // The temporary file is readable by its owner only, from the start.
-        let file =
-            tempfile::Builder::new().prefix(".quorate-backup-").tempfile_in(parent_dir(&path));
-        file.map(|file| Self { path, file })
-            .map_err(|error| backup::unwritable(to, &error.to_string()))
     }
 
     /// Replaces the file's contents with one member's backup. The outer error is a local write
@@ -86,10 +140,9 @@ impl BackupFile {
         platform: &TokioPlatform,
         call: &Call,
     ) -> Result<Result<BackupHeader, DownloadError>, Refusal> {
-        let path = self.path.display().to_string();
-        let unwritable = |error: Error| backup::unwritable(&path, &error.to_string());
+        let unwritable = |error: Error| backup::unwritable(self.target, &error.to_string());
         let file = self.file.as_file_mut();
-        file.set_len(0).and_then(|()| file.seek(SeekFrom::Start(0))).map_err(unwritable)?;
+        file.set_len(0).and_then(|()| file.rewind()).map_err(unwritable)?;
         let mut reader = BackupReader::checking();
         let bar = progress_bar("receiving", 0);
         let fetched = fetch(platform, call, |bytes| {
@@ -113,16 +166,34 @@ impl BackupFile {
         })
     }
 
-    /// Gives the file its final name, unless another file has taken that name meanwhile.
-    fn persist(self) -> Result<(), Refusal> {
-        let Self { path, file } = self;
-        let path_text = path.display().to_string();
-        let unwritable = |error: &Error| backup::unwritable(&path_text, &error.to_string());
-        file.as_file().sync_all().map_err(|error| unwritable(&error))?;
-        file.persist_noclobber(&path).map_err(|failure| match failure.error.kind() {
-            ErrorKind::AlreadyExists => backup::exists(&path_text),
+    /// Verifies the file on disk, and gives it its final name unless another file has taken that
+    /// name meanwhile. Returns the lines to print.
+    fn persist(self, header: &BackupHeader, path: &Path) -> Result<Vec<String>, Refusal> {
+        let Self { target, file } = self;
+        let unwritable = |error: &Error| backup::unwritable(target, &error.to_string());
+        sync_and_verify(file.as_file()).map_err(|error| unwritable(&error))?;
+        file.persist_noclobber(path).map_err(|failure| match failure.error.kind() {
+            ErrorKind::AlreadyExists => backup::exists(&path.display().to_string()),
             _ => unwritable(&failure.error),
         })?;
-        sync_dir(parent_dir(&path)).map_err(|error| unwritable(&error))
+        sync_dir(parent_dir(path)).map_err(|error| unwritable(&error))?;
+        Ok(vec![header.to_string(), format!("it was saved to {}", path.display())])
+    }
+}
+
+/// Makes a backup durable, then reads it back and verifies its checksums.
+fn sync_and_verify(mut file: &File) -> io::Result<()> {
+    file.sync_all()?;
+    // Otherwise the read would only verify the page cache. Not every file system supports this.
+    let _ = fadvise(file, 0, None, Advice::DontNeed);
+    file.rewind()?;
+    let damaged = |damage| Error::other(format!("the file is damaged when read back: {damage}"));
+    let mut reader = BackupReader::checking();
+    let mut chunk = vec![0; backup::CHUNK_BYTES];
+    loop {
+        match file.read(&mut chunk)? {
+            0 => return reader.finish().map(drop).map_err(damaged),
+            len => reader.push(&chunk[..len]).map_err(damaged)?,
+        }
     }
 }

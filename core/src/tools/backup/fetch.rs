@@ -4,6 +4,9 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
 use super::{BackupError, refusals};
 use crate::api::router::BACKUP_PATH;
 use crate::base::error::Refusal;
@@ -40,6 +43,26 @@ impl BackupSources {
         Ok(Self { addresses, local, causes: Vec::new() })
     }
 
+    /// Uses `user`, which is `USER:PASSWORD`, at the endpoints that have no credentials. Line ends
+    /// and quotation marks around it are dropped. `name` is the setting that holds it.
+    ///
+    /// # Errors
+    /// It has no colon.
+    pub fn with_user(mut self, name: &str, user: &str) -> Result<Self, Refusal> {
+        let user = user.trim_start().trim_end_matches(['\r', '\n']);
+        let unquoted = |quote| user.strip_prefix(quote)?.strip_suffix(quote);
+        let user = ['"', '\''].into_iter().find_map(unquoted).unwrap_or(user);
+        if !user.contains(':') {
+            return Err(Refusal::new(format!("invalid value for {name}: it has no colon"))
+                .hint("set it to USER:PASSWORD")
+                .into_syntax_error());
+        }
+        for address in &mut self.addresses {
+            address.credentials.get_or_insert_with(|| format!("Basic {}", STANDARD.encode(user)));
+        }
+        Ok(self)
+    }
+
     /// The request to the next member.
     ///
     /// # Errors
@@ -60,8 +83,8 @@ impl BackupSources {
     pub fn refused(&mut self, response: &CallResponse) {
         let cause = match response.status {
             401 => "auth is on, so only root may take a backup: \
-                    use -endpoints http://root:PASSWORD@HOST:PORT. If both APIs have auth on, the \
-                    user must be root in both"
+                    set QUORATE_BACKUP_USER=root:PASSWORD. If both APIs have auth on, the user \
+                    must be root in both"
                 .into(),
             404 => format!("it does not serve {BACKUP_PATH}, so it is not a Quorate member"),
             _ => response.summary(),

@@ -170,6 +170,11 @@ impl BackupReader {
         }
     }
 
+    /// The header, once its bytes have arrived.
+    pub const fn header(&self) -> Option<&BackupHeader> {
+        self.header.as_ref()
+    }
+
     /// Removes and returns the verified bytes of the state that have been retained so far.
     pub fn drain(&mut self) -> Bytes {
         self.dump.as_mut().map(|dump| dump.split().freeze()).unwrap_or_default()

@@ -14,7 +14,8 @@ impl BackupError {
     pub fn to_refusal(&self, file: &str) -> Refusal {
         let refusal = Refusal::new(format!("{file} cannot be restored: {self}"));
         let refusal = match self {
-            Self::Foreign => refusal.hint("use a file that 'quorate backup' has written"),
+            Self::Foreign => refusal
+                .hint("use a file that 'quorate backup' or 'etcdctl snapshot save' has written"),
             Self::Version(_) => refusal.hint("use the release of quorate that wrote it"),
             Self::Checksum { .. } | Self::Short { .. } | Self::Long { .. } => {
                 refusal.hint("use another copy of this backup, or another backup")
@@ -38,7 +39,20 @@ pub fn exists(file: &str) -> Refusal {
 /// The file for a new backup cannot be written.
 pub fn unwritable(file: &str, cause: &str) -> Refusal {
     Refusal::new(format!("cannot write {file}: {cause}"))
-        .hint("no backup was made; use -to with a file on a disk that has enough space")
+        .hint("no backup was made, and none was deleted")
+        .hint("use -to or -to-dir on a disk that is writable, and has space for one more backup")
+}
+
+/// Another `quorate backup` has locked the directory of `-to-dir`.
+pub fn directory_in_use(dir: &str) -> Refusal {
+    Refusal::new(format!("another backup is being written to {dir}"))
+        .hint("nothing was changed; wait until it has finished, or use another -to-dir")
+}
+
+/// A backup that `-keep` no longer retains cannot be deleted.
+pub fn undeletable(file: &str, cause: &str) -> Refusal {
+    Refusal::new(format!("cannot delete the old backup {file}: {cause}"))
+        .hint("the new backup was saved; delete the old one, or the directory will keep growing")
 }
 
 /// A flag that names a file is missing.

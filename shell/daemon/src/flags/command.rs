@@ -55,14 +55,15 @@ static IMPORT_FLAGS: [Flag; 5] = [
 /// The member flags that `quorate backup` accepts.
 const BACKUP_MEMBER_FLAGS: [&str; 4] = ["cert-file", "key-file", "trusted-ca-file", "help"];
 
-static BACKUP_FLAGS: [Flag; 3] = [
+static BACKUP_FLAGS: [Flag; 5] = [
     Flag::new(
         "endpoints",
         "URLS",
         Grammar::Text,
         "http://127.0.0.1:2379",
         "List of client URLs of members, http://[USER:PASSWORD@]HOST:PORT, separated by commas. \
-         The first one that sends a backup is enough.",
+         The first one that sends a backup is enough. To keep a password off the command line, set \
+         the variable QUORATE_BACKUP_USER to USER:PASSWORD.",
     ),
     Flag::new(
         "to",
@@ -70,6 +71,21 @@ static BACKUP_FLAGS: [Flag; 3] = [
         Grammar::Text,
         "",
         "File to write. It must not exist yet. Only its owner can read it.",
+    ),
+    Flag::new(
+        "to-dir",
+        "DIR",
+        Grammar::Text,
+        "",
+        "Directory in which to write a file with a number and the date in its name, instead of -to.",
+    ),
+    Flag::new(
+        "keep",
+        "N",
+        Grammar::Number,
+        "0",
+        "Once the new backup is verified, delete all but the last N backups of this cluster in \
+         -to-dir. 0 keeps all.",
     ),
     Flag::new(
         "local",
@@ -315,7 +331,7 @@ pub(super) static IMPORT: Subcommand = Subcommand {
 
 pub(super) static BACKUP: Subcommand = Subcommand {
     name: "backup",
-    about: "Save a backup of a running cluster to a file.",
+    about: "Save a backup of a running cluster to a file, or into a directory of dated files.",
     own_flags: &BACKUP_FLAGS,
     accepts: |name| BACKUP_MEMBER_FLAGS.contains(&name),
 };
