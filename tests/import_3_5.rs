@@ -100,7 +100,7 @@ fn import_from_3_5(program: &Path, test: &str) -> Option<Cluster> {
 }
 
 #[test]
-#[ignore = "slow: needs QUORATE_ETCD_3_5, which the gate does not set"]
+#[ignore = "slow: runs in CI"]
 fn cluster_imported_from_etcd_3_5_replaces_a_lost_member() {
     let test = "cluster_imported_from_etcd_3_5_replaces_a_lost_member";
     let Some(mut cluster) = import_from_3_5(&binary(), test) else { return };
