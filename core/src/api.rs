@@ -8,6 +8,7 @@
 //! [`peer`] the HTTP resources of the peer port.
 
 pub mod budget;
+pub mod capacity;
 pub mod diagnosis;
 pub mod discovery_service;
 pub mod exposure;
@@ -20,6 +21,7 @@ pub mod peer;
 pub mod progress;
 pub mod router;
 pub mod status;
+pub mod usage;
 pub mod v2;
 pub mod v3;
 pub mod versions;

@@ -9,7 +9,7 @@ pub mod request;
 pub mod response;
 pub(crate) mod routes;
 pub mod stats;
-mod usage;
+pub(crate) mod usage;
 pub mod v3;
 pub mod view;
 

@@ -11,7 +11,7 @@ use alloc::string::{String, ToString as _};
 use serde::Serialize;
 
 use super::v2::auth;
-use crate::api::diagnosis::ClusterReport;
+use crate::api::diagnosis::{ClusterReport, ClusterStatus};
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::id::MemberId;
 use crate::base::json::JsonWriter;
@@ -56,6 +56,12 @@ pub fn needs_root(view: &View) -> bool {
     view.users.enabled()
 }
 
+/// Returns whether a browser asks to be prompted for root's password. With only v2 auth, the page
+/// is open to all, but shows keys and users only to root.
+pub fn requests_login(head: &RequestHead) -> bool {
+    head.query == "login"
+}
+
 /// The reply if the status page is disabled.
 pub fn disabled() -> Reply {
     reply::not_found()
@@ -76,7 +82,9 @@ pub fn page() -> Reply {
         style: include_str!("page/status.css"),
         script: concat!(
             include_str!("page/drawing.js"),
+            include_str!("page/capacity.js"),
             include_str!("page/members.js"),
+            include_str!("page/usage.js"),
             include_str!("page/history.js"),
             include_str!("page/status.js"),
         ),
@@ -87,19 +95,33 @@ pub fn page() -> Reply {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct PageData<'a> {
+struct PageData<'a, R> {
     /// The time of the survey.
     at: String,
     /// The ID of the member that ran the survey.
     asked: String,
-    report: &'a ClusterReport,
+    report: &'a R,
     /// The chart data, by member ID.
     recent: BTreeMap<&'a str, &'a RecentSeries>,
 }
 
 /// Renders the page's JSON for a survey that member `asked` ran at `now`.
 pub fn report(report: &ClusterReport, asked: Option<MemberId>, now: WallTime) -> Reply {
-    let recent = report.members.iter();
+    render(report, report, asked, now)
+}
+
+/// Like [`report`], with the capacity, the history of leaders and the usage.
+pub fn status(status: &ClusterStatus, asked: Option<MemberId>, now: WallTime) -> Reply {
+    render(status, &status.report, asked, now)
+}
+
+fn render(
+    report: &impl Serialize,
+    cluster: &ClusterReport,
+    asked: Option<MemberId>,
+    now: WallTime,
+) -> Reply {
+    let recent = cluster.members.iter();
     let recent = recent.filter_map(|member| Some((member.id.as_str(), member.recent.as_ref()?)));
     let data = PageData {
         at: Rfc3339(now.unix_nanos()).to_string(),

@@ -2,12 +2,13 @@
 
 use alloc::string::String;
 
+use super::capacity::Capacity;
 use super::versions::ClientVersions;
 use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::status::*;
 use crate::interface::View;
-use crate::interface::condition::{MemberCondition, OpenAccess};
+use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
 use crate::state::cluster::version::NOT_DECIDED;
 
 /// `/version` on the client port. Clients infer the server's capabilities from it.
@@ -59,6 +60,30 @@ pub fn variables_with_openings(
     condition: Option<&MemberCondition>,
     openings: &[OpenAccess],
 ) -> Reply {
+    member_variables(view, process, MemberVariables { condition, openings, ..Default::default() })
+}
+
+/// The variables that Quorate adds to `/debug/vars`. Empty ones are omitted.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct MemberVariables<'a> {
+    /// `quorate`
+    pub condition: Option<&'a MemberCondition>,
+    /// `quorate.capacity`
+    pub capacity: Option<&'a Capacity>,
+    /// `quorate.leaderLosses`
+    pub leader_losses: &'a [LeaderLoss],
+    /// `quorate.openings`
+    pub openings: &'a [OpenAccess],
+}
+
+/// Like [`variables`], with all that the cluster diagnosis reads.
+pub fn member_variables(
+    view: &View,
+    process: ProcessInfo<'_>,
+    variables: MemberVariables<'_>,
+) -> Reply {
+    let MemberVariables { condition, capacity, leader_losses, openings } = variables;
     let mut body = JsonWriter::default();
     body.expvar_object(|lines| {
         let arguments = process.command_line.iter().map(String::as_str);
@@ -67,6 +92,12 @@ pub fn variables_with_openings(
         lines.value("memstats", |w| w.object(|fields| fields.uint("Sys", process.memory)));
         if let Some(condition) = condition {
             lines.value("quorate", |w| w.serialize(condition));
+        }
+        if let Some(capacity) = capacity {
+            lines.value("quorate.capacity", |w| w.serialize(capacity));
+        }
+        if !leader_losses.is_empty() {
+            lines.value("quorate.leaderLosses", |w| w.serialize(&leader_losses));
         }
         if !openings.is_empty() {
             lines.value("quorate.openings", |w| w.serialize(&openings));

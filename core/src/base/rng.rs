@@ -44,6 +44,15 @@ impl Rng {
 }
 
 // The serde support of `rand_chacha` requires `std`.
+/// Maps a number to one that looks random, for sampling without a generator. This is the output
+/// function of SplitMix64.
+pub(crate) const fn scramble(number: u64) -> u64 {
+    let mut bits = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ (bits >> 31)
+}
+
 impl Serialize for Rng {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let Self(rng) = self;

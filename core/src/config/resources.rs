@@ -30,6 +30,15 @@ const MIN_BUDGET_REQUESTS: usize = 8;
 /// gRPC raises shorter intervals between pings to this.
 const MIN_PING_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The share of the usable memory that the store may take on the heap. A member that installs a
+/// snapshot holds two indexes, and the rest is for the log and for clients.
+const HEAP_PERCENT: u64 = 40;
+
+/// The bytes that the store may take on the heap, if the process may use `memory` bytes.
+pub(crate) const fn store_memory_limit(memory: u64) -> u64 {
+    memory / 100 * HEAP_PERCENT
+}
+
 /// The resources that the clients of a member may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

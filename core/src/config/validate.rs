@@ -99,6 +99,7 @@ impl Config {
                     || super::peer_links::FLAGS.contains(&flag)
                     || exposure::FLAGS.contains(&flag)
                     || super::resources::FLAGS.contains(&flag)
+                    || super::monitoring::FLAGS.contains(&flag)
                     || is_first_start_flag(flag)
             }),
             entropy,

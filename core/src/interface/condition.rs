@@ -101,6 +101,21 @@ pub struct Election {
     pub reason: String,
 }
 
+/// The end of a leader's term, as one member saw it. A member lists these in the variable
+/// `quorate.leaderLosses`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct LeaderLoss {
+    /// The term of the leader.
+    pub term: u64,
+    /// When the member lost contact with the leader, or stepped down.
+    pub at: String,
+    /// When the member then found that too few voters respond, if it did.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub no_quorum_at: Option<String>,
+}
+
 /// The usage of a file system.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

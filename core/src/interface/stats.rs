@@ -11,6 +11,7 @@ mod traffic;
 
 use alloc::collections::BTreeMap;
 use alloc::string::ToString as _;
+use alloc::vec::Vec;
 
 pub use crate::compat::interface::stats::*;
 pub use follower::{FollowerStats, Latency};
@@ -21,7 +22,7 @@ use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::time::{Now, WallTime};
-use crate::interface::condition::{HostInfo, MemberCondition};
+use crate::interface::condition::{HostInfo, LeaderLoss, MemberCondition};
 use crate::raft::{Body, Message};
 use events::EventHistory;
 
@@ -68,6 +69,11 @@ impl MemberStats {
             certificates,
             ..self.events.condition()
         }
+    }
+
+    /// When this member lost each of its last leaders, oldest first.
+    pub fn leader_losses(&self) -> Vec<LeaderLoss> {
+        self.events.leader_losses()
     }
 
     /// The followers that this member has sent appends to since it became the leader.

@@ -1,141 +1,140 @@
 //! Finds the key prefixes that take the most space, to explain why the store is near its quota.
 
-use alloc::collections::BTreeMap;
+use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::ops::Bound;
+use core::cmp::Reverse;
 
-use crate::state::v2::store;
-use crate::state::v3::keyspace;
+use serde::{Deserialize, Serialize};
 
-/// The maximum number of prefixes counted. Later ones are ignored.
-const MAX_PREFIXES: usize = 10_000;
+use crate::base::escape::escape;
+use crate::base::prefixes::{MAX_PREFIX_BYTES, WeightedKey, heaviest};
+use crate::state::v2::store::StoreImage;
+use crate::state::v3::keyspace::KeyspaceImage;
 
-/// The maximum number of prefixes counted per key.
-const MAX_DEPTH: usize = 6;
+/// The most samples of each kind: v3 keys, v3 changes and v2 keys.
+const MAX_SAMPLES: u64 = 30_000;
 
-/// Above this many v3 records, only a sample of about this size is scanned.
-const MAX_SAMPLES: usize = 100_000;
-
-/// The longest prefix that is counted. Prefixes go into the log, and a key may have megabytes.
-const MAX_PREFIX_BYTES: usize = 256;
-
-const MAX_REPORTED: usize = 3;
-
-/// The approximate size of a v3 record without its key and value, in bytes.
-const RECORD_OVERHEAD: usize = 200;
+/// The number of prefixes in the log line about a filling store.
+const LOGGED_PREFIXES: usize = 3;
 
 /// The internal root of the v2 keys in the store.
 const V2_STORE_ROOT: &str = "/1";
 
-/// The prefixes of both APIs whose keys take the most space, each with the approximate number of
-/// bytes. Old revisions count too.
-pub(super) fn largest_prefixes(
-    keys: &keyspace::KeyspaceImage,
-    store: &store::StoreImage,
-) -> Vec<(String, u64)> {
-    let revisions = keys.revision().saturating_sub(keys.compacted().max(0));
-    let records = keys.len().saturating_add(usize::try_from(revisions).unwrap_or(0));
-    let step = 1 + records / MAX_SAMPLES;
-    let mut v3_sizes = PrefixSizes::default();
-    for row in keys.rows().step_by(step) {
-        let (key, value_len) = row.key_and_value_len();
-        v3_sizes.add(key, ((key.len() + value_len + RECORD_OVERHEAD) * step) as u64);
-    }
-    let mut v2_sizes = PrefixSizes::default();
-    store.visit_files(|path, bytes| {
-        if let Some(path) = path.strip_prefix(V2_STORE_ROOT) {
-            v2_sizes.add(path.as_bytes(), bytes);
-        }
-    });
-    let text = |prefix: &[u8]| String::from_utf8_lossy(prefix).into_owned();
-    let v3 = v3_sizes.largest().into_iter().map(|(prefix, bytes)| (text(prefix), bytes));
-    let v2 = v2_sizes.largest().into_iter();
-    let v2 = v2.map(|(prefix, bytes)| (String::from("/v2/keys") + &text(prefix), bytes));
-    keep_largest(v3.chain(v2).collect())
+/// Marks a key as one of the v2 API.
+pub(crate) const V2_PREFIX: &str = "/v2/keys";
+
+/// The space that the keys with one prefix take. It is an estimate if the store is large.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PrefixSize {
+    /// The prefix, escaped. Those of the v2 API begin with `/v2/keys`.
+    pub prefix: String,
+    /// The size of the keys and their history.
+    pub bytes: u64,
+    /// The part of `bytes` that is history.
+    pub history_bytes: u64,
 }
 
-fn keep_largest<T>(mut sizes: Vec<(T, u64)>) -> Vec<(T, u64)> {
-    sizes.sort_by_key(|(_, bytes)| core::cmp::Reverse(*bytes));
-    sizes.truncate(MAX_REPORTED);
+struct SizeSample<'a> {
+    key: Cow<'a, [u8]>,
+    bytes: u64,
+    is_history: bool,
+}
+
+impl WeightedKey for SizeSample<'_> {
+    fn key(&self) -> &[u8] {
+        &self.key
+    }
+
+    fn weight(&self) -> u64 {
+        self.bytes
+    }
+}
+
+/// The prefixes for the log, each with its size in bytes.
+pub(super) fn largest_prefixes(keys: &KeyspaceImage, store: &StoreImage) -> Vec<(String, u64)> {
+    let largest = prefix_sizes(keys, store, LOGGED_PREFIXES);
+    largest.into_iter().map(|size| (size.prefix, size.bytes)).collect()
+}
+
+/// The `limit` largest prefixes of both APIs. This samples the v3 keys and walks the v2 store, so
+/// it must run outside the event loop.
+pub(crate) fn prefix_sizes(
+    keys: &KeyspaceImage,
+    store: &StoreImage,
+    limit: usize,
+) -> Vec<PrefixSize> {
+    let v3 = keys.sample(MAX_SAMPLES).map(|record| SizeSample {
+        key: record.key.into(),
+        bytes: record.bytes,
+        is_history: record.is_history,
+    });
+    let mut sizes = Vec::new();
+    for (api, mut samples) in [("", v3.collect()), (V2_PREFIX, sample_v2(store))] {
+        sizes.extend(heaviest(&mut samples, limit).iter().map(|group| {
+            let history = group.keys.iter().filter(|sample| sample.is_history);
+            PrefixSize {
+                prefix: String::from(api) + &escape(group.prefix),
+                bytes: group.weight,
+                history_bytes: history.map(|sample| sample.bytes).sum(),
+            }
+        }));
+    }
+    sizes.sort_by_key(|size| Reverse(size.bytes));
+    sizes.truncate(limit);
     sizes
 }
 
-/// The total size of the keys under each prefix. Prefixes end in a slash.
-#[derive(Default)]
-struct PrefixSizes {
-    prefixes: BTreeMap<Vec<u8>, u64>,
-    total: u64,
+/// Takes a sample each time the files have added up to a fixed share of the store.
+fn sample_v2<'a>(store: &StoreImage) -> Vec<SizeSample<'a>> {
+    let step = store.bytes() / MAX_SAMPLES;
+    let mut samples = Vec::new();
+    let mut unsampled = 0;
+    store.visit_files(|path, bytes| {
+        let Some(path) = path.strip_prefix(V2_STORE_ROOT) else { return };
+        unsampled += bytes;
+        if unsampled > step {
+            let key = visible_part(&path.as_bytes()[..path.len().min(MAX_PREFIX_BYTES)]);
+            let bytes = core::mem::take(&mut unsampled);
+            samples.push(SizeSample { key: key.to_vec().into(), bytes, is_history: false });
+        }
+    });
+    samples
 }
 
-impl PrefixSizes {
-    fn add(&mut self, key: &[u8], bytes: u64) {
-        self.total += bytes;
-        // A slash at the start separates nothing.
-        let end = key.len().min(MAX_PREFIX_BYTES);
-        for at in (1..end).filter(|at| key[*at] == b'/').take(MAX_DEPTH) {
-            if let Some(size) = self.prefixes.get_mut(&key[..=at]) {
-                *size += bytes;
-            } else if self.prefixes.len() < MAX_PREFIXES {
-                self.prefixes.insert(key[..=at].into(), bytes);
-            } else {
-                break;
-            }
-        }
-    }
-
-    /// The prefixes that are one path component longer than `prefix`.
-    fn children<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = (&'a [u8], u64)> {
-        let within = self.prefixes.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
-        let within = within.take_while(move |(longer, _)| longer.starts_with(prefix));
-        let next = within.filter(move |(longer, _)| {
-            let part = longer.get(prefix.len().max(1)..longer.len() - 1);
-            part.is_some_and(|part| !part.contains(&b'/'))
-        });
-        next.map(|(longer, bytes)| (&longer[..], *bytes))
-    }
-
-    /// Descends to the longest prefix that still holds 80 % of the bytes of its parent.
-    fn narrow<'a>(&'a self, mut found: (&'a [u8], u64)) -> (&'a [u8], u64) {
-        while let Some(part) = self.children(found.0).max_by_key(|(_, bytes)| *bytes)
-            && part.1 >= found.1 / 5 * 4
-        {
-            found = part;
-        }
-        found
-    }
-
-    fn largest(&self) -> Vec<(&[u8], u64)> {
-        let top = self.narrow((b"", self.total));
-        let parts: Vec<_> = self.children(top.0).map(|part| self.narrow(part)).collect();
-        if parts.is_empty() && top.1 > 0 { Vec::from([top]) } else { keep_largest(parts) }
-    }
+/// Cuts a v2 key after the `_` that begins a hidden name. No listing shows such a name, and anyone
+/// who knows it can read the keys below it. Discovery tokens are such names.
+pub(crate) fn visible_part(key: &[u8]) -> &[u8] {
+    key.windows(2).position(|pair| pair == b"/_").map_or(key, |at| &key[..at + 2])
 }
 
 #[cfg(test)]
 mod tests {
-    use alloc::format;
-    use alloc::vec;
+    use alloc::{format, vec};
+
+    use bytes::Bytes;
 
     use super::*;
     use crate::proto::kv::PutRequest;
     use crate::state::v2::store::{Store, Ttl};
     use crate::state::v3::keyspace::Keyspace;
 
+    fn put(keys: &mut Keyspace, key: &str, len: usize) {
+        let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), vec![b'x'; len].into());
+        keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
+    }
+
     #[test]
     fn largest_prefixes_of_both_apis_are_reported() {
         let mut keys = Keyspace::new();
-        let mut put = |key: &str, len: usize| {
-            let value = vec![b'x'; len].into();
-            let key = bytes::Bytes::copy_from_slice(key.as_bytes());
-            keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
-        };
         for number in 0..50 {
-            put(&format!("/registry/events/default/e{number}"), 2000);
-            put(&format!("/registry/pods/ns{}/p{number}", number % 7), 1000);
-            put("/registry/leases/kube-system/scheduler", 10);
+            put(&mut keys, &format!("/registry/events/default/e{number}"), 2000);
+            put(&mut keys, &format!("/registry/pods/ns{}/p{number}", number % 7), 1000);
+            put(&mut keys, "/registry/leases/kube-system/scheduler", 10);
         }
-        put("compact_rev_key", 4);
+        put(&mut keys, "compact_rev_key", 4);
         let mut store = Store::new();
         store.set("/1/service/postgres", Some(&[b'x'; 80_000]), Ttl::default()).unwrap();
         store.set("/0/members/1", Some(&[b'x'; 900_000]), Ttl::default()).unwrap();
@@ -150,22 +149,29 @@ mod tests {
     }
 
     #[test]
-    fn keys_without_separator_have_no_prefix() {
-        let mut sizes = PrefixSizes::default();
-        assert_eq!(sizes.largest(), []);
-        sizes.add(b"a", 5);
-        sizes.add(b"//", 5);
-        sizes.add(b"/", 5);
-        assert_eq!(sizes.largest(), [(&b"//"[..], 5)]);
+    fn sample_of_a_large_store_separates_alternating_writers() {
+        let mut keys = Keyspace::new();
+        for number in 0..2 * MAX_SAMPLES {
+            put(&mut keys, &format!("/new/{number:06}"), 10);
+            put(&mut keys, "/old/123456", 10);
+        }
+        let keys = keys.image();
+        assert!(keys.sample(MAX_SAMPLES).count() as u64 <= 2 * MAX_SAMPLES);
+        let mut sizes = prefix_sizes(&keys, Store::new().as_image(), 8);
+        sizes.sort_by_key(|size| size.prefix.clone());
+        let [new, old] = &sizes[..] else { panic!("{sizes:?}") };
+        let half = keys.bytes() / 2;
+        for bytes in [new.bytes, old.bytes, old.history_bytes] {
+            assert!(bytes.abs_diff(half) < half / 20, "{sizes:?} of {half}");
+        }
+        assert_eq!((new.prefix.as_str(), new.history_bytes), ("/new/", 0));
     }
 
     #[test]
-    fn prefix_count_is_bounded() {
-        let mut sizes = PrefixSizes::default();
-        for number in 0..MAX_PREFIXES * 2 {
-            sizes.add(format!("/a/{number}/b").as_bytes(), 1);
-        }
-        assert_eq!(sizes.prefixes.len(), MAX_PREFIXES);
-        assert_eq!(sizes.prefixes[&b"/a/"[..]], MAX_PREFIXES as u64 * 2);
+    fn hidden_v2_names_are_not_revealed() {
+        let mut store = Store::new();
+        store.set("/1/app/_secret/token/a", Some(b"x"), Ttl::default()).unwrap();
+        let largest = largest_prefixes(&Keyspace::new().image(), store.as_image());
+        assert_eq!(largest[0].0, "/v2/keys/app/");
     }
 }

@@ -1,5 +1,6 @@
 //! Checks a cluster report for problems, and suggests a remedy for each.
 
+mod capacity;
 mod member;
 
 use alloc::collections::BTreeSet;
@@ -9,6 +10,7 @@ use alloc::vec::Vec;
 
 use super::report::{ClusterReport, Finding, MemberReport, MemberRole, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, Responses};
+use crate::api::capacity::Capacity;
 use crate::base::time::{WallTime, rfc3339};
 
 /// This many elections within an hour indicate a problem.
@@ -34,16 +36,20 @@ impl FindingList {
 pub(super) fn findings(
     report: &ClusterReport,
     leader: Option<&Responses>,
+    store: Option<&(Capacity, &Responses)>,
     results: &[EndpointResult],
     now: WallTime,
 ) -> Vec<Finding> {
     let now_s = now.unix_nanos() / 1_000_000_000;
     let mut found = FindingList(Vec::new());
     if report.members.is_empty() {
-        check_no_members(report, &mut found);
+        check_no_members(report, results, &mut found);
         return found.0;
     }
     check_quorum(report, &mut found);
+    if let Some((capacity, source)) = store {
+        capacity::check(capacity, source, &mut found);
+    }
     for member in &report.members {
         let follower = leader.and_then(|leader| leader.follower(&member.id));
         if let Some(transfer) = follower.and_then(|follower| follower.transfer.as_ref()) {
@@ -65,12 +71,19 @@ pub(super) fn findings(
     found.0
 }
 
-fn check_no_members(report: &ClusterReport, found: &mut FindingList) {
+fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &mut FindingList) {
+    for EndpointResult { url, outcome } in results {
+        let Ok(Responses { list_error, version, .. }) = outcome else { continue };
+        if !list_error.is_empty() {
+            let problem = format!("{url} is etcd {}, but {list_error}", version.etcdserver);
+            found.add(Severity::Error, problem, "if it has auth on, give a user with --username");
+        }
+    }
     for waiting in &report.waiting {
         let problem = format!("{} waits for {}", waiting.url, waiting.cause);
         found.add(Severity::Error, problem, "start what it waits for, or correct its flags");
     }
-    if !report.waiting.is_empty() {
+    if !found.0.is_empty() {
         return;
     }
     let causes: Vec<String> =

@@ -6,9 +6,13 @@ use alloc::vec::Vec;
 use serde::Deserialize;
 
 use super::metrics::ScrapedMetrics;
+use crate::api::capacity::Capacity;
+use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
+use crate::base::id::{ClusterId, MemberId};
 use crate::base::transfer::TransferStatus;
-use crate::interface::condition::{MemberCondition, OpenAccess};
+use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
+use crate::proto::cluster::MembersResponse;
 
 /// The outcome of querying one URL.
 #[derive(Clone, Debug)]
@@ -28,6 +32,11 @@ pub(super) struct Responses {
     pub(super) version: VersionBody,
     /// Served only by the leader.
     pub(super) progress: Option<ProgressBody>,
+    pub(super) usage: Option<Usage>,
+    /// Whether the member reports its usage only to root.
+    pub(super) withholds_usage: bool,
+    /// Why the members could not be listed by the v3 API; empty if that was not tried.
+    pub(super) list_error: String,
 }
 
 /// A member in `/v2/members`.
@@ -40,6 +49,8 @@ pub(super) struct ListedMember {
     pub(super) peer_urls: Vec<String>,
     #[serde(rename = "clientURLs")]
     pub(super) client_urls: Vec<String>,
+    /// Only the v3 API says this.
+    pub(super) is_learner: bool,
 }
 
 /// `/debug/vars`
@@ -52,6 +63,10 @@ pub(super) struct DebugVars {
     pub(super) quorate: Option<MemberCondition>,
     #[serde(rename = "quorate.openings")]
     pub(super) open_access: Vec<OpenAccess>,
+    #[serde(rename = "quorate.capacity")]
+    pub(super) capacity: Option<Capacity>,
+    #[serde(rename = "quorate.leaderLosses")]
+    pub(super) leader_losses: Vec<LeaderLoss>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -92,13 +107,54 @@ pub(super) struct ProgressBody {
 pub(super) struct FollowerStatus {
     pub(super) id: String,
     pub(super) role: String,
-    pub(super) behind: Option<u64>,
+    #[serde(rename = "match")]
+    matched: Option<u64>,
+    behind: Option<u64>,
     pub(super) healthy: bool,
     pub(super) waits_for: String,
     pub(super) transfer: Option<TransferStatus>,
 }
 
+impl FollowerStatus {
+    /// The lag in entries, if the leader knows it. A new leader assumes that a member has nothing,
+    /// until the member responds.
+    pub(super) fn lag(&self) -> Option<u64> {
+        self.behind.filter(|_| self.matched != Some(0))
+    }
+}
+
 impl Responses {
+    pub(super) fn has_nospace_alarm(&self) -> bool {
+        self.health.reason == "ALARM NOSPACE"
+    }
+
+    /// The capacity of the member's store. For etcd and earlier releases, it comes from the metrics.
+    pub(super) fn capacity(&self) -> Option<Capacity> {
+        self.vars.capacity.clone().or_else(|| {
+            let quota = self.metrics.count("etcd_server_quota_backend_bytes");
+            Some(Capacity {
+                bytes: self.metrics.count("etcd_mvcc_db_total_size_in_bytes")?,
+                quota: quota.filter(|quota| *quota > 0),
+                full: self.has_nospace_alarm(),
+                ..Capacity::default()
+            })
+        })
+    }
+
+    /// Stores the members that the v3 API has listed.
+    pub(super) fn record_members(&mut self, list: MembersResponse) {
+        if let Some(header) = list.header {
+            self.cluster_id = ClusterId(header.cluster_id).to_string();
+        }
+        self.members = Vec::from_iter(list.members.into_iter().map(|member| ListedMember {
+            id: MemberId(member.id).to_string(),
+            name: member.name,
+            peer_urls: member.peer_ur_ls,
+            client_urls: member.client_ur_ls,
+            is_learner: member.is_learner,
+        }));
+    }
+
     /// Returns the leader's view of member `id`, if these are the leader's responses.
     pub(super) fn follower(&self, id: &str) -> Option<&FollowerStatus> {
         self.progress.as_ref()?.members.iter().find(|member| member.id == id)
@@ -111,7 +167,9 @@ impl Responses {
         }
         match path {
             "/health" => self.health = parse_or_default(response),
+            usage::PATH if response.status == 401 => self.withholds_usage = true,
             _ if response.status != 200 => {}
+            usage::PATH => self.usage = serde_json::from_slice(&response.body).ok(),
             "/v2/members" => self.members = parse_or_default::<MemberListBody>(response).members,
             "/debug/vars" => self.vars = parse_or_default(response),
             "/metrics" => {

@@ -7,11 +7,16 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::checks;
+use super::leadership::{self, Witness};
 use super::report::{ClusterReport, MemberReport, MemberRole, Severity, UnavailableUrl};
-use super::responses::{EndpointResult, ListedMember, Responses};
+use super::responses::{EndpointResult, FollowerStatus, ListedMember, Responses};
+use super::status::{ClusterStatus, merge_usage};
+use crate::api::capacity::Capacity;
+use crate::api::usage;
 use crate::base::http::CallResponse;
 use crate::base::time::WallTime;
 use crate::interface::condition::Election;
+use crate::proto::cluster::MembersResponse;
 
 /// How `/debug/vars` prints an absent member ID.
 const NO_MEMBER: &str = "0";
@@ -19,6 +24,12 @@ const NO_MEMBER: &str = "0";
 /// The paths to request from each URL, in this order.
 pub const SURVEY_PATHS: [&str; 6] =
     ["/v2/members", "/debug/vars", "/metrics", "/health", "/version", "/quorate/members"];
+
+/// The [`SURVEY_PATHS`], and then the one that a [`ClusterStatus`] needs for its usage.
+pub const STATUS_PATHS: [&str; 7] = {
+    let [members, vars, metrics, health, version, progress] = SURVEY_PATHS;
+    [members, vars, metrics, health, version, progress, usage::PATH]
+};
 
 /// A crawl of a cluster: first the given endpoints, then the members that they list.
 #[derive(Clone, Debug)]
@@ -51,11 +62,12 @@ impl Survey {
         core::mem::take(&mut self.next)
     }
 
-    /// Records a URL's results for [`SURVEY_PATHS`]. One response is enough to count as reachable.
+    /// Records a URL's results for [`SURVEY_PATHS`] or [`STATUS_PATHS`]. One response is enough to
+    /// count as reachable.
     pub fn answered(&mut self, url: &str, replies: Vec<Result<CallResponse, String>>) {
         let mut responses: Option<Responses> = None;
         let mut cause = "no answer".to_owned();
-        for (path, reply) in SURVEY_PATHS.iter().zip(replies) {
+        for (path, reply) in STATUS_PATHS.iter().zip(replies) {
             match reply {
                 Ok(response) => responses.get_or_insert_default().record(path, &response),
                 Err(error) if cause == "no answer" => cause = error,
@@ -69,8 +81,43 @@ impl Survey {
         self.results.push(EndpointResult { url: url.to_owned(), outcome: responses.ok_or(cause) });
     }
 
+    /// Returns the URL of an etcd member to ask for the members by the v3 API, if no endpoint has
+    /// listed them. etcd 3.5 does not serve the v2 API by default, and 3.6 has none.
+    pub fn next_v3_url(&self) -> Option<String> {
+        if successes(&self.results).any(|(_, state)| !state.members.is_empty()) {
+            return None;
+        }
+        let is_untried_etcd = |state: &Responses| {
+            state.vars.quorate.is_none()
+                && !state.version.etcdserver.is_empty()
+                && state.list_error.is_empty()
+        };
+        successes(&self.results)
+            .find(|(_, state)| is_untried_etcd(state))
+            .map(|(url, _)| url.clone())
+    }
+
+    /// Records the result of `MemberList` at a URL from [`next_v3_url`](Self::next_v3_url).
+    pub fn record_member_list(&mut self, url: &str, list: Result<MembersResponse, String>) {
+        for url in list.iter().flat_map(|list| &list.members).flat_map(|it| &it.client_ur_ls) {
+            self.add(url);
+        }
+        let result = self.results.iter_mut().find(|result| result.url == url);
+        let Some(Ok(responses)) = result.map(|result| &mut result.outcome) else { return };
+        match list {
+            Ok(list) if !list.members.is_empty() => responses.record_members(list),
+            Ok(_) => responses.list_error = "it lists no members".into(),
+            Err(cause) => responses.list_error = format!("it does not list its members: {cause}"),
+        }
+    }
+
     /// Builds the report as of `now`.
     pub fn report(&self, now: WallTime) -> ClusterReport {
+        self.status(now).report
+    }
+
+    /// Builds the report, and all else that the responses say, as of `now`.
+    pub fn status(&self, now: WallTime) -> ClusterStatus {
         let responded = || successes(&self.results).map(|(_, state)| state);
         let knows_leader =
             |state: &Responses| !matches!(state.vars.raft.lead.as_str(), "" | NO_MEMBER);
@@ -110,10 +157,56 @@ impl Survey {
             }
         }
         report.election = last_election(&report);
-        report.findings = checks::findings(&report, leader, &self.results, now);
-        report.well = report.findings.iter().all(|finding| finding.severity == Severity::Advice);
-        report
+        // An endpoint of another cluster is not among the members, so it does not count.
+        let members = report.members.iter().filter(|member| member.has_responded());
+        let members = members.filter_map(|member| {
+            let (_, responses) = successes(&self.results).find(|(url, _)| **url == member.url)?;
+            Some((member, responses))
+        });
+        let members: Vec<_> = members.collect();
+        let store = fullest_store(&members);
+        let findings = checks::findings(&report, leader, store.as_ref(), &self.results, now);
+        let capacity = store.map(|(capacity, _)| capacity);
+        let witnesses = members.iter().filter_map(|(member, responses)| {
+            let elections = &member.condition.as_ref()?.elections;
+            Some(Witness { id: &member.id, elections, losses: &responses.vars.leader_losses })
+        });
+        let leading_term = leader.filter(|leader| leader.vars.raft.lead == report.leader);
+        let leading_term = leading_term.map(|leader| leader.vars.raft.term);
+        let leadership = leadership::periods(&Vec::from_iter(witnesses), leading_term, now);
+        let usage = members.iter().filter_map(|(member, responses)| {
+            Some((member.id.as_str(), responses.usage.as_ref()?))
+        });
+        let usage = merge_usage(&Vec::from_iter(usage));
+        let withheld = members.iter().filter(|(_, responses)| responses.withholds_usage);
+        let usage_withheld = withheld.map(|(member, _)| member.id.clone()).collect();
+        report.well = findings.iter().all(|finding| finding.severity == Severity::Advice);
+        report.findings = findings;
+        let headline = headline(&report, capacity.as_ref());
+        ClusterStatus { headline, capacity, report, leadership, usage, usage_withheld }
     }
+}
+
+fn headline(report: &ClusterReport, capacity: Option<&Capacity>) -> &'static str {
+    let errors = report.findings.iter().filter(|finding| finding.severity == Severity::Error);
+    match errors.count() {
+        0 if report.well => "The cluster is healthy",
+        0 => "The cluster works, but needs attention",
+        1 if capacity.is_some_and(|capacity| capacity.full) => "The cluster refuses writes",
+        _ => "The cluster does not work",
+    }
+}
+
+/// The store that is nearest to a limit, with its member's responses. Among equally full ones, the
+/// longest observed has the best estimate of the growth.
+fn fullest_store<'a>(
+    members: &[(&MemberReport, &'a Responses)],
+) -> Option<(Capacity, &'a Responses)> {
+    let stores = members.iter().filter_map(|(_, state)| Some((state.capacity()?, *state)));
+    stores.max_by_key(|(capacity, _)| {
+        let observed = capacity.growth.map(|growth| growth.seconds / 60);
+        (capacity.full, capacity.percent(), observed, capacity.bytes)
+    })
 }
 
 fn successes(results: &[EndpointResult]) -> impl Iterator<Item = (&String, &Responses)> {
@@ -150,7 +243,7 @@ fn member_report(
             id => id == listed.id,
         });
     let follower = leader.and_then(|leader| leader.follower(&listed.id));
-    let learner = follower.is_some_and(|follower| follower.role == "learner");
+    let learner = listed.is_learner || follower.is_some_and(|follower| follower.role == "learner");
     let mut report = MemberReport {
         id: listed.id.clone(),
         name: listed.name.clone(),
@@ -159,7 +252,7 @@ fn member_report(
         peer_urls: listed.peer_urls.clone(),
         votes: !learner,
         heard: follower.is_some_and(|follower| follower.healthy),
-        behind: follower.and_then(|follower| follower.behind),
+        behind: follower.and_then(FollowerStatus::lag),
         hurdle: follower.map(|follower| follower.waits_for.clone()).unwrap_or_default(),
         ..MemberReport::default()
     };

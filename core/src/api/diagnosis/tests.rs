@@ -1,3 +1,5 @@
+mod status;
+
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use alloc::{format, vec};
@@ -49,7 +51,15 @@ fn responses(member: usize, leader: usize, condition: &Value) -> Vec<CallRespons
 
 /// Runs a survey that starts at member 1. `up` returns each member's responses or error.
 fn survey(up: impl Fn(usize) -> Result<Vec<CallResponse>, String>) -> ClusterReport {
-    let mut survey = Survey::new(&[url(1) + "/"]);
+    crawl(Survey::new(&[url(1) + "/"]), up).report(now())
+}
+
+fn now() -> WallTime {
+    WallTime::from_unix_nanos(rfc3339::parse(NOW).unwrap())
+}
+
+/// Queries the URLs that `survey` has left.
+fn crawl(mut survey: Survey, up: impl Fn(usize) -> Result<Vec<CallResponse>, String>) -> Survey {
     let mut queried = Vec::new();
     loop {
         let next = survey.next_urls();
@@ -67,7 +77,7 @@ fn survey(up: impl Fn(usize) -> Result<Vec<CallResponse>, String>) -> ClusterRep
         }
     }
     assert!(queried.len() <= 3, "{queried:?}");
-    survey.report(WallTime::from_unix_nanos(rfc3339::parse(NOW).unwrap()))
+    survey
 }
 
 fn healthy_condition() -> Value {

@@ -33,7 +33,14 @@ function update(id, ...children) {
 function link(url) {
   const parsed = URL.canParse(url) ? new URL(url) : { protocol: "" };
   if (!["http:", "https:"].includes(parsed.protocol)) return element("span", {}, url);
-  return element("a", { href: parsed.href, rel: "noreferrer" }, url);
+  return element("a", { href: parsed.href, rel: "noreferrer", title: plain(url) }, url);
+}
+
+// Creates the head and body of a table. Each row is a list of cells.
+function listing(titles, rows) {
+  const head = element("tr", {}, ...titles.map((title) => element("th", { class: "quiet" }, title)));
+  const body = rows.map((cells) => element("tr", {}, ...cells.map((cell) => element("td", {}, cell))));
+  return [element("thead", {}, head), element("tbody", {}, ...body)];
 }
 
 const plural = (number, word) => `${number} ${word}${number === 1 ? "" : "s"}`;

@@ -1,4 +1,4 @@
-// Draws the history on the status page: recent metrics, elections and member starts.
+// Draws the history on the status page: recent metrics, leaders and member starts.
 
 // The value that each chart plots for a time step. Bars show the maximum over all members.
 const CHARTS = [
@@ -7,8 +7,8 @@ const CHARTS = [
     of: (recent, at) => recent.committed[at] / recent.step,
     text: (value) => value.toFixed(value < 10 && value > 0 ? 1 : 0),
   },
-  { title: "Time to answer", of: (recent, at) => recent.answerMs[at], text: milliseconds },
-  { title: "Time to write to disk", of: (recent, at) => recent.syncMs[at], text: milliseconds },
+  { title: "Request latency", of: (recent, at) => recent.answerMs[at], text: milliseconds },
+  { title: "Disk sync latency", of: (recent, at) => recent.syncMs[at], text: milliseconds },
 ];
 const STEPS = 120;
 
@@ -48,35 +48,28 @@ function chart({ title, of, text }, { report, recent, at }) {
   );
 }
 
-// Lists each election once, newest first, preferring the winner's account of its reason.
-function elections({ report, at }) {
-  const terms = new Map();
-  for (const member of report.members) {
-    for (const election of member.condition?.elections ?? []) {
-      const known = terms.get(election.term);
-      const best = !known || (election.reason && (!known.reason || election.leader === member.id));
-      if (best) terms.set(election.term, election);
+// Lists the periods with and without a leader, newest first.
+function leadership({ report }) {
+  const items = report.leadership.map(({ leader, term, since, seconds, ongoing, noQuorum, reason }) => {
+    const length = duration(seconds * 1000);
+    const start = new Date(since).toLocaleString();
+    if (!leader) {
+      const what = element("b", {}, noQuorum ? "No quorum" : "No leader");
+      const when = element("div", { class: "quiet" }, `${ongoing ? "since" : "from"} ${start}`);
+      return element("li", { class: ongoing ? "lost now" : "lost" }, what, ` for ${length}`, when);
     }
-  }
-  const all = [...terms.values()].sort((one, other) => other.term - one.term).slice(0, 8);
-  const items = all.map((election, index) => {
-    const until = index ? new Date(all[index - 1].at) : new Date(at);
-    const led = duration(until - new Date(election.at));
-    const leads = !index && election.leader === report.leader;
+    const leads = ongoing && leader === report.leader;
     return element(
       "li",
       { class: leads ? "now" : "" },
-      element("b", {}, memberName(report, election.leader)),
-      leads ? ` has led for ${led}` : index ? ` led for ${led}` : ` was elected ${led} ago`,
-      element(
-        "div",
-        { class: "quiet" },
-        `${new Date(election.at).toLocaleString()}, term ${election.term}`,
-        election.reason ? `: ${election.reason}` : "",
-      ),
+      element("b", {}, memberName(report, leader)),
+      leads ? ` has led for ${length}` : ongoing ? ` was elected ${length} ago` : ` led for ${length}`,
+      element("div", { class: "quiet" }, `${start}, term ${term}`, reason ? `: ${reason}` : ""),
     );
   });
-  if (!report.leader) items.unshift(element("li", { class: "lost" }, element("b", {}, "No member leads")));
+  // A member that has restarted does not know when the last leader was lost.
+  const [last] = report.leadership;
+  if (!report.leader && (!last || last.leader)) items.unshift(element("li", { class: "lost now" }, element("b", {}, "No leader")));
   return items;
 }
 

@@ -53,7 +53,7 @@ function map(report) {
 
 // The table's columns, each with the function that formats its cell.
 const COLUMNS = {
-  "Entries behind": (member) => (member.behind == null ? "–" : member.behind.toLocaleString("en")),
+  "Entries behind": (member) => member.behind?.toLocaleString("en") ?? (member.role === "silent" ? "unknown" : "–"),
   Disk: (member) => milliseconds(member.diskMs),
   Network: (member) => (member.role === "leader" ? "–" : milliseconds(member.networkMs)),
   "Free space": (member) => {

@@ -4,20 +4,18 @@ const POLL_INTERVAL_MS = 4000;
 const ICONS = { good: "M13 25l8 8 15-17", warning: "M24 13v15m0 6v1", bad: "M16 16l16 16m0-16L16 32" };
 
 // Returns the CSS class, the headline and the summary of the cluster state.
-function summarize({ report, at }) {
+function summarize({ report }) {
   const present = report.members.filter((member) => responds(member) || member.heard).length;
   const all = report.members.length;
   const reached = all ? `${present} of ${plural(all, "member")} answer${present === 1 ? "s" : ""}. ` : "";
   if (!report.formed) return ["warning", "The cluster has not formed yet", reached];
-  if (report.findings.some(({ severity }) => severity === "error")) {
-    const voters = report.members.filter((member) => member.votes).length;
-    return ["bad", "The cluster does not work", `${reached}Writes need ${Math.floor(voters / 2) + 1}.`];
-  }
+  const needed = Math.floor(report.members.filter((member) => member.votes).length / 2) + 1;
+  if (!report.leader || present < needed) return ["bad", report.headline, `${reached}Writes need ${needed}.`];
   const leader = plain(memberName(report, report.leader));
-  const since = report.election && duration(new Date(at) - new Date(report.election.at));
-  const leads = since ? `${leader} has led for ${since}.` : `${leader} leads.`;
-  if (report.well) return ["good", "The cluster is healthy", reached + leads];
-  return ["warning", "The cluster works, but needs attention", reached + leads];
+  const [last] = report.leadership;
+  const leads = last?.leader === report.leader ? `${leader} has led for ${duration(last.seconds * 1000)}.` : `${leader} leads.`;
+  const hasError = report.findings.some(({ severity }) => severity === "error");
+  return [hasError ? "bad" : report.well ? "good" : "warning", report.headline, reached + leads];
 }
 
 function draw(data) {
@@ -39,11 +37,20 @@ function draw(data) {
       element("b", {}, sentence(report, what)),
       element("div", {}, sentence(report, remedy)),
     );
-  update("findings", ...report.findings.map(finding));
+  // Advice goes below the members, so that it does not push the capacity out of sight.
+  const isAdvice = ({ severity }) => severity === "advice";
+  update("findings", ...report.findings.filter((found) => !isAdvice(found)).map(finding));
+  update("advice", ...report.findings.filter(isAdvice).map(finding));
+  update("store", ...(report.capacity ? capacity(report.capacity) : []));
+  update("prefixes", ...largestPrefixes(report));
   update("map", ...map(report));
   update("members", ...table(report));
   update("charts", ...CHARTS.map((kind) => chart(kind, data)));
-  update("elections", ...elections(data));
+  update("activity", ...activity(report));
+  update("withheld", ...withheld(report));
+  const slow = report.usage?.slowRequests ?? [];
+  update("slow", ...slow.map((request) => slowRequest(request, data)));
+  update("leaders", ...leadership(data));
   update("starts", ...starts(data));
   const time = new Date(at).toLocaleTimeString();
   const cluster = report.clusterId ? ` Cluster ${plain(report.clusterId)}.` : "";
@@ -53,7 +60,10 @@ function draw(data) {
     element("code", {}, "quorate ctl status"),
     " shows the same in a terminal.",
   );
+  document.getElementById("capacity").hidden = !report.formed || !report.capacity;
   document.getElementById("minutes").hidden = !report.formed;
+  document.getElementById("busiest").hidden = !report.formed;
+  document.getElementById("slowest").hidden = !slow.length;
   document.getElementById("facts").hidden = false;
 }
 

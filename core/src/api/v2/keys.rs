@@ -55,6 +55,11 @@ impl KeyTarget {
         Self { key: key.to_vec(), len, reads_body }
     }
 
+    /// The decoded key.
+    pub(crate) fn key(&self) -> &[u8] {
+        &self.key
+    }
+
     /// Returns the permission that the client needs for a parsed request.
     pub fn access<'a>(&'a self, method: Method, parsed: &KeyAction) -> Access<'a> {
         let recursive = match parsed {

@@ -138,6 +138,15 @@ impl Caller {
         (view.users.enabled() || view.auth.enabled) && !is_v3_user && !is_v2_user
     }
 
+    /// Returns the name of the authenticated user of either API, or "" if there is none.
+    pub fn name(&self) -> &str {
+        match (&self.v2_identity, &self.user) {
+            (V2Identity::Verified(claim), _) => &claim.user,
+            (_, Ok(header)) => &header.username,
+            (_, Err(_)) => "",
+        }
+    }
+
     pub(super) fn can_reserve(&self, bytes: usize) -> bool {
         self.account.as_ref().is_none_or(|account| account.fits(bytes))
     }

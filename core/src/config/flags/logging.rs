@@ -49,6 +49,21 @@ pub const LOGGING: &[Flag] = &[
     Flag::text("log-package-levels", "LEVELS", "Log levels of etcd's packages.").with_scope(
         Scope::NoEffect { why: "this server does not have etcd's packages; use -log-level" },
     ),
+    Flag::duration(
+        "warning-unary-request-duration",
+        "300ms",
+        "Log a request that takes longer than this, with where its time went. 0 selects the default.",
+    ),
+    Flag::duration(
+        "warning-apply-duration",
+        "100ms",
+        "Log a warning if applying entries or reading keys takes longer than this. 0 selects the \
+         default.",
+    ),
+    Flag::switch_on(
+        "trace-requests",
+        "Log slow requests, and sample requests to show the busiest clients, prefixes and methods.",
+    ),
     Flag::text(
         "record",
         "DIR",

@@ -9,7 +9,6 @@ use crate::config::{Flag, Scope};
 const DATABASE: Scope = no_effect("the v3 keys are not in a database like etcd's");
 const PINGS: Scope = no_effect("clients may send pings as often as they like");
 const CHECKS: Scope = no_effect("this version does not compare the v3 keys of the members");
-const SLOW_REQUESTS: Scope = no_effect("the log has no lines about slow requests");
 const TRACING: Scope = no_effect("this server exports no OpenTelemetry traces");
 const EXPERIMENT: Scope = no_effect("the client port serves the v3 API");
 
@@ -139,10 +138,6 @@ pub const V3: &[Flag] = &[
         "Time between two comparisons of the hashes of compacted revisions.",
     )
     .with_scope(CHECKS),
-    time("warning-apply-duration", "100ms", "Time to apply a request above which it is logged.")
-        .with_scope(SLOW_REQUESTS),
-    time("warning-unary-request-duration", "300ms", "Latency above which a request is logged.")
-        .with_scope(SLOW_REQUESTS),
     Flag::switch("enable-distributed-tracing", "Export OpenTelemetry traces.").with_scope(TRACING),
     Flag::new(
         "distributed-tracing-address",

@@ -3,6 +3,7 @@
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::ToString as _;
+use alloc::vec::Vec;
 
 use super::start;
 use crate::base::id::MemberId;
@@ -10,7 +11,7 @@ use crate::base::member::{Member, display_name};
 use crate::base::note::Note;
 use crate::base::time::Now;
 use crate::base::time::rfc3339::Rfc3339;
-use crate::interface::condition::{Election, MemberCondition, RefusedPeer};
+use crate::interface::condition::{Election, LeaderLoss, MemberCondition, RefusedPeer};
 
 const MAX_ELECTIONS: usize = 8;
 const MAX_REFUSED_PEERS: usize = 4;
@@ -20,6 +21,7 @@ const MAX_REFUSED_PEERS: usize = 4;
 pub(super) struct EventHistory {
     condition: MemberCondition,
     elections: VecDeque<Election>,
+    losses: VecDeque<LeaderLoss>,
     refused: VecDeque<RefusedPeer>,
     /// The term of the last pre-vote that this member started.
     pre_vote: Option<u64>,
@@ -32,6 +34,7 @@ pub(super) struct EventHistory {
 impl EventHistory {
     pub(super) fn note(&mut self, now: Now, note: &Note, local: Option<MemberId>) {
         start::update_summary(&mut self.condition.start, note, &self.condition.waits_for);
+        self.record_loss(now, note);
         match note {
             Note::Campaigned { term, pre: true } => self.pre_vote = Some(*term),
             Note::QuorumLost { .. } => {
@@ -75,11 +78,36 @@ impl EventHistory {
         let leader = leader.to_string();
         let last = self.elections.back();
         if last.is_some_and(|last| last.term == term && last.leader == leader) {
+            // The leader has led all along, and only this member had lost contact.
+            self.losses.pop_back_if(|loss| loss.term == term);
             return;
         }
         let at = Rfc3339(now.wall.unix_nanos()).to_string();
         let election = Election { at, term, leader, reason: reason.into() };
         push_bounded(&mut self.elections, MAX_ELECTIONS, election);
+    }
+
+    /// Records when the last elected leader was lost, if the event says so.
+    fn record_loss(&mut self, now: Now, note: &Note) {
+        let lacks_quorum = match note {
+            Note::Campaigned { .. } | Note::BecameFollower { leader: None, .. } => false,
+            Note::QuorumLost { .. } => true,
+            Note::NoQuorum { missing, .. } => !missing.is_empty(),
+            _ => return,
+        };
+        let Some(&Election { term, .. }) = self.elections.back() else { return };
+        let at = Rfc3339(now.wall.unix_nanos()).to_string();
+        if self.losses.back().is_none_or(|loss| loss.term != term) {
+            let loss = LeaderLoss { term, at: at.clone(), no_quorum_at: None };
+            push_bounded(&mut self.losses, MAX_ELECTIONS, loss);
+        }
+        if let Some(loss) = self.losses.back_mut().filter(|_| lacks_quorum) {
+            loss.no_quorum_at.get_or_insert(at);
+        }
+    }
+
+    pub(super) fn leader_losses(&self) -> Vec<LeaderLoss> {
+        self.losses.iter().cloned().collect()
     }
 
     fn clear_waits(&mut self) {

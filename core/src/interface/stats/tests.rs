@@ -170,3 +170,20 @@ fn wait_reasons_are_cleared_once_leader_is_known() {
     stats.note(at(2), &Note::BecameFollower { term: 1, leader: Some(PEER) });
     assert!(waits(&stats).is_empty());
 }
+
+#[test]
+fn leader_loss_is_recorded_once_and_forgotten_if_the_leader_returns() {
+    let mut stats = new_stats();
+    stats.note(at(0), &Note::Campaigned { term: 2, pre: true });
+    assert_eq!(stats.leader_losses(), [], "there was no leader to lose");
+    let follow = Note::BecameFollower { term: 2, leader: Some(PEER) };
+    stats.note(at(1000), &follow);
+    stats.note(at(2000), &Note::Campaigned { term: 3, pre: true });
+    stats.note(at(3000), &follow);
+    assert_eq!(stats.leader_losses(), []);
+    stats.note(at(4000), &Note::BecameLeader { term: 3, last: LogId::default() });
+    stats.note(at(5000), &Note::QuorumLost { term: 3 });
+    stats.note(at(6000), &Note::Campaigned { term: 4, pre: true });
+    let at = String::from("1970-01-01T00:00:05Z");
+    assert_eq!(stats.leader_losses(), [LeaderLoss { term: 3, no_quorum_at: Some(at.clone()), at }]);
+}

@@ -43,6 +43,28 @@ impl<E: TreeEntry> Tree<E> {
         if span.is_empty() { 0 } else { count(&self.root, span) }
     }
 
+    /// Returns the live entry that has `rank` live entries before it, in O(log n).
+    pub(crate) fn nth_live(&self, mut rank: usize) -> Option<&E> {
+        let mut node = &*self.root.node;
+        loop {
+            match node {
+                TreeNode::Leaf(entries) => {
+                    return entries.iter().filter(|entry| entry.is_live()).nth(rank);
+                }
+                TreeNode::Inner { children, .. } => {
+                    let mut children = children.iter();
+                    node = loop {
+                        let child = children.next()?;
+                        if rank < child.live {
+                            break &child.node;
+                        }
+                        rank -= child.live;
+                    };
+                }
+            }
+        }
+    }
+
     pub(crate) fn iter(&self) -> Iter<'_, E> {
         Iter { leaf: [].iter(), stack: Vec::from([slice::from_ref(&self.root).iter()]) }
     }

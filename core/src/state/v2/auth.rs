@@ -13,6 +13,7 @@ mod record;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
+pub(crate) use http_auth::basic_auth_user;
 pub use http_auth::{AuthVerdict, authorize, authorize_both_apis, authorize_v3_root};
 pub use identity::{PasswordClaim, V2Credentials, V2Identity};
 pub use password_cache::PasswordCache;

@@ -46,6 +46,7 @@ pub mod lease;
 mod range;
 mod record;
 mod rows;
+mod sample;
 pub(crate) mod segment;
 mod sequence;
 mod txn;
@@ -154,6 +155,8 @@ struct KeyspaceState {
 #[derive(Clone, Copy, Default)]
 struct SizeStats {
     total: u64,
+    /// The part of `total` that is the latest records of the live keys.
+    live: u64,
     /// The part of `total` that can stay on disk.
     on_disk: u64,
     /// The heap usage of all removed records. Older images may still hold that memory.
@@ -161,7 +164,10 @@ struct SizeStats {
 }
 
 impl SizeStats {
-    fn add(&mut self, record: &KeyRecord) {
+    /// Counts a record, which supersedes `before` as the latest of its key.
+    fn add(&mut self, record: &KeyRecord, before: Option<&KeyRecord>) {
+        let live_bytes = |record: &KeyRecord| if record.is_live() { record.bytes() } else { 0 };
+        self.live = (self.live + live_bytes(record)).saturating_sub(before.map_or(0, live_bytes));
         self.total += record.bytes();
         self.on_disk += record.disk_bytes();
     }
@@ -227,6 +233,11 @@ impl KeyspaceImage {
     /// they are swept, so members can differ for a while.
     pub fn bytes(&self) -> u64 {
         self.state.size.total
+    }
+
+    /// Returns the part of [`bytes`](Self::bytes) that is the current keys. The rest is history.
+    pub(crate) fn live_bytes(&self) -> u64 {
+        self.state.size.live
     }
 
     /// Returns the part of [`bytes`](Self::bytes) that always stays in memory: keys, short values

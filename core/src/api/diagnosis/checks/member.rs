@@ -34,14 +34,9 @@ pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
             format!("start it, or remove it: quorate ctl member remove {}", member.id),
         );
     }
-    if let Some(alarm) = member.illness.strip_prefix("ALARM ") {
-        let remedy = match alarm {
-            "NOSPACE" => {
-                "compact and delete keys, or raise -quota-backend-bytes or the memory, as its log \
-                 says; then run etcdctl alarm disarm"
-            }
-            _ => "replace the members with damaged data; then run etcdctl alarm disarm",
-        };
+    // NOSPACE is one finding for the whole cluster.
+    if let Some(alarm) = member.illness.strip_prefix("ALARM ").filter(|name| *name != "NOSPACE") {
+        let remedy = "replace the members with damaged data; then run etcdctl alarm disarm";
         found.warn(format!("{name} has raised the alarm {alarm}"), remedy);
     }
     if let Some(mean) = member.disk_ms.filter(|mean| *mean >= SLOW_DISK_MS) {

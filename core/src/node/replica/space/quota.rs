@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
+use crate::config::store_memory_limit;
 use crate::proto::log::Proposal;
 use crate::state::machine::{has_put, may_grow};
 use crate::state::v2::store::{Command, StoreImage, Verb};
@@ -30,10 +31,6 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The same for a store that is full.
 const FULL_REPORT_INTERVAL: Duration = Duration::from_secs(60);
-
-/// The share of the usable memory that the store may take on the heap. A member that installs a
-/// snapshot holds two indexes, and the rest is for the log and for clients.
-const HEAP_PERCENT: u64 = 40;
 
 /// The limits of one member, and whether one was reached.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -83,7 +80,7 @@ impl Quota {
     /// compaction can free those, so they are discounted just enough to admit that write.
     pub(super) fn observe_heap(&mut self, bytes: u64, tombstone_bytes: u64, memory: Option<u64>) {
         self.heap = memory.map(|memory| {
-            let limit = memory / 100 * HEAP_PERCENT;
+            let limit = store_memory_limit(memory);
             Usage { bytes: bytes.saturating_sub(tombstone_bytes.min(limit / 5)), limit }
         });
     }
@@ -398,7 +395,7 @@ mod tests {
             let key = alloc::vec![byte].into();
             keys.put(&PutRequest { key, ..PutRequest::default() }).unwrap();
         }
-        let memory = Some(keys.as_image().index_bytes() * 100 / HEAP_PERCENT);
+        let memory = Some(keys.as_image().index_bytes() * 100 / store_memory_limit(100));
         let (key, range_end) = ("\0".into(), "\0".into());
         keys.delete_range(&DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() });
         keys.compact(&CompactionRequest { revision: 102, physical: false }).unwrap();

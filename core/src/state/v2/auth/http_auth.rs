@@ -111,6 +111,14 @@ pub(super) fn parse_basic_auth(header: &str) -> Option<(String, String)> {
     Some((str::from_utf8(name).ok()?.into(), from_bytes(&password[1..])))
 }
 
+/// Decodes as much of the user name in an `Authorization: Basic` header as fits into `buffer`.
+pub(crate) fn basic_auth_user<'a>(header: &str, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
+    let encoded = basic_payload(header)?.as_bytes();
+    let fitting = encoded.len().min(buffer.len() / 3 * 4);
+    let len = STANDARD.decode_slice(&encoded[..fitting], buffer).ok()?;
+    buffer[..len].split(|byte| *byte == b':').next()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -45,13 +45,14 @@ impl KeyspaceBuilder {
         let RecordDraft { meta, key, value, lease } = draft;
         let record = KeyRecord::new(meta, Payload::key(key), value, lease);
         let replaced = if record.is_live() {
-            self.state.size.add(&record);
+            self.state.size.add(&record, None);
             self.state.keys.insert(record.clone())
         } else {
             self.state.keys.remove(key)
         };
         if let Some(replaced) = replaced {
             self.state.size.remove(&replaced);
+            self.state.size.live = self.state.size.live.saturating_sub(replaced.bytes());
         }
         record
     }
@@ -67,7 +68,7 @@ impl KeyspaceBuilder {
         };
         let key = before.as_ref().map_or_else(|| Payload::key(draft.key), KeyRecord::key_payload);
         let record = KeyRecord::new(meta, key, draft.value, draft.lease);
-        self.state.size.add(&record);
+        self.state.size.add(&record, before.as_ref());
         self.state.keys.insert(record.clone());
         self.state.history.push(record.clone(), before);
         record

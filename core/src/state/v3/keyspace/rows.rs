@@ -66,11 +66,6 @@ impl KeyRow {
         self.record.row_value()
     }
 
-    /// Returns the client's key and the length of its value, without reading the value.
-    pub(crate) fn key_and_value_len(&self) -> (&[u8], usize) {
-        (self.record.key(), self.record.value_len())
-    }
-
     /// Returns the encoded length of [`value`](Self::value), without reading from disk.
     pub(crate) fn encoded_len(&self) -> usize {
         match self.record.value_len() {

@@ -139,7 +139,7 @@ impl<'a> WriteTxn<'a> {
     fn add(&mut self, record: KeyRecord, before: Option<KeyRecord>) {
         let state = &mut *self.state;
         state.revision = self.revision;
-        state.size.add(&record);
+        state.size.add(&record, before.as_ref());
         state.attach(&record, before.as_ref().map_or(0, KeyRecord::lease));
         state.keys.insert(record.clone());
         state.history.push(record, before);

@@ -128,7 +128,7 @@ impl DecodedKeys {
         let key = Payload::key(&whole_key);
         let mut latest = read_base_record(input, &key, self.compacted)?;
         if let Some(base) = &latest {
-            self.size.add(base);
+            self.size.add(base, None);
         }
         let count = input.varint()?;
         let first = latest.as_ref().map_or(0, |base| base.mod_revision + 1).max(self.compacted);
@@ -166,7 +166,7 @@ impl DecodedKeys {
             }
             let value = input.payload(value.unwrap_or_default());
             let after = KeyRecord::new(meta, key.clone(), value, lease);
-            self.size.add(&after);
+            self.size.add(&after, latest.as_ref());
             let before = latest.replace(after.clone());
             *slot = Some(DecodedChange { revision, sub, after, before, key_delta });
         }

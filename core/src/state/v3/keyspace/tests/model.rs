@@ -242,6 +242,23 @@ proptest! {
     }
 
     #[test]
+    fn live_and_history_sizes_match_the_records(steps in many(any_op(), 0..80)) {
+        let mut keys = Keyspace::new();
+        for step in &steps {
+            keys.apply_op(step);
+        }
+        let decoded = KeyspaceImage::decode(&keys.as_image().encode()).unwrap();
+        for image in [keys.image(), decoded] {
+            let sum = |is_history| -> u64 {
+                let records = image.sample(10_000).filter(|it| it.is_history == is_history);
+                records.map(|record| record.bytes).sum()
+            };
+            prop_assert_eq!(image.live_bytes(), sum(false));
+            prop_assert_eq!(image.bytes(), sum(false) + sum(true));
+        }
+    }
+
+    #[test]
     fn sweep_frees_memory_without_changing_encoding_or_hash(steps in many(any_op(), 0..80)) {
         let mut keys = Keyspace::new();
         for step in &steps {

@@ -1,0 +1,68 @@
+//! The settings for slow requests, request statistics and the capacity report.
+
+use super::resources::store_memory_limit;
+use super::{Config, Settings, flags, grammar};
+use crate::base::time::Duration;
+
+/// The flags that [`Monitoring`] is read from. A [`Config`] keeps them as they were given.
+pub(super) const FLAGS: [&str; 3] =
+    ["trace-requests", "warning-unary-request-duration", "warning-apply-duration"];
+
+/// How a member observes its requests and its store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Monitoring {
+    /// `-trace-requests`: whether requests are timed and sampled.
+    pub traces_requests: bool,
+    /// `-warning-unary-request-duration`: a request that takes longer is slow.
+    pub slow_request: Duration,
+    /// `-warning-apply-duration`: applying entries or reading keys is slow if it takes longer.
+    pub slow_apply: Duration,
+    /// The bytes that the store may keep in memory; `None` if the usable memory is unknown.
+    pub store_memory_limit: Option<u64>,
+}
+
+impl Monitoring {
+    /// The monitoring settings of a configuration.
+    pub fn of(config: &Config) -> Self {
+        Self::read(&config.first_start)
+    }
+
+    /// Reads the flags, whose syntax must already have been checked.
+    fn read(settings: &Settings) -> Self {
+        // 0 selects the default. etcd's help shows it as the default of the unary threshold.
+        let threshold = |flag| {
+            let given = grammar::duration(&settings.value(flag)).ok();
+            let default = || grammar::duration(flags::default_of(flag)).ok();
+            given.filter(|time| !time.is_zero()).or_else(default).unwrap_or_default()
+        };
+        Self {
+            traces_requests: settings.is_on("trace-requests"),
+            slow_request: threshold("warning-unary-request-duration"),
+            slow_apply: threshold("warning-apply-duration"),
+            store_memory_limit: settings.memory().map(store_memory_limit),
+        }
+    }
+}
+
+impl Default for Monitoring {
+    fn default() -> Self {
+        Self::read(&Settings::new())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thresholds_default_to_those_of_etcd() {
+        let thresholds = |value| {
+            let settings = Settings::new().flag(FLAGS[1], value).flag(FLAGS[2], value);
+            let Monitoring { slow_request, slow_apply, .. } = Monitoring::read(&settings);
+            [slow_request.as_millis(), slow_apply.as_millis()]
+        };
+        assert_eq!(thresholds("0s"), [300, 100]);
+        assert_eq!(thresholds("2s"), [2000, 2000]);
+    }
+}
