@@ -10,7 +10,9 @@ use quorate_core::Node;
 use quorate_core::api::discovery_service::ServiceConfig;
 use quorate_core::base::error::Refusal;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
-use quorate_core::config::{Config, PeerLinkConfig, RecordingConfig, Resources, Settings};
+use quorate_core::config::{
+    Config, Monitoring, PeerLinkConfig, RecordingConfig, Resources, Settings,
+};
 use quorate_core::interface::Exit;
 use quorate_core::storage::provenance::Provenance;
 use quorate_shell::{
@@ -161,6 +163,7 @@ impl MemberRunner {
         let driver = Driver::new(platform, recorded, options).with_exposure(config.exposure());
         let driver = driver.with_resources(Resources::of(config));
         let driver = driver.with_peer_links(PeerLinkConfig::of(config));
+        let driver = driver.with_monitoring(Monitoring::of(config));
         Self { driver, recording, span }
     }
 

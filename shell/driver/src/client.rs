@@ -7,11 +7,14 @@
 
 mod auth;
 mod backup;
+mod cache;
 mod keys;
 mod observe;
 mod page;
 mod pinned;
 mod read_ahead;
+mod trace;
+mod usage;
 mod v3;
 mod watch;
 
@@ -27,6 +30,7 @@ use hyper::body::Body as _;
 use quorate_core::api::budget::BudgetExhausted;
 use quorate_core::api::limits::{head_bytes, too_many_connections};
 use quorate_core::api::router::{self, ViewResource};
+use quorate_core::api::usage::{Activity, PrefixSize, is_requested as requests_usage};
 use quorate_core::api::v2::read::not_ready;
 use quorate_core::api::v2::render;
 use quorate_core::api::{RenderContext, Rendered, Route, limits, route};
@@ -49,7 +53,8 @@ use crate::shared::{DriverOptions, Shared};
 use crate::shutdown::TaskGroup;
 use auth::PasswordVerifier;
 use backup::MAX_BACKUPS;
-use page::ReportCache;
+use cache::ResultCache;
+use page::StatusReplies;
 use v3::{ActiveSessions, IdRng, MAX_SNAPSHOTS, TokenCache};
 
 /// Returns the connection limits and timeouts of the client port.
@@ -97,7 +102,9 @@ pub(crate) struct PortState<P: Platform> {
     rng: IdRng,
     sessions: ActiveSessions,
     signed_tokens: TokenCache,
-    report_cache: ReportCache,
+    report_cache: ResultCache<StatusReplies>,
+    prefix_cache: ResultCache<Vec<PrefixSize>>,
+    activity_cache: ResultCache<Option<Activity>>,
     forwarder: Forwarder<P>,
 }
 
@@ -167,7 +174,9 @@ impl<P: Platform> ClientPort<P> {
             rng,
             sessions: ActiveSessions::default(),
             signed_tokens: TokenCache::default(),
-            report_cache: ReportCache::default(),
+            report_cache: ResultCache::default(),
+            prefix_cache: ResultCache::default(),
+            activity_cache: ResultCache::default(),
             forwarder,
         };
         Self { state: Arc::new(state), audience: Audience::Clients }
@@ -212,6 +221,7 @@ impl<P: Platform> ClientPort<P> {
             Route::Metrics => Box::pin(self.handle_metrics()),
             Route::Variables => Box::pin(self.handle_debug_vars()),
             Route::LogLevel => Box::pin(self.handle_log_level(head, caller, body)),
+            Route::Reply(_) if requests_usage(head) => Box::pin(self.handle_usage(head, caller)),
             Route::Reply(reply) => return Some(reply.into()),
         };
         let (Ok(reply) | Err(reply)) = responding.await;

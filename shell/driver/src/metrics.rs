@@ -3,15 +3,16 @@
 //! The loop records notes (log events), messages and disk operations. The ports record requests and
 //! bytes. Metrics never affect the node's behavior.
 
+mod capacity;
 mod grpc;
 mod keys;
 mod latency;
 mod process;
 mod registry;
+mod requests;
 mod store;
 
 use std::sync::Mutex;
-use std::time::Duration;
 
 use prometheus::core::Collector;
 use prometheus::{
@@ -19,19 +20,23 @@ use prometheus::{
     Registry, exponential_buckets,
 };
 use quorate_core::api::budget::Budget;
+use quorate_core::api::usage::{Interval, StallKind};
 use quorate_core::base::disk::{Op, OpResult};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
+use quorate_core::config::Monitoring;
 use quorate_core::interface::stats::{MemberStats, RecentStats};
 use quorate_core::interface::{View, condition};
 use quorate_core::raft::Message;
 
 use crate::platform::ProcessStats;
 use crate::sync::lock;
+use capacity::CapacityMonitor;
 pub(crate) use grpc::CallTracker;
 use latency::{FileKind, LatencyTracker};
 pub(crate) use registry::MetricsRegistry;
+use requests::RequestMonitor;
 
 /// The content type of the Prometheus text format.
 pub(crate) const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -40,6 +45,8 @@ pub(crate) struct NodeMetrics {
     stats: Mutex<MemberStats>,
     latency: Mutex<LatencyTracker>,
     recent: Mutex<RecentStats>,
+    pub(crate) capacity: CapacityMonitor,
+    pub(crate) requests: RequestMonitor,
     pub(crate) registry: MetricsRegistry,
 }
 
@@ -54,12 +61,15 @@ pub(crate) struct ScrapeInput<'a> {
 }
 
 impl NodeMetrics {
-    pub(crate) fn new(now: Now) -> Self {
+    pub(crate) fn new(now: Now, monitoring: Monitoring) -> Self {
+        let registry = MetricsRegistry::new();
         Self {
             stats: Mutex::new(MemberStats::new(now)),
             latency: Mutex::default(),
             recent: Mutex::default(),
-            registry: MetricsRegistry::new(),
+            capacity: CapacityMonitor::new(&registry.factory(), monitoring.store_memory_limit),
+            requests: RequestMonitor::new(&registry.factory(), monitoring, now.mono),
+            registry,
         }
     }
 
@@ -70,6 +80,7 @@ impl NodeMetrics {
 
     /// Renders the metrics in the Prometheus text format.
     pub(crate) fn encode(&self, input: &ScrapeInput<'_>) -> String {
+        self.capacity.update(input.view);
         self.registry.encode(input, lock(&self.stats).leader_changes)
     }
 
@@ -77,6 +88,9 @@ impl NodeMetrics {
         lock(&self.stats).note(now, note);
         lock(&self.recent).note(now.mono, note);
         self.registry.record_note(note);
+        if let Note::Applied { last, .. } = note {
+            self.requests.record_applied(last.index);
+        }
     }
 
     pub(crate) fn record_sent(&self, now: Now, message: &Message) {
@@ -104,12 +118,20 @@ impl NodeMetrics {
     }
 
     pub(crate) fn record_disk_done(&self, now: Now, done: &OpResult) {
-        if let Some((kind, seconds)) = lock(&self.latency).record_disk_done(now.mono, done.ticket) {
-            self.registry.record_sync(kind, seconds);
-            if kind == FileKind::Log {
-                lock(&self.recent).record_sync(now.mono, Duration::from_secs_f64(seconds));
-            }
+        let Some((kind, started)) = lock(&self.latency).record_disk_done(done.ticket) else {
+            return;
+        };
+        let latency = now.mono.since(started);
+        self.registry.record_sync(kind, latency.as_secs_f64());
+        if kind == FileKind::Log {
+            lock(&self.recent).record_sync(now.mono, latency);
+            self.requests.record_stall(StallKind::Sync, Interval::new(started, now.mono));
         }
+    }
+
+    /// Returns when the oldest unfinished sync of the log began.
+    pub(crate) fn oldest_log_sync(&self) -> Option<Instant> {
+        lock(&self.latency).oldest_log_sync()
     }
 
     /// Records the number of pending requests, and the latency of those that were just completed.

@@ -17,7 +17,7 @@ use std::task::Poll;
 use quorate_core::api::budget::Budget;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
-use quorate_core::config::{Exposure, PeerLinkConfig, Resources};
+use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
 use quorate_core::interface::{Exit, Input, Output};
 use quorate_core::node::Node;
 
@@ -64,6 +64,7 @@ pub struct Driver<P: Platform, M> {
     exposure: Arc<Exposure>,
     resources: Resources,
     peer_links: PeerLinkConfig,
+    monitoring: Monitoring,
     inbox: Inbox,
     mailbox: Mailbox,
     probe: LivenessProbe,
@@ -78,6 +79,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         let exposure = Arc::default();
         let resources = Resources::default();
         let peer_links = PeerLinkConfig::default();
+        let monitoring = Monitoring::default();
         let listener = None;
         Self {
             platform,
@@ -86,6 +88,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
             exposure,
             resources,
             peer_links,
+            monitoring,
             inbox,
             mailbox,
             probe,
@@ -112,6 +115,12 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         Self { peer_links, ..self }
     }
 
+    /// Sets how requests and the store are observed. By default, the flags' default values apply.
+    #[must_use]
+    pub fn with_monitoring(self, monitoring: Monitoring) -> Self {
+        Self { monitoring, ..self }
+    }
+
     /// Reports the readiness of the node to `listener`.
     pub fn on_readiness(&mut self, listener: ReadinessListener) {
         self.listener = Some(listener);
@@ -136,6 +145,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
             exposure,
             resources,
             peer_links,
+            monitoring,
             mut inbox,
             mailbox,
             probe,
@@ -143,7 +153,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         } = self;
         let (tasks, mut shutdown) = TaskGroup::new();
         let disk = platform.disk(DiskReporter(mailbox.control.clone()));
-        let metrics = Arc::new(NodeMetrics::new(platform.now()));
+        let metrics = Arc::new(NodeMetrics::new(platform.now(), monitoring));
         let node = NodeClient::new(mailbox.clone());
         let published = Arc::new(PublishedView::new());
         let budget = Budget::new(resources.memory_bytes);

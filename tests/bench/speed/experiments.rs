@@ -8,6 +8,7 @@ mod recording;
 mod snapshot;
 mod store;
 mod throughput;
+mod tracing;
 mod v3;
 mod watch;
 
@@ -75,6 +76,7 @@ pub(crate) fn select(
         snapshot::experiment(settings),
         binary_size::experiment(),
         recording::experiment(),
+        tracing::experiment().quorate_only(),
     ]);
     all.extend(large::all(settings));
     for filter in filters {

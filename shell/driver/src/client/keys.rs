@@ -1,7 +1,9 @@
 //! Serves `/v2/keys` and the membership changes of `/v2/members`.
 
 use bytes::Bytes;
+use hyper::body::Body as _;
 use quorate_core::api::exposure::v2_keys_closed;
+use quorate_core::api::usage::{RequestOutcome, RequestRecord};
 use quorate_core::api::v2::keys;
 use quorate_core::api::v2::members::change;
 use quorate_core::api::v2::read::admit;
@@ -14,6 +16,8 @@ use quorate_core::interface::{Request, Response, View};
 use quorate_core::state::v2::auth::Access;
 use quorate_core::state::v2::store::Verb;
 
+use super::auth::common_name;
+use super::trace::RequestTrace;
 use super::watch::start_watch;
 use super::{ClientPort, ReadBodyError, into_reply};
 use crate::http::{Incoming, ServerResponse, buffers};
@@ -29,41 +33,59 @@ impl<P: Platform> ClientPort<P> {
         body: &mut Incoming<'_>,
     ) -> ServerResponse {
         let started = self.platform.mono();
-        let result = self.execute_keys(started, head, caller, target, body).await;
+        let mut trace =
+            RequestTrace::start(self, || RequestRecord::v2(head.method, caller.address, started));
+        trace.update(|record| record.set_v2_key(target));
+        let result = self.execute_keys(started, head, caller, target, body, &mut trace).await;
         let response = result.unwrap_or_else(ServerResponse::from);
-        let seconds = self.platform.mono().since(started).as_secs_f64();
+        let now = self.platform.mono();
+        let status = response.reply.status;
         let metrics = &self.shared.metrics.registry;
-        metrics.record_http(head.method, response.reply.status, seconds);
+        metrics.record_http(head.method, status, now.since(started).as_secs_f64());
+        trace.finish(now, RequestOutcome::Status(status), response.body_len());
         response
     }
 
+    /// `ready_at` begins as the arrival of the head. It moves past each wait for the body or for a
+    /// password, so that a slow client does not count as a slow member.
     async fn execute_keys(
         &self,
-        started: Instant,
+        mut ready_at: Instant,
         head: &RequestHead,
         caller: &ConnectInfo,
         target: &KeyTarget,
         body: &mut Incoming<'_>,
+        trace: &mut RequestTrace<'_, P>,
     ) -> Result<ServerResponse, Reply> {
-        let parse = |body: &[u8]| keys::parse(head, target, body, self.cluster_id());
+        let mut parse = |body: &[u8], received| {
+            trace.update(|record| {
+                record.request_bytes = (head.path.len() + head.query.len() + body.len()) as u64;
+                record.received = Some(received);
+            });
+            keys::parse(head, target, body, self.cluster_id())
+        };
         let limit = self.shared.options.limits.body_bytes;
         let parsed = if !target.reads_body {
-            if !head.method.is_safe() {
+            if !head.method.is_safe() && !body.is_end_stream() {
                 self.discard_body(body).await.map_err(|error| self.body_error_reply(error))?;
+                ready_at = self.platform.mono();
             }
-            parse(&[])?
+            parse(&[], ready_at)?
         } else if let Some(buffered) = body.buffered().filter(|buffered| buffered.len() <= limit) {
-            parse(buffered)?
+            parse(buffered, ready_at)?
         } else {
             Box::pin(self.limit_anonymous(head, caller, body)).await;
             let read = self.read_body(body, limit).await;
-            parse(&read.map_err(|error| self.body_error_reply(error))?)?
+            ready_at = self.platform.mono();
+            parse(&read.map_err(|error| self.body_error_reply(error))?, ready_at)?
         };
         body.release();
         let access = target.access(head.method, &parsed);
         // The fast path needs no password, and avoids cloning the shared view.
         if !self.is_allowed_without_password(head, caller, access) {
+            trace.update(|record| record.begin_wait(ready_at));
             let view = self.wait_for_view(admit).await?;
+            trace.stamp(RequestRecord::end_wait);
             let needed = self.shared.exposure.required_access(&view, access);
             if !self.has_access(head, caller, &view, needed).await? {
                 return Err(match needed {
@@ -71,6 +93,12 @@ impl<P: Platform> ClientPort<P> {
                     Access::Keys { .. } => keys::unauthorized(view.cluster_id),
                 });
             }
+            ready_at = self.platform.mono();
+            if view.auth.enabled {
+                trace.update(|record| record.set_v2_user(head, common_name(caller)));
+            }
+        } else if let Some(name) = common_name(caller) {
+            trace.update(|record| record.set_user(name));
         }
         match parsed {
             KeyAction::Read(read) => {
@@ -95,11 +123,17 @@ impl<P: Platform> ClientPort<P> {
                         self.shared.published.with_view(|view| reserve_listing(&read, view, body));
                     reserved.transpose()?;
                 }
-                let response = self.send_to_node_since(started, Request::Keys(command)).await;
+                trace.update(|record| record.begin_wait(ready_at));
+                let is_read = command.verb == Verb::Get;
+                let response = self.send_to_node_since(ready_at, Request::Keys(command)).await;
+                if is_read {
+                    trace.stamp(RequestRecord::end_wait);
+                }
                 Ok(self.keys_response(&response, self.cluster_id(), no_value_on_success))
             }
             KeyAction::Watch(options) => {
                 self.shared.metrics.registry.watch_requests.inc();
+                trace.update(RequestRecord::set_v2_watch);
                 Ok(start_watch(self, options, body.reservation.account()).await)
             }
         }

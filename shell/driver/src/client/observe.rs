@@ -1,6 +1,6 @@
 //! Serves the operational endpoints: statistics, metrics, process state and the log level.
 
-use quorate_core::api::status::{self, ProcessInfo};
+use quorate_core::api::status::{self, MemberVariables, ProcessInfo};
 use quorate_core::api::v2::stats::{StatsResource, StatsSources};
 use quorate_core::api::{log_level, progress};
 use quorate_core::base::http::{Reply, RequestHead};
@@ -65,12 +65,21 @@ impl<P: Platform> ClientPort<P> {
             descriptors: stats.descriptors_max,
         };
         let metrics = &self.shared.metrics;
+        let now = self.platform.mono();
+        let stats = metrics.stats();
         let condition = MemberCondition {
-            recent: Some(metrics.recent(self.platform.mono())),
-            ..metrics.stats().condition(self.platform.surroundings().await)
+            recent: Some(metrics.recent(now)),
+            ..stats.condition(self.platform.surroundings().await)
         };
+        let capacity = metrics.capacity.report(now, &view, self.shared.options.v3.quota);
+        let leader_losses = stats.leader_losses();
         let openings = self.shared.exposure.openings(&view);
-        Ok(status::variables_with_openings(&view, process, Some(&condition), &openings))
+        let mut variables = MemberVariables::default();
+        variables.condition = Some(&condition);
+        variables.capacity = Some(&capacity);
+        variables.leader_losses = &leader_losses;
+        variables.openings = &openings;
+        Ok(status::member_variables(&view, process, variables))
     }
 
     /// Handles `/config/local/log`.

@@ -1,25 +1,23 @@
 //! Serves the status page, and surveys all members for its report.
 
-use std::sync::Arc;
-
-use quorate_core::api::diagnosis::{SURVEY_PATHS, Survey};
+use quorate_core::api::diagnosis::{STATUS_PATHS, Survey};
 use quorate_core::api::page::{self, MAX_SURVEY_URLS, PageResource, REPORT_TTL, SURVEY_TIMEOUT};
-use quorate_core::api::{Route, discovery_service, route};
+use quorate_core::api::{Route, discovery_service, route, usage};
 use quorate_core::base::http::{CallResponse, Method, Reply, RequestHead};
-use quorate_core::base::time::Instant;
 use quorate_core::interface::View;
 use quorate_core::state::v2::auth::Access;
-use tokio::sync::Mutex;
 
 use super::ClientPort;
 use crate::join;
 use crate::outbound::get_all;
 use crate::platform::{ConnectInfo, Platform};
 
-/// The latest report and its creation time. The lock is held during a survey, so that concurrent
-/// requests share one survey.
-#[derive(Clone, Default)]
-pub(super) struct ReportCache(Arc<Mutex<Option<(Instant, Reply)>>>);
+/// The result of a survey, for root and for all other clients.
+#[derive(Clone)]
+pub(super) struct StatusReplies {
+    with_usage: Reply,
+    without_usage: Reply,
+}
 
 impl<P: Platform> ClientPort<P> {
     /// Handles `/quorate/status`, and `/` for browsers.
@@ -40,31 +38,23 @@ impl<P: Platform> ClientPort<P> {
         {
             return Err(page::unauthorized());
         }
+        let may_see_usage = self.may_see_usage(head, caller, &view).await?;
         match resource {
-            PageResource::Page => Ok(page::page()),
-            PageResource::Report => Ok(self.status_report().await),
-        }
-    }
-
-    /// Returns the cached report, or a new one if it has expired.
-    async fn status_report(&self) -> Reply {
-        loop {
-            let mut last = Arc::clone(&self.report_cache.0).lock_owned().await;
-            let now = self.platform.mono();
-            if let Some((_, reply)) = last.as_ref().filter(|(at, _)| now.since(*at) < REPORT_TTL) {
-                return reply.clone();
+            PageResource::Page if page::requests_login(head) && !may_see_usage => {
+                Err(page::unauthorized())
             }
-            // The survey continues if this client disconnects: other clients may be waiting for it.
-            let port = self.clone();
-            self.tasks.spawn(&self.platform, async move {
-                let reply = port.survey().await;
-                *last = Some((port.platform.mono(), reply));
-            });
+            PageResource::Page => Ok(page::page()),
+            PageResource::Report => {
+                let survey = |port: Self| async move { (port.survey().await, REPORT_TTL) };
+                let replies = self.report_cache.get(self, survey).await;
+                Ok(if may_see_usage { replies.with_usage } else { replies.without_usage })
+            }
         }
     }
 
-    /// Queries all members concurrently. The local member is queried without a connection.
-    async fn survey(&self) -> Reply {
+    /// Queries all members concurrently. The local member is queried without a connection. The
+    /// others get no password, so with auth on they withhold their usage.
+    async fn survey(&self) -> StatusReplies {
         let view = self.shared.published.view();
         let self_urls = view.as_deref().map(local_urls).unwrap_or_default();
         let mut survey = Survey::new(&self_urls);
@@ -75,13 +65,18 @@ impl<P: Platform> ClientPort<P> {
             queried += urls.len();
             let now = self.platform.wall();
             if urls.is_empty() {
-                return page::report(&survey.report(now), view.and_then(|view| view.member), now);
+                let status = survey.status(now);
+                let asked = view.and_then(|view| view.member);
+                return StatusReplies {
+                    with_usage: page::status(&status, asked, now),
+                    without_usage: page::status(&status.without_usage(), asked, now),
+                };
             }
             let queries = urls.iter().map(|url| async {
                 if self_urls.contains(url) {
                     return self.local_responses().await;
                 }
-                get_all(&self.platform, &self.tasks, url, &SURVEY_PATHS, SURVEY_TIMEOUT).await
+                get_all(&self.platform, &self.tasks, url, &STATUS_PATHS, SURVEY_TIMEOUT).await
             });
             let responses = join::join_all(queries).await;
             for (url, response) in urls.iter().zip(responses) {
@@ -93,7 +88,7 @@ impl<P: Platform> ClientPort<P> {
     /// Returns this member's responses to the survey requests.
     async fn local_responses(&self) -> Vec<Result<CallResponse, String>> {
         let mut responses = Vec::new();
-        for path in SURVEY_PATHS {
+        for path in STATUS_PATHS {
             let head = RequestHead {
                 method: Method::Get,
                 path: path.to_owned(),
@@ -108,6 +103,7 @@ impl<P: Platform> ClientPort<P> {
                     Route::Variables => self.handle_debug_vars().await,
                     Route::Metrics => self.handle_metrics().await,
                     Route::Progress => self.handle_progress().await,
+                    _ if usage::is_requested(&head) => Ok(self.usage().await.reply()),
                     _ => Err(page::disabled()),
                 }
             };

@@ -23,6 +23,7 @@ use std::net::IpAddr;
 use std::task::{Context, Poll};
 
 use quorate_core::api::budget::Account;
+use quorate_core::api::usage::{RequestOutcome, RequestRecord};
 use quorate_core::api::v3::admission::admit;
 use quorate_core::api::v3::call::RangeStream;
 use quorate_core::api::v3::caller::StreamGuard;
@@ -33,6 +34,7 @@ use quorate_core::api::v3::{
 };
 use quorate_core::base::time::Instant;
 
+use super::trace::RequestTrace;
 use super::{ClientPort, with_body_timeout};
 use crate::platform::Platform;
 use crate::timer::DeadlineTimer;
@@ -79,6 +81,11 @@ impl<P: Platform> ClientPort<P> {
         mut requests: RequestStream,
         metadata: &CallMetadata,
     ) -> Result<Outbox<P>, Status> {
+        if method != RpcMethod::LeaseKeepAlive {
+            // A stream counts as one request. Each renewal of a lease has its own trace.
+            let now = self.platform.mono();
+            self.trace_call(method, metadata, now).finish(now, RequestOutcome::Success, 0);
+        }
         self.await_ready(method).await?;
         self.with_context(metadata, |context| {
             admit(method, false, context.view, context.needs_leader)
@@ -129,6 +136,19 @@ impl<P: Platform> ClientPort<P> {
             }
             other => return Err(other.method().unimplemented()),
         })
+    }
+
+    /// Starts the trace of a call that began at `started`.
+    fn trace_call(
+        &self,
+        method: RpcMethod,
+        metadata: &CallMetadata,
+        started: Instant,
+    ) -> RequestTrace<'_, P> {
+        let record = || RequestRecord::v3(method, metadata.address, started);
+        let mut trace = RequestTrace::start(self, record);
+        trace.update(|record| record.set_user(metadata.caller.name()));
+        trace
     }
 
     /// Applies the body timeout to receiving a request.

@@ -63,6 +63,13 @@ pub(crate) trait BodyStream: Send {
     }
 }
 
+impl ServerResponse {
+    /// The length of the body, without a streamed part.
+    pub(crate) fn body_len(&self) -> usize {
+        self.v2_keys.as_ref().map_or(self.reply.body.len(), |(_, body)| body.len())
+    }
+}
+
 impl From<Reply> for ServerResponse {
     fn from(reply: Reply) -> Self {
         Self { reply, v2_keys: None, proxied_headers: Vec::new(), streamed: None }

@@ -57,14 +57,13 @@ impl LatencyTracker {
         0
     }
 
-    /// Returns the kind of file and the latency in seconds, if `ticket` is a timed sync.
-    pub(super) fn record_disk_done(
-        &mut self,
-        now: Instant,
-        ticket: Ticket,
-    ) -> Option<(FileKind, f64)> {
-        let (kind, started) = self.syncs.remove(&ticket)?;
-        Some((kind, now.since(started).as_secs_f64()))
+    /// Returns the kind of file and the start time, if `ticket` is a timed sync.
+    pub(super) fn record_disk_done(&mut self, ticket: Ticket) -> Option<(FileKind, Instant)> {
+        self.syncs.remove(&ticket)
+    }
+
+    pub(super) fn oldest_log_sync(&self) -> Option<Instant> {
+        self.syncs.values().filter(|(kind, _)| *kind == FileKind::Log).map(|(_, at)| *at).min()
     }
 
     /// Records only the latest heartbeat. Timing an earlier one whose response was lost would

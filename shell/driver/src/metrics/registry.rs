@@ -257,6 +257,11 @@ impl MetricsRegistry {
         }
     }
 
+    /// Returns a factory for further metrics in this registry.
+    pub(super) const fn factory(&self) -> MetricFactory<'_> {
+        MetricFactory(&self.registry)
+    }
+
     pub(super) fn encode(&self, input: &ScrapeInput<'_>, leader_changes: u64) -> String {
         let scraped = lock(&self.scraped);
         scraped.update(input, leader_changes);

@@ -69,6 +69,8 @@ impl<P: Platform> Effects<P> {
         mut handle: impl FnMut(Input),
     ) {
         let metrics = &self.shared.metrics;
+        let first_sent = batch.clients.iter().find_map(|request| request.started);
+        metrics.requests.begin_iteration(now.mono, first_sent);
         for input in self.feedback.drain(..) {
             record_input(metrics, now, &input);
             handle(input);
@@ -119,6 +121,7 @@ impl<P: Platform> Effects<P> {
         // The loop records these metrics, because the connection tasks would contend for the lock.
         let pending = self.replies.pending_count();
         self.shared.metrics.record_responses(now.mono, pending, self.replies.ready_start_times());
+        self.shared.metrics.requests.end_iteration(now.mono, || self.platform.mono());
         // Responses go out last, so the disk is already working when the clients wake up.
         match exit {
             Some(_) => self.replies.flush(),
@@ -151,9 +154,13 @@ impl<P: Platform> Effects<P> {
             Output::Listen { peer, client } => self.listen(peer, client),
             Output::Peers(peers) => self.links.set_peers(peers),
             Output::Route(routes) => self.shared.published.set_routes(routes),
-            Output::Publish(view) => self.shared.published.publish(view),
+            Output::Publish(view) => {
+                self.shared.metrics.capacity.record_view(now.mono, &self.shared.published);
+                self.shared.published.publish(view);
+            }
             Output::Note(note) => {
                 self.shared.metrics.record_note(now, &note);
+                self.shared.metrics.capacity.record_note(&note, &self.shared.published);
                 if !super::memory_limit::log(&note, self.shared.options.v3.quota) {
                     log::note_with_names(&note, MemberNames::new(&self.shared));
                 }

@@ -5,6 +5,7 @@ use std::mem;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
 use quorate_core::api::v3::gateway::{
     body_limit, error_line, line, refusal, reply, requests, stream,
@@ -17,8 +18,9 @@ use quorate_core::state::v2::auth::V2Credentials;
 use super::large_response::LargeResponse;
 use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
 use crate::client::auth::common_name;
+use crate::client::trace::RequestTrace;
 use crate::client::{ClientPort, ReadBodyError};
-use crate::http::{BodyError, BodyStream, Incoming, ServerResponse};
+use crate::http::{BodyError, BodyStream, Incoming, ServerResponse, StreamedBody};
 use crate::platform::{ConnectInfo, Platform};
 
 /// The headers that etcd's gateway forwards as gRPC metadata.
@@ -43,9 +45,18 @@ impl<P: Platform> ClientPort<P> {
             };
             return Some(upgraded.unwrap_or_else(ServerResponse::from));
         }
+        let mut trace = match &metadata {
+            Ok(metadata) if method.streams() == Streaming::None => {
+                self.trace_call(method, metadata, self.platform.mono())
+            }
+            _ => RequestTrace::disabled(self),
+        };
         let text = match self.read_json(body).await {
             Ok(text) => text,
-            Err(reply) => return Some(reply.into()),
+            Err(reply) => {
+                trace.finish(self.platform.mono(), RequestOutcome::Status(reply.status), 0);
+                return Some(reply.into());
+            }
         };
         if method.streams() != Streaming::None {
             return match metadata {
@@ -58,7 +69,8 @@ impl<P: Platform> ClientPort<P> {
             drop(text);
             check::size(&request, &self.shared.options.v3.limits)?;
             let metadata = metadata?;
-            self.with_deadline(metadata.deadline, self.json_unary(request, &metadata)).await
+            self.with_deadline(metadata.deadline, self.json_unary(request, &metadata, &mut trace))
+                .await
         };
         let result = if method.waits() {
             tokio::select! {
@@ -69,7 +81,20 @@ impl<P: Platform> ClientPort<P> {
         } else {
             responding.await
         };
-        Some(result.unwrap_or_else(|status| refusal(&status).into()))
+        let now = self.platform.mono();
+        Some(match result {
+            Ok(mut response) => {
+                response.streamed = response
+                    .streamed
+                    .map(|body| StreamedBody { chunks: trace.follow(now, body.chunks), ..body });
+                trace.finish(now, RequestOutcome::Success, response.body_len());
+                response
+            }
+            Err(status) => {
+                trace.finish(now, RequestOutcome::Failed(status.code), 0);
+                refusal(&status).into()
+            }
+        })
     }
 
     /// Identifies the client of an HTTP request. Unless the client is authenticated, its body is
@@ -132,8 +157,9 @@ impl<P: Platform> ClientPort<P> {
         &self,
         request: RpcRequest,
         metadata: &CallMetadata,
+        trace: &mut RequestTrace<'_, P>,
     ) -> Result<ServerResponse, Status> {
-        Ok(match self.unary(request, metadata).await? {
+        Ok(match self.traced_unary(request, metadata, trace).await? {
             UnaryResponse::Complete(response) => {
                 let _reservation = self.reserve_encoding(&response, metadata).await?;
                 reply(&response).into()

@@ -6,12 +6,14 @@ use bytes::{Bytes, BytesMut};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Response};
+use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
 use quorate_core::api::v3::chunks::{FramedResponse, framed};
 use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, frame, timeout};
+use quorate_core::base::time::Instant;
 use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
 
@@ -19,6 +21,7 @@ use super::large_response::{LargeResponse, yield_now};
 use super::requests::GrpcRequests;
 use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
 use crate::client::auth::common_name;
+use crate::client::trace::RequestTrace;
 use crate::client::{Audience, ClientPort};
 use crate::http::{BodyError, BodyStream, Http2Request, RequestBody, ResponseBody};
 use crate::metrics::CallTracker;
@@ -57,19 +60,24 @@ impl<P: Platform> ClientPort<P> {
                     Some(CallTracker::start(self.shared.metrics.clone(), method, now));
                 let limit = self.shared.options.v3.limits.message_bytes();
                 let requests = GrpcRequests::new(method, body, limit, self.shared.metrics.clone());
+                let is_unary = method.streams() == Streaming::None && !is_health_watch;
+                let mut trace = match is_unary {
+                    true => self.trace_call(method, &metadata, now),
+                    false => RequestTrace::disabled(self),
+                };
                 let responding = async {
-                    if method.streams() == Streaming::None && !is_health_watch {
-                        self.grpc_unary(requests, &metadata, &mut tracker).await
+                    if is_unary {
+                        self.grpc_unary(requests, &metadata, &mut tracker, &mut trace).await
                     } else {
                         Box::pin(self.grpc_stream(method, requests, &metadata, &mut tracker)).await
                     }
                 };
                 let result = self.with_deadline(metadata.deadline, responding).await;
+                let now = self.platform.mono();
                 if let Some(mut tracker) = tracker {
-                    let outcome = result.as_ref().map(drop).map_err(Status::clone);
-                    tracker.finish(self.platform.mono(), &outcome);
+                    tracker.finish(now, &result.as_ref().map(drop).map_err(Status::clone));
                 }
-                result
+                finish_trace(&mut trace, now, result)
             }
             Err(status) => Err(status),
         };
@@ -146,6 +154,7 @@ impl<P: Platform> ClientPort<P> {
         requests: GrpcRequests,
         metadata: &CallMetadata,
         tracker: &mut Option<CallTracker>,
+        trace: &mut RequestTrace<'_, P>,
     ) -> Result<ResponseBody, Status> {
         let (request, _request_memory) = self.receive_request(requests.read_unary()).await?;
         let record_sent = |len| {
@@ -153,7 +162,7 @@ impl<P: Platform> ClientPort<P> {
                 tracker.record_sent(1, len);
             }
         };
-        let response = match self.unary(request, metadata).await? {
+        let response = match self.traced_unary(request, metadata, trace).await? {
             UnaryResponse::Complete(response) => response,
             UnaryResponse::Listing(mut listing) => {
                 while listing.measure() {
@@ -178,6 +187,22 @@ impl<P: Platform> ClientPort<P> {
             }
         })
     }
+}
+
+/// Finishes the trace of a call, or passes it on to a body that is still to be sent.
+fn finish_trace<P: Platform>(
+    trace: &mut RequestTrace<'_, P>,
+    now: Instant,
+    result: Result<ResponseBody, Status>,
+) -> Result<ResponseBody, Status> {
+    match result {
+        Ok(ResponseBody::Stream(body)) => return Ok(ResponseBody::Stream(trace.follow(now, body))),
+        Ok(ResponseBody::Full(ref body, _)) => {
+            trace.finish(now, RequestOutcome::Success, body.len())
+        }
+        Err(ref status) => trace.finish(now, RequestOutcome::Failed(status.code), 0),
+    }
+    result
 }
 
 /// Returns the value of a header, or "" if it is not ASCII. Valid tokens are always ASCII.

@@ -5,9 +5,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use quorate_core::api::budget::Reservation;
+use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
 
-use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser};
+use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser, UnaryResponse};
 use crate::client::ClientPort;
 use crate::platform::Platform;
 
@@ -70,7 +71,17 @@ impl<P: Platform> KeepAliveStream<P> {
         }
         let port = self.port.clone();
         let metadata = self.metadata.clone();
-        let renewal = async move { port.unary(request, &metadata).await?.into_complete() };
+        let renewal = async move {
+            let mut trace = port.trace_call(request.method(), &metadata, port.platform.mono());
+            let response = port.traced_unary(request, &metadata, &mut trace).await;
+            let response = response.and_then(UnaryResponse::into_complete);
+            let (outcome, bytes) = match &response {
+                Ok(response) => (RequestOutcome::Success, response.encoded_len()),
+                Err(status) => (RequestOutcome::Failed(status.code), 0),
+            };
+            trace.finish(port.platform.mono(), outcome, bytes);
+            response
+        };
         self.renewals.push_back(Renewal::Running(Box::pin(renewal)));
     }
 }

@@ -5,16 +5,19 @@ use std::task::Poll;
 
 use bytes::Bytes;
 use quorate_core::api::budget::Reservation;
+use quorate_core::api::usage::RequestRecord;
 use quorate_core::api::v3::admission::{is_ready, is_v3_support_undecided};
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, PasswordClaim, begin};
 use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
-use quorate_core::interface::{Request, View};
+use quorate_core::interface::v3::NodeRequest;
+use quorate_core::interface::{Request, Response, View};
 use quorate_core::proto::watch::WatchCreateRequest;
 
 use super::CallMetadata;
 use super::throttle::Throttle;
 use crate::client::ClientPort;
+use crate::client::trace::RequestTrace;
 use crate::platform::Platform;
 use crate::published::KeyListener;
 use crate::timer::with_timeout;
@@ -39,13 +42,28 @@ impl UnaryResponse {
 }
 
 impl<P: Platform> ClientPort<P> {
+    /// Executes a request as a step of a streaming call.
     pub(super) async fn unary(
         &self,
         request: RpcRequest,
         metadata: &CallMetadata,
     ) -> Result<UnaryResponse, Status> {
+        self.traced_unary(request, metadata, &mut RequestTrace::disabled(self)).await
+    }
+
+    /// Executes a request that has just been received.
+    pub(super) async fn traced_unary(
+        &self,
+        request: RpcRequest,
+        metadata: &CallMetadata,
+        trace: &mut RequestTrace<'_, P>,
+    ) -> Result<UnaryResponse, Status> {
+        trace.stamp(|record, now| {
+            record.received = Some(now);
+            record.set_request(&request);
+        });
         let method = request.method();
-        let outcome = self.execute_call(request, metadata).await;
+        let outcome = self.execute_call(request, metadata, trace).await;
         let ranges = match &outcome {
             Ok(UnaryResponse::Complete(response)) => response.ranges(),
             Ok(UnaryResponse::Listing(_)) => 1,
@@ -84,8 +102,13 @@ impl<P: Platform> ClientPort<P> {
         &self,
         request: RpcRequest,
         metadata: &CallMetadata,
+        trace: &mut RequestTrace<'_, P>,
     ) -> Result<UnaryResponse, Status> {
-        self.await_ready(request.method()).await?;
+        if !self.can_serve(request.method()) {
+            trace.stamp(RequestRecord::begin_wait);
+            self.await_ready(request.method()).await?;
+            trace.stamp(RequestRecord::end_wait);
+        }
         let mut step = self.with_context(metadata, |context| begin(request, context))?;
         loop {
             step = match step {
@@ -96,11 +119,11 @@ impl<P: Platform> ClientPort<P> {
                     let cost = self
                         .with_view(|view| cost::response(&node_request, view, account.share()))?;
                     let _reservation = account.reserve(cost)?;
-                    let response = self.send_to_node(Request::V3(node_request)).await;
+                    let response = self.ask_node(Request::V3(node_request), trace).await;
                     self.with_context(metadata, |context| next.answered(response, context))?
                 }
                 CallStep::Change(change, next) => {
-                    let response = self.send_to_node(Request::Members(change)).await;
+                    let response = self.ask_node(Request::Members(change), trace).await;
                     self.with_context(metadata, |context| next.answered(response, context))?
                 }
                 CallStep::Compute(task, next) => {
@@ -128,6 +151,19 @@ impl<P: Platform> ClientPort<P> {
                 }
             };
         }
+    }
+
+    /// Sends a request to the node, and traces the wait for its response.
+    async fn ask_node(&self, request: Request, trace: &mut RequestTrace<'_, P>) -> Response {
+        let is_write = matches!(&request, Request::V3(it) if matches!(**it, NodeRequest::Write(_)));
+        let now = self.platform.mono();
+        trace.update(|record| record.begin_wait(now));
+        let response = self.send_to_node_since(now, request).await;
+        // Little work follows a write, so its wait may end with the call. That saves a clock read.
+        if !is_write {
+            trace.stamp(RequestRecord::end_wait);
+        }
+        response
     }
 
     /// Verifies the password of a login.
@@ -163,16 +199,18 @@ impl<P: Platform> ClientPort<P> {
         self.shared.published.with_view(f).ok_or_else(|| RpcError::TimedOut.into())
     }
 
+    fn can_serve(&self, method: RpcMethod) -> bool {
+        self.shared.published.with_view(|view| serves(view, method)) == Some(true)
+    }
+
     /// Waits until this member can serve `method`, at most for the request timeout.
     pub(super) async fn await_ready(&self, method: RpcMethod) -> Result<(), Status> {
-        let published = &self.shared.published;
-        let ready =
-            move |view: &View| is_ready(method, view) && !is_v3_support_undecided(method, view);
-        if published.with_view(ready) == Some(true) {
+        if self.can_serve(method) {
             return Ok(());
         }
         let timeout = self.shared.options.request_timeout;
-        let view = Box::pin(with_timeout(&self.platform, timeout, published.wait_for(ready))).await;
+        let ready = self.shared.published.wait_for(move |view| serves(view, method));
+        let view = Box::pin(with_timeout(&self.platform, timeout, ready)).await;
         view.map(drop).ok_or_else(|| RpcError::TimedOut.into())
     }
 
@@ -214,6 +252,10 @@ impl<P: Platform> ClientPort<P> {
         let watched = WatchCreateRequest { key: key.clone(), ..WatchCreateRequest::default() };
         self.shared.published.with_view(|view| listener.listen(0, &watched, &view.keys));
     }
+}
+
+fn serves(view: &View, method: RpcMethod) -> bool {
+    is_ready(method, view) && !is_v3_support_undecided(method, view)
 }
 
 /// Cleans up through the node if the client abandons a call that waits for a key.
