@@ -79,7 +79,7 @@ impl CommandRun<'_> {
         let cluster = ClusterClient::new(platform, self.settings, basic, self.console).await?;
         let console = self.console;
         match self.group {
-            "status" => return status::run(&cluster, self).await,
+            "status" => return status::run(&cluster, self, user).await,
             "cluster-health" => {
                 cluster.debug_endpoints();
                 return health::print(&cluster, console, self.args.is_set("forever")).await;

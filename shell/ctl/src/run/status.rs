@@ -1,12 +1,13 @@
-//! `status`: a one-screen report on whether the cluster is healthy, and if not, why.
+//! `status`: a report on whether the cluster is healthy and has room, and if not, why.
 //!
 //! [`quorate_core::api::diagnosis`] chooses the URLs to query, and evaluates the responses.
 
+mod member_list;
 mod render;
 
 use std::time::Duration;
 
-use quorate_core::api::diagnosis::{ClusterReport, SURVEY_PATHS, Survey};
+use quorate_core::api::diagnosis::{ClusterStatus, STATUS_PATHS, Survey};
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_shell::Platform;
@@ -15,25 +16,30 @@ use tokio::time::sleep;
 
 use super::CommandRun;
 use crate::failure::{CliError, NOT_HEALTHY};
-use crate::net::{ClusterClient, Request};
+use crate::net::{ClusterClient, Request, basic_auth};
+use crate::settings::Settings;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 /// Clears the terminal, and moves the cursor to the top.
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J\x1b[3J";
 
+/// A user's name and password.
+type User<'a> = Option<(&'a str, &'a str)>;
+
 pub(crate) async fn run<P: Platform>(
     cluster: &ClusterClient<P>,
     run: &CommandRun<'_>,
+    user: User<'_>,
 ) -> Result<(), CliError> {
     let json = run.args.is_set("json");
     let watch = run.args.is_set("watch");
     loop {
-        let report = survey(cluster).await;
+        let status = survey(cluster, run.settings, user).await;
         let text = if json {
             let text = if watch {
-                serde_json::to_string(&report)
+                serde_json::to_string(&status)
             } else {
-                serde_json::to_string_pretty(&report)
+                serde_json::to_string_pretty(&status)
             };
             text.map_err(|error| CliError::new(format!("Error:  {error}\n")))? + "\n"
         } else {
@@ -43,12 +49,12 @@ pub(crate) async fn run<P: Platform>(
                 run.console
                     .println(Rfc3339(now.unix_nanos() / 1_000_000_000 * 1_000_000_000).to_string());
             }
-            render::report(&report, now)
+            render::status(&status, now)
         };
         run.console.print(text);
         if !watch {
             let failure = CliError { status: NOT_HEALTHY, text: String::new() };
-            let is_healthy = report.well;
+            let is_healthy = status.report.well;
             return if is_healthy { Ok(()) } else { Err(failure) };
         }
         sleep(REFRESH_INTERVAL).await;
@@ -56,14 +62,22 @@ pub(crate) async fn run<P: Platform>(
 }
 
 /// Queries all members concurrently.
-async fn survey<P: Platform>(cluster: &ClusterClient<P>) -> ClusterReport {
+async fn survey<P: Platform>(
+    cluster: &ClusterClient<P>,
+    settings: &Settings,
+    user: User<'_>,
+) -> ClusterStatus {
     let mut survey = Survey::new(&cluster.urls());
     loop {
         let urls = survey.next_urls();
         if urls.is_empty() {
-            return survey.report(cluster.platform().now().wall);
+            let Some(url) = survey.next_v3_url() else {
+                return survey.status(cluster.platform().now().wall);
+            };
+            let list = member_list::fetch(cluster.platform(), settings, &url, user).await;
+            survey.record_member_list(&url, list);
         }
-        let queries = urls.iter().map(|url| query_member(cluster, url));
+        let queries = urls.iter().map(|url| query_member(cluster, url, user));
         let responses = join_all(queries).await;
         for (url, response) in urls.iter().zip(responses) {
             survey.answered(url, response);
@@ -75,7 +89,10 @@ async fn survey<P: Platform>(cluster: &ClusterClient<P>) -> ClusterReport {
 async fn query_member<P: Platform>(
     cluster: &ClusterClient<P>,
     url: &str,
+    user: User<'_>,
 ) -> Vec<Result<CallResponse, String>> {
-    let requests = SURVEY_PATHS.map(Request::get);
+    // The users of both APIs log in with basic authentication here.
+    let token = user.map(|(name, password)| basic_auth(name, password));
+    let requests = STATUS_PATHS.map(|path| Request { token: token.clone(), ..Request::get(path) });
     join_all(requests.iter().map(|request| cluster.send_to(url, request))).await
 }

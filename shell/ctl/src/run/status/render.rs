@@ -1,70 +1,117 @@
 //! Renders the report of `status` as text.
 
-use std::fmt::Write as _;
+mod table;
+#[cfg(test)]
+mod tests;
+mod usage;
 
-use quorate_core::api::diagnosis::{ClusterReport, MemberReport, MemberRole, Severity};
-use quorate_core::base::time::WallTime;
-use quorate_core::base::time::rfc3339;
+use quorate_core::api::capacity::Capacity;
+use quorate_core::api::diagnosis::{
+    ClusterReport, ClusterStatus, LeadershipPeriod, MemberReport, MemberRole,
+};
+use quorate_core::base::time::{WallTime, rfc3339};
+use quorate_core::base::units::{format_bytes, format_seconds};
 
-/// The columns of the member table.
-const COLUMNS: [&str; 8] =
-    ["MEMBER", "ROLE", "RELEASE", "BEHIND", "DISK", "NETWORK", "FREE SPACE", "CERTIFICATE"];
+use table::{one_line, table};
 
-pub(super) fn report(report: &ClusterReport, now: WallTime) -> String {
-    let mut text = String::new();
+/// An outage that ended longer ago than this is not mentioned, in seconds.
+const RECENT_OUTAGE_S: u64 = 3600;
+
+/// The paragraphs of the report. The findings come last, where a terminal leaves them in sight.
+pub(super) fn status(status: &ClusterStatus, now: WallTime) -> String {
+    let ClusterStatus { headline, capacity, report, leadership, .. } = status;
     let responding = report.members.iter().filter(|member| member.has_responded()).count();
     let count = report.members.len();
-    let state = match report.findings.first().map(|finding| finding.severity) {
-        None | Some(Severity::Advice) => "The cluster is healthy",
-        Some(Severity::Warning) => "The cluster works, but needs attention",
-        Some(Severity::Error) => "The cluster does not work",
+    let mut summary = vec![format!("{headline}: {responding} of {count} members answer.")];
+    summary.extend(capacity.iter().filter(|_| report.formed).flat_map(capacity_lines));
+    let leaders = leadership_lines(leadership, report);
+    let mut paragraphs = vec![
+        lines(&summary),
+        usage::largest_prefixes(status),
+        members(report, now) + &lines(&leaders),
+    ];
+    paragraphs.extend(usage::requests(status, now));
+    paragraphs.extend(report.findings.iter().map(|finding| {
+        let problem = format!("{}: {}.", finding.severity.as_str(), finding.what);
+        lines(&[problem, format!("    {}.", finding.remedy)])
+    }));
+    paragraphs.retain(|paragraph| !paragraph.is_empty());
+    paragraphs.join("\n")
+}
+
+fn lines(lines: &[String]) -> String {
+    lines.iter().map(|line| one_line(line) + "\n").collect()
+}
+
+fn capacity_lines(capacity: &Capacity) -> Vec<String> {
+    let limit = match capacity.quota.zip(capacity.quota_percent()) {
+        Some((quota, percent)) => format!("{percent} % of its quota of {}", format_bytes(quota)),
+        None => "without a quota".to_owned(),
     };
-    let _ = writeln!(text, "{state}: {responding} of {count} members answer.");
-    if let Some(election) = &report.election {
-        let leader = report.members.iter().find(|member| member.id == election.leader);
-        let leader = leader.map_or(election.leader.as_str(), MemberReport::label);
-        let since = format_age(&election.at, now);
-        let _ = write!(text, "{leader} was elected {since} ago, in term {}", election.term);
-        let reason = &election.reason;
-        let _ = if reason.is_empty() { writeln!(text, ".") } else { writeln!(text, ": {reason}.") };
+    let parts = capacity.live_bytes.zip(capacity.history_bytes()).map(|(live, history)| {
+        format!(": {} of live data, {} of history", format_bytes(live), format_bytes(history))
+    });
+    let size = format_bytes(capacity.bytes);
+    let mut lines = vec![format!("The store holds {size}, {limit}{}.", parts.unwrap_or_default())];
+    if let Some((percent, limit)) = capacity.memory_percent().zip(capacity.memory_limit)
+        && percent > 0
+    {
+        lines.push(format!("It uses {percent} % of its memory limit of {}.", format_bytes(limit)));
     }
-    if !report.members.is_empty() {
-        text.push('\n');
-        push_members(&mut text, report, now);
+    if let Some(growth) = capacity.growth {
+        let change = match growth.bytes {
+            0 => "has not grown".to_owned(),
+            1.. => format!("grew by {}", format_bytes(growth.bytes.unsigned_abs())),
+            _ => format!("shrank by {}", format_bytes(growth.bytes.unsigned_abs())),
+        };
+        let left = capacity.seconds_until_full.filter(|_| !capacity.full).map(format_seconds);
+        let outlook = left.map(|left| format!(", and will be full in {left} at this rate"));
+        let period = format_seconds(growth.seconds);
+        lines.push(format!("It {change} in the last {period}{}.", outlook.unwrap_or_default()));
     }
-    for finding in &report.findings {
-        let problem = one_line(&finding.what);
-        let _ =
-            write!(text, "\n{}: {problem}.\n    {}.\n", finding.severity.as_str(), finding.remedy);
-    }
-    text
+    lines
 }
 
-/// Flattens text from a member, so that it cannot break the layout.
-fn one_line(text: &str) -> String {
-    text.replace(['\n', '\t'], " ")
+/// Describes the current period, and the ones before it if they include a recent outage.
+fn leadership_lines(periods: &[LeadershipPeriod], report: &ClusterReport) -> Vec<String> {
+    let Some((current, earlier)) = periods.split_first() else { return Vec::new() };
+    let length = |period: &LeadershipPeriod| format_seconds(period.seconds);
+    let missing = |period: &LeadershipPeriod| if period.no_quorum { "quorum" } else { "leader" };
+    let mut lines = vec![if current.leader.is_empty() {
+        format!("There has been no {} for {}.", missing(current), length(current))
+    } else {
+        let LeadershipPeriod { leader, term, reason, .. } = current;
+        let colon = if reason.is_empty() { "" } else { ": " };
+        let (name, ago) = (member_name(report, leader), length(current));
+        format!("{name} was elected {ago} ago, in term {term}{colon}{reason}.")
+    }];
+    let shown = match earlier {
+        _ if current.leader.is_empty() => 1,
+        [last, ..] if last.leader.is_empty() && current.seconds < RECENT_OUTAGE_S => 2,
+        _ => 0,
+    };
+    lines.extend(earlier.iter().take(shown).map(|period| match period.leader.as_str() {
+        "" => format!("Before that, there was no {} for {}.", missing(period), length(period)),
+        id => format!("Before that, {} led for {}.", member_name(report, id), length(period)),
+    }));
+    lines
 }
 
-fn push_members(text: &mut String, report: &ClusterReport, now: WallTime) {
-    let mut rows = vec![COLUMNS.map(str::to_owned)];
-    rows.extend(report.members.iter().map(|member| row(member, now)));
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
-    let widths: Vec<usize> = (0..COLUMNS.len()).map(|column| width(column).unwrap_or(0)).collect();
-    for row in &rows {
-        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
-        let line = cells.collect::<Vec<_>>().join("  ");
-        let _ = writeln!(text, "{}", line.trim_end());
-    }
+fn member_name<'a>(report: &'a ClusterReport, id: &'a str) -> &'a str {
+    report.members.iter().find(|member| member.id == id).map_or(id, MemberReport::label)
 }
 
-fn row(member: &MemberReport, now: WallTime) -> [String; 8] {
+fn members(report: &ClusterReport, now: WallTime) -> String {
+    let titles =
+        ["MEMBER", "ROLE", "RELEASE", "BEHIND", "DISK", "NETWORK", "FREE SPACE", "CERTIFICATE"];
+    table(titles, report.members.iter().map(|member| member_row(member, now)))
+}
+
+fn member_row(member: &MemberReport, now: WallTime) -> [String; 8] {
     let ms = |time: Option<f64>| time.map_or_else(placeholder, |ms| format!("{ms:.1} ms"));
     let condition = member.condition.as_ref();
     let disks = condition.iter().flat_map(|condition| &condition.disks);
-    let fullest = disks.min_by_key(|disk| disk.free);
-    let space = fullest.map_or_else(placeholder, |disk| {
-        format!("{:.1} GiB", disk.free as f64 / f64::from(1 << 30))
-    });
+    let space = disks.map(|disk| disk.free).min().map_or_else(placeholder, format_bytes);
     let certificates = condition.iter().flat_map(|condition| &condition.certificates);
     let expires = certificates.filter_map(|certificate| rfc3339::parse(&certificate.ends)).min();
     let days = expires.map(|expires| (expires - now.unix_nanos()).div_euclid(86_400_000_000_000));
@@ -72,11 +119,16 @@ fn row(member: &MemberReport, now: WallTime) -> [String; 8] {
         MemberRole::Leader => placeholder(),
         _ => ms(member.network_ms),
     };
+    let lag = match member.behind {
+        Some(lag) => lag.to_string(),
+        None if member.role == MemberRole::Silent => "unknown".to_owned(),
+        None => placeholder(),
+    };
     [
-        one_line(member.label()),
+        member.label().to_owned(),
         member.role.as_str().to_owned(),
-        if member.release.is_empty() { placeholder() } else { one_line(&member.release) },
-        member.behind.map_or_else(placeholder, |lag| lag.to_string()),
+        if member.release.is_empty() { placeholder() } else { member.release.clone() },
+        lag,
         ms(member.disk_ms),
         network,
         space,
@@ -86,67 +138,4 @@ fn row(member: &MemberReport, now: WallTime) -> [String; 8] {
 
 fn placeholder() -> String {
     "-".to_owned()
-}
-
-/// Formats the time since the RFC 3339 timestamp `at`, in a single unit.
-fn format_age(at: &str, now: WallTime) -> String {
-    let at = rfc3339::parse(at).unwrap_or_default();
-    let seconds = ((now.unix_nanos() - at) / 1_000_000_000).max(0);
-    let (count, unit) = match seconds {
-        0..120 => (seconds, "second"),
-        120..7_200 => (seconds / 60, "minute"),
-        7_200..172_800 => (seconds / 3_600, "hour"),
-        _ => (seconds / 86_400, "day"),
-    };
-    format!("{count} {unit}{}", if count == 1 { "" } else { "s" })
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_core::interface::condition::Election;
-
-    use super::*;
-
-    #[test]
-    fn report_shows_members_and_the_leader() {
-        let at = |text: &str| WallTime::from_unix_nanos(rfc3339::parse(text).unwrap());
-        let member = |name: &str, role| MemberReport {
-            id: name.to_uppercase(),
-            name: name.to_owned(),
-            role,
-            disk_ms: Some(1.25),
-            network_ms: Some(0.5),
-            behind: Some(0),
-            release: "0.1.0".to_owned(),
-            ..MemberReport::default()
-        };
-        let election = Election {
-            at: "2026-01-01T00:00:00Z".into(),
-            term: 3,
-            leader: "B".into(),
-            reason: "the leader did not answer".into(),
-        };
-        let rendered = report(
-            &ClusterReport {
-                well: true,
-                leader: "B".into(),
-                election: Some(election),
-                members: vec![
-                    member("a\nx", MemberRole::Follower),
-                    member("b", MemberRole::Leader),
-                ],
-                ..ClusterReport::default()
-            },
-            at("2026-01-01T01:30:00Z"),
-        );
-        let expected = "\
-The cluster is healthy: 2 of 2 members answer.
-b was elected 90 minutes ago, in term 3: the leader did not answer.
-
-MEMBER  ROLE      RELEASE  BEHIND  DISK    NETWORK  FREE SPACE  CERTIFICATE
-a x     follower  0.1.0    0       1.2 ms  0.5 ms   -           -
-b       leader    0.1.0    0       1.2 ms  -        -           -
-";
-        assert_eq!(rendered, expected);
-    }
 }
