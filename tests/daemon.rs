@@ -56,6 +56,7 @@ mod restrictions;
 mod scheduled_backups;
 mod stale_data_dir;
 mod static_bootstrap;
+mod status;
 mod status_page;
 mod storage;
 mod support;

@@ -48,6 +48,7 @@ page_tests! {
     bootstrap_page_commands_work: "docs/bootstrap.md",
     client_page_commands_work: "docs/client.md",
     configuration_page_commands_work: "docs/configuration.md",
+    status_page_commands_work: "docs/status.md",
     keys_page_commands_work: "docs/keys.md",
     #[ignore = "slow: runs in CI"]
     discovery_page_commands_work: "docs/discovery.md",

@@ -1,12 +1,21 @@
 //! Tests the status page as a browser renders it.
 
 use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::thread::sleep;
+use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
+use crate::status::{HOSTILE_PREFIX, put};
 use crate::support::browser::Browser;
 use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
+use crate::support::lag::fill_log;
+use crate::support::link::ThrottledLink;
+use crate::support::raw;
 use crate::support::wait::{wait_for, wait_until};
 use crate::v3_users::v3_post;
 
@@ -23,6 +32,26 @@ fn get_html(
         .client
         .request("GET", &cluster.url(member, path), &headers, None)
         .expect("the server responds")
+}
+
+/// Returns the rendered page without its script, which contains every text that it can show.
+fn render(browser: &Browser, url: &str) -> String {
+    browser.open(url).split("<script>").next().unwrap_or_default().to_owned()
+}
+
+/// Sends a put whose body arrives only after a pause.
+fn put_slowly(cluster: &Cluster, member: usize, key: &[u8], pause: Duration) {
+    let body = json!({"key": STANDARD.encode(key)}).to_string();
+    let mut stream = raw::connect(&cluster.url(member, ""));
+    let head = format!(
+        "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: \
+         {}\r\n\r\n",
+        body.len()
+    );
+    stream.write_all(head.as_bytes()).expect("the member reads");
+    sleep(pause);
+    stream.write_all(body.as_bytes()).expect("the member reads");
+    assert!(raw::status(&raw::read_to_end(stream)).is_some());
 }
 
 /// Names that a browser would execute or misrender if they were not escaped.
@@ -43,7 +72,7 @@ fn status_page_escapes_names_and_reports_quorum_loss() {
     }
     cluster.await_ready();
     let page = wait_for("the cluster is healthy", || {
-        let page = browser.open(&cluster.url(0, "/"));
+        let page = render(&browser, &cluster.url(0, "/"));
         page.contains("<h1>The cluster is healthy</h1>").then_some(page)
     });
     for name in [
@@ -58,14 +87,77 @@ fn status_page_escapes_names_and_reports_quorum_loss() {
     cluster.kill(1);
     cluster.kill(2);
     wait_until("the page names the missing members", || {
-        let page = browser.open(&cluster.url(0, "/"));
+        let page = render(&browser, &cluster.url(0, "/"));
         let causes =
             page.matches("Connection refused").count() + page.matches("connection refused").count();
         page.contains("<h1>The cluster does not work</h1>")
             && page.contains("1 of 3 members answers. Writes need 2.")
             && page.contains("waits for")
+            && page.contains("<b>No quorum</b> for")
+            && !page.contains("has led for")
             && causes >= 2
     });
+    browser.save_screenshots(&cluster.url(0, "/"), "no-quorum");
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn status_page_shows_a_full_store_a_transfer_and_a_slow_client() {
+    let Some(browser) = Browser::for_test("the status page in an incident") else { return };
+    let flags = ["-quota-backend-bytes=8000000", "-snapshot-count=100", "-election-timeout=3000"];
+    let mut cluster = Cluster::new(3).relayed().with_flags(&flags);
+    let link = ThrottledLink::open(&cluster);
+    cluster.start_all();
+    cluster.await_ready();
+    let leader = cluster.leader();
+    wait_until("the cluster serves v3", || put(&cluster, leader, "", b"/ready", 0).status == 200);
+    let [follower, lagging] = [1, 2].map(|offset| (leader + offset) % 3);
+    cluster.terminate(lagging);
+    fill_log(&cluster, [leader, follower], |client, url, number, round| {
+        let key = match number % 4 {
+            0 => format!("/registry/leases/kube-node-lease/node{number}"),
+            1 => format!("/registry/pods/team{}/pod{round}", round % 9),
+            _ => format!("/registry/events/default/event{number}-{round}"),
+        };
+        let body = json!({"key": STANDARD.encode(key), "value": "AAAA".repeat(200)});
+        client.post_json(&format!("{url}/v3/kv/put"), &body.to_string())
+    });
+    let key = [HOSTILE_PREFIX, &[b'k'; 5000]].concat();
+    wait_until("the store is full", || {
+        (0..10).any(|_| put(&cluster, leader, "", &key, 50_000).status == 429)
+    });
+    // The client stalls for longer than the threshold, and the member logs at most a line a second.
+    wait_until("the slow client is logged", || {
+        put_slowly(&cluster, leader, &key, Duration::from_secs(1));
+        let usage = cluster.client.get(&cluster.url(leader, "/quorate/usage"));
+        let last = usage.expect("the server responds").at("/slowRequests/0/receiveMs");
+        last.as_f64() > Some(300.0)
+    });
+    link.throttle(lagging, 200_000);
+    link.stall_at(6_000_000);
+    cluster.start(lagging);
+
+    let url = cluster.url(leader, "/");
+    let escaped = r"<code>/&lt;img src=x onerror=alert(1)&gt;\x1b[2J\x0aforged\xff/";
+    let page = wait_for("the page shows the transfer", || {
+        Some(render(&browser, &url)).filter(|page| page.contains("the leader's snapshot: "))
+    });
+    browser.save_screenshots(&url, "full");
+    for part in [
+        "<h1>The cluster refuses writes</h1>",
+        "of the quota of 7.6 MiB (9",
+        "<code>/registry/events/default/</code>",
+        &format!("{escaped}</code>"),
+        &format!("<b>Put</b> {escaped}kkk"),
+        "class=\"quiet parts\">receive ",
+        "now: it refuses writes",
+        "<code>Put</code>",
+        "<code>127.",
+    ] {
+        assert!(page.contains(part), "{part} is not in {page}");
+    }
+    assert!(!page.contains("<img") && !page.contains(&"k".repeat(200)), "{page}");
+    assert!(page.find("<h2>Capacity") < page.find("<h2>Members"));
 }
 
 #[test]
