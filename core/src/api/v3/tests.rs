@@ -4,6 +4,9 @@
 //! `foo`, `filler:N` for that of `N` bytes, `{name}` for something that differs between runs, and
 //! `<…>` for any value of a kind.
 
+mod proto_files;
+mod schema;
+
 use alloc::borrow::ToOwned as _;
 use alloc::collections::BTreeMap;
 use alloc::format;
