@@ -123,3 +123,29 @@ fn alarm_raised_by_a_client_stays_until_deactivated() {
     change("DEACTIVATE");
     put(&cluster, 0, "/a", "0").ok();
 }
+
+#[test]
+fn write_larger_than_the_quota_is_refused_by_an_empty_store() {
+    let mut cluster = Cluster::new(1).with_flags(&["-quota-backend-bytes", "40000"]);
+    cluster.start_all();
+    cluster.await_ready();
+    assert_eq!(put(&cluster, 0, "/big/a", "0").status, 429);
+    post(&cluster, 0, "kv/put", &json!({"key": b64("/small")})).ok();
+    assert_eq!(alarms(&cluster, 0), Value::Null);
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn member_with_a_lower_quota_raises_the_alarm_for_writes_through_another() {
+    let mut cluster = Cluster::new(2);
+    cluster.start(0);
+    let mut command = cluster.command(1);
+    command.args(["-initial-cluster", &cluster.initial_cluster(), "-quota-backend-bytes", "40000"]);
+    cluster.start_with(1, command);
+    cluster.await_ready();
+    put(&cluster, 0, "/big/a", "0").ok();
+    wait_until("there is an alarm", || alarms(&cluster, 0).as_array().is_some());
+    assert_eq!(put(&cluster, 0, "/big/b", "0").status, 429);
+    free_space(&cluster, 0);
+    wait_until("writes are accepted again", || put(&cluster, 0, "/a", "0").status == 200);
+}

@@ -1,8 +1,9 @@
 //! Keeps the store within its limits: admits writes, manages the `NOSPACE` alarm, and compacts.
 //!
-//! A member that refuses a write for lack of space raises the alarm. Then all members refuse
-//! requests that grow the store. The member disarms the alarm once there is room again. If it is
-//! down or was removed, the leader does so.
+//! A member raises the alarm if it refuses a write for lack of space, or if writes through other
+//! members take it beyond its quota. Then all members refuse requests that grow the store. The
+//! member disarms the alarm once there is room again. If it is down or was removed, the leader does
+//! so.
 
 mod compactor;
 mod quota;
@@ -42,6 +43,10 @@ pub(super) struct Space {
     sweep: Option<(Instant, i64)>,
     /// While an alarm is active, when to check next whether it can be disarmed.
     check_at: Option<Instant>,
+    /// The size of the v3 keys at the last check.
+    v3_bytes: u64,
+    /// The alarm is not raised again before this time, because its entry may be on its way.
+    raise_at: Instant,
     /// Whether a task is searching for the largest prefixes.
     is_scanning: bool,
     /// The last compacted revision, and the bytes that only the next compaction frees. The quota
@@ -58,6 +63,8 @@ impl Space {
             compactor: Compactor::new(config.v3.history, now),
             sweep: None,
             check_at: None,
+            v3_bytes: 0,
+            raise_at: now,
             is_scanning: false,
             unreadable: (0, 0),
             lingering: (0, 0),
@@ -142,7 +149,26 @@ impl Space {
             let call = fx.next_call();
             fx.out.push(Output::Compute { call, task });
         }
+        self.raise_alarm_if_exceeded(cx, bytes);
         self.clear_alarms(cx, bytes);
+    }
+
+    /// Raises the alarm if an applied v3 write has exceeded this member's quota, as etcd does. The
+    /// member that admitted the write may have a higher one.
+    fn raise_alarm_if_exceeded(&mut self, cx: &mut Context, bytes: u64) {
+        let keys = cx.state.keys.as_image();
+        let previous = core::mem::replace(&mut self.v3_bytes, keys.bytes());
+        // A member that replays its log, or has yet to sweep, counts compacted history.
+        let is_current = cx.ready && !keys.needs_sweep();
+        if keys.bytes() > previous
+            && is_current
+            && self.quota.is_exceeded(bytes)
+            && !cx.state.alarms.has(AlarmType::Nospace)
+            && cx.now >= self.raise_at
+        {
+            self.raise_at = cx.now + CHECK_INTERVAL;
+            propose_alarm(cx, AlarmAction::Activate, cx.owner.member.0);
+        }
     }
 
     /// Reports which prefixes take the most space.

@@ -101,6 +101,11 @@ impl Quota {
         self.usages(bytes).all(|usage| usage.bytes.saturating_add(growth) <= usage.limit)
     }
 
+    /// Whether `bytes` exceed the quota.
+    pub(super) fn is_exceeded(&self, bytes: u64) -> bool {
+        self.limit.is_some_and(|limit| bytes > limit)
+    }
+
     /// Whether the store uses at most 90 % of each limit.
     pub(super) fn has_room(&self, bytes: u64) -> bool {
         self.usages(bytes).all(|usage| usage.bytes <= usage.limit / 10 * 9)
@@ -163,17 +168,13 @@ impl Quota {
 
     /// Whether a v3 request may be proposed. `bytes` is the size of all keys.
     pub(super) fn admits_v3(&mut self, bytes: u64, proposal: &Proposal) -> bool {
-        // A half-empty store has room for any request, whose size then need not be computed.
-        let is_half_empty = self.usages(bytes).all(|usage| usage.bytes <= usage.limit / 2);
         // Long values count on the heap too: they are there until the next checkpoint.
         let growth = || match proposal {
             Proposal::Put(request) => request.encoded_len(),
             Proposal::Txn(request) => request.encoded_len(),
             _ => 0,
         };
-        self.record_result(
-            is_half_empty || !may_grow(proposal) || self.fits(bytes, growth() as u64),
-        )
+        self.record_result(!may_grow(proposal) || self.fits(bytes, growth() as u64))
     }
 
     /// Limits the writes of Kubernetes' compaction key to a full store. They add history too, so
