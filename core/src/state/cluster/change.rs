@@ -151,7 +151,7 @@ impl Cluster {
         Ok(deleted.into_iter().chain(tombstone).collect())
     }
 
-    pub(crate) fn check_urls(&self, id: MemberId, urls: &[Url]) -> Result<(), ConfChangeError> {
+    fn check_urls(&self, id: MemberId, urls: &[Url]) -> Result<(), ConfChangeError> {
         let mut others = self.members.values().filter(|member| member.id != id);
         let taken = others.any(|member| member.peer_urls.iter().any(|url| urls.contains(url)));
         if taken { Err(ConfChangeError::UrlExists) } else { Ok(()) }

@@ -69,8 +69,10 @@ impl QueuedChange {
         let is_explicit = has_manual_mark(&self.change.context);
         let Some(added) = self.added.as_ref().filter(|_| is_explicit) else { return false };
         let State { cluster, store, .. } = &cx.state;
-        // For a duplicate URL, the error from applying the change is more helpful.
-        let is_duplicate = cluster.check_urls(added.id, &added.peer_urls).is_err();
+        // For a duplicate, the error from applying the change is more helpful.
+        let is_duplicate = cluster
+            .iter()
+            .any(|member| member.peer_urls.iter().any(|url| added.peer_urls.contains(url)));
         let learners =
             cluster.iter().filter(|member| needs_manual_promotion(store.as_image(), member.id));
         !is_duplicate && learners.count() >= cx.config.max_learners()
