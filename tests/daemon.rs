@@ -77,6 +77,7 @@ mod v3_gateway;
 mod v3_leases;
 mod v3_listing;
 mod v3_logins;
+mod v3_metrics;
 mod v3_snapshot;
 mod v3_space;
 mod v3_tokens;

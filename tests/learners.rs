@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::metrics::metric;
 use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
 use crate::support::membership::{add, join, learner_count};
@@ -77,6 +78,7 @@ fn learner_is_not_promoted_until_asked() {
         (response.status == 200).then_some(response)
     });
     assert!(!promoted.body.contains("isLearner"), "{promoted:?}");
+    assert_eq!(metric(&cluster, follower, "etcd_server_learner_promote_successes"), 1.0);
     let repeated = promote(&cluster, 0, id);
     assert_eq!(repeated.at("/message"), "etcdserver: can only promote a learner member");
 }
@@ -95,7 +97,9 @@ fn max_learners_limits_only_explicit_learners() {
         let ids: Vec<_> = (1..=limit).map(|port| add(port, true).ok().at("/member/ID")).collect();
         let too_many = "etcdserver: too many learner members in cluster";
         assert_eq!(add(50, true).at("/message"), too_many);
-        assert_eq!(add(1, true).at("/message"), "etcdserver: Peer URLs already exists");
+        let duplicate = json!({"peerURLs": [cluster.peer_url(0)], "isLearner": true});
+        let refused = call(&cluster, 0, "add", &duplicate);
+        assert_eq!(refused.at("/message"), "etcdserver: Peer URLs already exists");
         add(101, false).ok();
         call(&cluster, 0, "remove", &json!({"ID": ids[0]})).ok();
         add(50, true).ok();

@@ -8,7 +8,7 @@ use crate::support::etcd;
 use crate::support::wait::wait_until;
 
 /// The value of a metric, with its labels; 0 if it is absent.
-fn metric(cluster: &Cluster, member: usize, name: &str) -> f64 {
+pub(crate) fn metric(cluster: &Cluster, member: usize, name: &str) -> f64 {
     let text = cluster
         .client
         .get(&cluster.url(member, "/metrics"))
@@ -144,28 +144,18 @@ const ABSENT_PREFIXES: &[&str] = &[
     // The database of the v3 API, and how it is searched.
     "etcd_mvcc_db_open_read_transactions",
     "etcd_mvcc_hash_",
-    "etcd_debugging_mvcc_db_compaction_",
+    "etcd_debugging_mvcc_db_compaction_keys_",
+    "etcd_debugging_mvcc_db_compaction_pause_",
+    "etcd_debugging_mvcc_db_compaction_total_",
     "etcd_debugging_mvcc_index_compaction_",
-    "etcd_debugging_mvcc_pending_events_",
-    "etcd_debugging_mvcc_slow_watcher_",
     "etcd_debugging_mvcc_total_put_size_",
-    "etcd_debugging_lease_renewed_",
-    "etcd_debugging_lease_ttl_",
-    "etcd_debugging_auth_",
-    "etcd_debugging_server_lease_",
     "etcd_debugging_disk_backend_",
     "etcd_disk_backend_defrag_",
     "etcd_disk_backend_snapshot_",
-    "etcd_disk_defrag_",
     "etcd_snap_db_",
-    "etcd_server_read_indexes_",
-    "etcd_server_slow_read_indexes_",
     // Steps that only etcd has.
     "etcd_debugging_snap_save_",
     "etcd_server_slow_apply_",
-    "etcd_server_heartbeat_send_failures_",
-    "etcd_server_snapshot_apply_in_progress_",
-    "etcd_server_learner_promote_",
 ];
 
 /// The metrics of a single member, with their types.

@@ -67,3 +67,18 @@ fn revision_auto_compaction_retains_recent_revisions() {
     let retained = json!({"key": "aw==", "revision": first + 15}).to_string();
     post(&cluster, "range", &retained).ok();
 }
+
+#[test]
+fn compaction_leaves_the_checksum_of_its_revision_unchanged() {
+    let cluster = Cluster::started(1);
+    let request = json!({"revision": write(&cluster, 5) + 3}).to_string();
+    let hash = |cluster: &Cluster| {
+        let response =
+            cluster.client.post_json(&cluster.url(0, "/v3/maintenance/hashkv"), &request);
+        let response = response.expect("the member responds").ok();
+        ["/hash", "/compact_revision", "/hash_revision"].map(|field| response.at(field))
+    };
+    let before = hash(&cluster);
+    post(&cluster, "compaction", &request).ok();
+    assert_eq!(hash(&cluster), before);
+}

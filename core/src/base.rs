@@ -3,6 +3,7 @@
 
 pub use crate::compat::base::*;
 
+pub mod activity;
 pub mod digest;
 pub mod disk;
 pub mod dns;

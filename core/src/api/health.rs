@@ -138,17 +138,28 @@ impl Probe {
         exists.then_some(Self { readiness, checks, verbose })
     }
 
+    /// The name of the probe: `livez` or `readyz`.
+    pub const fn name(self) -> &'static str {
+        if self.readiness { "readyz" } else { "livez" }
+    }
+
+    /// Returns the name of each requested check, and why it fails, if it does.
+    pub fn run(self, view: &View) -> impl Iterator<Item = (&'static str, Option<&'static str>)> {
+        // A process that is waiting for its cluster is live: a restart would not help.
+        let run =
+            move |check: ProbeCheck| (check.name(), check.failure(view).filter(|_| self.readiness));
+        self.checks.into_iter().flatten().map(run)
+    }
+
     /// Renders the reply, which lists the checks if any has failed.
     pub(crate) fn reply(self, view: &View) -> Reply {
         let mut checks = String::new();
         let mut failed = false;
-        for check in self.checks.into_iter().flatten() {
-            // A process that is waiting for its cluster is live: a restart would not help.
-            let failure = check.failure(view).filter(|_| self.readiness);
+        for (name, failure) in self.run(view) {
             failed |= failure.is_some();
             checks.push_str(&match failure {
-                Some(reason) => format!("[-]{} failed: {reason}\n", check.name()),
-                None => format!("[+]{} ok\n", check.name()),
+                Some(reason) => format!("[-]{name} failed: {reason}\n"),
+                None => format!("[+]{name} ok\n"),
             });
         }
         if failed {

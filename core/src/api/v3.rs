@@ -16,6 +16,7 @@ pub mod caller;
 pub mod check;
 pub mod chunks;
 pub mod client_version;
+pub mod compaction_hashes;
 pub mod cost;
 pub mod error;
 pub mod frame;

@@ -9,6 +9,7 @@ use alloc::sync::Arc;
 
 use super::IndexStamp;
 use super::v3::ApplyCounters;
+use crate::base::activity::Activity;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::ExpiryClock;
@@ -90,6 +91,11 @@ impl View {
     /// The checkpoint transfers from and to this member.
     pub fn transfers(&self) -> &Transfers {
         self.keys.transfers.as_deref().unwrap_or(Transfers::NONE)
+    }
+
+    /// The events and the background work of this member.
+    pub fn activity(&self) -> Activity {
+        self.keys.activity.as_deref().copied().unwrap_or_default()
     }
 
     /// This member as the peer protocol sees it. `None` before the boot decision.

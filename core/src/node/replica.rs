@@ -181,6 +181,7 @@ impl Replica {
         cx.raft.set_release(self.versions.etcd_release(cx));
         self.snapshots.compact_log(cx);
         self.data_loss.finish_integrity_check(cx);
+        cx.count_late_heartbeats();
         cx.raft.tick(cx.now);
         cx.observe_leader();
         self.lifecycle.check_quorum(cx, fx);
@@ -292,12 +293,14 @@ impl Replica {
     }
 
     fn publish_view(&mut self, fx: &mut Effects<'_>) {
+        self.cx.update_activity(self.snapshots.is_rewriting());
         if !self.may_publish_view() || !core::mem::take(&mut self.cx.view_dirty) {
             return;
         }
         let cx = &self.cx;
         let mut keys = cx.state.keys.image();
         keys.transfers = self.snapshots.transfers().map(Arc::new);
+        keys.activity = Some(cx.published_activity.clone());
         fx.out.push(Output::Publish(Arc::new(View {
             member: Some(cx.owner.member),
             cluster_id: Some(cx.owner.cluster),

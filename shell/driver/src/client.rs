@@ -232,9 +232,13 @@ impl<P: Platform> ClientPort<P> {
         // `/v2/machines` has no way to say that the member is still starting, so the request waits.
         let predicate =
             if resource == ViewResource::Machines { View::knows_users } else { |_: &View| true };
-        let reply = resource.reply(&*self.wait_for_view(predicate).await?);
-        if matches!(resource, ViewResource::Health(_)) {
-            self.shared.metrics.registry.record_health(reply.status);
+        let view = self.wait_for_view(predicate).await?;
+        let reply = resource.reply(&view);
+        let metrics = &self.shared.metrics.registry;
+        match resource {
+            ViewResource::Health(_) => metrics.record_health(reply.status),
+            ViewResource::Probe(probe) => metrics.server.record_probe(probe, &view),
+            _ => {}
         }
         Ok(reply)
     }
@@ -258,10 +262,11 @@ impl<P: Platform> ClientPort<P> {
     async fn compute_with_permit(&self, task: Task) -> Option<TaskResult> {
         let permit = Arc::clone(&self.computations).acquire_owned().await.ok()?;
         let platform = self.platform.clone();
+        let published = Arc::clone(&self.shared.published);
         let (sender, result) = oneshot::channel();
         // A computation cannot be cancelled, so it holds its permit even if the client gives up.
         self.tasks.spawn(&self.platform, async move {
-            drop(sender.send(platform.compute(task).await));
+            drop(sender.send(published.compute(&platform, task).await));
             drop(permit);
         });
         result.await.ok()

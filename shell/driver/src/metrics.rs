@@ -10,6 +10,7 @@ mod latency;
 mod process;
 mod registry;
 mod requests;
+mod server;
 mod store;
 
 use std::sync::Mutex;
@@ -34,6 +35,7 @@ use crate::platform::ProcessStats;
 use crate::sync::lock;
 use capacity::CapacityMonitor;
 pub(crate) use grpc::CallTracker;
+pub(crate) use keys::GaugeShare;
 use latency::{FileKind, LatencyTracker};
 pub(crate) use registry::MetricsRegistry;
 use requests::RequestMonitor;
@@ -186,8 +188,11 @@ impl MetricFactory<'_> {
 
     /// Creates a histogram with etcd's buckets for disk latency.
     fn disk_latency(&self, name: &str, help: &str) -> Histogram {
-        let opts = HistogramOpts::new(name, help).buckets(doubling_buckets(0.001, 14));
-        self.register(Histogram::with_opts(opts))
+        self.histogram(name, help, doubling_buckets(0.001, 14))
+    }
+
+    fn histogram(&self, name: &str, help: &str, buckets: Vec<f64>) -> Histogram {
+        self.register(Histogram::with_opts(HistogramOpts::new(name, help).buckets(buckets)))
     }
 
     fn histograms(

@@ -2,14 +2,16 @@
 
 mod listeners;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use quorate_core::api::v3::caller::AuthVersion;
-use quorate_core::interface::{Routes, View};
+use quorate_core::api::v3::compaction_hashes::CompactionHashes;
+use quorate_core::interface::{Routes, Task, TaskResult, View};
 
 use crate::platform::Platform;
+use crate::sync::lock;
 use crate::timer::with_timeout;
 use crate::watch_channel::{WatchSender, watch_channel};
 pub(crate) use listeners::{KeyListener, KeyListeners};
@@ -22,6 +24,7 @@ pub(crate) struct PublishedView {
     state: WatchSender<MemberState>,
     /// The tasks that wait for changes of v3 keys.
     pub(crate) listeners: KeyListeners,
+    pub(crate) hashes: Mutex<CompactionHashes>,
 }
 
 /// The properties of a member that tasks wait for.
@@ -41,6 +44,7 @@ impl PublishedView {
             routes: ArcSwapOption::empty(),
             state: watch_channel(MemberState::default()).0,
             listeners: KeyListeners::default(),
+            hashes: Mutex::default(),
         }
     }
 
@@ -58,6 +62,15 @@ impl PublishedView {
         if before.is_some_and(|before| !auth_version.is_current(&before)) {
             // Some listeners may have lost their permissions.
             self.listeners.wake_all();
+        }
+    }
+
+    /// Runs a client's task, unless it asks for the kept checksum of a compaction.
+    pub(crate) async fn compute<P: Platform>(&self, platform: &P, task: Task) -> TaskResult {
+        let kept = lock(&self.hashes).lookup(task);
+        match kept {
+            Ok(hash) => TaskResult::HashedKeys(Ok(hash)),
+            Err(task) => platform.compute(task).await,
         }
     }
 

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
+use crate::base::activity::Activity;
 use crate::base::disk::DiskError;
 use crate::base::error::Refusal;
 use crate::base::id::{ClientId, LogOwner};
@@ -45,6 +46,9 @@ pub(crate) struct Context {
     last_request_id: u64,
     /// Which internal limits this member has reached, apart from Raft's.
     pub(super) bounds_reached: BoundsReached,
+    pub(super) activity: Activity,
+    /// The activity in the last view.
+    pub(super) published_activity: Arc<Activity>,
     /// Whether readers need a new view.
     pub(super) view_dirty: bool,
     /// Responses that are sent after the next view.
@@ -101,9 +105,30 @@ impl Context {
             ready: false,
             last_request_id: owner.member.0 << 48 | (start_millis & 0xff_ffff_ffff) << 8,
             bounds_reached: BoundsReached::default(),
+            activity: Activity::default(),
+            published_activity: Arc::default(),
             view_dirty: true,
             replies: Vec::new(),
             exit: None,
+        }
+    }
+
+    /// Counts the heartbeats that are overdue by more than an interval, because this process or its
+    /// machine was stalled. Call it before Raft sends them.
+    pub(super) fn count_late_heartbeats(&mut self) {
+        let is_late = |(due, _)| self.now > due + self.config.heartbeat_interval;
+        if self.raft.leads() && self.raft.deadline().is_some_and(is_late) {
+            self.activity.late_heartbeats += self.other_members().count() as u64;
+        }
+    }
+
+    /// Requests a new view if the activity has changed since the last one.
+    pub(super) fn update_activity(&mut self, is_rewriting_segments: bool) {
+        self.activity.is_installing_snapshot = self.raft.is_installing();
+        self.activity.is_rewriting_segments = is_rewriting_segments;
+        if self.activity != *self.published_activity {
+            self.published_activity = Arc::new(self.activity);
+            self.view_dirty = true;
         }
     }
 

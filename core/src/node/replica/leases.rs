@@ -280,6 +280,7 @@ impl LeaseTimers {
             if cx.propose(Proposal::LeaseRevoke(LeaseRevokeRequest { id })).is_none() {
                 break;
             }
+            cx.activity.expired_leases += 1;
             self.remove(id);
         }
         if is_due(self) {

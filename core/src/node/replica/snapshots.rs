@@ -131,6 +131,11 @@ impl Snapshots {
         }
     }
 
+    /// Whether a checkpoint is rewriting old segments.
+    pub(super) fn is_rewriting(&self) -> bool {
+        matches!(&self.job, SnapshotJob::WritingSegments { writer, .. } if writer.is_rewriting())
+    }
+
     /// Makes a loaded or received snapshot the base of the next one. Returns its state.
     pub(super) fn set_base(
         &mut self,

@@ -59,6 +59,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
+use crate::base::activity::Activity;
 use crate::base::transfer::Transfers;
 use crate::state::tree::Tree;
 use history::ChangeHistory;
@@ -131,6 +132,8 @@ pub struct KeyspaceImage {
     /// unrelated to the keys, and set only in a published `View`. It is stored here because `View`
     /// cannot gain a field: code written for earlier releases builds it with a struct literal.
     pub(crate) transfers: Option<Arc<Transfers>>,
+    /// Likewise set only in a published `View`.
+    pub(crate) activity: Option<Arc<Activity>>,
 }
 
 #[derive(Clone)]
@@ -197,7 +200,7 @@ impl KeyspaceState {
 impl KeyspaceImage {
     fn new(state: KeyspaceState) -> Self {
         assert!(state.compacted <= state.revision, "the compacted revision is in the future");
-        Self { state: Arc::new(state), transfers: None }
+        Self { state: Arc::new(state), transfers: None, activity: None }
     }
 
     fn state(&self) -> &KeyspaceState {

@@ -75,6 +75,16 @@ impl CheckpointWriter {
         self.written
     }
 
+    /// Whether all new records are written, and old segments are being rewritten.
+    pub(crate) const fn is_rewriting(&self) -> bool {
+        match self.stage {
+            CheckpointStage::Verifying(..) | CheckpointStage::Merging(..) => true,
+            // New records leave `rows` behind until an attempt to encode more finds none.
+            CheckpointStage::Writing { .. } => self.rows.is_none(),
+            _ => false,
+        }
+    }
+
     /// Handles a completion, and writes up to `chunk` bytes. Returns true once all is durable.
     ///
     /// # Errors

@@ -4,6 +4,7 @@ use std::mem;
 use std::sync::{Arc, OnceLock};
 
 use prometheus::{DEFAULT_BUCKETS, Histogram, HistogramVec, IntCounter, IntCounterVec};
+use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, Status};
 use quorate_core::base::time::Instant;
@@ -17,6 +18,9 @@ pub(crate) struct GrpcMetrics {
     seconds: HistogramVec,
     received_bytes: IntCounter,
     sent_bytes: IntCounter,
+    requests: IntCounterVec,
+    /// The counters of unary calls and of streams, each created by the first call of a version.
+    requests_by_version: [[OnceLock<IntCounter>; ClientApiVersion::COUNT]; 2],
     /// In the order of [`RpcMethod::ALL`].
     methods: Vec<MethodMetrics>,
 }
@@ -74,6 +78,12 @@ impl GrpcMetrics {
                 DEFAULT_BUCKETS.to_vec(),
                 &METHOD_LABELS,
             ),
+            requests: factory.counters(
+                "etcd_server_client_requests_total",
+                "Calls over gRPC, by the API version that the client has announced.",
+                &["type", "client_api_version"],
+            ),
+            requests_by_version: Default::default(),
             received_bytes: factory.counter(
                 "etcd_network_client_grpc_received_bytes_total",
                 "Bytes of messages received from clients over gRPC.",
@@ -95,6 +105,13 @@ impl GrpcMetrics {
 
     fn method_metrics(&self, method: RpcMethod) -> &MethodMetrics {
         &self.methods[method as usize]
+    }
+
+    pub(crate) fn record_client(&self, method: RpcMethod, version: ClientApiVersion) {
+        let is_stream = method.streams() != Streaming::None;
+        let kind = if is_stream { "stream" } else { "unary" };
+        let lookup = || self.requests.with_label_values(&[kind, version.to_string().as_str()]);
+        self.requests_by_version[usize::from(is_stream)][version.index()].get_or_init(lookup).inc();
     }
 
     pub(crate) fn record_received(&self, method: RpcMethod, bytes: usize) {

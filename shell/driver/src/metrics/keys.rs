@@ -1,6 +1,7 @@
 //! The metrics of the v3 keyspace, under etcd's `mvcc` names.
 
 use prometheus::{IntCounter, IntGauge};
+use quorate_core::base::time::WallTime;
 use quorate_core::interface::View;
 use quorate_core::proto::maintenance::AlarmType;
 
@@ -13,7 +14,10 @@ pub(crate) struct MvccCounters {
     pub(crate) ranges: IntCounter,
     pub(crate) watch_streams: IntGauge,
     pub(crate) watches: IntGauge,
+    pub(crate) slow_watches: IntGauge,
     pub(crate) events: IntCounter,
+    pub(crate) pending_events: IntGauge,
+    last_compaction: IntGauge,
 }
 
 impl MvccCounters {
@@ -24,11 +28,53 @@ impl MvccCounters {
                 .counter("etcd_mvcc_range_total", "Ranges of keys that clients have read."),
             watch_streams: gauge("watch_stream_total", "Open streams with watches."),
             watches: gauge("watcher_total", "Open watches."),
+            slow_watches: gauge(
+                "slow_watcher_total",
+                "Watches that wait for their clients to read.",
+            ),
+            pending_events: gauge(
+                "pending_events_total",
+                "Events that were read, but not sent yet.",
+            ),
+            last_compaction: gauge(
+                "db_compaction_last",
+                "The Unix time of the last compaction; 0 for none since the start.",
+            ),
             events: factory.counter(
                 &format!("{DEBUG_PREFIX}events_total"),
                 "Events that were sent to watches.",
             ),
         }
+    }
+
+    pub(crate) fn record_compaction(&self, now: WallTime) {
+        self.last_compaction.set(now.unix_nanos() / 1_000_000_000);
+    }
+}
+
+/// One stream's contribution to a gauge. Dropping it takes the contribution back.
+pub(crate) struct GaugeShare {
+    gauge: IntGauge,
+    value: i64,
+}
+
+impl GaugeShare {
+    pub(crate) fn new(gauge: &IntGauge) -> Self {
+        Self { gauge: gauge.clone(), value: 0 }
+    }
+
+    pub(crate) fn set(&mut self, value: usize) {
+        let value = i64::try_from(value).unwrap_or(i64::MAX);
+        if value != self.value {
+            self.gauge.add(value - self.value);
+            self.value = value;
+        }
+    }
+}
+
+impl Drop for GaugeShare {
+    fn drop(&mut self) {
+        self.set(0);
     }
 }
 

@@ -18,6 +18,7 @@ use super::grpc::GrpcMetrics;
 use super::keys::{MvccCounters, MvccGauges};
 use super::latency::FileKind;
 use super::process::ProcessMetrics;
+use super::server::{ServerCounters, ServerGauges};
 use super::store::StoreMetrics;
 use super::{MetricFactory, ScrapeInput, doubling_buckets, set_counter};
 use crate::sync::lock;
@@ -39,6 +40,7 @@ pub(crate) struct MetricsRegistry {
     unhealthy: IntCounter,
     pub(crate) grpc: GrpcMetrics,
     pub(crate) keys: MvccCounters,
+    pub(crate) server: ServerCounters,
     fsync: Histogram,
     /// etcd's backend commit latency. Here a write waits only for the log, so it mirrors `fsync`.
     commit: Histogram,
@@ -71,6 +73,7 @@ struct ScrapedMetrics {
     watchers: IntGauge,
     store: StoreMetrics,
     keys: MvccGauges,
+    server: ServerGauges,
     memory_used: IntGauge,
     memory_limit: IntGauge,
     memory_refusals: IntCounter,
@@ -113,6 +116,7 @@ impl MetricsRegistry {
                 .counter("etcd_server_health_failures", "Health checks that this member failed."),
             grpc: GrpcMetrics::new(&factory),
             keys: MvccCounters::new(&factory),
+            server: ServerCounters::new(&factory),
             fsync: factory.disk_latency(
                 "etcd_disk_wal_fsync_duration_seconds",
                 "Time until data written to the log was durable.",
@@ -306,6 +310,7 @@ impl ScrapedMetrics {
             watchers: factory.gauge("etcd_debugging_store_watchers", "Open watches."),
             store: StoreMetrics::new(factory),
             keys: MvccGauges::new(factory),
+            server: ServerGauges::new(factory),
             memory_used: factory
                 .gauge("quorate_client_memory_bytes", "Memory that is reserved for clients."),
             memory_limit: factory
@@ -340,6 +345,7 @@ impl ScrapedMetrics {
         }
         self.watchers.set(input.watchers.cast_signed());
         self.store.update(&store.stats());
+        self.server.update(input.view);
         self.memory_used.set(i64::try_from(input.budget.used()).unwrap_or(i64::MAX));
         self.memory_limit.set(i64::try_from(input.budget.limit()).unwrap_or(i64::MAX));
         set_counter(&self.memory_refusals, input.budget.refusals());

@@ -107,7 +107,8 @@ impl<P: Platform> PeerPort<P> {
         let revision = api::peer::parse_hash_request(head, &self.read_query(body).await?)?;
         let view = self.context.shared.published.view().ok_or_else(not_found)?;
         let task = Task::HashKeys { keys: view.keys.clone(), revision };
-        Ok(api::peer::hash_reply(&view, &self.context.platform.compute(task).await))
+        let hashed = self.context.shared.published.compute(&self.context.platform, task).await;
+        Ok(api::peer::hash_reply(&view, &hashed))
     }
 
     /// Waits until this member's ID is known. Returns `None` if the peer disconnects first.

@@ -7,10 +7,11 @@ use quorate_core::base::disk::Op;
 use quorate_core::base::dns::DnsQuery;
 use quorate_core::base::http::Call;
 use quorate_core::base::id::CallId;
+use quorate_core::base::note::Note;
 use quorate_core::base::time::Now;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
-use quorate_core::interface::{Exit, Input, LinkEvent, ListenError, Output, Task};
+use quorate_core::interface::{Exit, Input, LinkEvent, ListenError, Output, Task, View};
 
 use super::inbox::InputBatch;
 use super::replies::ReplyRouter;
@@ -27,6 +28,7 @@ use crate::platform::{Disk as _, Platform};
 use crate::readiness::{self, ReadinessListener};
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
+use crate::sync::lock;
 
 /// The resources that the node's outputs act on.
 pub(super) struct Effects<P: Platform> {
@@ -156,6 +158,7 @@ impl<P: Platform> Effects<P> {
             Output::Route(routes) => self.shared.published.set_routes(routes),
             Output::Publish(view) => {
                 self.shared.metrics.capacity.record_view(now.mono, &self.shared.published);
+                self.observe_compaction(now, &view);
                 self.shared.published.publish(view);
             }
             Output::Note(note) => {
@@ -164,6 +167,10 @@ impl<P: Platform> Effects<P> {
                 if !super::memory_limit::log(&note, self.shared.options.v3.quota) {
                     log::note_with_names(&note, MemberNames::new(&self.shared));
                 }
+                if let Note::Applied { .. } = note {
+                    let took = self.platform.mono().since(now.mono);
+                    self.shared.metrics.registry.server.record_apply(took);
+                }
                 if let Some(listener) = &self.listener {
                     readiness::notify(listener, &note);
                 }
@@ -171,6 +178,23 @@ impl<P: Platform> Effects<P> {
             // `execute_all` handles it.
             Output::Halt(_) => {}
         }
+    }
+
+    /// Records a compaction that `view` is the first to show, and computes its checksum.
+    fn observe_compaction(&self, now: Now, view: &View) {
+        let Shared { published, metrics, .. } = &self.shared;
+        let previous = published.with_view(|last| last.keys.compacted());
+        let Some(previous) = previous.filter(|previous| *previous != view.keys.compacted()) else {
+            return;
+        };
+        metrics.registry.keys.record_compaction(now.wall);
+        let Some(task) = lock(&published.hashes).begin(previous, &view.keys) else { return };
+        let platform = self.platform.clone();
+        let published = Arc::clone(published);
+        self.tasks.spawn(&self.platform, async move {
+            let hashed = platform.compute(task).await;
+            lock(&published.hashes).finish(&hashed);
+        });
     }
 
     fn spawn_call(&self, call: CallId, request: Call) {

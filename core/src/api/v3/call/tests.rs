@@ -406,6 +406,17 @@ fn downgrade_has_no_valid_target_and_can_be_canceled() {
 }
 
 #[test]
+fn leases_are_listed_by_id() {
+    let mut server = TestServer::new();
+    for (id, ttl) in [(9, 10), (5, 60), (7, 30)] {
+        server.finish(RpcRequest::LeaseGrant(LeaseGrantRequest { ttl, id })).unwrap();
+    }
+    let listed = server.finish(RpcRequest::LeaseLeases(Default::default()));
+    let Ok(RpcResponse::LeaseLeases(listed)) = listed else { panic!("{listed:?}") };
+    assert!(listed.leases.iter().map(|lease| lease.id).eq([5, 7, 9]));
+}
+
+#[test]
 fn uncontended_campaign_has_the_revision_at_which_it_began() {
     let mut server = TestServer::new();
     server.finish(RpcRequest::LeaseGrant(LeaseGrantRequest { ttl: 60, id: 5 })).unwrap();

@@ -148,6 +148,7 @@ impl ReadQueue {
         for round in &mut self.rounds {
             if round.index.is_none() && cx.now >= round.sent_at + retry {
                 round.sent_at = cx.now;
+                cx.activity.slow_read_indexes += 1;
                 cx.raft.read(round.context.clone());
             }
         }
@@ -208,6 +209,7 @@ impl ReadQueue {
         self.rounds.retain(|round| !round.reads.is_empty());
         expired.extend(self.unbatched.extract_if(.., |read| is_expired(read)));
         for PendingRead { client, since, .. } in expired {
+            cx.activity.failed_reads += 1;
             cx.time_out(client, since);
         }
     }

@@ -80,6 +80,13 @@ impl KeyspaceImage {
         self
     }
 
+    /// Returns this keyspace as if its last compaction had been to `revision`, or `None` if the
+    /// history since then is no longer in memory.
+    pub(crate) fn before_compaction(&self, revision: i64) -> Option<Self> {
+        (self.state().swept_revision <= revision)
+            .then(|| Self::new(KeyspaceState { compacted: revision, ..self.state().clone() }))
+    }
+
     /// Returns the approximate size of the records that the compacted revision overwrote. No range
     /// can read them, but they stay until the next compaction.
     pub(crate) fn unreadable_bytes(&self) -> u64 {

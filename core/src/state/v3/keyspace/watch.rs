@@ -107,6 +107,11 @@ impl WatchStream {
         self.watches.is_empty()
     }
 
+    /// Returns the number of watches that have yet to read a part of the history.
+    pub fn unsynced(&self) -> usize {
+        self.unsynced.len()
+    }
+
     /// Returns the number of pending responses to requests. Apply backpressure while it is high.
     pub fn pending_responses(&self) -> usize {
         self.responses.len()

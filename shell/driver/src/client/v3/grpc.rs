@@ -55,6 +55,7 @@ impl<P: Platform> ClientPort<P> {
         drop(head);
         let result = match parsed {
             Ok((method, metadata)) => {
+                self.shared.metrics.registry.grpc.record_client(method, version);
                 let now = self.platform.mono();
                 let mut tracker =
                     Some(CallTracker::start(self.shared.metrics.clone(), method, now));

@@ -64,12 +64,15 @@ impl<P: Platform> ClientPort<P> {
         });
         let method = request.method();
         let outcome = self.execute_call(request, metadata, trace).await;
-        let ranges = match &outcome {
-            Ok(UnaryResponse::Complete(response)) => response.ranges(),
-            Ok(UnaryResponse::Listing(_)) => 1,
-            Err(_) => 0,
-        };
-        self.shared.metrics.registry.keys.ranges.inc_by(ranges);
+        let metrics = &self.shared.metrics.registry;
+        match &outcome {
+            Ok(UnaryResponse::Complete(response)) => {
+                metrics.keys.ranges.inc_by(response.ranges());
+                metrics.server.record_response(method, response);
+            }
+            Ok(UnaryResponse::Listing(_)) => metrics.keys.ranges.inc(),
+            Err(status) => metrics.server.record_refusal(method, status),
+        }
         outcome.map_err(|status| status.for_method(method))
     }
 
@@ -189,7 +192,7 @@ impl<P: Platform> ClientPort<P> {
         f: impl FnOnce(CallContext<'_>) -> T,
     ) -> Result<T, Status> {
         let settings = &self.shared.options.v3;
-        let chance = self.rng.next_u64();
+        let chance = self.rng.next_id();
         let CallMetadata { needs_leader, ref caller, .. } = *metadata;
         self.with_view(|view| f(CallContext { view, settings, needs_leader, chance, caller }))
     }

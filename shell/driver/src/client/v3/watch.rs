@@ -19,6 +19,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser};
 use crate::client::ClientPort;
+use crate::metrics::GaugeShare;
 use crate::platform::Platform;
 use crate::published::KeyListener;
 use crate::timer::DeadlineTimer;
@@ -31,8 +32,10 @@ pub(super) struct WatchCall<P: Platform> {
     /// `None` once the client has closed its side.
     requests: Option<RequestStream>,
     stream: WatchStream,
-    /// This stream's contribution to the gauge of open watches.
-    reported_watches: i64,
+    open_watches: GaugeShare,
+    /// Both are 0 except between a message with events and the next poll, which a slow client delays.
+    slow_watches: GaugeShare,
+    pending_events: GaugeShare,
     listener: KeyListener,
     /// One permit for each watch.
     permits: Option<OwnedSemaphorePermit>,
@@ -53,13 +56,18 @@ impl<P: Platform> WatchCall<P> {
         metadata: &CallMetadata,
     ) -> Self {
         port.shared.metrics.registry.watch_requests.inc();
-        port.shared.metrics.registry.keys.watch_streams.inc();
+        let counts = &port.shared.metrics.registry.keys;
+        counts.watch_streams.inc();
+        let [open_watches, slow_watches, pending_events] =
+            [&counts.watches, &counts.slow_watches, &counts.pending_events].map(GaugeShare::new);
         let listener = port.shared.published.listeners.add();
         Self {
             port,
             requests: Some(requests),
             stream: WatchStream::new(),
-            reported_watches: 0,
+            open_watches,
+            slow_watches,
+            pending_events,
             listener,
             permits: None,
             reservation: metadata.account.charge(0),
@@ -119,7 +127,7 @@ impl<P: Platform> WatchCall<P> {
             None => self.permits = Some(permit),
         }
         self.listener.listen(id, request, &view.keys);
-        self.update_gauge();
+        self.open_watches.set(self.stream.len());
         if request.progress_notify {
             self.schedule_progress();
         }
@@ -130,16 +138,10 @@ impl<P: Platform> WatchCall<P> {
         self.progress.set(Some(self.port.platform.mono() + delay));
     }
 
-    fn update_gauge(&mut self) {
-        let open = i64::try_from(self.stream.len()).unwrap_or(i64::MAX);
-        self.port.shared.metrics.registry.keys.watches.add(open - self.reported_watches);
-        self.reported_watches = open;
-    }
-
     fn release_watch(&mut self, id: i64) {
         self.listener.unlisten(id);
         self.reservation.release(self.costs.remove(&id).unwrap_or(0));
-        self.update_gauge();
+        self.open_watches.set(self.stream.len());
         if self.permits.as_ref().is_some_and(|permits| permits.num_permits() > self.stream.len()) {
             drop(self.permits.as_mut().and_then(|permits| permits.split(1)));
         }
@@ -148,9 +150,7 @@ impl<P: Platform> WatchCall<P> {
 
 impl<P: Platform> Drop for WatchCall<P> {
     fn drop(&mut self) {
-        let counts = &self.port.shared.metrics.registry.keys;
-        counts.watches.sub(self.reported_watches);
-        counts.watch_streams.dec();
+        self.port.shared.metrics.registry.keys.watch_streams.dec();
     }
 }
 
@@ -169,9 +169,12 @@ impl<P: Platform> ResponseStream for WatchCall<P> {
             self.guard.review(&mut self.stream, view);
             self.stream.next(&view.keys, header(view, 0))
         };
-        if let Some(message) = self.port.shared.published.with_view(next).flatten() {
-            let counts = &self.port.shared.metrics.registry.keys;
-            counts.events.inc_by(message.events.len() as u64);
+        let message = self.port.shared.published.with_view(next).flatten();
+        let events = message.as_ref().map_or(0, |message| message.events.len());
+        self.pending_events.set(events);
+        self.slow_watches.set(self.stream.unsynced().max(events.min(1)));
+        if let Some(message) = message {
+            self.port.shared.metrics.registry.keys.events.inc_by(events as u64);
             // A refused creation has nothing to release, even if its ID matches an open watch.
             if message.canceled && !message.created {
                 self.release_watch(message.watch_id);

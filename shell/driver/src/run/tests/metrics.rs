@@ -35,6 +35,7 @@ async fn calls_are_counted_by_method_and_outcome() {
 
     let ranges = labels("unary", "etcdserverpb.KV", "Range");
     let watches = labels("bidi_stream", "etcdserverpb.Watch", "Watch");
+    let by_version = "etcd_server_client_requests_total{client_api_version=\"unknown\",type=";
     let text = metrics(&mut client).await;
     let value = |name: &str| {
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
@@ -52,6 +53,8 @@ async fn calls_are_counted_by_method_and_outcome() {
         ("etcd_debugging_mvcc_watcher_total".to_owned(), 1.0),
         ("etcd_debugging_mvcc_watch_stream_total".to_owned(), 1.0),
         ("etcd_mvcc_range_total".to_owned(), 1.0),
+        (format!("{by_version}\"unary\"}}"), 3.0),
+        (format!("{by_version}\"stream\"}}"), 1.0),
     ] {
         assert_eq!(value(&name), Some(expected), "{name}\n{text}");
     }

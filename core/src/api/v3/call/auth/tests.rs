@@ -301,6 +301,7 @@ fn requests_are_authorized_by_role() {
     // The member has not yet published the grant when the request arrives.
     server.call(&root, permit("b", "c")).unwrap();
     server.call(&ann, put("b", 0)).unwrap();
+    server.call(&root, permit("z", "")).unwrap();
     assert_eq!(leases(&mut server, &ann), [5, 6]);
 }
 

@@ -80,6 +80,22 @@ fn history_is_sent_in_batches_round_robin() {
 }
 
 #[test]
+fn history_of_large_values_is_sent_in_several_responses() {
+    let mut keys = Keyspace::new();
+    for _ in 0..3 {
+        keys.put(&put("a", 1 << 20)).unwrap();
+    }
+    for fragment in [false, true] {
+        let mut stream = WatchStream::new();
+        let request = WatchCreateRequest { start_revision: 1, fragment, ..watch("a", "") };
+        stream.create(keys.as_image(), &request);
+        let messages = &messages(&mut stream, keys.as_image())[1..];
+        assert_eq!(summarize(messages), [(2, 0, 1), (3, 0, 1), (4, 0, 1)]);
+        assert!(messages.iter().all(|message| !message.fragment));
+    }
+}
+
+#[test]
 fn large_responses_are_fragmented_if_requested() {
     let mut keys = Keyspace::new();
     let mut stream = WatchStream::new();

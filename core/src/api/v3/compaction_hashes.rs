@@ -1,0 +1,150 @@
+//! The checksums of the last compactions, with which `HashKV` responds for their revisions.
+//!
+//! A compaction removes records that the checksum at its revision has covered. As in etcd, a member
+//! computes that checksum once more, and keeps it in memory. So a client gets the same checksum
+//! before and after the compaction. Without a kept checksum, `HashKV` covers what is left, and its
+//! `compact_revision` tells the client so.
+
+use alloc::collections::VecDeque;
+
+use crate::interface::{Task, TaskResult};
+use crate::state::v3::keyspace::{KeyspaceImage, KvHash};
+
+/// How many checksums are kept, as in etcd.
+const MAX_HASHES: usize = 10;
+
+/// The most checksums that are computed at a time. Each pins the compacted history in memory.
+const MAX_PENDING: usize = 4;
+
+/// A larger keyspace gets no checksum, because each compaction would read all values from disk.
+const MAX_KEYSPACE_BYTES: u64 = 256 << 20;
+
+/// The checksums of a member's last compactions.
+#[derive(Debug, Default)]
+pub struct CompactionHashes {
+    /// By the revision of the compaction, oldest first.
+    hashes: VecDeque<(i64, CompactionHash)>,
+    /// The tasks that have not finished.
+    pending: usize,
+}
+
+#[derive(Debug)]
+enum CompactionHash {
+    /// The keyspace before the compaction.
+    Pending(KeyspaceImage),
+    Done(KvHash),
+}
+
+impl CompactionHashes {
+    /// Records that the compacted revision has moved from `previous` to that of `keys`. The driver
+    /// runs the returned task, and passes its result to [`finish`](Self::finish).
+    pub fn begin(&mut self, previous: i64, keys: &KeyspaceImage) -> Option<Task> {
+        let revision = keys.compacted();
+        // Revision 0 stands for the current one in a request.
+        let is_wanted = revision > previous.max(0) && keys.bytes() <= MAX_KEYSPACE_BYTES;
+        if !is_wanted || self.pending == MAX_PENDING {
+            return None;
+        }
+        let keys = keys.before_compaction(previous)?;
+        if self.hashes.len() == MAX_HASHES {
+            self.hashes.pop_front();
+        }
+        self.hashes.push_back((revision, CompactionHash::Pending(keys.clone())));
+        self.pending += 1;
+        Some(Task::HashKeys { keys, revision })
+    }
+
+    /// Keeps the result of a task from [`begin`](Self::begin).
+    pub fn finish(&mut self, result: &TaskResult) {
+        self.pending = self.pending.saturating_sub(1);
+        if let TaskResult::HashedKeys(Ok(hash)) = result
+            && let Some((_, kept)) = self.hashes.iter_mut().find(|(at, _)| *at == hash.revision)
+        {
+            *kept = CompactionHash::Done(*hash);
+        }
+    }
+
+    /// Returns the kept result of a client's `task`.
+    ///
+    /// # Errors
+    /// There is none, and the driver must run the returned task instead.
+    pub fn lookup(&self, task: Task) -> Result<KvHash, Task> {
+        let Task::HashKeys { revision, .. } = task else { return Err(task) };
+        match self.hashes.iter().find(|(at, _)| *at == revision) {
+            Some((_, CompactionHash::Done(hash))) => Ok(*hash),
+            Some((_, CompactionHash::Pending(keys))) => {
+                Err(Task::HashKeys { keys: keys.clone(), revision })
+            }
+            None => Err(task),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+    use crate::proto::kv::{CompactionRequest, PutRequest};
+    use crate::state::v3::keyspace::{Keyspace, KeyspaceError};
+
+    /// Writes three revisions and compacts them. Returns the checksum before, and the task.
+    fn compact(keys: &mut Keyspace, hashes: &mut CompactionHashes) -> (KvHash, Option<Task>) {
+        for key in ["a", "b", "a"] {
+            keys.put(&PutRequest { key: key.into(), ..PutRequest::default() }).unwrap();
+        }
+        let before = keys.as_image().hash_kv(0).unwrap();
+        keys.compact(&CompactionRequest { revision: before.revision, physical: false }).unwrap();
+        let task = hashes.begin(before.compacted, keys.as_image());
+        keys.sweep(usize::MAX);
+        (before, task)
+    }
+
+    fn ask(
+        keys: &Keyspace,
+        hashes: &CompactionHashes,
+        revision: i64,
+    ) -> Result<KvHash, KeyspaceError> {
+        hashes.lookup(Task::HashKeys { keys: keys.image(), revision }).or_else(|task| {
+            let TaskResult::HashedKeys(hash) = task.run() else { panic!("expected a checksum") };
+            hash
+        })
+    }
+
+    #[test]
+    fn last_ten_compactions_leave_their_checksums_unchanged() {
+        let (mut keys, mut hashes) = Default::default();
+        let mut all = Vec::new();
+        for _ in 0..=MAX_HASHES {
+            let (before, task) = compact(&mut keys, &mut hashes);
+            assert_eq!(ask(&keys, &hashes, before.revision), Ok(before), "while it is computed");
+            hashes.finish(&task.unwrap().run());
+            assert_eq!(ask(&keys, &hashes, 0).unwrap().compacted, before.revision);
+            all.push(before);
+        }
+        assert_eq!(ask(&keys, &hashes, all[0].revision), Err(KeyspaceError::Compacted));
+        for before in &all[1..] {
+            assert_eq!(ask(&keys, &hashes, before.revision), Ok(*before));
+            assert_eq!(ask(&keys, &hashes, before.revision - 1), Err(KeyspaceError::Compacted));
+        }
+    }
+
+    #[test]
+    fn compaction_gets_no_checksum_while_too_many_are_computed() {
+        let (mut keys, mut hashes) = Default::default();
+        let tasks = [(); MAX_PENDING].map(|()| compact(&mut keys, &mut hashes).1.unwrap());
+        let (before, task) = compact(&mut keys, &mut hashes);
+        assert!(task.is_none());
+        assert_eq!(ask(&keys, &hashes, before.revision).unwrap().compacted, before.revision);
+        hashes.finish(&tasks[0].clone().run());
+        assert!(compact(&mut keys, &mut hashes).1.is_some());
+    }
+
+    /// As after a snapshot from the leader.
+    #[test]
+    fn compaction_gets_no_checksum_without_its_history() {
+        let (mut keys, mut hashes) = Default::default();
+        compact(&mut keys, &mut hashes);
+        assert!(CompactionHashes::default().begin(-1, keys.as_image()).is_none());
+    }
+}

@@ -1,0 +1,21 @@
+//! What a member does besides applying entries, for its metrics.
+
+use serde::{Deserialize, Serialize};
+
+/// Rare events since a member's start, and its work in the background.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Activity {
+    /// Heartbeats that this member, as the leader, sent more than one interval late.
+    pub late_heartbeats: u64,
+    /// Requests for a read index that were repeated, because no response came in time.
+    pub slow_read_indexes: u64,
+    /// Linearizable reads that timed out.
+    pub failed_reads: u64,
+    /// Expired leases that this member, as the leader, has proposed to revoke.
+    pub expired_leases: u64,
+    /// Whether the member is fetching or installing the leader's snapshot.
+    pub is_installing_snapshot: bool,
+    /// Whether a checkpoint is rewriting segments, to free the space of compacted records.
+    pub is_rewriting_segments: bool,
+}
