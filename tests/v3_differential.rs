@@ -1,10 +1,11 @@
-//! Tests that random v3 requests get the same responses from Quorate as from etcd 3.4, and leave
-//! the same keys.
+//! Tests that random v3 requests get the same responses from Quorate as from etcd 3.4, 3.5 and
+//! 3.6, and leave the same keys.
 //!
 //! `QUORATE_V3_DIFFERENTIAL` sets the number of requests, and `QUORATE_V3_DIFFERENTIAL_SEED` the
 //! first seed.
 
 mod pair;
+mod release;
 mod requests;
 mod server;
 mod watching;
@@ -15,8 +16,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
 
 use crate::support::rng::env_number;
-use crate::support::{etcd, report_skipped};
 use pair::ServerPair;
+use release::Release;
 use requests::sequences;
 
 /// The variable with the number of requests. A soak makes 100,000.
@@ -46,15 +47,29 @@ fn runner(seed: u64) -> TestRunner {
 #[test]
 #[ignore = "slow: runs in CI"]
 fn random_v3_requests_get_the_same_responses_as_from_etcd() {
-    let Some(pair) = ServerPair::start() else {
-        report_skipped("random requests of the v3 API", etcd::missing("etcd"));
-        return;
-    };
-    let pair = RefCell::new(pair);
+    compare_with(4);
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn random_v3_requests_get_the_same_responses_as_from_etcd_3_5() {
+    compare_with(5);
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn random_v3_requests_get_the_same_responses_as_from_etcd_3_6() {
+    compare_with(6);
+}
+
+/// Compares Quorate with etcd 3.`minor`.
+fn compare_with(minor: u16) {
+    let Some(release) = Release::find_or_skip(minor) else { return };
+    let pair = RefCell::new(ServerPair::start(release.clone()));
     let count = env_number(COUNT_VAR).unwrap_or(DEFAULT_COUNT);
     let mut seed = env_number(SEED_VAR).unwrap_or_else(|| RandomState::new().hash_one(0) >> 16);
     println!("{COUNT_VAR}={count} {SEED_VAR}={seed}");
-    let sequences = sequences(MAX_SEQUENCE_LEN);
+    let sequences = sequences(MAX_SEQUENCE_LEN, &release);
     let mut failed = Vec::new();
     while pair.borrow().requests < count && failed.len() < MAX_DIFFERENCES {
         let result = runner(seed).run(&sequences, |sequence| {

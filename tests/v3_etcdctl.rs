@@ -241,6 +241,18 @@ impl CtlTarget {
     }
 }
 
+/// Output for errors that etcd 3.4 does not translate, and the output with 3.6 and Quorate.
+const FIXED_IN_3_6: [(&str, &str); 2] = [
+    (
+        "(rpc error: code = Unknown desc = auth: permission denied)",
+        "(etcdserver: permission denied)",
+    ),
+    (
+        "Unknown desc = auth: permission denied",
+        "PermissionDenied desc = etcdserver: permission denied",
+    ),
+];
+
 fn compare(session: &str, members: usize) {
     let Some(server) = etcd::server_or_skip("etcdctl") else { return };
     let Some(program) = etcd::client_or_skip("etcdctl") else { return };
@@ -259,6 +271,8 @@ fn compare(session: &str, members: usize) {
                 (!outcome.contains("unhealthy cluster")).then_some(outcome)
             })
         });
+        let expected =
+            FIXED_IN_3_6.iter().fold(expected, |text, (old, new)| text.replace(old, new));
         // Any member may have been the leader. A removed etcd member may exit before it responds.
         if line != "move-leader ID0" && !expected.contains("server stopped") {
             assert_eq!(actual, expected);

@@ -1,22 +1,28 @@
 //! Sends each request to etcd and to Quorate, and compares the responses.
 
+use std::collections::BTreeSet;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
+use super::release::Release;
 use super::requests::{Sequence, USERS, V3Request, b64};
 use super::server::{RawResponse, Server, compare};
-use super::watching::{WatchStreams, parse_i64};
-use crate::support::etcd;
+use super::watching::{MALFORMED, WatchStreams, parse_i64};
+use crate::support::cluster::Cluster;
 
 /// Both servers: first etcd, then Quorate.
 #[derive(Debug)]
 pub(super) struct ServerPair {
+    release: Release,
     servers: [Server; 2],
     /// The current revision of the keys.
     revision: i64,
     /// The revision of the last compaction.
     compacted: i64,
+    /// The revisions of all compactions.
+    compactions: BTreeSet<i64>,
     /// Whether authentication is on.
     auth_enabled: bool,
     /// Whether [`USERS`] exist.
@@ -28,21 +34,29 @@ pub(super) struct ServerPair {
 }
 
 impl ServerPair {
-    /// Starts both servers without data. `None` if etcd is not installed.
-    pub(super) fn start() -> Option<Self> {
-        // With its default logger, etcd fails instead of refusing to hash a compacted revision.
-        let theirs = ["-bcrypt-cost", "4", "-logger", "zap", "-log-level", "error"];
-        let servers = etcd::side_by_side(&theirs, &[])?.map(Server::new);
-        Some(Self {
+    /// Starts both servers without data.
+    pub(super) fn start(release: Release) -> Self {
+        let [mut etcd, mut quorate] =
+            [(); 2].map(|()| Cluster::new(1).with_flags(&["-bcrypt-cost", "4"]));
+        let mut command = etcd.command_for(&release.binary, 0);
+        // With the default logger of 3.4, etcd fails instead of refusing to hash a compacted revision.
+        command.args(["-logger", "zap", "-log-level", "error"]);
+        command.args(["-initial-cluster", &etcd.initial_cluster()]);
+        etcd.start_with(0, command);
+        quorate.start_all();
+        let servers = [etcd, quorate].map(Server::new);
+        Self {
+            release,
             servers,
             revision: 1,
             compacted: 0,
+            compactions: BTreeSet::new(),
             auth_enabled: false,
             has_users: false,
             watches: Vec::new(),
             log: Vec::new(),
             requests: 0,
-        })
+        }
     }
 
     /// Makes the requests of a sequence. The error has the first difference and the last requests.
@@ -50,7 +64,7 @@ impl ServerPair {
         if self.reset().is_err() {
             // An earlier difference has left the servers in different states.
             let requests = self.requests;
-            *self = Self { requests, ..Self::start().expect("the software is installed") };
+            *self = Self { requests, ..Self::start(self.release.clone()) };
         }
         self.log.clear();
         self.execute(sequence).map_err(|difference| {
@@ -77,7 +91,7 @@ impl ServerPair {
             // The peer API takes plain JSON numbers.
             body = body.replace(":\"", ":").replace("\"}", "}");
         }
-        if self.is_skipped(request) {
+        if self.is_skipped(request) || path == "hash" && self.lacks_hash(&body) {
             return Ok(());
         }
         if path == "watch" {
@@ -96,15 +110,31 @@ impl ServerPair {
         Ok(())
     }
 
+    /// Whether `body` asks etcd 3.4 for the checksum of a compaction, which only later releases keep.
+    fn lacks_hash(&self, body: &str) -> bool {
+        let body: Value = serde_json::from_str(body).unwrap_or_default();
+        !self.release.is_after_3_4() && self.compactions.contains(&parse_i64(&body["revision"]))
+    }
+
     /// Whether the responses to `request` are known to differ, or depend on timing.
     fn is_skipped(&self, request: &V3Request) -> bool {
         let has = |text: &str| request.body.contains(text);
+        // Newer gateways ignore an unknown enum name and a malformed message in a stream, but they
+        // refuse the body `null`. Quorate treats all three as the gateway of 3.4 does.
+        let is_bad_watch =
+            request.path == "watch" && MALFORMED.iter().any(|bad| has(&format!("\"{bad}\"")));
+        if self.release.is_after_3_4() && (has("\"UP\"") || is_bad_watch || request.body == "null")
+        {
+            return true;
+        }
         match request.path {
             // etcd reads the history for its watches lazily, so a compaction races with them.
             "kv/compaction" if !self.watches.is_empty() => return true,
             // etcd overlooks that an open-ended delete covers later keys. It then crashes if a put
             // keeps the value of a deleted key.
             "kv/txn" if has("ignore_") && has("\"range_end\":\"AA==\"") => return true,
+            // As in 3.7, all clients may read the auth status.
+            "auth/status" => return self.auth_enabled && request.user != "root",
             // Later etcd releases refuse permissions that cover no key.
             "auth/role/grant" if has("\"key\":\"\"") || has("\"key\":null") => return true,
             "auth/role/grant" => {}
@@ -119,16 +149,16 @@ impl ServerPair {
         {
             return true;
         }
-        // The remaining cases are checked by Quorate, but not by etcd 3.4.23. For example,
-        // `lease/leases` shows a user only the leases whose keys it may read. A login fails if an
+        // The remaining cases are checked by Quorate, but not by all releases. A login fails if an
         // earlier request has changed the password.
         let is_known =
             USERS.contains(&request.user) && !self.servers[0].token(request.user).is_empty();
         match request.path {
-            "kv/compaction" | "lease/timetolive" | "lease/keepalive" | "lease/leases" => true,
             "kv/txn" if !has("\"key\"") => true,
-            "kv/txn" => has("request_txn") || has("prev_kv") || has("lease"),
             "watch" => has("\"range_end\":\"AA==\""),
+            _ if self.release.authorizes_all_requests() => false,
+            "kv/compaction" | "lease/timetolive" | "lease/keepalive" | "lease/leases" => true,
+            "kv/txn" => has("request_txn") || has("prev_kv") || has("lease"),
             path => path.starts_with("lease/") && !is_known,
         }
     }
@@ -153,11 +183,12 @@ impl ServerPair {
         if path == "lease/grant" && self.revoke_random_leases(&theirs, &ours)? {
             return Ok(theirs);
         }
-        compare(&self.servers, &theirs, &ours)?;
+        compare(&self.release, &self.servers, &theirs, &ours)?;
         self.revision = revision_of(&theirs).unwrap_or(self.revision);
         if path == "kv/compaction" && theirs.0 == 200 {
             let parsed: Value = serde_json::from_str(body).unwrap_or_default();
             self.compacted = parse_i64(&parsed["revision"]);
+            self.compactions.insert(self.compacted);
         }
         Ok(theirs)
     }
@@ -194,7 +225,7 @@ impl ServerPair {
         let bodies = ids.map(|id| json!({"ID": id}).to_string());
         let [theirs, ours] =
             self.exchange("root", "lease/revoke", bodies.each_ref().map(String::as_str))?;
-        compare(&self.servers, &theirs, &ours)?;
+        compare(&self.release, &self.servers, &theirs, &ours)?;
         Ok(true)
     }
 

@@ -10,6 +10,8 @@ use proptest::sample::select;
 use proptest::strategy::Union;
 use serde_json::{Value, json};
 
+use super::release::Release;
+
 /// Users with a password, which is their name.
 pub(super) const USERS: [&str; 3] = ["root", "u1", "u2"];
 
@@ -390,9 +392,19 @@ fn any_request() -> BoxedStrategy<V3Request> {
     .boxed()
 }
 
+/// Generates requests that the gateway of etcd 3.4 does not have.
+fn later_request() -> BoxedStrategy<V3Request> {
+    let hash = object(vec![], vec![(1, field("revision", revision()))]);
+    prop_oneof![3 => json_request("maintenance/hashkv", hash), 1 => json_request("auth/status", Just(json!({})))].boxed()
+}
+
 /// Random sequences of at most `max_len` requests.
-pub(super) fn sequences(max_len: usize) -> BoxedStrategy<Sequence> {
-    (prop::bool::weighted(0.06), vec(any_request(), 1..=max_len))
+pub(super) fn sequences(max_len: usize, release: &Release) -> BoxedStrategy<Sequence> {
+    let mut requests = vec![(40, any_request())];
+    requests.extend(release.is_after_3_4().then(|| (1, later_request())));
+    let with_auth =
+        prop::bool::weighted(if release.authorizes_all_requests() { 0.3 } else { 0.06 });
+    (with_auth, vec(Union::new_weighted(requests), 1..=max_len))
         .prop_map(|(with_auth, requests)| Sequence { with_auth, requests })
         .boxed()
 }

@@ -5,6 +5,7 @@ use std::io;
 
 use serde_json::{Value, json};
 
+use super::release::Release;
 use super::requests::USERS;
 use crate::support::cluster::Cluster;
 use crate::support::connection::KeepAliveConnection;
@@ -109,6 +110,7 @@ impl Server {
 
 /// Compares the responses of etcd and Quorate.
 pub(super) fn compare(
+    release: &Release,
     servers: &[Server; 2],
     theirs: &RawResponse,
     ours: &RawResponse,
@@ -120,23 +122,55 @@ pub(super) fn compare(
     {
         return Ok(());
     }
+    // Before 3.6, the maintenance methods do not translate the errors of authorization.
+    let is_untranslated = |text| {
+        theirs.1.contains(&format!("\"auth: {text}\""))
+            && ours.1.contains(&format!("\"etcdserver: {text}\""))
+    };
+    if !release.is_3_6_or_later()
+        && ["permission denied", "user name is empty"].into_iter().any(is_untranslated)
+    {
+        return Ok(());
+    }
     if theirs.0 == ours.0
         && etcd.strip_local_fields(&theirs.1) == quorate.strip_local_fields(&ours.1)
     {
         return Ok(());
     }
     let equal = || {
-        if theirs.0 != ours.0 {
+        let read = |text: &str| serde_json::from_str(text).map_err(|_| "no JSON".to_owned());
+        let mut expected: Value = read(&theirs.1)?;
+        let mut actual: Value = read(&ours.1)?;
+        // Newer gateways send 400 for `FailedPrecondition`. Quorate keeps the released status.
+        let is_precondition = (theirs.0, ours.0) == (400, 412) && release.is_after_3_4();
+        if theirs.0 != ours.0 && !is_precondition {
             return Err("the status differs".to_owned());
         }
-        let read = |text: &str| serde_json::from_str(text).map_err(|_| "no JSON".to_owned());
-        let mut expected = read(&theirs.1)?;
+        drop_extra_fields(release, &mut expected, &mut actual);
         mask_variable_fields(&mut expected);
-        compare_json(&expected, &read(&ours.1)?, "body")
+        compare_json(&expected, &actual, "body")
     };
     equal().map_err(|why| {
         format!("{why}\n  etcd: {} {}\n  Quorate: {} {}", theirs.0, theirs.1, ours.0, ours.1)
     })
+}
+
+/// Removes the fields that only some releases, or only some gateway libraries, send.
+fn drop_extra_fields(release: &Release, theirs: &mut Value, ours: &mut Value) {
+    let (Some(theirs), Some(ours)) = (theirs.as_object_mut(), ours.as_object_mut()) else { return };
+    // Quorate's errors have the fields of both libraries. In a stream, they are nested.
+    if let (Some(Value::Object(theirs)), Some(Value::Object(ours))) =
+        (theirs.get("error"), ours.get_mut("error"))
+    {
+        ours.retain(|name, _| theirs.contains_key(name));
+    } else if release.is_after_3_4() && !theirs.contains_key("error") {
+        ours.remove("error");
+    }
+    // On the peer port, Quorate responds as 3.4 does.
+    if !release.is_3_6_or_later() || !ours.contains_key("hash_revision") {
+        theirs.remove("hash_revision");
+        ours.remove("hash_revision");
+    }
 }
 
 /// Replaces the fields in which responses may differ with placeholders.

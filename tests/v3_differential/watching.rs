@@ -9,6 +9,9 @@ use super::server::{Server, mask_variable_fields};
 use crate::support::connection::KeepAliveConnection;
 use crate::support::recorded_v3::compare_json;
 
+/// The generated values that are neither base64 nor numbers.
+pub(super) const MALFORMED: [&str; 3] = ["?", "Y", "x"];
+
 /// The watches of one request.
 #[derive(Debug)]
 pub(super) struct WatchStreams {
@@ -137,7 +140,7 @@ impl WatchStreams {
         }
         // A server reads no further request on a stream after a malformed one.
         let is_bad = |create: &&Value| {
-            let bad = ["?", "Y", "x"].map(Value::from);
+            let bad = MALFORMED.map(Value::from);
             create.as_object().is_some_and(|fields| fields.values().any(|f| bad.contains(f)))
         };
         let good = creates.iter().position(|create| is_bad(&create)).unwrap_or(creates.len());
