@@ -21,8 +21,8 @@ pub(super) struct ServerPair {
     revision: i64,
     /// The revision of the last compaction.
     compacted: i64,
-    /// The revisions of all compactions.
-    compactions: BTreeSet<i64>,
+    /// The revisions of the compactions whose checksums are known to differ.
+    unhashed: BTreeSet<i64>,
     /// Whether authentication is on.
     auth_enabled: bool,
     /// Whether [`USERS`] exist.
@@ -50,7 +50,7 @@ impl ServerPair {
             servers,
             revision: 1,
             compacted: 0,
-            compactions: BTreeSet::new(),
+            unhashed: BTreeSet::new(),
             auth_enabled: false,
             has_users: false,
             watches: Vec::new(),
@@ -91,7 +91,7 @@ impl ServerPair {
             // The peer API takes plain JSON numbers.
             body = body.replace(":\"", ":").replace("\"}", "}");
         }
-        if self.is_skipped(request) || path == "hash" && self.lacks_hash(&body) {
+        if self.is_skipped(request) || path.contains("hash") && self.is_unhashed(&body) {
             return Ok(());
         }
         if path == "watch" {
@@ -110,10 +110,21 @@ impl ServerPair {
         Ok(())
     }
 
-    /// Whether `body` asks etcd 3.4 for the checksum of a compaction, which only later releases keep.
-    fn lacks_hash(&self, body: &str) -> bool {
+    /// Remembers the last compaction if etcd keeps no checksum for it, or a different one. etcd 3.4
+    /// keeps none. If no key is left, later releases keep another one than they had before.
+    fn record_compaction(&mut self) -> Result<(), String> {
+        let all = json!({"key": "AA==", "range_end": "AA==", "revision": self.compacted});
+        let (_, keys) = self.call("root", "kv/range", &all.to_string())?;
+        if !self.release.is_after_3_4() || !keys.contains("\"count\"") {
+            self.unhashed.insert(self.compacted);
+        }
+        Ok(())
+    }
+
+    fn is_unhashed(&self, body: &str) -> bool {
         let body: Value = serde_json::from_str(body).unwrap_or_default();
-        !self.release.is_after_3_4() && self.compactions.contains(&parse_i64(&body["revision"]))
+        let revision = parse_i64(&body["revision"]);
+        revision > 0 && self.unhashed.contains(&revision)
     }
 
     /// Whether the responses to `request` are known to differ, or depend on timing.
@@ -188,7 +199,7 @@ impl ServerPair {
         if path == "kv/compaction" && theirs.0 == 200 {
             let parsed: Value = serde_json::from_str(body).unwrap_or_default();
             self.compacted = parse_i64(&parsed["revision"]);
-            self.compactions.insert(self.compacted);
+            self.record_compaction()?;
         }
         Ok(theirs)
     }

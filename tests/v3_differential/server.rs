@@ -132,6 +132,12 @@ pub(super) fn compare(
     {
         return Ok(());
     }
+    // If a put and a read of a transaction both fail, 3.6 reports the first one, not the put.
+    let is_put_error =
+        ["lease not found", "key not found"].iter().any(|text| ours.1.contains(text));
+    if release.is_3_6_or_later() && theirs.1.contains("required revision") && is_put_error {
+        return Ok(());
+    }
     if theirs.0 == ours.0
         && etcd.strip_local_fields(&theirs.1) == quorate.strip_local_fields(&ours.1)
     {

@@ -22,9 +22,6 @@ use crate::proto::maintenance::{AlarmAction, AlarmRequest, AlarmType};
 /// so that an accepted entry can always be read back from the log.
 pub const MAX_TXN_DEPTH: usize = 32;
 
-/// The maximum lease TTL, in seconds.
-const MAX_LEASE_TTL: i64 = 9_000_000_000;
-
 /// The configurable limits on requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestLimits {
@@ -82,9 +79,6 @@ pub fn fields(request: &RpcRequest, limits: &RequestLimits) -> Result<(), Status
         RpcRequest::Txn(request) => {
             txn(request, limits.txn_operations, MAX_TXN_DEPTH)?;
             overlap::check(request)?;
-        }
-        RpcRequest::LeaseGrant(request) if request.ttl > MAX_LEASE_TTL => {
-            return Err(RpcError::LeaseTtlTooLarge.into());
         }
         RpcRequest::MemberAdd(request) => urls(&request.peer_ur_ls)?,
         RpcRequest::MemberUpdate(request) => urls(&request.peer_ur_ls)?,

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 
 use super::{Awaiting, CallContext, CallStep, access, done, header, write};
-use crate::api::v3::Status;
+use crate::api::v3::{RpcError, Status};
 use crate::interface::v3::LeaseTtl;
 use crate::proto::lease::{LeaseGrantRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse};
 use crate::proto::log::Proposal;
+use crate::state::v3::keyspace::lease::MAX_TTL;
 
 /// Grants a lease, with a random ID if the client has not chosen one.
 pub(super) fn grant(
@@ -14,6 +15,11 @@ pub(super) fn grant(
     awaiting: Awaiting,
     context: CallContext<'_>,
 ) -> Result<CallStep, Status> {
+    if request.ttl > MAX_TTL {
+        // As in etcd, a missing login is reported first.
+        context.permissions()?;
+        return Err(RpcError::LeaseTtlTooLarge.into());
+    }
     // `chance` is a random number.
     let id = match request.id {
         0 => i64::try_from(context.chance >> 1).unwrap_or(i64::MAX).max(1),
