@@ -155,7 +155,6 @@ const ABSENT_PREFIXES: &[&str] = &[
     "etcd_snap_db_",
     // Steps that only etcd has.
     "etcd_debugging_snap_save_",
-    "etcd_server_slow_apply_",
 ];
 
 /// The metrics of a single member, with their types.

@@ -20,7 +20,9 @@ fn await_metric(cluster: &Cluster, member: usize, name: &str, min: f64) {
 
 #[test]
 fn metrics_count_probes_leases_compactions_and_alarms() {
-    let cluster = Cluster::started(1);
+    let mut cluster = Cluster::new(1).with_flags(&["-warning-apply-duration", "1ns"]);
+    cluster.start_all();
+    cluster.await_ready();
     let post = |path, body: Value| post(&cluster, 0, path, &body);
     let value = |name: &str| metric(&cluster, 0, name);
     let revision = post("kv/put", json!({"key": "YQ=="})).ok().at("/header/revision");
@@ -47,7 +49,7 @@ fn metrics_count_probes_leases_compactions_and_alarms() {
 
     let applied =
         r#"etcd_server_apply_duration_seconds_sum{op="Batch",success="true",version="v3"}"#;
-    assert!(value(applied) > 0.0);
+    assert!(value(applied) > 0.0 && value("etcd_server_slow_apply_total") > 0.0);
     let peers = format!(r#"etcd_network_known_peers{{Local="{id:x}",Remote="{id:x}"}}"#);
     let refused = r#"etcd_server_learner_promote_failures{Reason="etcdserver: can only promote a learner member"}"#;
     for (name, expected) in [

@@ -95,6 +95,11 @@ impl NodeMetrics {
         }
     }
 
+    /// Records an iteration of the event loop that has applied entries.
+    pub(crate) fn record_apply(&self, started: Instant, now: Instant) {
+        self.registry.server.record_apply(now.since(started), self.requests.settings.slow_apply);
+    }
+
     pub(crate) fn record_sent(&self, now: Now, message: &Message) {
         lock(&self.stats).record_sent(now, message);
         lock(&self.latency).record_sent(now.mono, message);

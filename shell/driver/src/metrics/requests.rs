@@ -41,7 +41,7 @@ struct LoopProgress {
 }
 
 pub(crate) struct RequestMonitor {
-    settings: Monitoring,
+    pub(super) settings: Monitoring,
     /// The bits of the current [`SamplingRule`].
     rule: AtomicU64,
     /// When the last slow iteration that applied entries ended, in nanoseconds.

@@ -13,6 +13,7 @@ use super::{MetricFactory, doubling_buckets, set_counter};
 /// The metrics that the event loop and the connection tasks update.
 pub(crate) struct ServerCounters {
     applies: Histogram,
+    slow_applies: IntCounter,
     checks: IntGaugeVec,
     checks_total: IntCounterVec,
     renewals: IntCounter,
@@ -32,6 +33,10 @@ impl ServerCounters {
         Self {
             // etcd times each entry. The core has no clock, so only a whole batch can be timed.
             applies: applies.with_label_values(&["v3", "Batch", "true"]),
+            slow_applies: factory.counter(
+                "etcd_server_slow_apply_total",
+                "Batches of entries that took longer than -warning-apply-duration.",
+            ),
             checks: factory.gauges(
                 "etcd_server_healthcheck",
                 "Whether a check of /livez or /readyz passed the last time.",
@@ -63,8 +68,9 @@ impl ServerCounters {
         }
     }
 
-    pub(crate) fn record_apply(&self, duration: Duration) {
+    pub(super) fn record_apply(&self, duration: Duration, slow_after: Duration) {
         self.applies.observe(duration.as_secs_f64());
+        self.slow_applies.inc_by((duration > slow_after).into());
     }
 
     pub(crate) fn record_probe(&self, probe: Probe, view: &View) {

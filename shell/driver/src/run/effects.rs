@@ -168,8 +168,7 @@ impl<P: Platform> Effects<P> {
                     log::note_with_names(&note, MemberNames::new(&self.shared));
                 }
                 if let Note::Applied { .. } = note {
-                    let took = self.platform.mono().since(now.mono);
-                    self.shared.metrics.registry.server.record_apply(took);
+                    self.shared.metrics.record_apply(now.mono, self.platform.mono());
                 }
                 if let Some(listener) = &self.listener {
                     readiness::notify(listener, &note);
