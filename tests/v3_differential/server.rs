@@ -128,7 +128,9 @@ pub(super) fn compare(
             && ours.1.contains(&format!("\"etcdserver: {text}\""))
     };
     if !release.is_3_6_or_later()
-        && ["permission denied", "user name is empty"].into_iter().any(is_untranslated)
+        && ["permission denied", "user name is empty", "invalid auth token"]
+            .into_iter()
+            .any(is_untranslated)
     {
         return Ok(());
     }
