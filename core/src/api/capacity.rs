@@ -18,6 +18,9 @@ const GROWTH_WINDOW: Duration = Duration::from_secs(600);
 /// A shorter period says too little about growth.
 const MIN_GROWTH_WINDOW: Duration = Duration::from_secs(20);
 
+/// Ten minutes predict nothing beyond this many seconds: a year.
+const MAX_FORECAST_S: u64 = 365 * 86_400;
+
 /// The shortest interval between two samples of the size.
 pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -38,7 +41,7 @@ pub struct Capacity {
     pub memory_limit: Option<u64>,
     /// The recent change of `bytes`; `None` just after a start.
     pub growth: Option<Growth>,
-    /// The seconds until the store reaches a limit, if it continues to grow at this rate.
+    /// The seconds until the store reaches a limit, if that takes at most a year at this rate.
     pub seconds_until_full: Option<u64>,
     /// Whether writes that would grow the store are refused.
     pub full: bool,
@@ -175,7 +178,11 @@ impl CapacityTracker {
             memory_bytes: Some(size.memory),
             memory_limit,
             growth: seconds.map(|seconds| Growth { bytes, seconds }),
-            seconds_until_full: times.into_iter().flatten().min(),
+            seconds_until_full: times
+                .into_iter()
+                .flatten()
+                .filter(|time| *time <= MAX_FORECAST_S)
+                .min(),
             full: self.refused_at.is_some_and(|refused_at| size.total >= refused_at),
         }
     }
@@ -209,6 +216,7 @@ mod tests {
         let estimate = |quota, memory| tracker.estimate(at(3000), size(300_000), quota, memory);
         assert_eq!(estimate(None, None).growth, Some(Growth { bytes: 60_000, seconds: 600 }));
         assert_eq!(estimate(None, None).seconds_until_full, None);
+        assert_eq!(estimate(Some(1 << 40), None).seconds_until_full, None);
         let by_quota = estimate(Some(400_000), Some(1_000_000));
         assert_eq!((by_quota.seconds_until_full, by_quota.percent()), (Some(1000), Some(75)));
         let by_memory = estimate(Some(400_000), Some(32_000));

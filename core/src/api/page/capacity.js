@@ -26,7 +26,7 @@ function growthText(growth) {
 function outlookText({ full, growth, secondsUntilFull }) {
   if (full) return "now: it refuses writes";
   if (secondsUntilFull != null) return `in ${duration(secondsUntilFull * 1000)} at this rate`;
-  return growth ? "not at this rate" : "not known yet";
+  return growth ? "not within a year at this rate" : "not known yet";
 }
 
 function capacity(store) {

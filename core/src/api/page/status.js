@@ -35,7 +35,7 @@ function draw(data) {
       "li",
       { class: severity },
       element("b", {}, sentence(report, what)),
-      element("div", {}, sentence(report, remedy)),
+      element("div", {}, ...withFlags(sentence(report, remedy))),
     );
   // Advice goes below the members, so that it does not push the capacity out of sight.
   const isAdvice = ({ severity }) => severity === "advice";
@@ -74,6 +74,10 @@ function sentence(report, message) {
   const first = startsWithName ? text.charAt(0) : text.charAt(0).toUpperCase();
   return `${first}${text.slice(1)}${/[.!?]$/.test(text) ? "" : "."}`;
 }
+
+// Marks the flags in a text, so that a line does not break at their dashes.
+const withFlags = (text) =>
+  text.split(/(?<=[ (])(--?[a-z][a-z0-9-]*)/).map((part, at) => (at % 2 ? element("code", { class: "flag" }, part) : part));
 
 // Shows why the page is stale. An empty cause clears the notice.
 function showError(cause) {
