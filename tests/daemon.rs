@@ -39,6 +39,7 @@ mod import_v3;
 mod join;
 mod joining;
 mod learners;
+mod listeners;
 mod logging;
 mod malformed_requests;
 mod members;

@@ -158,6 +158,7 @@ const REASONS: &[(&str, ReasonPredicate)] = &[
     ("the message names the host and what it resolved to", |s, _| {
         s.title.contains("listen") && s.title.contains("nohost.invalid")
     }),
+    ("Unix sockets work, as in etcd 3", |s, _| s.title.contains("unix://")),
     ("the addresses of 0.4 may be names too", |s, _| s.title.ends_with("addr with hostname")),
     ("an explicit listen URL overrides one derived from an advertised address", |s, _| {
         s.title == "-peer-addr and -listen-peer-urls (different pairs)"

@@ -161,6 +161,12 @@ pub fn admit_on_metrics_port(head: &RequestHead) -> Result<(), Reply> {
     }
 }
 
+/// The reply to an HTTP request on a port that serves only gRPC.
+pub fn refuse_on_grpc_port() -> Reply {
+    let cause = "this port serves only gRPC: send HTTP requests to -listen-client-http-urls";
+    reply::message(421, cause)
+}
+
 fn redirect(head: &RequestHead, clean: &[u8]) -> Reply {
     let mut location = path::encode(clean);
     if !head.query.is_empty() {

@@ -7,7 +7,7 @@ use core::net::{IpAddr, SocketAddr};
 
 use super::note::Note;
 use super::tls::TlsRole;
-use super::url::Url;
+use super::url::{Scheme, Url};
 pub use crate::compat::base::listen::*;
 
 /// An address on which a member listens.
@@ -82,9 +82,39 @@ const fn flag(role: TlsRole) -> &'static str {
     }
 }
 
-/// Sorts URLs for binding. Wildcard addresses come first, since they cover the others.
+/// Whether two URLs differ only in that one uses TLS. One socket then serves both.
+pub(crate) fn differ_only_in_tls(a: &Url, b: &Url) -> bool {
+    a.scheme() != b.scheme() && is_same_address(a, b)
+}
+
+/// Whether two URLs have the same address as they are written.
+pub(crate) fn is_same_address(a: &Url, b: &Url) -> bool {
+    // For port 0, the system picks a different free port each time.
+    let is_fixed = a.port() != 0 || a.socket_path().is_some();
+    is_fixed && a.port() == b.port() && a.canonical_host() == b.canonical_host()
+}
+
+/// Returns the remedy if `at` is a link-local address without a zone, which the system refuses as
+/// an "invalid argument".
+pub fn missing_zone(at: SocketAddr) -> Option<String> {
+    let SocketAddr::V6(at) = at else { return None };
+    let (ip, port) = (at.ip(), at.port());
+    (ip.is_unicast_link_local() && at.scope_id() == 0).then(|| {
+        format!(
+            "{ip} is a link-local address, which exists once for each interface: name the \
+             interface after %25 in the URL, as in [{ip}%25eth0]:{port}"
+        )
+    })
+}
+
+/// Sorts URLs for binding. Wildcard addresses come first, since they cover the others. Of an address
+/// that is listed with and without TLS, only the URL with TLS is bound; see
+/// [`NetworkConfig::also_serves_plaintext`](crate::config::NetworkConfig::also_serves_plaintext).
 pub fn bind_order(urls: &[Url]) -> Vec<&Url> {
-    let mut urls: Vec<&Url> = urls.iter().collect();
+    let is_served_by_other = |url: &Url| {
+        url.scheme() == Scheme::Http && urls.iter().any(|other| differ_only_in_tls(url, other))
+    };
+    let mut urls: Vec<&Url> = urls.iter().filter(|url| !is_served_by_other(url)).collect();
     urls.sort_by_key(|url| !url.is_unspecified());
     urls
 }
@@ -161,6 +191,20 @@ mod tests {
         let urls = Url::parse_list("http://10.0.0.1:1,http://[::]:1,http://node1:1").unwrap();
         let order: Vec<_> = bind_order(&urls).into_iter().map(Url::as_str).collect();
         assert_eq!(order, ["http://[::]:1", "http://10.0.0.1:1", "http://node1:1"]);
+    }
+
+    #[test]
+    fn address_with_both_schemes_is_bound_once() {
+        let urls = Url::parse_list("http://a:1,https://A:1,http://b:1,unix://c,unixs://c").unwrap();
+        let order: Vec<_> = bind_order(&urls).into_iter().map(Url::as_str).collect();
+        assert_eq!(order, ["http://b:1", "https://A:1", "unixs://c"]);
+    }
+
+    #[test]
+    fn link_local_address_needs_a_zone() {
+        let remedy = |at: &str| missing_zone(at.parse().unwrap());
+        assert!(remedy("[fe80::1]:2380").unwrap().ends_with("[fe80::1%25eth0]:2380"));
+        assert_eq!([remedy("[fe80::1%2]:1"), remedy("[::1]:1")], [None, None]);
     }
 
     #[test]

@@ -11,16 +11,16 @@ use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 
 use super::secret::parse_redacting;
-use super::url::Scheme;
+use super::url::{Scheme, is_socket_path, socket};
 
 /// An HTTP server, and the credentials for it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ServerUrl {
     /// `http` or `https`.
     pub scheme: Scheme,
-    /// A name or an address, without brackets.
+    /// A name, an address without brackets, or the [path](is_socket_path) of a Unix socket.
     pub host: String,
-    /// The port; the default of the scheme if the URL has none.
+    /// The port; the default of the scheme if the URL has none, and 0 for a socket.
     pub port: u16,
     /// The value of an `Authorization` header, if the URL has user information.
     pub credentials: Option<String>,
@@ -29,7 +29,7 @@ pub struct ServerUrl {
 }
 
 impl ServerUrl {
-    /// Parses a URL. Also returns what follows the authority.
+    /// Parses a URL. Also returns what follows the authority. Nothing can follow a Unix socket.
     ///
     /// # Errors
     /// A message that names the cause, without any password.
@@ -43,6 +43,11 @@ impl ServerUrl {
     /// Like [`Self::parse`], but the error may quote a password.
     fn parse_unredacted(text: &str) -> Result<(Self, &str), String> {
         let malformed = |cause: &str| format!("parse {text:?}: {cause}");
+        if let Some((scheme, address)) = socket::split_socket_url(text) {
+            let host = socket::socket_path(address).map_err(malformed)?;
+            let authority = address.to_owned();
+            return Ok((Self { scheme, host, port: 0, credentials: None, authority }, ""));
+        }
         let invalid_scheme = || format!("URL scheme must be http or https: {text}");
         let (scheme, rest) = text.split_once("://").ok_or_else(invalid_scheme)?;
         let Some(scheme) = Scheme::parse(scheme) else { return Err(invalid_scheme()) };
@@ -87,6 +92,15 @@ impl ServerUrl {
         parse_redacting(text, |text| text.split(',').map(server).collect(), invalid_user)
     }
 
+    /// The URL of the resource at `path`, for a [`Call`](super::http::Call). It has no credentials.
+    pub fn join(&self, path: &str) -> String {
+        if is_socket_path(&self.host) {
+            socket::join(self.scheme, &self.host, path)
+        } else {
+            format!("{self}{path}")
+        }
+    }
+
     pub(crate) fn is_same_server(&self, other: &Self) -> bool {
         (self.scheme, &self.host, self.port) == (other.scheme, &other.host, other.port)
     }
@@ -95,7 +109,10 @@ impl ServerUrl {
 impl core::fmt::Display for ServerUrl {
     /// Writes the URL without its credentials.
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "{}://{}", self.scheme.as_str(), self.authority)
+        let is_socket = is_socket_path(&self.host);
+        let scheme =
+            if is_socket { socket::scheme_name(self.scheme) } else { self.scheme.as_str() };
+        write!(f, "{scheme}://{}", self.authority)
     }
 }
 

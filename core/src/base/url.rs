@@ -6,6 +6,7 @@
 //! address, the digits of the port, userinfo and a query. Compare URLs with [`Url::canonical`].
 
 mod parse;
+pub(super) mod socket;
 
 use alloc::borrow::Cow;
 use alloc::format;
@@ -21,11 +22,13 @@ use super::secret::{REDACTED, parse_redacting};
 
 pub use crate::compat::base::url::*;
 pub use parse::UrlError;
+pub use socket::{is_socket_path, server_name, socket_path, split_socket_url};
 
-/// `http` or `https`
+/// `http` or `https`: whether a connection uses TLS. On a Unix socket, they are written `unix` and
+/// `unixs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Scheme {
-    /// Plain TCP.
+    /// Plaintext.
     Http,
     /// TLS.
     Https,
@@ -46,7 +49,7 @@ impl Scheme {
     }
 }
 
-/// A URL of the form `scheme://host:port`.
+/// A URL of the form `scheme://host:port`, or that of a Unix socket.
 ///
 /// etcd also accepts userinfo and a query, and hashes them into IDs, so both are preserved.
 /// `Display` and `Debug` redact the userinfo; protocols must use [`Url::as_str`].
@@ -85,13 +88,41 @@ impl Url {
     }
 
     /// The host without brackets, as written. Empty in `http://:2380`, which listens everywhere.
+    /// For a Unix socket, this is its [path](Self::socket_path).
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// The port.
+    /// The port; 0 for a Unix socket.
     pub const fn port(&self) -> u16 {
         self.port
+    }
+
+    /// The path of the Unix socket, if the URL names one. It always has a slash.
+    pub fn socket_path(&self) -> Option<&str> {
+        is_socket_path(&self.host).then_some(&self.host)
+    }
+
+    /// Checks that other members can use this URL. As in etcd, they append paths to it, so a socket
+    /// must have the form `unix://NAME:PORT`.
+    pub(crate) fn into_peer_url(self) -> Result<Self, UrlError> {
+        let is_name = |path: &str| {
+            path.strip_prefix("./").is_some_and(|name| !name.contains('/'))
+                && self.text.matches('/').count() == 2
+        };
+        if self.socket_path().is_none_or(is_name) {
+            Ok(self)
+        } else {
+            Err(UrlError::HostPort(self.text))
+        }
+    }
+
+    /// The URL of the resource at `path`, for a [`Call`](super::http::Call). It has no userinfo.
+    pub(crate) fn join(&self, path: &str) -> String {
+        match self.socket_path() {
+            Some(socket) => socket::join(self.scheme, socket, path),
+            None => self.without_userinfo() + path,
+        }
     }
 
     /// The text that is hashed into IDs and sent to other members. It may contain a password.
@@ -108,6 +139,10 @@ impl Url {
     /// Returns a normalized form for comparisons: the host in lower case, IPv6 as in RFC 5952, the
     /// port without leading zeros. It may contain a password. IDs hash [`Url::as_str`] instead.
     pub fn canonical(&self) -> String {
+        if let Some(path) = self.socket_path() {
+            let path = path.strip_prefix("./").unwrap_or(path);
+            return format!("{}://{path}", socket::scheme_name(self.scheme));
+        }
         let (userinfo, tail) = self.userinfo_and_tail();
         let host = self.canonical_host();
         let host = bracket_ipv6(&host);
@@ -120,6 +155,7 @@ impl Url {
         match (address.parse::<Ipv6Addr>(), zone) {
             (Ok(ip), None) => format!("{ip}"),
             (Ok(ip), Some(zone)) => format!("{ip}%{zone}"),
+            (Err(_), _) if is_socket_path(&self.host) => self.host.clone(),
             (Err(_), _) => self.host.to_ascii_lowercase(),
         }
     }
@@ -129,10 +165,11 @@ impl Url {
         self.host.is_empty() || self.ip().is_some_and(|ip| ip.to_canonical().is_unspecified())
     }
 
-    /// Whether the host is a loopback address or `localhost`.
+    /// Whether the host is a loopback address, `localhost` or a Unix socket.
     pub fn is_loopback(&self) -> bool {
         let address = self.ip().map(|ip| ip.to_canonical().is_loopback());
-        address.unwrap_or_else(|| self.canonical_host() == "localhost")
+        address
+            .unwrap_or_else(|| self.canonical_host() == "localhost" || is_socket_path(&self.host))
     }
 
     /// Whether the host is a wildcard or loopback, so that other machines cannot use the URL.
@@ -151,6 +188,9 @@ impl Url {
 
     /// Returns the userinfo with its `@`, and the query and fragment with their delimiters.
     pub(crate) fn userinfo_and_tail(&self) -> (&str, &str) {
+        if is_socket_path(&self.host) {
+            return ("", "");
+        }
         let rest = self.text.split_once("://").map_or("", |(_, rest)| rest);
         let end = rest.find(['?', '#']).unwrap_or(rest.len());
         let (authority, tail) = rest.split_at(end);

@@ -7,6 +7,7 @@ use super::refusals::flag_error;
 use super::security::CertSource;
 use super::{Config, Settings};
 use crate::base::error::Refusal;
+use crate::base::url::Url;
 
 /// The flags that [`Config::exposure`] reads.
 pub(super) const FLAGS: [&str; 5] =
@@ -20,6 +21,7 @@ pub struct Exposure {
     pub(crate) gateway: bool,
     pub(crate) optional_certificates: Vec<&'static str>,
     certificates_name_users: bool,
+    http_urls: Vec<Url>,
 }
 
 /// Whether `/v2/keys` is served.
@@ -44,6 +46,12 @@ impl Exposure {
         &self.optional_certificates
     }
 
+    /// `-listen-client-http-urls`. If there are any, they serve all HTTP requests, and the client
+    /// URLs serve only gRPC.
+    pub fn http_urls(&self) -> &[Url] {
+        &self.http_urls
+    }
+
     fn read(settings: &Settings) -> Self {
         let v2_keys = match settings.given("enable-v2") {
             _ if is_v2_deprecated(settings) || !settings.is_on("enable-v2") => V2Keys::Off,
@@ -54,6 +62,7 @@ impl Exposure {
             v2_keys,
             gateway: settings.is_on("enable-grpc-gateway"),
             optional_certificates: Vec::new(),
+            http_urls: super::network::http_urls(settings),
             certificates_name_users: settings.is_on("client-cert-auth")
                 || !settings.value("ca-file").is_empty(),
         }

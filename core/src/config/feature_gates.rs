@@ -73,7 +73,7 @@ pub(super) const GATES: [GateSpec; 9] = [
         stage: ALL_ALPHA,
         default: false,
         former_flag: None,
-        scope: Scope::NoEffect { why: "the system chooses the source address of a connection" },
+        scope: Scope::Always,
     },
     GateSpec {
         gate: FeatureGate::LeaseCheckpoint,

@@ -20,8 +20,11 @@ use crate::base::error::Refusal;
 use crate::base::secret::{REDACTED, redact};
 
 /// The sections of a file, each with the prefix of its flags on the command line.
-const SECTIONS: [(&str, &str); 2] =
-    [("client-transport-security", "client-"), ("peer-transport-security", "peer-")];
+const SECTIONS: [(&str, &str); 3] = [
+    ("client-transport-security", "client-"),
+    ("peer-transport-security", "peer-"),
+    ("socket-options", "socket-"),
+];
 
 /// The keys that etcd spells differently from their flags.
 const OTHER_SPELLINGS: [(&str, &str); 1] =
@@ -175,6 +178,10 @@ fn flag(key: &str) -> Option<&'static Flag> {
 
 fn flag_in_section(prefix: &str, key: &str) -> Option<&'static Flag> {
     let peer = prefix == "peer-";
+    // `cert-file` is the key of `-cert-file`, although there is a `-client-cert-file` too.
+    if !peer && ["cert-file", "key-file"].iter().any(|name| key.eq_ignore_ascii_case(name)) {
+        return flag(key);
+    }
     // `allowed-cn` is the key of `-peer-cert-allowed-cn`.
     let prefixed = flag(&format!("{prefix}{key}")).or_else(|| {
         flag(&format!("{prefix}cert-{key}")).filter(|flag| flag.name.contains("-allowed-"))

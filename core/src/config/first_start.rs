@@ -141,7 +141,7 @@ impl Config {
             },
         };
         let flag = "initial-advertise-peer-urls";
-        let advertise_peer_urls = grammar::urls(&settings.expose(flag)).map_err(|cause| {
+        let advertise_peer_urls = grammar::peer_urls(&settings.expose(flag)).map_err(|cause| {
             flag_error(&format!("-{flag}: {cause}"))
                 .hint(format!("its value is {}", settings.value(flag)))
         })?;

@@ -105,6 +105,11 @@ pub(super) fn urls(value: &str) -> Result<Vec<Url>, String> {
     Url::parse_list(value).map_err(|error| error.to_string())
 }
 
+pub(super) fn peer_urls(value: &str) -> Result<Vec<Url>, String> {
+    let urls = urls(value)?.into_iter().map(Url::into_peer_url);
+    urls.collect::<Result<_, _>>().map_err(|error| error.to_string())
+}
+
 pub(super) fn number(value: &str) -> Result<u64, String> {
     if !value.bytes().all(|byte| byte.is_ascii_digit()) || value.is_empty() {
         return Err("parse error".to_owned());

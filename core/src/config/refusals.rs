@@ -58,6 +58,9 @@ pub(super) fn check_value(
         Grammar::Urls | Grammar::Service => settings.expose(flag.name),
         _ => given.text.clone(),
     };
+    if flag.grammar == Grammar::Urls && text.is_empty() && flag.default.is_empty() {
+        return Ok(());
+    }
     let Err(cause) = flag.grammar.check(&text) else { return Ok(()) };
     let mut refusal = invalid(flag, given, &cause);
     let suspicious = describe_suspicious(&given.text);

@@ -57,7 +57,7 @@ pub enum CertSource {
         /// `-key-file`
         key: String,
     },
-    /// A self-signed certificate, generated at each start. It cannot be verified.
+    /// A self-signed certificate, kept in the data directory. No CA can verify it.
     SelfSigned,
 }
 
@@ -260,7 +260,7 @@ impl TlsFlags {
 }
 
 /// The error if only one of a certificate and its key is given.
-fn incomplete_pair(settings: &Settings, present: &str, missing: &str) -> Refusal {
+pub(super) fn incomplete_pair(settings: &Settings, present: &str, missing: &str) -> Refusal {
     let location = settings.location(present);
     let file = settings.value(present);
     flag_error(&format!("-{present} and -{missing} must be set together"))

@@ -9,7 +9,6 @@ use super::environment_proxy::EnvironmentProxy;
 use super::refusals::{
     ambiguous_data_dir, check_conflict, check_supported, check_value, flag_error, removed_flag,
 };
-use super::security::CertSource;
 use super::{
     Bounds, ClientLimits, Config, GivenValue, JwtConfig, ProxyConfig, Scope, Security, Settings,
     StorageConfig, V3Config, ValueSource, exposure, flags, grammar,
@@ -17,7 +16,7 @@ use super::{
 use crate::base::error::Refusal;
 use crate::base::http::gate::OriginPolicy;
 use crate::base::time::Duration;
-use crate::base::url::{Scheme, Url};
+use crate::base::url::Url;
 use crate::storage::wal;
 
 const MAX_ELECTION_MS: u64 = 50_000;
@@ -52,8 +51,7 @@ impl Config {
         let listen_peer_urls = urls(&settings, "listen-peer-urls");
         let listen_client_urls = urls(&settings, "listen-client-urls");
         let listen_metrics_urls = urls(&settings, "listen-metrics-urls");
-        check_listeners(&listen_peer_urls, &listen_client_urls, &listen_metrics_urls)?;
-        check_metrics(&security, &listen_metrics_urls)?;
+        super::network::check(&settings, &security)?;
         let snapshot_count = match settings.number("snapshot-count") {
             0 => DEFAULT_SNAPSHOT_COUNT,
             count => count,
@@ -98,6 +96,7 @@ impl Config {
                 ["name", "peer-addr", "max-learners"].contains(&flag)
                     || super::peer_links::FLAGS.contains(&flag)
                     || exposure::FLAGS.contains(&flag)
+                    || super::network::FLAGS.contains(&flag)
                     || super::resources::FLAGS.contains(&flag)
                     || super::monitoring::FLAGS.contains(&flag)
                     || is_first_start_flag(flag)
@@ -159,17 +158,6 @@ fn texts(settings: &Settings, flag: &str) -> Vec<String> {
     grammar::list(&settings.value(flag)).map(String::from).collect()
 }
 
-/// Metrics are served with the certificate for clients, so https URLs need one.
-fn check_metrics(security: &Security, urls: &[Url]) -> Result<(), Refusal> {
-    let https = urls.iter().find(|url| url.scheme() == Scheme::Https);
-    let (Some(url), CertSource::Nothing) = (https, &security.client.own) else { return Ok(()) };
-    Err(Refusal::new(format!(
-        "cannot listen on TLS for {url}: KeyFile and CertFile are not presented"
-    ))
-    .hint(format!("-listen-metrics-urls has {url}; neither -cert-file nor -key-file is set"))
-    .hint("set both to PEM files, or use http:// in -listen-metrics-urls"))
-}
-
 fn check_timers(heartbeat_ms: u64, election_ms: u64) -> Result<(), Refusal> {
     if heartbeat_ms == 0 {
         return Err(flag_error("-heartbeat-interval[0ms] should be at least 1ms")
@@ -224,33 +212,4 @@ fn require_advertised(settings: &Settings) -> Result<(), Refusal> {
              {default} would send clients elsewhere"
         ))
         .hint("set -advertise-client-urls to the URLs at which clients reach this member"))
-}
-
-/// Refuses to listen on one address twice. The message is the one that `bind` would fail with
-/// later, when the cause would no longer be known.
-fn check_listeners(peer: &[Url], client: &[Url], metrics: &[Url]) -> Result<(), Refusal> {
-    let all = || {
-        let peer = peer.iter().map(|url| ("-listen-peer-urls", url));
-        let client = client.iter().map(|url| ("-listen-client-urls", url));
-        peer.chain(client).chain(metrics.iter().map(|url| ("-listen-metrics-urls", url)))
-    };
-    for (at, (flag, url)) in all().enumerate() {
-        let endpoint = |url: &Url| (url.canonical_host(), url.port());
-        // For port 0, the system chooses another free port each time.
-        let mut before = all().take(at).filter(|_| url.port() != 0);
-        let Some((first, _)) = before.find(|(_, other)| endpoint(other) == endpoint(url)) else {
-            continue;
-        };
-        let printed = format!("{url}");
-        let text = printed.split_once("://").map_or("", |(_, address)| address);
-        let conflict = if first == flag {
-            format!("{flag} has {url} twice")
-        } else {
-            format!("{first} and {flag} both have {url}")
-        };
-        return Err(Refusal::new(format!("listen tcp {text}: bind: address already in use"))
-            .hint(conflict)
-            .hint("use each address once, and different ports for members and clients"));
-    }
-    Ok(())
 }

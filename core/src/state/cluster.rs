@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::id::MemberId;
 use crate::base::member::{Member, display_name};
+use crate::base::url::Url;
 use identity::Nonce;
 
 /// The members of the cluster as of the last applied entry.
@@ -49,6 +50,13 @@ impl Cluster {
     /// The members in ascending order of their IDs.
     pub fn iter(&self) -> impl Iterator<Item = &Member> {
         self.members.values()
+    }
+
+    /// Whether a member may get these peer URLs. A Unix socket is allowed only if a member already
+    /// has one. That shows that no member runs a release which could not apply the change.
+    pub(crate) fn allows_peer_urls(&self, urls: &[Url]) -> bool {
+        let has_socket = |urls: &[Url]| urls.iter().any(|url| url.socket_path().is_some());
+        !has_socket(urls) || self.iter().any(|member| has_socket(&member.peer_urls))
     }
 
     /// Formats a member for messages, as [`display_name`] does.

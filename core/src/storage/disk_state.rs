@@ -27,6 +27,8 @@ pub const JOIN_MEMBERS: &str = "quorate/told";
 pub const NEW_ROOT: &str = crate::state::v2::auth::new_root::PATH;
 /// The lock file. It is outside [`ROOT`], so that taking the lock does not create a member.
 pub const LOCK: &str = "quorate.lock";
+/// The certificates of `-auto-tls` and `-peer-auto-tls`, at the same place as in etcd.
+pub const FIXTURES: &str = "fixtures";
 /// The lock file in the directory of `-wal-dir`.
 pub const LOG_LOCK: &str = "quorate-wal.lock";
 
@@ -99,9 +101,9 @@ fn is_quorate_file(name: &str) -> bool {
     is_lock_file(name) || name == ROOT || name == PROXY || name.strip_suffix(".tmp") == Some(PROXY)
 }
 
-/// Whether a file system or desktop may leave this entry in any directory.
+/// Whether this entry holds no data: a file system, a desktop or `-auto-tls` may leave it anywhere.
 fn is_system_file(name: &str) -> bool {
-    name == "lost+found" || name.starts_with('.')
+    name == "lost+found" || name == FIXTURES || name.starts_with('.')
 }
 
 #[cfg(test)]

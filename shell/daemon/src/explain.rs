@@ -49,9 +49,12 @@ fn dry_run(cli: &CommandLine) -> Result<Findings, Refusal> {
     let runtime = serve::runtime()?;
     let options = serve::options(&config)?;
     let platform = TokioPlatform::new(runtime.handle().clone(), &config, None).dry_run();
+    let exposure = config.exposure();
     let explainer = Explainer::new(config, TokioPlatform::random(), platform.now());
     let shared = SharedExplainer(Arc::new(Mutex::new(explainer)));
-    runtime.block_on(Driver::new(platform.clone(), shared.clone(), options).run());
+    runtime.block_on(
+        Driver::new(platform.clone(), shared.clone(), options).with_exposure(exposure).run(),
+    );
     let mut findings = shared.explainer().findings().clone();
     for peer in &mut findings.peers {
         if let Some(certificate) = runtime.block_on(platform.certificate_at(&peer.url)) {

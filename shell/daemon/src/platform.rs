@@ -6,6 +6,8 @@ mod host_stats;
 mod listener;
 mod probe;
 mod resolver;
+mod socket;
+mod socket_file;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -25,12 +27,13 @@ use quorate_core::Config;
 use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::TlsRole;
-use quorate_core::base::url::{Scheme, Url};
+use quorate_core::base::url::{Scheme, Url, is_socket_path};
+use quorate_core::config::NetworkConfig;
 use quorate_core::config::logging::Level;
 use quorate_core::interface::condition::HostInfo;
 use quorate_core::interface::{ListenError, Task, TaskResult};
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
-use tokio::net::TcpStream;
+use tokio::net::UnixStream;
 use tokio::runtime::Handle;
 use tokio::time::{Sleep, timeout};
 use tracing::{Instrument as _, Span};
@@ -39,7 +42,8 @@ use crate::logging;
 use disk::DiskThread;
 use listener::{BoundListener, ListenerSet};
 use resolver::DnsResolver;
-use tls::{IncomingConnection, MaybeTlsStream, TlsManager};
+use socket::Socket;
+use tls::{IncomingConnection, MaybeTlsStream, PortTls, TlsManager};
 
 /// The timeout for fetching a peer's certificate.
 const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,6 +59,7 @@ pub(crate) struct TokioPlatform {
     data_dir: Arc<PathBuf>,
     wal_dir: Option<Arc<str>>,
     tls: Arc<TlsManager>,
+    network: Arc<NetworkConfig>,
     resolver: DnsResolver,
     dialer: Dialer,
     listeners: ListenerSet,
@@ -73,6 +78,7 @@ impl TokioPlatform {
             data_dir: Arc::new(PathBuf::from(&config.data_dir)),
             wal_dir: config.storage.wal_dir.as_deref().map(Arc::from),
             tls: Arc::new(TlsManager::new(config)),
+            network: Arc::new(NetworkConfig::of(config)),
             resolver: DnsResolver::new(config.resolver),
             dialer: Dialer::default(),
             listeners: ListenerSet::default(),
@@ -95,9 +101,12 @@ impl TokioPlatform {
         self.connect(&to, CERTIFICATE_TIMEOUT).await.ok()?.certificate()
     }
 
-    /// Connects to the first reachable address of `to`.
-    async fn connect_tcp(&self, to: &Endpoint, limit: Duration) -> io::Result<TcpStream> {
-        let Endpoint { host, port, .. } = to;
+    /// Connects to the Unix socket or the first reachable address of `to`.
+    async fn connect_socket(&self, to: &Endpoint, limit: Duration) -> io::Result<Socket> {
+        let Endpoint { host, port, role, .. } = to;
+        if is_socket_path(host) {
+            return with_timeout(limit, UnixStream::connect(host)).await.map(Socket::Unix);
+        }
         let started = StdInstant::now();
         let addresses = match timeout(limit, self.resolver.lookup_host(host, *port)).await {
             Ok(addresses) => addresses.map_err(|cause| format!("cannot resolve {host}: {cause}")),
@@ -105,7 +114,8 @@ impl TokioPlatform {
         };
         let addresses = addresses.map_err(io::Error::other)?;
         let remaining = limit.saturating_sub(started.elapsed());
-        let attempt = async |address| listener::configure(TcpStream::connect(address).await?);
+        let source = self.network.peer_source.filter(|_| *role == TlsRole::Peer);
+        let attempt = |address| listener::connect(address, source);
         self.dialer.connect(self, (host, addresses), remaining, attempt).await
     }
 
@@ -164,6 +174,14 @@ impl Platform for TokioPlatform {
 
     async fn bind(&self, url: &Url, role: TlsRole) -> Result<Vec<BoundListener>, ListenError> {
         self.tls.ensure_loaded().map_err(ListenError::Certificate)?;
+        let tls = (url.scheme() == Scheme::Https).then(|| PortTls {
+            manager: Arc::clone(&self.tls),
+            role,
+            allows_plaintext: self.network.also_serves_plaintext(url),
+        });
+        if let Some(path) = url.socket_path() {
+            return self.listeners.bind_socket(path, tls).await;
+        }
         let addresses = if url.is_unspecified() {
             vec![listener::wildcard_address(url)]
         } else {
@@ -171,12 +189,12 @@ impl Platform for TokioPlatform {
             let unknown = |cause| format!("listen {url}: cannot resolve {}: {cause}", url.host());
             resolved.map_err(|cause| ListenError::Address(unknown(cause)))?
         };
-        self.listeners.bind(url, role, &addresses, &self.tls)
+        self.listeners.bind(url, role, &addresses, tls.as_ref(), self.network.reuse_port)
     }
 
     async fn connect(&self, to: &Endpoint, limit: Duration) -> io::Result<MaybeTlsStream> {
         let started = StdInstant::now();
-        let stream = self.connect_tcp(to, limit).await?;
+        let stream = self.connect_socket(to, limit).await?;
         match to.scheme {
             Scheme::Http => Ok(MaybeTlsStream::plain(stream)),
             Scheme::Https => {
@@ -252,6 +270,8 @@ impl Platform for TokioPlatform {
     fn disk(&self, reporter: DiskReporter) -> DiskThread {
         let data_dir = DataDir::new(self.data_dir.as_path().into());
         let data_dir = data_dir.with_wal_dir(self.wal_dir.as_deref()).dry_run(self.is_dry_run);
+        let tls = Arc::clone(&self.tls);
+        let data_dir = data_dir.on_lock(move || tls.save_self_signed());
         DiskThread::start(data_dir, reporter, self.span.clone())
     }
 }

@@ -357,6 +357,10 @@ fn watch_limits(shared: &Shared) -> [usize; 2] {
 pub(crate) enum Audience {
     /// All client requests.
     Clients,
+    /// Only gRPC calls.
+    Grpc,
+    /// All client requests but gRPC calls.
+    Http,
     /// Only metrics and health requests.
     Metrics,
 }
@@ -377,8 +381,10 @@ pub(crate) fn admit_request(
     if url > limit {
         return Err(limits::url_too_long(limit));
     }
-    if audience == Audience::Metrics {
-        router::admit_on_metrics_port(head)?;
+    match audience {
+        Audience::Clients | Audience::Http => {}
+        Audience::Grpc => return Err(router::refuse_on_grpc_port()),
+        Audience::Metrics => router::admit_on_metrics_port(head)?,
     }
     Ok(cors)
 }

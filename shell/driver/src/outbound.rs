@@ -10,8 +10,11 @@ use hyper::body::{Frame, Incoming};
 use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue, PROXY_AUTHORIZATION};
 use hyper::{Request, Response, Uri};
 use quorate_core::base::http::{Call, CallResponse, HttpProxy, Method};
+use quorate_core::base::server_url::ServerUrl;
 use quorate_core::base::tls::TlsRole;
-use quorate_core::base::url::{Scheme, split_escaped_host};
+use quorate_core::base::url::{
+    Scheme, is_socket_path, socket_path, split_escaped_host, split_socket_url,
+};
 use quorate_core::proto::call::GrpcCall;
 
 use crate::http::{ClientBody, ClientConnection, CollectedBody, authority, collect_body};
@@ -101,6 +104,9 @@ pub(crate) async fn get_all<P: Platform>(
     let role = TlsRole::Client;
     let mut responses = Vec::new();
     let requesting = async {
+        let socket = split_socket_url(url).map(|_| ServerUrl::parse(url)).transpose()?;
+        let url = socket.map_or_else(|| url.to_owned(), |(socket, _)| socket.join(""));
+        let url = url.as_str();
         let to = RequestTarget::parse(url, role)?.endpoint;
         let mut connection = ClientConnection::open(platform, tasks, &to, timeout).await?;
         for path in paths {
@@ -169,6 +175,13 @@ struct RequestTarget {
 
 impl RequestTarget {
     fn parse(url: &str, role: TlsRole) -> Result<Self, String> {
+        // A server outside the cluster must not be able to redirect a call to a local socket.
+        if let Some((scheme, rest)) = split_socket_url(url).filter(|_| role != TlsRole::Public) {
+            let (address, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
+            let host = socket_path(address).map_err(|cause| format!("{url}: {cause}"))?;
+            let endpoint = Endpoint { role, scheme, host, port: 0 };
+            return Ok(Self { endpoint, path: path.to_owned() });
+        }
         // `Uri` rejects percent escapes in the host.
         let escaped = split_escaped_host(url);
         let plain = escaped.as_ref().map(|(before, _, after)| format!("{before}host{after}"));
@@ -180,6 +193,9 @@ impl RequestTarget {
             _ => return Err(format!("{url}: not an http or https URL")),
         };
         let host = match escaped {
+            Some((_, host, _)) if is_socket_path(&host) => {
+                return Err(format!("{url}: invalid host"));
+            }
             Some((_, host, _)) => host,
             None => {
                 let host = uri.host().ok_or_else(|| format!("{url}: no host"))?;

@@ -127,7 +127,8 @@ pub struct Endpoint {
     pub role: TlsRole,
     /// Whether the connection uses TLS.
     pub scheme: Scheme,
-    /// A host name, or an IP address without brackets.
+    /// A host name, an IP address without brackets, or the
+    /// [path](quorate_core::base::url::is_socket_path) of a Unix socket.
     pub host: String,
     /// The port.
     pub port: u16,

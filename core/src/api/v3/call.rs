@@ -187,8 +187,8 @@ fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, S
             Ok(ask_node(NodeRequest::TimeToLive(request.id), Awaiting::TimeToLive(request)))
         }
         RpcRequest::LeaseLeases(_) => Ok(linearizable(ViewRead::Leases)),
-        RpcRequest::MemberAdd(request) => cluster::add(&request),
-        RpcRequest::MemberUpdate(request) => cluster::update(&request),
+        RpcRequest::MemberAdd(request) => cluster::add(&request, context.view),
+        RpcRequest::MemberUpdate(request) => cluster::update(&request, context.view),
         RpcRequest::MemberRemove(request) => Ok(cluster::remove(request)),
         RpcRequest::MemberList(list) if list.linearizable => Ok(linearizable(ViewRead::Members)),
         RpcRequest::MemberList(_) => ViewRead::Members.step(context),

@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
-use crate::base::url::Url;
+use crate::base::url::{Url, server_name};
 
 /// The names in a verified certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,7 +23,7 @@ impl Certificate {
     pub fn is_valid_for(&self, url: &Url) -> bool {
         match url.ip() {
             Some(ip) => self.has_ip(ip),
-            None => self.is_valid_for_host(&url.canonical_host()),
+            None => self.is_valid_for_host(server_name(&url.canonical_host())),
         }
     }
 

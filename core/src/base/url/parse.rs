@@ -7,7 +7,7 @@ use core::net::Ipv6Addr;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
-use super::{Scheme, Url};
+use super::{Scheme, Url, socket};
 
 /// Why a text is not a valid member URL. Each error holds the text, without surrounding whitespace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -20,7 +20,7 @@ pub enum UrlError {
         /// The parser's error message.
         cause: String,
     },
-    /// The scheme is neither `http` nor `https`.
+    /// The scheme is neither `http` nor `https`, nor that of a Unix socket.
     #[error("URL scheme must be http or https: {0}")]
     Scheme(String),
     /// Host or port is missing, or the host is an IPv6 address without brackets.
@@ -42,6 +42,12 @@ pub(super) fn parse(text: &str) -> Result<Url, UrlError> {
     let malformed = |cause: String| UrlError::Malformed { text: text.to_owned(), cause };
     if text.bytes().any(|byte| byte.is_ascii_control()) {
         return Err(malformed("net/url: invalid control character in URL".to_owned()));
+    }
+    if let Some((scheme, address)) = socket::split_socket_url(text) {
+        let host = socket::socket_path(address).map_err(|cause| malformed(cause.to_owned()))?;
+        let address = utf8_percent_encode(address, HOST_ESCAPES);
+        let text = format!("{}://{address}", socket::scheme_name(scheme));
+        return Ok(Url { text, scheme, host, port: 0 });
     }
     let (before_fragment, fragment) = text.split_once('#').unwrap_or((text, ""));
     let (scheme, rest) = split_scheme(before_fragment).map_err(malformed)?;

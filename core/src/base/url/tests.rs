@@ -42,7 +42,6 @@ fn parse_errors_match_etcd() {
         (scheme, "", ""),
         (scheme, "foo", ""),
         (scheme, "ftp://127.0.1.10:21380", ""),
-        (scheme, "unix://127.0.1.10:21380", ""),
         (scheme, "localhost:2380", ""),
         (scheme, "http//h:1", ""),
         (host_port, "http://127.0.1.10", ""),

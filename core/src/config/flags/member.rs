@@ -38,12 +38,22 @@ pub const MEMBER: &[Flag] = &[
         "List of URLs to listen on for client traffic, separated by commas. Requires \
          -advertise-client-urls.",
     ),
-    Flag::text(
+    Flag::new(
         "listen-client-http-urls",
         "URLS",
+        Grammar::Urls,
+        "",
         "List of URLs for HTTP requests, so that -listen-client-urls serve only gRPC.",
+    ),
+    Flag::switch(
+        "socket-reuse-port",
+        "Let other processes listen on the same ports (SO_REUSEPORT).",
+    ),
+    Flag::switch(
+        "socket-reuse-address",
+        "Listen on ports with closing connections (SO_REUSEADDR).",
     )
-    .with_scope(Scope::Missing { feature: "serving HTTP and gRPC on separate URLs", inert: &[""] }),
+    .with_scope(Scope::NoEffect { why: "listeners always set SO_REUSEADDR" }),
     Flag::new(
         "listen-metrics-urls",
         "URLS",

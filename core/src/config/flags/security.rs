@@ -15,6 +15,11 @@ const fn version(name: &'static str, default: &'static str, help: &'static str) 
 pub const SECURITY: &[Flag] = &[
     file("cert-file", "Path to the certificate for client traffic, including its chain."),
     file("key-file", "Path to the private key of -cert-file."),
+    file(
+        "client-cert-file",
+        "Path to the certificate for connections to client URLs (default: -cert-file).",
+    ),
+    file("client-key-file", "Path to the private key of -client-cert-file."),
     Flag::switch(
         "client-cert-auth",
         "Require clients to present a certificate from an authority in -trusted-ca-file.",
@@ -45,10 +50,16 @@ pub const SECURITY: &[Flag] = &[
     ),
     Flag::switch(
         "auto-tls",
-        "Use a self-signed certificate for client traffic, created at each start.",
+        "Use a self-signed certificate for client traffic, kept in fixtures/client in the data \
+         directory.",
     ),
     file("peer-cert-file", "Path to the certificate for peer traffic, including its chain."),
     file("peer-key-file", "Path to the private key of -peer-cert-file."),
+    file(
+        "peer-client-cert-file",
+        "Path to the certificate for connections to other members (default: -peer-cert-file).",
+    ),
+    file("peer-client-key-file", "Path to the private key of -peer-client-cert-file."),
     Flag::switch(
         "peer-client-cert-auth",
         "Require other members to present a certificate from an authority in -peer-trusted-ca-file \
@@ -81,8 +92,13 @@ pub const SECURITY: &[Flag] = &[
     ),
     Flag::switch(
         "peer-auto-tls",
-        "Use a self-signed certificate for peer traffic, created at each start. The certificates \
-         of other members are not verified.",
+        "Use a self-signed certificate for peer traffic, kept in fixtures/peer in the data \
+         directory. The certificates of other members are not verified.",
+    ),
+    Flag::count(
+        "self-signed-cert-validity",
+        "1",
+        "Validity of a new certificate of -auto-tls or -peer-auto-tls, in years.",
     ),
     Flag::text(
         "cipher-suites",

@@ -38,7 +38,7 @@ fn configuration_file_counts_as_a_setting_of_etcd_3() {
 #[test]
 fn restrictions_that_cannot_be_enforced_are_refused() {
     for file in [
-        "listen-client-http-urls: http://localhost:2381",
+        "listen-client-http-urls: http://localhost:2379",
         "tls-min-version: TLS1.1",
         "enable-v2: true\nv2-deprecation: write-only",
         "peer-transport-security: {trusted-ca-file: a, allowed-cn: ['Acme, Inc']}",

@@ -281,7 +281,7 @@ impl Enrollment {
 
 /// Builds a GET request for `/v2/members{path}`, with the credentials in the endpoint's URL.
 fn members_request(endpoint: &Url, path: &str) -> Call {
-    let url = format!("{}/v2/members{path}", endpoint.without_userinfo());
+    let url = endpoint.join("/v2/members") + path;
     let mut call = Call::get(url, TlsRole::Client, TIMEOUT);
     let credentials =
         ServerUrl::parse(endpoint.as_str()).ok().and_then(|(address, _)| address.credentials);

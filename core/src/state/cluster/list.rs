@@ -51,7 +51,8 @@ impl InitialCluster {
         for pair in text.split(',').filter(|pair| !pair.is_empty()) {
             // As in etcd, an item without "=" is reported as an empty URL. The hint explains more.
             let (name, url) = pair.split_once('=').unwrap_or((pair, ""));
-            let url = Url::parse(url).map_err(|error| malformed(pair, &error.to_string()))?;
+            let url = Url::parse(url).and_then(Url::into_peer_url);
+            let url = url.map_err(|error| malformed(pair, &error.to_string()))?;
             members.entry(name.into()).or_default().push(url);
         }
         for urls in members.values_mut() {

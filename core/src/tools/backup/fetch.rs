@@ -72,8 +72,7 @@ impl BackupSources {
             return Err(refusals::all_members_failed(self.causes.iter().cloned()));
         };
         let query = if self.local { "?local=true" } else { "" };
-        let mut call =
-            Call::get(format!("{address}{BACKUP_PATH}{query}"), TlsRole::Client, IDLE_TIMEOUT);
+        let mut call = Call::get(address.join(BACKUP_PATH) + query, TlsRole::Client, IDLE_TIMEOUT);
         let credentials = address.credentials.iter();
         call.headers.extend(credentials.map(|value| ("Authorization".into(), value.clone())));
         Ok(call)

@@ -41,11 +41,34 @@ pub(crate) struct DataDir {
     /// Directories that were synced before. They stay open, so that a later sync cannot fail for
     /// lack of a file descriptor: by then the member already relies on their contents.
     dirs: BTreeMap<PathBuf, File>,
+    on_lock: Option<LockHook>,
+}
+
+/// Writes files that are not the core's, once this process owns the directory.
+struct LockHook(Box<dyn FnOnce() + Send>);
+
+impl std::fmt::Debug for LockHook {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("LockHook")
+    }
 }
 
 impl DataDir {
     pub(crate) const fn new(root: PathBuf) -> Self {
-        Self { root, wal_dir: None, locks: Vec::new(), is_dry_run: false, dirs: BTreeMap::new() }
+        Self {
+            root,
+            wal_dir: None,
+            locks: Vec::new(),
+            is_dry_run: false,
+            dirs: BTreeMap::new(),
+            on_lock: None,
+        }
+    }
+
+    /// Runs `hook` when the locks have been taken.
+    pub(super) fn on_lock(mut self, hook: impl FnOnce() + Send + 'static) -> Self {
+        self.on_lock = Some(LockHook(Box::new(hook)));
+        self
     }
 
     /// Sets the directory of the log, if it is separate.
@@ -84,6 +107,9 @@ impl FileOps for DataDir {
             locks.push(lock(log, LOG_LOCK)?);
         }
         self.locks = locks;
+        if let Some(LockHook(hook)) = self.on_lock.take() {
+            hook();
+        }
         Ok(())
     }
 

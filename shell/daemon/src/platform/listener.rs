@@ -1,13 +1,14 @@
-//! TCP listeners for the client and peer URLs, one for each local address of a URL's host.
+//! Listeners for the client and peer URLs: one for each local address of a URL's host, or for its
+//! Unix socket.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use quorate_core::base::listen::{Availability, ListenAddr};
+use quorate_core::base::listen::{Availability, ListenAddr, missing_zone};
 use quorate_core::base::tls::TlsRole;
-use quorate_core::base::url::{Scheme, Url};
+use quorate_core::base::url::Url;
 use quorate_core::interface::ListenError;
 use quorate_shell::Listener;
 use rustix::io::Errno;
@@ -15,24 +16,29 @@ use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::probe;
-use super::tls::{IncomingConnection, TlsManager};
+use super::socket::Socket;
+use super::socket_file::{self, SocketFile};
+use super::tls::{IncomingConnection, PortTls};
 
 /// A listening socket.
 #[derive(Debug)]
 pub(crate) struct BoundListener {
-    listener: TcpListener,
-    tls: Option<(Arc<TlsManager>, TlsRole)>,
+    socket: ListeningSocket,
+    tls: Option<PortTls>,
     /// Marks the address as taken while this listener exists.
     _claim: Option<Arc<ListenAddr>>,
 }
 
+#[derive(Debug)]
+enum ListeningSocket {
+    Tcp(TcpListener),
+    Unix(SocketFile),
+}
+
 impl BoundListener {
     /// `tls` is set if the port uses TLS.
-    pub(super) const fn new(
-        listener: TcpListener,
-        tls: Option<(Arc<TlsManager>, TlsRole)>,
-    ) -> Self {
-        Self { listener, tls, _claim: None }
+    pub(super) const fn new(listener: TcpListener, tls: Option<PortTls>) -> Self {
+        Self { socket: ListeningSocket::Tcp(listener), tls, _claim: None }
     }
 }
 
@@ -47,20 +53,31 @@ impl Listener for BoundListener {
     type Pending = IncomingConnection;
 
     fn address(&self) -> Option<IpAddr> {
-        self.listener.local_addr().ok().map(|address| address.ip())
+        let ListeningSocket::Tcp(listener) = &self.socket else { return None };
+        listener.local_addr().ok().map(|address| address.ip())
     }
 
     async fn accept(&mut self) -> io::Result<IncomingConnection> {
-        loop {
-            let (stream, from) = match self.listener.accept().await {
-                Err(error) if is_connection_error(&error) => continue,
-                accepted => accepted?,
-            };
-            // Setting options fails only if the client has already disconnected.
-            if let Ok(stream) = configure(stream) {
-                let origin = canonical(from).to_string();
-                return Ok(IncomingConnection { stream, origin, tls: self.tls.clone() });
+        let (stream, origin) = match &self.socket {
+            ListeningSocket::Tcp(listener) => accept_tcp(listener).await?,
+            ListeningSocket::Unix(file) => {
+                (Socket::Unix(file.listener.accept().await?.0), format!("unix:{}", file.path))
             }
+        };
+        Ok(IncomingConnection { stream, origin, tls: self.tls.clone() })
+    }
+}
+
+/// Returns the next connection and its remote address.
+async fn accept_tcp(listener: &TcpListener) -> io::Result<(Socket, String)> {
+    loop {
+        let (stream, from) = match listener.accept().await {
+            Err(error) if is_connection_error(&error) => continue,
+            accepted => accepted?,
+        };
+        // Setting options fails only if the client has already disconnected.
+        if let Ok(stream) = configure(stream) {
+            return Ok((stream, canonical(from).to_string()));
         }
     }
 }
@@ -79,6 +96,19 @@ impl ListenerSet {
         Self { probed: Some(Arc::default()), ..Self::default() }
     }
 
+    /// Binds the Unix socket at `path`.
+    pub(super) async fn bind_socket(
+        &self,
+        path: &str,
+        tls: Option<PortTls>,
+    ) -> Result<Vec<BoundListener>, ListenError> {
+        if self.probed.is_some() {
+            return socket_file::check(path).await.map(|()| Vec::new());
+        }
+        let socket = ListeningSocket::Unix(SocketFile::bind(path).await?);
+        Ok(vec![BoundListener { socket, tls, _claim: None }])
+    }
+
     /// Binds each of the resolved `addresses` of `url` that is local and not bound yet. Fails if
     /// none is local.
     pub(super) fn bind(
@@ -86,9 +116,9 @@ impl ListenerSet {
         url: &Url,
         role: TlsRole,
         addresses: &[SocketAddr],
-        tls: &Arc<TlsManager>,
+        tls: Option<&PortTls>,
+        reuse_port: bool,
     ) -> Result<Vec<BoundListener>, ListenError> {
-        let tls = (url.scheme() == Scheme::Https).then(|| (Arc::clone(tls), role));
         let mut bound = Vec::new();
         let mut is_local = false;
         let mut claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
@@ -105,8 +135,14 @@ impl ListenerSet {
                 Availability::Taken(message) => return Err(ListenError::Overlap(message)),
             }
             let opened = match self.probed {
-                Some(_) => probe::check_port(*at).map(|()| None),
-                None => open(*at).map(Some),
+                Some(_) => match probe::check_port(*at) {
+                    // The socket table does not show whether the other listener shares its port.
+                    Err(error) if reuse_port && error.kind() == io::ErrorKind::AddrInUse => {
+                        Ok(None)
+                    }
+                    checked => checked.map(|()| None),
+                },
+                None => open(*at, reuse_port).map(Some),
             };
             match opened {
                 Ok(listener) => {
@@ -114,7 +150,7 @@ impl ListenerSet {
                     claims.push(Arc::downgrade(&claim));
                     is_local = true;
                     if let Some(listener) = listener {
-                        let listening = BoundListener::new(listener, tls.clone());
+                        let listening = BoundListener::new(listener, tls.cloned());
                         bound.push(BoundListener { _claim: Some(claim), ..listening });
                     } else if let Some(probed) = &self.probed {
                         probed.lock().unwrap_or_else(PoisonError::into_inner).push(claim);
@@ -140,7 +176,7 @@ fn bind_error(at: SocketAddr, error: &io::Error) -> ListenError {
     let cause = match error.kind() {
         io::ErrorKind::AddrInUse => "address already in use".to_owned(),
         io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
-        _ => error.to_string(),
+        _ => missing_zone(at).unwrap_or_else(|| error.to_string()),
     };
     ListenError::Address(format!("listen tcp {at}: bind: {cause}"))
 }
@@ -152,7 +188,8 @@ pub(super) fn wildcard_address(url: &Url) -> SocketAddr {
 
 /// Listens on `at`. As in Go, either wildcard address means both IPv4 and IPv6, regardless of
 /// `net.ipv6.bindv6only`.
-fn open(at: SocketAddr) -> io::Result<TcpListener> {
+fn open(at: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
+    let listen = |at| listen(at, reuse_port);
     if !at.ip().to_canonical().is_unspecified() {
         return listen(at);
     }
@@ -163,23 +200,39 @@ fn open(at: SocketAddr) -> io::Result<TcpListener> {
     }
 }
 
-fn listen(at: SocketAddr) -> io::Result<TcpListener> {
+fn listen(at: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
     let socket = if at.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     if at.is_ipv6() {
         sockopt::set_ipv6_v6only(&socket, !at.ip().is_unspecified())?;
     }
     socket.set_reuseaddr(true)?;
+    socket.set_reuseport(reuse_port)?;
     socket.bind(at)?;
     socket.listen(BACKLOG)
 }
 
+/// Connects to `at`, from the address `source` if that is of the same family.
+pub(super) async fn connect(at: SocketAddr, source: Option<IpAddr>) -> io::Result<Socket> {
+    if let Some(remedy) = missing_zone(at) {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, remedy));
+    }
+    let socket = if at.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    if let Some(source) = source.filter(|source| source.is_ipv4() == at.is_ipv4()) {
+        socket.bind((source, 0).into()).map_err(|error| {
+            let cause = format!("cannot connect from {source} (SetMemberLocalAddr): {error}");
+            io::Error::new(error.kind(), cause)
+        })?;
+    }
+    configure(socket.connect(at).await?)
+}
+
 /// Disables Nagle's algorithm, and enables keepalive to detect a peer that lost power.
-pub(super) fn configure(stream: TcpStream) -> io::Result<TcpStream> {
+fn configure(stream: TcpStream) -> io::Result<Socket> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(&stream, true)?;
     sockopt::set_tcp_keepidle(&stream, KEEPALIVE_INTERVAL)?;
     sockopt::set_tcp_keepintvl(&stream, KEEPALIVE_INTERVAL)?;
-    Ok(stream)
+    Ok(Socket::Tcp(stream))
 }
 
 /// Restores IPv4 addresses, which a socket for both families reports in IPv6 form.

@@ -33,20 +33,22 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use arc_swap::ArcSwapOption;
 use quorate_core::Config;
 use quorate_core::base::tls::{CipherSuites, HandshakeError, TlsRole};
+use quorate_core::base::url::server_name;
 use quorate_core::config::security::CertSource;
-use quorate_core::config::{DiscoveryTls, Exposure, Security};
+use quorate_core::config::{DiscoveryTls, Exposure, NetworkConfig, Security};
 use quorate_core::interface::condition::CertificateSummary;
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-pub(crate) use accept::IncomingConnection;
+pub(crate) use accept::{IncomingConnection, PortTls};
 pub(crate) use files::{read_private_key, read_public_key};
 pub(crate) use stream::MaybeTlsStream;
 
+use super::socket::Socket;
 use certificate::CertInfo;
 use context::{SharedTlsConfig, TlsContext};
 use revalidate::RevocationCheck;
+use self_signed::SelfSigned;
 use trust_store::TrustStore;
 
 /// The TLS state of one member, for all roles.
@@ -54,6 +56,8 @@ use trust_store::TrustStore;
 pub(crate) struct TlsManager {
     security: Security,
     exposure: Exposure,
+    network: NetworkConfig,
+    self_signed: SelfSigned,
     shared: Arc<SharedTlsConfig>,
     loaded: ArcSwapOption<RoleContexts>,
     /// The number of times that the files have been loaded.
@@ -81,9 +85,11 @@ impl TlsManager {
     pub(crate) fn new(config: &Config) -> Self {
         let security = config.security.clone();
         let system = Arc::<SystemRoots>::default();
-        let public = SharedTlsConfig::new(&CipherSuites::default(), &system, Vec::new());
+        let public = SharedTlsConfig::new(&CipherSuites::default(), &system);
         Self {
-            shared: SharedTlsConfig::new(&security.suites, &system, self_signed::hosts(config)),
+            shared: SharedTlsConfig::new(&security.suites, &system),
+            network: NetworkConfig::of(config),
+            self_signed: SelfSigned::new(config),
             public: TlsContext::public(&security.public, &public),
             security,
             exposure: config.exposure(),
@@ -101,7 +107,7 @@ impl TlsManager {
     pub(crate) fn ensure_loaded(self: &Arc<Self>) -> Result<(), String> {
         let _guard = self.init_lock.lock().unwrap_or_else(PoisonError::into_inner);
         if self.loaded.load().is_none() {
-            let stamps = reload::FileStamps::of(&self.security);
+            let stamps = reload::FileStamps::of(self);
             self.load()?;
             self_check::warn_about_flags(&self.security, &self.exposure);
             reload::spawn_watcher(self, stamps);
@@ -111,7 +117,11 @@ impl TlsManager {
 
     /// Reads all files. If one cannot be used, the previous contents stay in use.
     fn load(&self) -> Result<(), String> {
-        let context = |role| TlsContext::load(role, &self.security.of(role), &self.shared);
+        let context = |role| {
+            let client_files = self.network.client_certificate(role);
+            let tls = self.security.of(role);
+            TlsContext::load(role, &tls, client_files, &self.self_signed, &self.shared)
+        };
         let loaded =
             RoleContexts { peer: context(TlsRole::Peer)?, client: context(TlsRole::Client)? };
         self.loaded.store(Some(Arc::new(loaded)));
@@ -119,17 +129,29 @@ impl TlsManager {
         Ok(())
     }
 
+    /// Writes the self-signed certificates that were generated into the data directory.
+    pub(super) fn save_self_signed(&self) {
+        self.self_signed.save();
+    }
+
     /// Summarizes the leaf certificates that this member presents.
     pub(super) fn certificates(&self) -> Vec<CertificateSummary> {
         let flags = [(TlsRole::Client, "cert-file"), (TlsRole::Peer, "peer-cert-file")];
         let certificates = flags.into_iter().filter_map(|(role, flag)| {
-            // Self-signed certificates are regenerated at each start, so they are not reported.
+            // Self-signed certificates are renewed at a start, so they are not reported.
             matches!(self.security.of(role).own, CertSource::Files { .. }).then_some(())?;
             let info: CertInfo = self.with_context(role, TlsContext::local_cert_info)??;
             let ends = info.expiry();
             Some(CertificateSummary { flag: flag.to_owned(), subject: info.subject, ends })
         });
-        certificates.collect()
+        let flags =
+            [(TlsRole::Client, "client-cert-file"), (TlsRole::Peer, "peer-client-cert-file")];
+        let separate = flags.into_iter().filter_map(|(role, flag)| {
+            let info: CertInfo = self.with_context(role, TlsContext::client_cert_info)??;
+            let ends = info.expiry();
+            Some(CertificateSummary { flag: flag.to_owned(), subject: info.subject, ends })
+        });
+        certificates.chain(separate).collect()
     }
 
     fn with_context<T>(&self, role: TlsRole, f: impl FnOnce(&TlsContext) -> T) -> Option<T> {
@@ -149,7 +171,7 @@ impl TlsManager {
         self: &Arc<Self>,
         role: TlsRole,
         host: &str,
-        stream: TcpStream,
+        stream: Socket,
         protocols: &[&[u8]],
     ) -> io::Result<MaybeTlsStream> {
         if role != TlsRole::Public {
@@ -164,10 +186,9 @@ impl TlsManager {
         };
         let config = config.unwrap_or_else(|| Err("the TLS files were not read".to_owned()));
         let config = config.map_err(io::Error::other)?;
-        // The zone of an IPv6 address is part of the route, not of the server's name.
-        let name = host.split_once('%').map_or(host, |(address, _)| address);
+        let name = server_name(host);
         let name = ServerName::try_from(name.to_owned())
-            .map_err(|_| io::Error::other(format!("{host:?} is not a valid host name for TLS")))?;
+            .map_err(|_| io::Error::other(format!("{name:?} is not a valid host name for TLS")))?;
         let protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         let connecting = TlsConnector::from(config).with_alpn(protocols).connect(name, stream);
         match rejection::with_reason(connecting).await {

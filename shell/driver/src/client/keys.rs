@@ -179,6 +179,7 @@ impl<P: Platform> ClientPort<P> {
             Bytes::new()
         };
         let request = change::parse(head, target, &body, self.cluster_id())?;
+        change::check_peer_urls(&request, &*self.wait_for_view(|_| true).await?)?;
         let response = self.send_to_node(Request::Members(request.clone())).await;
         Ok(change::render(&request, &response, self.cluster_id()))
     }

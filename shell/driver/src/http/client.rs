@@ -6,6 +6,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION};
 use hyper::{Method, Request, Response};
+use quorate_core::base::url::{is_socket_path, server_name};
 
 use super::{ClientBody, Io};
 use crate::platform::{Endpoint, Platform};
@@ -90,8 +91,12 @@ impl ClientConnection {
 }
 
 /// Formats `host:port` for the Host header. Omits the IPv6 zone, which is only meaningful locally.
+/// A Unix socket is `localhost`, as in gRPC.
 pub(crate) fn authority(host: &str, port: u16) -> String {
-    let host = host.split_once('%').map_or(host, |(address, _)| address);
+    if is_socket_path(host) {
+        return "localhost".to_owned();
+    }
+    let host = server_name(host);
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 

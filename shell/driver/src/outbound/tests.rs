@@ -151,3 +151,15 @@ async fn call_errors_describe_their_cause() {
         assert_eq!(call(&platform, &tasks, put(url)).await.unwrap_err(), cause);
     }
 }
+
+#[test]
+fn only_cluster_calls_can_name_a_socket() {
+    let target = |url, role| {
+        RequestTarget::parse(url, role).map(|target| (target.endpoint.host, target.path)).ok()
+    };
+    let found = |host: &str| Some((host.to_owned(), "/members".to_owned()));
+    assert_eq!(target("unix://a:1/members", TlsRole::Peer), found("./a:1"));
+    assert_eq!(target("unix://%2Frun%2Fa/members", TlsRole::Client), found("/run/a"));
+    assert_eq!(target("unix://a:1/members", TlsRole::Public), None);
+    assert_eq!(target("http://%2Frun%2Fa/members", TlsRole::Public), None);
+}

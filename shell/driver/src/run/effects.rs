@@ -234,12 +234,14 @@ impl<P: Platform> Effects<P> {
 
     /// Opens all ports. `port` creates the services for the client and metrics ports.
     fn serve<S: Service>(&self, peer: Vec<Url>, client: Vec<Url>, port: impl Fn(Audience) -> S) {
+        let is_split = !self.shared.exposure.http_urls().is_empty();
         let ports = Ports {
             platform: self.platform.clone(),
             tasks: self.tasks.clone(),
             shared: self.shared.clone(),
             peers: (peer, self.links.port()),
-            clients: (client, port(Audience::Clients)),
+            clients: (client, port(if is_split { Audience::Grpc } else { Audience::Clients })),
+            http_port: port(Audience::Http),
             metrics_port: port(Audience::Metrics),
         };
         self.spawn_input(async move { Input::Listening { result: ports.open().await } });
@@ -276,6 +278,7 @@ struct Ports<P: Platform, S> {
     shared: Shared,
     peers: (Vec<Url>, peer::PeerPort<P>),
     clients: (Vec<Url>, S),
+    http_port: S,
     metrics_port: S,
 }
 
@@ -288,6 +291,7 @@ impl<P: Platform, S: Service> Ports<P, S> {
         let metrics_urls = &self.shared.options.metrics_urls;
         let peers = bind(&self.platform, peer_urls, TlsRole::Peer).await?;
         let clients = bind(&self.platform, client_urls, TlsRole::Client).await?;
+        let http = bind(&self.platform, self.shared.exposure.http_urls(), TlsRole::Client).await?;
         let metrics_listeners = bind(&self.platform, metrics_urls, TlsRole::Client).await?;
 
         let admission = Admission::new(peer::port_limits(&limits));
@@ -306,14 +310,15 @@ impl<P: Platform, S: Service> Ports<P, S> {
         let port_limits = client::port_limits(&limits, self.shared.resources);
         // The metrics port has its own budget: it matters most when the clients' is exhausted.
         let metrics_budget = Budget::new(self.shared.budget.limit() / 8);
-        for (listeners, port, budget) in [
-            (metrics_listeners, &self.metrics_port, metrics_budget),
-            (clients, client_port, self.shared.budget.clone()),
+        for (ports, budget) in [
+            (vec![(metrics_listeners, &self.metrics_port)], metrics_budget),
+            (vec![(clients, client_port), (http, &self.http_port)], self.shared.budget.clone()),
         ] {
             let admission = Admission::with_budget(port_limits, budget);
-            for listener in listeners {
-                let serve = self.listen(listener, &admission, port);
-                self.tasks.spawn(&self.platform, serve);
+            for (listeners, port) in ports {
+                for listener in listeners {
+                    self.tasks.spawn(&self.platform, self.listen(listener, &admission, port));
+                }
             }
             let published = Arc::clone(&self.shared.published);
             let tasks = self.tasks.clone();

@@ -15,7 +15,7 @@ use crate::base::json::go::read::{self, FieldMut, GoObject};
 use crate::base::url::{Url, UrlError};
 pub use crate::compat::api::v2::members::change::*;
 use crate::interface::response::failure_message;
-use crate::interface::{MembersFailure, MembersRequest, Response};
+use crate::interface::{MembersFailure, MembersRequest, Response, View};
 use crate::state::cluster::json::TEXT_MAX;
 
 /// The maximum body size, in bytes.
@@ -80,6 +80,22 @@ pub fn parse(
     request.map_err(|reply| reply::with_cluster(reply, cluster))
 }
 
+/// Checks a parsed request against the current members.
+///
+/// # Errors
+/// The reply, if the request has a Unix socket as a peer URL, but no member has one.
+pub fn check_peer_urls(request: &MembersRequest, view: &View) -> Result<(), Reply> {
+    match request {
+        MembersRequest::Add { peer_urls } | MembersRequest::Update { peer_urls, .. }
+            if !view.cluster.allows_peer_urls(peer_urls) =>
+        {
+            let cause = "a peer URL can be a Unix socket only in a cluster that was formed on one";
+            Err(reply::with_cluster(reply::message(400, cause), view.cluster_id))
+        }
+        _ => Ok(()),
+    }
+}
+
 #[derive(Default)]
 struct PeerUrlsBody {
     peer_urls: Option<Vec<String>>,
@@ -114,7 +130,8 @@ fn peer_urls(head: &RequestHead, body: &[u8]) -> Result<Vec<Url>, Reply> {
 
 /// Parses peer URLs, sorted and without duplicates.
 pub(crate) fn parse_peer_urls(texts: &[String]) -> Result<Vec<Url>, UrlError> {
-    let urls: Result<BTreeSet<Url>, _> = texts.iter().map(|text| Url::parse(text)).collect();
+    let urls: Result<BTreeSet<Url>, _> =
+        texts.iter().map(|text| Url::parse(text)?.into_peer_url()).collect();
     urls.map(Vec::from_iter)
 }
 
@@ -135,10 +152,10 @@ fn go_error_message(error: &serde_json::Error) -> String {
     format!("json: cannot unmarshal {found} into Go struct field .peerURLs of type []string")
 }
 
-/// Returns etcd 3.4's message, except for Unix sockets: etcd lists them, but they are unsupported.
+/// Returns etcd 3.4's message.
 fn url_error(error: &UrlError) -> String {
     match error {
-        UrlError::Scheme(text) if !text.starts_with("unix") => {
+        UrlError::Scheme(text) => {
             format!("URL scheme must be http, https, unix, or unixs: {text}")
         }
         _ => error.to_string(),

@@ -26,8 +26,8 @@ pub(super) enum MemberChange {
 
 /// Adds a member as a learner, which becomes a voter once it has caught up. An explicit learner
 /// also waits for [`promote`].
-pub(super) fn add(request: &MemberAddRequest) -> Result<CallStep, Status> {
-    let peer_urls = urls(&request.peer_ur_ls)?;
+pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<CallStep, Status> {
+    let peer_urls = urls(&request.peer_ur_ls, view)?;
     let request = if request.is_learner {
         MembersRequest::AddLearner { peer_urls }
     } else {
@@ -49,9 +49,9 @@ pub(super) fn promote(id: MemberId, view: &View) -> Result<CallStep, Status> {
     Ok(change_step(MembersRequest::Promote { id }, MemberChange::Promoted(id)))
 }
 
-pub(super) fn update(request: &MemberUpdateRequest) -> Result<CallStep, Status> {
+pub(super) fn update(request: &MemberUpdateRequest, view: &View) -> Result<CallStep, Status> {
     let id = MemberId(request.id);
-    let peer_urls = urls(&request.peer_ur_ls)?;
+    let peer_urls = urls(&request.peer_ur_ls, view)?;
     Ok(change_step(MembersRequest::Update { id, peer_urls }, MemberChange::Updated))
 }
 
@@ -63,8 +63,9 @@ const fn change_step(request: MembersRequest, change: MemberChange) -> CallStep 
     CallStep::Change(request, Continuation(Awaiting::Members(change)))
 }
 
-fn urls(texts: &[String]) -> Result<Vec<Url>, RpcError> {
-    parse_peer_urls(texts).map_err(|_| RpcError::InvalidMemberUrls)
+fn urls(texts: &[String], view: &View) -> Result<Vec<Url>, RpcError> {
+    let urls = parse_peer_urls(texts).ok().filter(|urls| view.cluster.allows_peer_urls(urls));
+    urls.ok_or(RpcError::InvalidMemberUrls)
 }
 
 /// Builds the response to a membership change.

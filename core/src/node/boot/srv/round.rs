@@ -56,6 +56,7 @@ impl SrvRound {
     pub(super) fn begin(config: &SrvDiscovery, urls: &[Url], fx: &mut Effects<'_>) -> Self {
         let SrvDiscovery { domain, service: cluster, .. } = config;
         let named = urls.iter().filter(|url| url.ip().is_none() && !url.host().is_empty());
+        let named = named.filter(|url| url.socket_path().is_none());
         let local_hosts = named.map(Url::canonical_host).collect();
         let call = fx.dns(DnsQuery::Services(service(Scheme::Https, cluster, domain)));
         Self {

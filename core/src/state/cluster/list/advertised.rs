@@ -144,7 +144,7 @@ fn literal_address(url: &Url) -> Option<IpAddr> {
 
 /// Whether the host must be resolved. As in etcd, `localhost` never is: it differs for each member.
 pub(super) fn is_dns_name(url: &Url) -> bool {
-    url.ip().is_none() && !url.host().is_empty() && url.canonical_host() != "localhost"
+    url.ip().is_none() && !url.is_local()
 }
 
 fn mismatch(

@@ -1,6 +1,5 @@
 //! Accepts incoming connections: detects TLS and performs the server handshake.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,10 +7,10 @@ use quorate_core::base::tls::{HandshakeError, TlsRole};
 use quorate_shell::{ConnectInfo, PendingConnection};
 use rustls::ServerConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
+use super::super::socket::Socket;
 use super::context::TlsContext;
 use super::revalidate::RevocationCheck;
 use super::{MaybeTlsStream, TlsManager, certificate, explain, rejection};
@@ -28,11 +27,20 @@ const LINGER_BYTES: u64 = 64 << 10;
 /// An accepted connection before its handshake.
 #[derive(Debug)]
 pub(crate) struct IncomingConnection {
-    pub(crate) stream: TcpStream,
+    pub(crate) stream: Socket,
     /// The remote address.
     pub(crate) origin: String,
     /// Set if the port uses TLS.
-    pub(crate) tls: Option<(Arc<TlsManager>, TlsRole)>,
+    pub(crate) tls: Option<PortTls>,
+}
+
+/// The TLS settings of a listener.
+#[derive(Clone, Debug)]
+pub(crate) struct PortTls {
+    pub(crate) manager: Arc<TlsManager>,
+    pub(crate) role: TlsRole,
+    /// Whether clients may also connect without TLS.
+    pub(crate) allows_plaintext: bool,
 }
 
 impl PendingConnection for IncomingConnection {
@@ -44,7 +52,7 @@ impl PendingConnection for IncomingConnection {
 
     async fn begins(&self) {
         // `establish` will hit the same error and report it.
-        let _ = first_byte(&self.stream).await;
+        let _ = self.stream.peek().await;
     }
 
     fn into_plain(self) -> Result<MaybeTlsStream, Self> {
@@ -54,15 +62,15 @@ impl PendingConnection for IncomingConnection {
     async fn establish(self) -> Result<(MaybeTlsStream, ConnectInfo), HandshakeError> {
         let Self { stream, tls, .. } = self;
         let first =
-            first_byte(&stream).await.map_err(|error| HandshakeError::Other(error.to_string()))?;
-        let address = stream.peer_addr().ok().map(|address| address.ip().to_canonical());
+            stream.peek().await.map_err(|error| HandshakeError::Other(error.to_string()))?;
+        let address = stream.peer_ip();
         let plain = ConnectInfo { address, ..ConnectInfo::default() };
         let Some(first) = first else {
             // The client closed the connection without sending anything, as health probes do. This
             // is not worth a log line.
             return Ok((MaybeTlsStream::plain(stream), plain));
         };
-        match tls {
+        match tls.filter(|tls| !tls.allows_plaintext || first == HANDSHAKE_RECORD) {
             None if first == HANDSHAKE_RECORD => {
                 Err(reject(stream, HandshakeError::TlsHello).await)
             }
@@ -70,7 +78,7 @@ impl PendingConnection for IncomingConnection {
             Some(_) if first != HANDSHAKE_RECORD => {
                 Err(reject(stream, HandshakeError::PlainRequest).await)
             }
-            Some((tls, role)) => {
+            Some(PortTls { manager: tls, role, .. }) => {
                 let revocation = RevocationCheck::new(&tls, role);
                 let Some(config) = tls.with_context(role, TlsContext::server_config).flatten()
                 else {
@@ -87,14 +95,8 @@ impl PendingConnection for IncomingConnection {
     }
 }
 
-/// Returns the first byte without consuming it, or `None` if the connection was closed before it.
-async fn first_byte(stream: &TcpStream) -> io::Result<Option<u8>> {
-    let mut byte = [0];
-    Ok((stream.peek(&mut byte).await? > 0).then_some(byte[0]))
-}
-
 async fn handshake(
-    stream: TcpStream,
+    stream: Socket,
     config: Arc<ServerConfig>,
     revocation: RevocationCheck,
 ) -> Result<(MaybeTlsStream, ConnectInfo), HandshakeError> {
@@ -118,7 +120,7 @@ async fn handshake(
 
 /// Rejects a client that mixed up HTTP and HTTPS. The reason is sent in plain HTTP, which both
 /// kinds of client display.
-async fn reject(mut stream: TcpStream, failure: HandshakeError) -> HandshakeError {
+async fn reject(mut stream: Socket, failure: HandshakeError) -> HandshakeError {
     let body = match failure {
         // Go's message, which users search for.
         HandshakeError::PlainRequest => "Client sent an HTTP request to an HTTPS server.\n",
@@ -137,7 +139,7 @@ async fn reject(mut stream: TcpStream, failure: HandshakeError) -> HandshakeErro
 }
 
 /// Closes a connection so that the bytes already written arrive.
-async fn linger(mut stream: TcpStream) {
+async fn linger(mut stream: Socket) {
     let drained = async {
         stream.shutdown().await?;
         tokio::io::copy(&mut stream.take(LINGER_BYTES), &mut tokio::io::sink()).await

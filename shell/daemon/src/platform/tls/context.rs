@@ -15,11 +15,13 @@ use rustls::{ClientConfig, Error, ServerConfig, SupportedCipherSuite, SupportedP
 
 use super::certificate::CertInfo;
 use super::crl::RevocationSet;
+use super::key_usage::KeyPurpose;
 use super::raw_certificate::RawCertificate;
+use super::self_signed::SelfSigned;
 use super::signatures::SignatureVerifier;
 use super::trust_store::TrustStore;
 use super::verifier::{AcceptAnyCert, ChainVerifier};
-use super::{SystemRoots, files, self_check, self_signed};
+use super::{SystemRoots, files, self_check};
 
 /// Settings that several roles share.
 #[derive(Debug)]
@@ -30,16 +32,10 @@ pub(super) struct SharedTlsConfig {
     /// Whether this member's order of cipher suites wins over the client's.
     prefers_own_order: bool,
     system: Arc<SystemRoots>,
-    /// The hosts in a self-signed certificate.
-    hosts: Vec<String>,
 }
 
 impl SharedTlsConfig {
-    pub(super) fn new(
-        suites: &CipherSuites,
-        system: &Arc<SystemRoots>,
-        hosts: Vec<String>,
-    ) -> Arc<Self> {
+    pub(super) fn new(suites: &CipherSuites, system: &Arc<SystemRoots>) -> Arc<Self> {
         let mut provider = rustls::crypto::aws_lc_rs::default_provider();
         if !suites.is_empty() {
             let rank = |suite: &SupportedCipherSuite| suites.rank(u16::from(suite.suite()));
@@ -54,7 +50,6 @@ impl SharedTlsConfig {
             versions: versions.collect(),
             prefers_own_order: !suites.is_empty(),
             system: Arc::clone(system),
-            hosts,
         })
     }
 
@@ -69,6 +64,8 @@ impl SharedTlsConfig {
 pub(super) struct TlsContext {
     shared: Arc<SharedTlsConfig>,
     identity: Option<Arc<CertifiedKey>>,
+    /// Replaces `identity` on outgoing connections.
+    client_identity: Option<Arc<CertifiedKey>>,
     trust: TrustSource,
     revoked: Arc<RevocationSet>,
     /// Which servers are accepted.
@@ -101,6 +98,7 @@ impl TlsContext {
             trust,
             shared: Arc::clone(shared),
             identity: None,
+            client_identity: None,
             revoked: Arc::default(),
             allowed: AllowedCerts::All,
             verifies_server: true,
@@ -109,10 +107,13 @@ impl TlsContext {
         }
     }
 
-    /// Reads the files of a role.
+    /// Reads the files of a role. `client_files` are the certificate and key of its outgoing
+    /// connections, if those have their own.
     pub(super) fn load(
         role: TlsRole,
         tls: &TlsConfig,
+        client_files: Option<(&str, &str)>,
+        self_signed: &SelfSigned,
         shared: &Arc<SharedTlsConfig>,
     ) -> Result<Self, String> {
         let provider = &shared.provider;
@@ -122,8 +123,11 @@ impl TlsContext {
             CertSource::Files { certificate, key } => {
                 Some(files::load_identity(certificate, key, provider)?)
             }
-            CertSource::SelfSigned => Some(self_signed::identity(&shared.hosts, provider)?),
+            CertSource::SelfSigned => Some(self_signed.identity(role, provider)?),
         };
+        if let Some((certificate, key)) = client_files {
+            context.client_identity = Some(files::load_identity(certificate, key, provider)?);
+        }
         context.verifies_server = tls.own != CertSource::SelfSigned;
         // Members are both clients and servers of each other, so the allowed names for peers apply in
         // both directions. Those for clients do not apply to servers that this member connects to.
@@ -139,14 +143,29 @@ impl TlsContext {
             verifier = Some(context.verifier(Arc::clone(&roots), tls.allowed.clone()));
             context.trust = TrustSource::Loaded(roots);
         }
+        // Members usually trust the same CAs, so this member's verifier predicts its peers' decision.
+        let peer_verifier = verifier.as_ref().filter(|_| role == TlsRole::Peer);
         if let (CertSource::Files { certificate, .. }, Some(identity)) =
             (&tls.own, &context.identity)
         {
+            let purposes: &[KeyPurpose] = match client_files {
+                None => &[KeyPurpose::Server, KeyPurpose::Client],
+                Some(_) => &[KeyPurpose::Server],
+            };
             self_check::warn_about_certificate(
                 certificate,
-                role,
+                purposes,
                 &identity.cert,
-                verifier.as_ref(),
+                peer_verifier,
+            );
+        }
+        if let (Some((certificate, _)), Some(identity)) = (client_files, &context.client_identity) {
+            let purposes = &[KeyPurpose::Client];
+            self_check::warn_about_certificate(
+                certificate,
+                purposes,
+                &identity.cert,
+                peer_verifier,
             );
         }
         if let Some(identity) = &context.identity {
@@ -171,6 +190,11 @@ impl TlsContext {
     /// Parses this member's certificate, if it has one.
     pub(super) fn local_cert_info(&self) -> Option<CertInfo> {
         CertInfo::parse(self.identity.as_ref()?.cert.first()?)
+    }
+
+    /// Parses the separate certificate of outgoing connections, if there is one.
+    pub(super) fn client_cert_info(&self) -> Option<CertInfo> {
+        CertInfo::parse(self.client_identity.as_ref()?.cert.first()?)
     }
 
     /// Whether one of these certificates was revoked.
@@ -217,7 +241,7 @@ impl TlsContext {
             let verifier = AcceptAnyCert(SignatureVerifier::of(&self.shared.provider));
             builder.with_custom_certificate_verifier(Arc::new(verifier))
         };
-        let mut config = match &self.identity {
+        let mut config = match self.client_identity.as_ref().or(self.identity.as_ref()) {
             None => builder.with_no_client_auth(),
             Some(identity) => builder
                 .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(identity)))),

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use quorate_core::config::Security;
+use quorate_core::base::tls::TlsRole;
 use quorate_core::config::security::{CertSource, TlsConfig};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::sleep;
@@ -30,8 +30,11 @@ struct FileStamp {
 
 impl FileStamps {
     /// Reads the stamps of all configured files.
-    pub(super) fn of(security: &Security) -> Self {
-        let files = [&security.peer, &security.client].into_iter().flat_map(files);
+    pub(super) fn of(tls: &TlsManager) -> Self {
+        let files = [&tls.security.peer, &tls.security.client].into_iter().flat_map(files);
+        let pairs =
+            [TlsRole::Peer, TlsRole::Client].map(|role| tls.network.client_certificate(role));
+        let files = files.chain(pairs.into_iter().flatten().flat_map(<[&str; 2]>::from));
         Self(files.map(|file| (file.to_owned(), stamp(file))).collect())
     }
 }
@@ -69,7 +72,7 @@ async fn watch(tls: Weak<TlsManager>, mut loaded: FileStamps, mut hangup: Option
             () = sleep(POLL_INTERVAL) => false,
         };
         let Some(tls) = tls.upgrade() else { return };
-        let current = FileStamps::of(&tls.security);
+        let current = FileStamps::of(&tls);
         if current == loaded && !is_sighup {
             continue;
         }

@@ -3,7 +3,6 @@
 
 use std::net::IpAddr;
 
-use quorate_core::base::tls::TlsRole;
 use quorate_core::config::{Exposure, Security};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use tracing::warn;
@@ -14,15 +13,16 @@ use super::rejection::{CertChain, CertRejection, san_command};
 use super::trust_store::TrustStore;
 use super::verifier::ChainVerifier;
 
-/// Warns if peers or clients will reject the chain in `file`. `verifier` has this member's CAs.
+/// Warns if peers or clients will reject the chain in `file`. With a `verifier`, the chain is
+/// verified for all `purposes`. Otherwise only the leaf is checked, for the first.
 pub(super) fn warn_about_certificate(
     file: &str,
-    role: TlsRole,
+    purposes: &[KeyPurpose],
     chain: &[CertificateDer<'static>],
     verifier: Option<&ChainVerifier>,
 ) {
     let Some((leaf, intermediates)) = chain.split_first() else { return };
-    for defect in find_defects(role, CertChain { leaf, intermediates }, verifier) {
+    for defect in find_defects(purposes, CertChain { leaf, intermediates }, verifier) {
         warn!("the certificate in {file} will be refused: {defect}");
     }
 }
@@ -41,29 +41,28 @@ pub(super) fn warn_about_flags(security: &Security, exposure: &Exposure) {
 }
 
 fn find_defects(
-    role: TlsRole,
+    purposes: &[KeyPurpose],
     chain: CertChain<'_>,
     verifier: Option<&ChainVerifier>,
 ) -> Vec<String> {
     let now = UnixTime::now();
     let Some(info) = CertInfo::parse(chain.leaf) else { return Vec::new() };
-    // Members present the peer certificate both as servers and as clients. They usually trust the
-    // same CAs, so this member's verifier predicts the decision of its peers.
-    let mut defects: Vec<String> = match verifier.filter(|_| role == TlsRole::Peer) {
+    let Some(&purpose) = purposes.first() else { return Vec::new() };
+    let mut defects: Vec<String> = match verifier {
         Some(verifier) => {
             let verify = |purpose| verifier.verify(chain, purpose, now).err();
-            let rejection = [KeyPurpose::Server, KeyPurpose::Client].into_iter().find_map(verify);
+            let rejection = purposes.iter().copied().find_map(verify);
             rejection.map(|rejection| rejection.message).into_iter().collect()
         }
         None => {
-            let purpose = KeyPurpose::Server;
             let checked = info.check_time(now).and_then(|()| purpose.check(&info.purposes));
             let reject =
                 |defect| CertRejection::new(&defect, chain, purpose, &TrustStore::default());
             checked.map_err(reject).err().map(|rejection| rejection.message).into_iter().collect()
         }
     };
-    if info.names.dns_names.is_empty() && info.names.addresses.is_empty() {
+    let needs_host = verifier.is_some() || matches!(purpose, KeyPurpose::Server);
+    if needs_host && info.names.dns_names.is_empty() && info.names.addresses.is_empty() {
         let host = info.names.common_name.as_deref().unwrap_or("NAME");
         let kind = if host.parse::<IpAddr>().is_ok() { "IP" } else { "DNS" };
         let command = san_command(&format!("{kind}:{host}"));

@@ -1,13 +1,13 @@
-//! The stream type of the platform: TCP, with or without TLS.
+//! The stream type of the platform: a socket, with or without TLS.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
+use super::super::socket::Socket;
 use super::certificate::CertInfo;
 use super::explain;
 use super::revalidate::RevocationCheck;
@@ -18,30 +18,30 @@ pub(crate) struct MaybeTlsStream(StreamKind);
 
 #[derive(Debug)]
 enum StreamKind {
-    Plain(TcpStream),
+    Plain(Socket),
     Tls(Box<TlsConnection>),
 }
 
 #[derive(Debug)]
 struct TlsConnection {
-    stream: TlsStream<TcpStream>,
+    stream: TlsStream<Socket>,
     revocation: RevocationCheck,
 }
 
 impl MaybeTlsStream {
-    pub(crate) const fn plain(stream: TcpStream) -> Self {
+    pub(crate) const fn plain(stream: Socket) -> Self {
         Self(StreamKind::Plain(stream))
     }
 
-    pub(super) fn tls(stream: TlsStream<TcpStream>, revocation: RevocationCheck) -> Self {
+    pub(super) fn tls(stream: TlsStream<Socket>, revocation: RevocationCheck) -> Self {
         Self(StreamKind::Tls(Box::new(TlsConnection { stream, revocation })))
     }
 
-    /// Returns the TCP connection, to start TLS on it.
+    /// Returns the socket, to start TLS on it.
     ///
     /// # Errors
     /// The connection uses TLS already.
-    pub(crate) fn into_plain(self) -> io::Result<TcpStream> {
+    pub(crate) fn into_plain(self) -> io::Result<Socket> {
         match self.0 {
             StreamKind::Plain(stream) => Ok(stream),
             StreamKind::Tls(_) => Err(io::Error::other("TLS inside TLS is not supported")),
@@ -58,7 +58,7 @@ impl MaybeTlsStream {
 
 impl TlsConnection {
     /// Returns the stream, unless the remote end's certificate was revoked.
-    fn checked_stream(&mut self) -> io::Result<Pin<&mut TlsStream<TcpStream>>> {
+    fn checked_stream(&mut self) -> io::Result<Pin<&mut TlsStream<Socket>>> {
         let (_, session) = self.stream.get_ref();
         self.revocation.check(session.peer_certificates().unwrap_or_default())?;
         Ok(Pin::new(&mut self.stream))

@@ -17,7 +17,8 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsConnector;
 
 use super::super::listener::BoundListener;
-use super::{MaybeTlsStream, TlsContext, TlsManager};
+use super::super::socket::Socket;
+use super::{MaybeTlsStream, PortTls, TlsContext, TlsManager};
 
 /// Shared with the black-box tests.
 #[path = "../../../../../tests/support/certificates.rs"]
@@ -81,6 +82,10 @@ impl TlsPeer {
     }
 }
 
+fn port_tls(manager: Arc<TlsManager>) -> PortTls {
+    PortTls { manager, role: TlsRole::Peer, allows_plaintext: false }
+}
+
 fn path(dir: &Path, file: &str) -> String {
     dir.join(file).to_str().unwrap().to_owned()
 }
@@ -99,7 +104,7 @@ async fn connect(
 ) -> HandshakeResults {
     let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
-    let mut listener = BoundListener::new(socket, server.map(|tls| (tls, TlsRole::Peer)));
+    let mut listener = BoundListener::new(socket, server.map(port_tls));
     let accepting = async {
         let (mut stream, connect_info) = listener.accept().await.unwrap().establish().await?;
         stream.write_all(HELLO).await.unwrap();
@@ -107,7 +112,7 @@ async fn connect(
         Ok(connect_info)
     };
     let dialling = async {
-        let stream = tokio::net::TcpStream::connect(address).await.unwrap();
+        let stream = Socket::Tcp(tokio::net::TcpStream::connect(address).await.unwrap());
         let to = Endpoint { role: TlsRole::Peer, scheme, host: host.into(), port: address.port() };
         let mut stream = match to.scheme {
             Scheme::Http => MaybeTlsStream::plain(stream),
@@ -324,10 +329,10 @@ async fn revoked_certificate_fails_new_and_open_connections() {
     let tls = server.loaded();
     let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
-    let mut listener = BoundListener::new(socket, Some((Arc::clone(&tls), TlsRole::Peer)));
+    let mut listener = BoundListener::new(socket, Some(port_tls(Arc::clone(&tls))));
     let client = end(&bad, &[]).loaded();
     let dialling = async {
-        let stream = tokio::net::TcpStream::connect(address).await.unwrap();
+        let stream = Socket::Tcp(tokio::net::TcpStream::connect(address).await.unwrap());
         client.connect(TlsRole::Peer, "a", stream, &[]).await.unwrap()
     };
     let accepting = async { listener.accept().await.unwrap().establish().await.unwrap() };
@@ -365,14 +370,14 @@ async fn client_cert_auth_disables_session_resumption() {
         for _ in 0..2 {
             let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = socket.local_addr().unwrap();
-            let mut listener = BoundListener::new(socket, Some((Arc::clone(&tls), TlsRole::Peer)));
+            let mut listener = BoundListener::new(socket, Some(port_tls(Arc::clone(&tls))));
             let accepting = async {
                 let (mut stream, _) = listener.accept().await.unwrap().establish().await.unwrap();
                 stream.write_all(HELLO).await.unwrap();
                 stream.shutdown().await.unwrap();
             };
             let dialling = async {
-                let stream = tokio::net::TcpStream::connect(address).await.unwrap();
+                let stream = Socket::Tcp(tokio::net::TcpStream::connect(address).await.unwrap());
                 let name = "a".try_into().unwrap();
                 let connector = TlsConnector::from(Arc::clone(&config));
                 let mut stream = connector.connect(name, stream).await.unwrap();

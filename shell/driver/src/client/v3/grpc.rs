@@ -108,6 +108,9 @@ impl<P: Platform> ClientPort<P> {
         if audience == Audience::Metrics {
             return Err(unimplemented("this port serves only metrics and health"));
         }
+        if audience == Audience::Http {
+            return Err(unimplemented("this port serves only HTTP: use -listen-client-urls"));
+        }
         if self.shared.published.routes().is_some() {
             return Err(unimplemented("a proxy does not forward gRPC: connect to a member"));
         }
