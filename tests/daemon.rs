@@ -49,6 +49,7 @@ mod monitoring;
 mod packaging;
 mod planted;
 mod proxy;
+mod proxy_v3;
 mod recording;
 mod released_api;
 mod released_example;

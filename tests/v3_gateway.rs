@@ -9,12 +9,16 @@ use crate::support::cluster::Cluster;
 use crate::support::raw;
 use crate::v3_users::{enable_auth, log_in, v3_post};
 
-struct WebSocket(BufReader<TcpStream>);
+pub(crate) struct WebSocket(BufReader<TcpStream>);
 
 impl WebSocket {
     /// Sends the upgrade request. Returns the socket and the response head.
     fn open(cluster: &Cluster, path: &str, headers: &str) -> (Self, String) {
-        let mut stream = BufReader::new(raw::connect(&cluster.url(0, "")));
+        Self::open_at(&cluster.url(0, ""), path, headers)
+    }
+
+    pub(crate) fn open_at(url: &str, path: &str, headers: &str) -> (Self, String) {
+        let mut stream = BufReader::new(raw::connect(url));
         let request = format!(
             "GET {path} HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
              Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n{headers}\r\n"
@@ -25,7 +29,7 @@ impl WebSocket {
         (Self(stream), head)
     }
 
-    fn send(&mut self, opcode: u8, payload: &str) {
+    pub(crate) fn send(&mut self, opcode: u8, payload: &str) {
         let len = u16::try_from(payload.len()).expect("the payload is short").to_be_bytes();
         let len =
             if payload.len() < 126 { vec![0x80 | len[1]] } else { vec![0xfe, len[0], len[1]] };
@@ -50,7 +54,7 @@ impl WebSocket {
         (header[0] & 0x0f, self.read(len))
     }
 
-    fn message(&mut self) -> Value {
+    pub(crate) fn message(&mut self) -> Value {
         serde_json::from_slice(&self.frame().1).expect("a frame has one message")
     }
 }

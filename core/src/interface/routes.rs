@@ -43,13 +43,25 @@ impl Routes {
             let body = bytes::Bytes::new();
             return RouteDecision::Answer(Reply { status: 501, headers: Vec::new(), body });
         }
+        self.forward()
+    }
+
+    /// The decision for a request that may be forwarded.
+    pub(crate) fn forward(&self) -> RouteDecision {
+        match self.endpoints() {
+            Ok(urls) => RouteDecision::Forward(urls),
+            Err(message) => RouteDecision::Answer(reply::message(503, &message)),
+        }
+    }
+
+    /// The URLs in the order in which they are tried, or the message that there are none.
+    pub(crate) fn endpoints(&self) -> Result<Vec<Url>, String> {
         // A member that has just failed may be back once all others have been tried.
         let urls: Vec<Url> = self.available.iter().chain(&self.down).cloned().collect();
         if urls.is_empty() {
-            let message = "proxy: zero endpoints currently available";
-            return RouteDecision::Answer(reply::message(503, &self.with_reason(message)));
+            return Err(self.with_reason("proxy: zero endpoints currently available"));
         }
-        RouteDecision::Forward(urls)
+        Ok(urls)
     }
 
     /// `GET /v2/config/local/proxy`: the URLs that requests are forwarded to.
@@ -64,8 +76,11 @@ impl Routes {
 
     /// The reply to the client after `tried` members failed to respond.
     pub fn bad_gateway(&self, tried: usize) -> Reply {
-        let message = format!("proxy: unable to get response from {tried} endpoint(s)");
-        reply::message(502, &self.with_reason(&message))
+        reply::message(502, &self.no_response(tried))
+    }
+
+    pub(crate) fn no_response(&self, tried: usize) -> String {
+        self.with_reason(&format!("proxy: unable to get response from {tried} endpoint(s)"))
     }
 
     /// etcd's message, which clients may look for, followed by the reason.

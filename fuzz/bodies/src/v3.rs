@@ -1,6 +1,7 @@
 //! Fuzzes the decoders of v3 requests and of their gRPC and JSON streams.
 
 use bytes::Bytes;
+use quorate_core::api::v3::gzip::GzipMessage;
 use quorate_core::api::v3::json::Splitter;
 use quorate_core::api::v3::{RpcMethod, RpcRequest, Status, check, frame};
 
@@ -8,11 +9,20 @@ use crate::memory::with_alloc_limit;
 
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
 
+const GZIP_HEADER: &[u8] = b"\x1f\x8b\x08\0\0\0\0\0\0\0";
+
 /// The first byte selects the decoder. The second is the method, or a stream's chunk size.
 pub fn run(input: &[u8]) {
     let [kind, selector, rest @ ..] = input else { return };
     let method = RpcMethod::ALL[usize::from(*selector) % RpcMethod::ALL.len()];
     let size = usize::from(*selector).max(1);
+    // The input is also tried as the data of a compressed message.
+    for message in [rest, &[GZIP_HEADER, rest].concat()] {
+        let Ok(compressed) = GzipMessage::parse(message, MAX_MESSAGE_BYTES) else { continue };
+        assert!(compressed.size() <= MAX_MESSAGE_BYTES);
+        let len = compressed.decompress().map(|message| message.len());
+        assert!(len.is_err() || len == Ok(compressed.size()), "the announced size must be true");
+    }
     match kind % 4 {
         0 => check_request(rest.len(), || RpcRequest::decode(method, Bytes::copy_from_slice(rest))),
         1 => check_request(rest.len(), || RpcRequest::from_json(method, rest)),

@@ -43,7 +43,8 @@ use quorate_core::interface::{self, Request, Task, TaskResult, View};
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::http::{
-    Http2Request, Incoming, PortLimits, ResponseBody, ServerRequest, ServerResponse, Service,
+    ConnectionState, Http2Request, Incoming, PortLimits, ResponseBody, ServerRequest,
+    ServerResponse, Service,
 };
 use crate::mailbox::MAX_BATCH_INPUTS;
 use crate::node_client::NodeClient;
@@ -136,7 +137,7 @@ impl<P: Platform> Service for ClientPort<P> {
             Err(refusal) => return Some(refusal.into()),
         };
         let mut response = match self.shared.published.routes() {
-            Some(routes) => Box::pin(self.forwarder.forward(&routes, request, caller)).await,
+            Some(routes) => Box::pin(self.forward_http(&routes, request, caller)).await,
             None => self.route(head, caller, body).await?,
         };
         response.reply.headers.extend(cors.headers());
@@ -147,8 +148,14 @@ impl<P: Platform> Service for ClientPort<P> {
         &self,
         call: Http2Request,
         caller: &ConnectInfo,
+        connection: &ConnectionState,
     ) -> Response<ResponseBody> {
-        self.handle_grpc(call, caller, self.audience).await
+        match (self.shared.published.routes(), self.audience) {
+            (Some(routes), Audience::Clients | Audience::Grpc) => {
+                Box::pin(self.forward_grpc(&routes, call, caller, connection.get())).await
+            }
+            _ => self.handle_grpc(call, caller, self.audience).await,
+        }
     }
 }
 

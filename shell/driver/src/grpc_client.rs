@@ -21,7 +21,7 @@ use crate::platform::{Endpoint, Platform};
 use crate::timer::with_timeout;
 pub use call::{GrpcError, MessageReceiver, MessageSender};
 
-/// The flow-control window of a stream, in bytes. It bounds the memory of a stalled reader.
+/// The default flow-control window of a stream, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
 
 /// The flow-control window of a connection, in bytes. A stalled stream must not block the others.
@@ -38,12 +38,23 @@ pub struct ChannelOptions {
     /// The interval between pings, and how long the server may take to acknowledge one. etcd closes
     /// a connection that pings more often than its `--grpc-keepalive-min-time`, 5 s by default.
     pub keepalive: Option<(Duration, Duration)>,
+    /// Whether connecting waits until the server has acknowledged a ping. The system accepts
+    /// connections even for a process that hangs.
+    pub confirms: bool,
+    /// The flow-control window of a stream, in bytes. It bounds the memory of a stalled reader.
+    pub stream_window: u32,
 }
 
 impl ChannelOptions {
     /// Creates options with a time limit, and without pings.
     pub const fn new(timeout: Duration) -> Self {
-        Self { timeout, server_name: None, keepalive: None }
+        Self {
+            timeout,
+            server_name: None,
+            keepalive: None,
+            confirms: false,
+            stream_window: STREAM_WINDOW,
+        }
     }
 }
 
@@ -78,14 +89,26 @@ impl GrpcChannel {
         let mut builder = Builder::new();
         builder
             .enable_push(false)
-            .initial_window_size(STREAM_WINDOW)
+            .initial_window_size(options.stream_window)
             .initial_connection_window_size(CONNECTION_WINDOW)
             // A watch may fill its window with small frames, which h2 would take for an attack.
             .data_frame_budget(usize::MAX / 2);
         let handshake = with_timeout(platform, options.timeout, builder.handshake(stream)).await;
         let handshake = handshake.ok_or(io::ErrorKind::TimedOut)?;
         let (requests, mut connection) = handshake.map_err(io::Error::other)?;
-        let pings = connection.ping_pong().zip(options.keepalive);
+        let mut pings = connection.ping_pong();
+        if let Some(pings) = pings.as_mut().filter(|_| options.confirms) {
+            tokio::select! {
+                biased;
+                pong = pings.ping(Ping::opaque()) => drop(pong.map_err(io::Error::other)?),
+                closed = &mut connection => {
+                    closed.map_err(io::Error::other)?;
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
+                () = platform.sleep(options.timeout) => return Err(io::ErrorKind::TimedOut.into()),
+            }
+        }
+        let pings = pings.zip(options.keepalive);
         let clock = platform.clone();
         platform.spawn(async move {
             // The calls in flight report any failure.

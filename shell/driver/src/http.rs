@@ -19,7 +19,8 @@ mod response;
 mod stall;
 mod timeout_body;
 
-use std::sync::Arc;
+use std::any::Any;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hyper::{Response, StatusCode};
@@ -68,10 +69,23 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
         &self,
         _call: Http2Request,
         _caller: &ConnectInfo,
+        _connection: &ConnectionState,
     ) -> impl Future<Output = Response<ResponseBody>> + Send {
         let mut refusal = Response::new(ResponseBody::EMPTY);
         *refusal.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
         std::future::ready(refusal)
+    }
+}
+
+/// State that a [`Service`] keeps for as long as an HTTP/2 connection or one of its streams lasts.
+#[derive(Default)]
+pub(crate) struct ConnectionState(OnceLock<Box<dyn Any + Send + Sync>>);
+
+impl ConnectionState {
+    /// Returns the state, which is created on first use.
+    pub(crate) fn get<T: Default + Send + Sync + 'static>(&self) -> &T {
+        let state = self.0.get_or_init(|| Box::<T>::default());
+        state.downcast_ref().expect("a service must keep one type of state")
     }
 }
 

@@ -1,20 +1,22 @@
 //! Proxy mode: forwards client requests to the members of a cluster.
 //!
 //! [`quorate_core::node::proxy`] decides which members are tried, and whether a request may be
-//! retried on another one. This module streams the bodies in both directions.
+//! retried on another one. [`quorate_core::api::v3::forward`] adds the rules of the v3 API. This
+//! module streams the bodies in both directions.
 
+mod grpc;
 mod pipe;
-
-use std::sync::Arc;
+mod tunnel;
 
 use bytes::Bytes;
-use hyper::Request;
 use hyper::body::Body as _;
-use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderValue};
+use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderValue, UPGRADE};
 use hyper::http::request::Parts;
 use hyper::http::response;
+use hyper::{Request, StatusCode};
 use quorate_core::api::limits;
 use quorate_core::api::v2::keys;
+use quorate_core::api::v3::forward::HttpPlan;
 use quorate_core::base::http::Reply;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
@@ -23,19 +25,29 @@ use quorate_core::node::proxy::{FORWARDED_FOR, forwarded_for, is_end_to_end, is_
 use tracing::debug;
 
 use crate::http::{
-    self, ClientBody, ClientConnection, MAX_URI_BYTES, ServerResponse, StreamedBody, TimeoutBody,
-    authority,
+    self, BodyStream, ClientBody, ClientConnection, MAX_URI_BYTES, ServerResponse, StreamedBody,
+    TimeoutBody, authority,
 };
 use crate::mailbox::Mailbox;
 use crate::platform::{ConnectInfo, Endpoint, Platform};
 use crate::shutdown::TaskGroup;
+pub(crate) use grpc::{CallBody, Upstream};
 use pipe::{ForwardError, ProxyBody, forward_body};
+use tunnel::Tunnel;
 
 #[derive(Clone)]
 pub(crate) struct Forwarder<P: Platform> {
     pub(crate) platform: P,
     pub(crate) tasks: TaskGroup,
     pub(crate) mailbox: Mailbox,
+}
+
+/// A request as it is sent to each member that is tried.
+struct Outgoing<'a> {
+    plan: &'a HttpPlan,
+    head: Parts,
+    /// Replaces the client's body, which has been read.
+    checked_body: Option<Bytes>,
 }
 
 /// The result of trying one member.
@@ -50,37 +62,45 @@ enum AttemptResult {
 }
 
 impl<P: Platform> Forwarder<P> {
-    /// Forwards a client's request, and returns a member's response.
+    /// Forwards a client's request, and returns a member's response. `head` is `None` if it is too
+    /// long to forward. `checked_body` replaces the body if the proxy has read that.
     pub(crate) async fn forward(
         &self,
-        routes: &Arc<Routes>,
+        routes: &Routes,
+        plan: &HttpPlan,
         mut request: http::ServerRequest<'_>,
+        head: Option<Parts>,
+        checked_body: Option<Bytes>,
         caller: &ConnectInfo,
     ) -> ServerResponse {
-        let urls = match routes.decide(&request.head) {
-            RouteDecision::Answer(reply) => return reply.into(),
+        let urls = match &plan.decision {
+            RouteDecision::Answer(reply) => return reply.clone().into(),
             RouteDecision::Forward(urls) => urls,
         };
-        let Some(mut parts) = request.body.forwarded_head() else {
+        let Some(mut head) = head else {
             return limits::url_too_long_to_forward(MAX_URI_BYTES).into();
         };
-        add_forwarded_for(&mut parts.headers, caller);
+        add_forwarded_for(&mut head.headers, caller);
+        if let Some(body) = &checked_body {
+            head.headers.insert(CONTENT_LENGTH, body.len().into());
+        }
+        let outgoing = Outgoing { plan, head, checked_body };
         let has_body = !request.body.is_end_stream();
         let can_retry = is_retryable(request.head.method, has_body);
         let mut attempts = 0;
         let mut sent = false;
-        for url in &urls {
+        for url in urls {
             if sent && !can_retry {
                 break;
             }
             attempts += 1;
-            match self.attempt(routes, url, &parts, &mut request).await {
+            match self.attempt(routes, url, &outgoing, &mut request).await {
                 AttemptResult::Responded(response) => return response,
                 AttemptResult::Truncated => return limits::body_truncated().into(),
                 AttemptResult::NotSent => {}
                 AttemptResult::Lost => sent = true,
             }
-            let _ = self.mailbox.control.send(Input::EndpointFailed { endpoint: url.clone() });
+            report_failure(&self.mailbox, url);
         }
         routes.bad_gateway(attempts).into()
     }
@@ -89,7 +109,7 @@ impl<P: Platform> Forwarder<P> {
         &self,
         routes: &Routes,
         url: &Url,
-        parts: &Parts,
+        outgoing: &Outgoing<'_>,
         request: &mut http::ServerRequest<'_>,
     ) -> AttemptResult {
         let timeouts = routes.proxying;
@@ -102,13 +122,15 @@ impl<P: Platform> Forwarder<P> {
             debug!(%url, "cannot connect to a member");
             return AttemptResult::NotSent;
         };
-        let (sender, body) = if request.body.is_end_stream() {
+        let (sender, body) = if let Some(body) = &outgoing.checked_body {
+            (None, ClientBody::Full(body.clone()))
+        } else if request.body.is_end_stream() {
             (None, ClientBody::empty())
         } else {
             let (sender, body) = ClientBody::channel();
             (Some(sender), body)
         };
-        let mut upstream = upstream_request(parts, body);
+        let mut upstream = upstream_request(outgoing, body);
         upstream.headers_mut().insert(HOST, host);
         let forwarding = async {
             if let Some(sender) = &sender {
@@ -120,6 +142,10 @@ impl<P: Platform> Forwarder<P> {
                     Ok(()) | Err(ForwardError::MemberClosed) => {}
                     Err(stopped) => return stopped,
                 }
+            }
+            if outgoing.plan.waits && request.body.is_end_stream() {
+                request.body.closed().await;
+                return ForwardError::ClientAborted;
             }
             std::future::pending().await
         };
@@ -139,11 +165,21 @@ impl<P: Platform> Forwarder<P> {
             () = timeout => Err("no answer came in time".to_owned()),
         };
         match result {
+            Ok(response) if response.status() == StatusCode::SWITCHING_PROTOCOLS => {
+                let headers = forwarded_headers(response.headers());
+                match connection.upgrade::<P>(response).await {
+                    Ok((stream, received)) if outgoing.plan.is_upgrade => AttemptResult::Responded(
+                        relay_upgrade(&headers, Tunnel::new(stream, received)),
+                    ),
+                    _ => AttemptResult::Lost,
+                }
+            }
             Ok(response) => {
                 let (head, body) = response.into_parts();
                 let body = TimeoutBody::new(body, self.platform.clone(), timeouts.read_timeout);
                 let body = ProxyBody { body, _connection: connection, _request: sender };
-                AttemptResult::Responded(relay_response(&head, body, keys::is_watch(&request.head)))
+                let long_poll = outgoing.plan.waits || keys::is_watch(&request.head);
+                AttemptResult::Responded(relay_response(&head, body, long_poll))
             }
             Err(cause) => {
                 debug!(%url, cause, "a member gave no answer");
@@ -162,22 +198,45 @@ fn relay_response<P: Platform>(
     let declared = headers.remove(CONTENT_LENGTH);
     let declared = declared.and_then(|length| length.to_str().ok()?.parse().ok());
     let length = body.body.size_hint().exact().filter(|length| *length > 0).or(declared);
-    let proxied_headers =
-        headers.iter().map(|(name, value)| (name.as_str().to_owned(), value.as_bytes().to_owned()));
     ServerResponse {
         v2_keys: None,
         reply: Reply { status: head.status.as_u16(), headers: Vec::new(), body: Bytes::new() },
-        proxied_headers: proxied_headers.collect(),
+        proxied_headers: header_list(&headers),
         streamed: Some(StreamedBody { chunks: Box::new(body), length, long_poll }),
     }
 }
 
-fn upstream_request(parts: &Parts, body: ClientBody) -> Request<ClientBody> {
+fn relay_upgrade(headers: &HeaderMap, tunnel: impl BodyStream + 'static) -> ServerResponse {
+    let upgrade = vec![("Upgrade", "websocket".into()), ("Connection", "Upgrade".into())];
+    let head = Reply { status: 101, headers: upgrade, body: Bytes::new() };
+    ServerResponse {
+        proxied_headers: header_list(headers),
+        ..ServerResponse::streaming(head, tunnel)
+    }
+}
+
+fn header_list(headers: &HeaderMap) -> Vec<(String, Vec<u8>)> {
+    headers.iter().map(|(name, value)| (name.as_str().into(), value.as_bytes().into())).collect()
+}
+
+/// Tells the node to avoid a member for a while.
+fn report_failure(mailbox: &Mailbox, member: &Url) {
+    let _ = mailbox.control.send(Input::EndpointFailed { endpoint: member.clone() });
+}
+
+fn upstream_request(outgoing: &Outgoing<'_>, body: ClientBody) -> Request<ClientBody> {
+    let parts = &outgoing.head;
     let mut request = Request::new(body);
     *request.method_mut() = parts.method.clone();
     *request.uri_mut() = parts.uri.clone();
     *request.headers_mut() = forwarded_headers(&parts.headers);
-    request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    let headers = request.headers_mut();
+    if outgoing.plan.is_upgrade {
+        headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+        headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
+    } else {
+        headers.insert(CONNECTION, HeaderValue::from_static("close"));
+    }
     request
 }
 

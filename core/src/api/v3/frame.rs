@@ -26,12 +26,29 @@ pub struct FrameReader {
     filled: usize,
     /// The received bytes of an incomplete message.
     message: Vec<u8>,
+    allows_compression: bool,
 }
 
 impl FrameReader {
     /// Creates a reader for messages of up to `limit` bytes.
     pub fn new(limit: usize) -> Self {
-        Self { limit, head: [0; PREFIX_LEN], filled: 0, message: Vec::new() }
+        Self {
+            limit,
+            head: [0; PREFIX_LEN],
+            filled: 0,
+            message: Vec::new(),
+            allows_compression: false,
+        }
+    }
+
+    /// Makes [`read`](Self::read) return compressed messages as they are, instead of refusing them.
+    pub const fn allow_compression(&mut self) {
+        self.allows_compression = true;
+    }
+
+    /// Whether the message that [`read`](Self::read) has just returned is compressed.
+    pub const fn is_compressed(&self) -> bool {
+        self.head[0] == 1
     }
 
     /// Takes the next message from `data`, the latest chunk of the body. Returns `None` once `data`
@@ -90,9 +107,11 @@ impl FrameReader {
         let [compression, length @ ..] = head;
         let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
         match compression {
-            0 if length <= self.limit => Ok(length),
-            0 => Err(Status::message_too_large(length, self.limit)),
-            1 => Err(Status::new(GrpcCode::Unimplemented, "compressed messages are not supported")),
+            1 if !self.allows_compression => {
+                Err(Status::new(GrpcCode::Unimplemented, "only gzip compression is supported"))
+            }
+            0 | 1 if length <= self.limit => Ok(length),
+            0 | 1 => Err(Status::message_too_large(length, self.limit)),
             other => {
                 let text = format!("grpc: received unexpected payload format {other}");
                 Err(Status::new(GrpcCode::Internal, text))
@@ -113,6 +132,14 @@ pub(super) fn head(len: usize) -> Result<[u8; PREFIX_LEN], Status> {
     }
     let [a, b, c, d] = (len as u32).to_be_bytes();
     Ok([0, a, b, c, d])
+}
+
+/// Returns an encoded message in its frame.
+///
+/// # Errors
+/// The message is larger than any client accepts.
+pub fn wrap(message: &[u8]) -> Result<Bytes, Status> {
+    Ok([&head(message.len())?[..], message].concat().into())
 }
 
 /// Appends a message in its frame.
@@ -152,7 +179,7 @@ mod tests {
         let long = "grpc: received message larger than max (2097153 vs. 2097152)";
         for (head, code, text) in [
             (b"\0\0\x20\0\x01", GrpcCode::ResourceExhausted, long),
-            (b"\x01\0\0\0\x01", GrpcCode::Unimplemented, "compressed messages are not supported"),
+            (b"\x01\0\0\0\x01", GrpcCode::Unimplemented, "only gzip compression is supported"),
             (b"\x02\0\0\0\x01", GrpcCode::Internal, "grpc: received unexpected payload format 2"),
         ] {
             let mut reader = FrameReader::new(2 << 20);

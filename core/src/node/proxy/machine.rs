@@ -303,7 +303,9 @@ impl Proxy {
     }
 
     fn client_urls(&self, members: &[Member]) -> Vec<Url> {
-        let texts = members.iter().flat_map(|member| &member.client_urls);
+        // A learner refuses most calls of the v3 API.
+        let voters = members.iter().filter(|member| !member.learner);
+        let texts = voters.flat_map(|member| &member.client_urls);
         texts
             .filter_map(|text| Url::parse(text).ok())
             .filter(|url| !is_own_address(url, &self.config.listen_client_urls))

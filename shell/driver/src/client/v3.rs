@@ -4,6 +4,7 @@
 //! Streaming calls implement [`ResponseStream`].
 
 mod caller;
+mod forward;
 mod gateway;
 mod grpc;
 mod keep_alive;

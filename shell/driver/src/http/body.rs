@@ -54,6 +54,12 @@ impl From<h2::Error> for BodyError {
     }
 }
 
+impl From<std::io::Error> for BodyError {
+    fn from(error: std::io::Error) -> Self {
+        Self(error.to_string())
+    }
+}
+
 impl From<BudgetExhausted> for BodyError {
     fn from(exhausted: BudgetExhausted) -> Self {
         Self(exhausted.to_string())

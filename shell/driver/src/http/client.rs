@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION};
@@ -76,13 +77,23 @@ impl ClientConnection {
             let status = response.status().as_u16();
             return Err(format!("it refused to connect to {target}: status {status}"));
         }
+        let (stream, received) = self.upgrade::<P>(response).await?;
+        if !received.is_empty() {
+            return Err(format!("{target} sent data before the TLS handshake"));
+        }
+        Ok(stream)
+    }
+
+    /// Takes the connection back from HTTP after `response` has switched protocols. Also returns the
+    /// bytes that followed the response.
+    pub(crate) async fn upgrade<P: Platform>(
+        self,
+        response: Response<Incoming>,
+    ) -> Result<(P::Stream, Bytes), HttpError> {
         let upgraded = hyper::upgrade::on(response).await.map_err(describe)?;
         let parts = upgraded.downcast::<Io<P::Stream>>();
         let parts = parts.map_err(|_| "the connection has another type".to_owned())?;
-        if !parts.read_buf.is_empty() {
-            return Err(format!("{target} sent data before the TLS handshake"));
-        }
-        Ok(parts.io.into_inner())
+        Ok((parts.io.into_inner(), parts.read_buf))
     }
 
     pub(crate) fn is_open(&self) -> bool {

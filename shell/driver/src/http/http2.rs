@@ -26,7 +26,7 @@ use h2::server::{Builder, Connection};
 use quorate_core::api::budget::{Account, Reservation};
 use tracing::debug;
 
-use super::{BodyError, PortLimits, Server, Service};
+use super::{BodyError, ConnectionState, PortLimits, Server, Service};
 use crate::platform::{ConnectInfo, Platform};
 use crate::timer::DeadlineTimer;
 use authority::AuthorityRewriter;
@@ -89,7 +89,7 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
         let mut conn = Http2Connection {
             pings: connection.ping_pong(),
             connection,
-            client: Arc::new((Arc::clone(&server), caller)),
+            client: Arc::new((Arc::clone(&server), caller, ConnectionState::default())),
             meter,
             liveness: Liveness::new(admission.limits, platform.mono()),
             timer: DeadlineTimer::new(),
@@ -131,7 +131,7 @@ fn builder(limits: &PortLimits) -> Builder {
 struct Http2Connection<P: Platform, S> {
     connection: Connection<Socket<P>, ReservedChunk>,
     pings: Option<h2::PingPong>,
-    client: Arc<(Arc<Server<P, S>>, ConnectInfo)>,
+    client: Arc<(Arc<Server<P, S>>, ConnectInfo, ConnectionState)>,
     meter: Meter,
     liveness: Liveness,
     timer: DeadlineTimer<P>,

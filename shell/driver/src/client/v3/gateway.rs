@@ -142,7 +142,7 @@ impl<P: Platform> ClientPort<P> {
     }
 
     /// Reads the body, and reserves the memory for decoding it.
-    async fn read_json(&self, body: &mut Incoming<'_>) -> Result<Bytes, Reply> {
+    pub(super) async fn read_json(&self, body: &mut Incoming<'_>) -> Result<Bytes, Reply> {
         let limit = self.shared.options.v3.limits.message_bytes();
         let text = self.read_body(body, body_limit(limit)).await.map_err(|error| match error {
             ReadBodyError::TooLong(read) => refusal(&Status::message_too_large(read + 1, limit)),
@@ -210,7 +210,7 @@ impl<P: Platform> ClientPort<P> {
     }
 }
 
-fn upgrade_refusal() -> Reply {
+pub(super) fn upgrade_refusal() -> Reply {
     let text = "a WebSocket needs HTTP/1.1 and a request without a body";
     refusal(&Status::new(GrpcCode::InvalidArgument, text))
 }

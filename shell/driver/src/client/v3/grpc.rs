@@ -12,7 +12,7 @@ use quorate_core::api::v3::chunks::{FramedResponse, framed};
 use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
-use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, frame, timeout};
+use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, forward, frame, gzip, timeout};
 use quorate_core::base::time::Instant;
 use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
@@ -51,6 +51,7 @@ impl<P: Platform> ClientPort<P> {
             Ok(version) => (parsed, version),
             Err(status) => (Err(status), ClientApiVersion::default()),
         };
+        let is_gzip = announces_gzip(&head);
         // Free the headers now, not when the call completes.
         drop(head);
         let result = match parsed {
@@ -61,6 +62,7 @@ impl<P: Platform> ClientPort<P> {
                     Some(CallTracker::start(self.shared.metrics.clone(), method, now));
                 let limit = self.shared.options.v3.limits.message_bytes();
                 let requests = GrpcRequests::new(method, body, limit, self.shared.metrics.clone());
+                let requests = requests.with_gzip(is_gzip);
                 let is_unary = method.streams() == Streaming::None && !is_health_watch;
                 let mut trace = match is_unary {
                     true => self.trace_call(method, &metadata, now),
@@ -82,19 +84,7 @@ impl<P: Platform> ClientPort<P> {
             }
             Err(status) => Err(status),
         };
-        let mut response = Response::new(ResponseBody::EMPTY);
-        match result {
-            Ok(body) => *response.body_mut() = body,
-            // Without a body, the trailers are sent as headers.
-            Err(status) => {
-                *response.headers_mut() = status_trailers(&Err(status.for_client(version)));
-                // gRPC requires this header when a compressed message is refused.
-                let identity = HeaderValue::from_static("identity");
-                response.headers_mut().insert("grpc-accept-encoding", identity);
-            }
-        }
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(frame::CONTENT_TYPE));
-        response
+        result.map_or_else(|status| refusal(&status.for_client(version)), response)
     }
 
     /// Parses the method and metadata of a call, and identifies its client.
@@ -111,9 +101,6 @@ impl<P: Platform> ClientPort<P> {
         if audience == Audience::Http {
             return Err(unimplemented("this port serves only HTTP: use -listen-client-urls"));
         }
-        if self.shared.published.routes().is_some() {
-            return Err(unimplemented("a proxy does not forward gRPC: connect to a member"));
-        }
         let method = match head.uri.path() {
             health::WATCH_PATH => RpcMethod::HealthCheck,
             path => RpcMethod::of_grpc(path)?,
@@ -121,7 +108,8 @@ impl<P: Platform> ClientPort<P> {
         let deadline = self.parse_deadline(head.headers.get(timeout::HEADER).map(header_str))?;
         let needs_leader =
             head.headers.get(REQUIRE_LEADER_HEADER).is_some_and(|value| value == "true");
-        let common_name = common_name(caller);
+        let is_proxied = head.headers.contains_key(forward::PROXY_HEADER);
+        let common_name = common_name(caller).filter(|_| !is_proxied);
         let authorization = head.headers.get(AUTHORIZATION).map(header_str);
         let token = head.headers.get(TOKEN_HEADER).map(header_str);
         let credentials = Credentials {
@@ -207,6 +195,26 @@ fn finish_trace<P: Platform>(
         Err(ref status) => trace.finish(now, RequestOutcome::Failed(status.code), 0),
     }
     result
+}
+
+fn response(body: ResponseBody) -> Response<ResponseBody> {
+    let mut response = Response::new(body);
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(frame::CONTENT_TYPE));
+    response
+}
+
+/// Builds the response to a call that fails at once. Without a body, the trailers are headers.
+pub(super) fn refusal(status: &Status) -> Response<ResponseBody> {
+    let mut response = response(ResponseBody::EMPTY);
+    let headers = response.headers_mut();
+    headers.extend(status_trailers(&Err(status.clone())));
+    // gRPC requires this header when a compressed message is refused.
+    headers.insert("grpc-accept-encoding", HeaderValue::from_static(gzip::ENCODING));
+    response
+}
+
+pub(super) fn announces_gzip(head: &Parts) -> bool {
+    head.headers.get("grpc-encoding").is_some_and(|name| name == gzip::ENCODING)
 }
 
 /// Returns the value of a header, or "" if it is not ASCII. Valid tokens are always ASCII.

@@ -8,6 +8,7 @@ use std::vec;
 use bytes::Bytes;
 use quorate_core::api::budget::Reservation;
 use quorate_core::api::v3::frame::FrameReader;
+use quorate_core::api::v3::gzip::GzipMessage;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, cost};
 use tokio::sync::mpsc;
@@ -38,6 +39,8 @@ pub(super) struct GrpcRequests {
     method: RpcMethod,
     body: RequestBody,
     reader: FrameReader,
+    /// The maximum size of a message, also after decompression.
+    limit: usize,
     /// Received bytes that are not parsed yet.
     data: Bytes,
     /// Covers `data` and the current message.
@@ -78,7 +81,15 @@ impl GrpcRequests {
     ) -> Self {
         let reservation = body.account().charge(0);
         let reader = FrameReader::new(limit);
-        Self { method, body, reader, data: Bytes::new(), reservation, metrics }
+        Self { method, body, reader, limit, data: Bytes::new(), reservation, metrics }
+    }
+
+    /// Accepts compressed messages if the client has announced gzip.
+    pub(super) const fn with_gzip(mut self, is_announced: bool) -> Self {
+        if is_announced {
+            self.reader.allow_compression();
+        }
+        self
     }
 
     /// Reads the request of a unary call. The reservation must be held until the call completes.
@@ -92,6 +103,11 @@ impl GrpcRequests {
             return Poll::Ready(None);
         };
         self.metrics.registry.grpc.record_received(self.method, message.len());
+        if self.reader.is_compressed() {
+            let compressed = GzipMessage::parse(&message, self.limit)?;
+            self.reservation.grow(cost::message(compressed.size())).map_err(Status::from)?;
+            message = compressed.decompress()?;
+        }
         self.reservation.grow(cost::decoding(self.method, &message)).map_err(Status::from)?;
         if self.method.waits() || self.method.streams() != Streaming::None {
             // These calls hold their keys for a long time. Copying frees the connection's buffer.

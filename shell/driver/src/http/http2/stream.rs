@@ -18,7 +18,7 @@ use tracing::debug;
 use super::outgoing::ReservedChunk;
 use super::{Http2Request, RequestBody, ResponseBody, non_grpc};
 use crate::http::stall::StallTimer;
-use crate::http::{BodyError, BodyStream, Server, Service};
+use crate::http::{BodyError, BodyStream, ConnectionState, Server, Service};
 use crate::platform::{ConnectInfo, Platform};
 
 /// Memory charged for a stream, its task and the state of its call.
@@ -33,7 +33,7 @@ const QUEUED_BYTES: usize = 512;
 /// Spawns the task of a stream, or refuses the stream if the client's budget is exhausted. The task
 /// finishes soon after the connection closes.
 pub(super) fn spawn<P: Platform, S: Service>(
-    client: &Arc<(Arc<Server<P, S>>, ConnectInfo)>,
+    client: &Arc<(Arc<Server<P, S>>, ConnectInfo, ConnectionState)>,
     account: &Account,
     request: Request<RecvStream>,
     mut respond: SendResponse<ReservedChunk>,
@@ -50,8 +50,8 @@ pub(super) fn spawn<P: Platform, S: Service>(
             let client = Arc::clone(client);
             // The future is moved several times before it runs, which is cheap once it is boxed.
             let task = Box::pin(async move {
-                let (server, caller) = &*client;
-                if let Err(cause) = serve(server, caller, call, respond).await {
+                let (server, caller, state) = &*client;
+                if let Err(cause) = serve(server, caller, state, call, respond).await {
                     debug!(port = server.admission.limits.name, %cause, "stream ended");
                 }
             });
@@ -83,6 +83,7 @@ fn refusal(request: &HeaderMap, exhausted: BudgetExhausted) -> Response<()> {
 async fn serve<P: Platform, S: Service>(
     server: &Server<P, S>,
     caller: &ConnectInfo,
+    state: &ConnectionState,
     call: Http2Request,
     mut respond: SendResponse<ReservedChunk>,
 ) -> Result<(), BodyError> {
@@ -90,7 +91,7 @@ async fn serve<P: Platform, S: Service>(
     let response = {
         let mut responding = pin!(async {
             if is_grpc(call.headers()) {
-                server.service.handle_grpc(call, caller).await
+                server.service.handle_grpc(call, caller, state).await
             } else {
                 Box::pin(non_grpc::handle(server, call, caller)).await
             }

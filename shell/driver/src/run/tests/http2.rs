@@ -222,5 +222,23 @@ async fn refusal_of_compression_names_the_accepted_encoding() {
     let body = ClientBody::Full(Bytes::from_static(b"\x01\0\0\0\x01x"));
     let response = send_with(&mut connect(&running).await, RpcMethod::Put.path(), &[], body).await;
     assert_eq!(response.headers()["grpc-status"], "12");
-    assert_eq!(response.headers()["grpc-accept-encoding"], "identity");
+    assert_eq!(response.headers()["grpc-accept-encoding"], "gzip");
+}
+
+#[tokio::test(start_paused = true)]
+async fn gzip_message_is_decompressed_within_the_limit() {
+    let running = start_listening().await;
+    let mut client = connect(&running).await;
+    let mut call = async |message: &[u8]| {
+        let frame = [&[1], &(message.len() as u32).to_be_bytes()[..], message].concat();
+        let (path, body) = (RpcMethod::HealthCheck.path(), ClientBody::Full(frame.into()));
+        send_with(&mut client, path, &[("grpc-encoding", "gzip")], body).await
+    };
+    // A request for the service "x", in a stored block.
+    let header = b"\x1f\x8b\x08\0\0\0\0\0\0\0";
+    let block = b"\x01\x03\0\xfc\xff\x0a\x01x";
+    let response = call(&[&header[..], block, b"\x8b\x94\x13\xb5\x03\0\0\0"].concat()).await;
+    assert_eq!(response.headers()["grpc-status"], "5", "the service is unknown");
+    let response = call(&[&header[..], &[0; 8192], &(8_u32 << 20).to_le_bytes()].concat()).await;
+    assert_eq!(response.headers()["grpc-status"], "8", "the message is too large");
 }
