@@ -32,6 +32,7 @@ mod etcd_rollback;
 mod explain;
 mod fd_limits;
 mod full_disk;
+mod gateway;
 mod guide;
 mod import;
 mod import_3_5;

@@ -16,6 +16,7 @@ mod file;
 pub mod first_start;
 pub mod flag;
 pub mod flags;
+pub mod gateway;
 pub mod grammar;
 mod limits;
 mod log_rotation;

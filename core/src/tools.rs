@@ -1,9 +1,10 @@
 //! The logic of the commands other than the server: `backup`, `restore`, `import`, `explain`,
-//! `replay` and `ctl`.
+//! `replay`, `gateway` and `ctl`.
 
 pub mod backup;
 pub mod client;
 pub mod explain;
+pub mod gateway;
 pub mod import;
 pub mod recording;
 pub mod timeline;

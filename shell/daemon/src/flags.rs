@@ -61,6 +61,8 @@ pub(crate) enum Command {
     ResetRoot,
     /// Run a public discovery service.
     Discovery,
+    /// Relay TCP connections to a cluster.
+    Gateway,
     /// Report what a member would do at startup.
     Explain,
     /// Replay the recordings in these directories.
@@ -128,6 +130,7 @@ pub(crate) fn parse(
         ("ctl", _) => return Ok(CommandLine::new(Command::Ctl(rest.to_vec()))),
         ("completions", _) => return completions(rest),
         ("man", []) => return Ok(CommandLine::print(command::man())),
+        ("gateway", _) => return parse_gateway(rest, environment),
         ("replay", _) => return parse_replay(rest),
         // `import` takes no member flags, so it ignores the environment.
         ("import", _) => return read_subcommand(&command::IMPORT, Command::Import, rest),
@@ -180,6 +183,30 @@ fn parse_serve(
         parsed.command = Command::PrintConfig(format);
     }
     merge_settings(parsed, environment, |_| true)
+}
+
+/// Parses `quorate gateway start [FLAGS]`.
+fn parse_gateway(
+    args: &[String],
+    environment: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<CommandLine, Refusal> {
+    let args = match args.split_first() {
+        Some((first, rest)) if first == "start" => rest,
+        Some((first, _)) if !hints::is_help_flag(first) => {
+            return Err(syntax_error("quorate gateway needs the command start".to_owned())
+                .hint("name it before the flags: quorate gateway start -endpoints HOST:PORT"));
+        }
+        _ => return help(&["gateway".to_owned()]),
+    };
+    let mut parsed = read_subcommand(&command::GATEWAY, Command::Gateway, args)?;
+    // As in etcd, this flag adds to its earlier values.
+    if let Arguments::Flags(given) = arguments::read(args, command::GATEWAY.flags())?
+        && let Some((_, all)) = parsed.subcommand_flags.iter_mut().find(|it| it.0 == "endpoints")
+    {
+        let earlier = given.iter().rev().filter(|(name, _)| *name == "endpoints").skip(1);
+        earlier.for_each(|(_, list)| *all = format!("{list},{all}"));
+    }
+    merge_settings(parsed, environment, command::GATEWAY.accepts)
 }
 
 /// Parses `quorate replay DIR... [FLAGS]`.

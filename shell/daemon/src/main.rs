@@ -12,6 +12,7 @@ mod exit;
 mod explain;
 mod fd_limit;
 mod flags;
+mod gateway;
 mod import;
 mod jwt_keys;
 mod logging;
@@ -60,6 +61,7 @@ fn run() -> Result<ExitCode, Refusal> {
         Command::Restore => run_command(&cli, restore::run),
         Command::ResetRoot => run_command(&cli, reset_root::run),
         Command::Discovery => discovery::run(&cli),
+        Command::Gateway => gateway::run(&cli),
         Command::Explain => Ok(explain::run(cli)),
         Command::Replay(dirs) => replay::run(&cli, dirs),
     }

@@ -21,6 +21,7 @@ mod dialer;
 mod discovery_service;
 pub mod disk;
 mod fetch;
+mod gateway;
 pub mod grpc_client;
 pub mod http;
 pub mod join;
@@ -50,6 +51,7 @@ pub use dialer::Dialer;
 pub use discovery_service::DiscoveryFrontend;
 pub use disk::{DiskExecutor, DiskStep, FileOps};
 pub use fetch::{FetchResult, fetch};
+pub use gateway::Gateway;
 pub use platform::{
     ConnectInfo, Disk, DiskReporter, Endpoint, Listener, PendingConnection, Platform, ProcessStats,
 };

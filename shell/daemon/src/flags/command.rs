@@ -308,6 +308,9 @@ impl Subcommand {
     pub(super) fn to_clap(&self, includes: impl Fn(&Flag) -> bool) -> Command {
         let command = base(self.name).about(self.about);
         let command = command.args(self.flags().filter(|flag| includes(flag)).map(arg));
+        if self.name == GATEWAY.name {
+            return command.override_usage("quorate gateway start [OPTIONS]");
+        }
         if self.name == REPLAY.name {
             return command.override_usage("quorate replay DIR... [OPTIONS]");
         }
@@ -359,6 +362,16 @@ pub(super) static DISCOVERY: Subcommand = Subcommand {
     accepts: |name| DISCOVERY_MEMBER_FLAGS.contains(&name),
 };
 
+pub(super) static GATEWAY: Subcommand = Subcommand {
+    name: "gateway",
+    about: "Relay TCP connections to the members of a cluster, so that clients need only one address.",
+    own_flags: &quorate_core::config::gateway::FLAGS,
+    accepts: |name| {
+        matches!(name, "discovery-srv-resolver" | "max-client-connections")
+            || matches!(name, "log-level" | "log-outputs" | "log-format" | "help")
+    },
+};
+
 pub(super) static EXPLAIN: Subcommand = Subcommand {
     name: "explain",
     about: "Say what a member with these flags would do if it was started now, and why. Takes the \
@@ -387,8 +400,8 @@ pub(super) static JOIN: Subcommand = Subcommand {
 };
 
 /// All subcommands with flags, in the order of the help.
-static SUBCOMMANDS: [&Subcommand; 9] =
-    [&DEV, &IMPORT, &BACKUP, &RESTORE, &RESET_ROOT, &DISCOVERY, &EXPLAIN, &REPLAY, &JOIN];
+static SUBCOMMANDS: [&Subcommand; 10] =
+    [&DEV, &IMPORT, &BACKUP, &RESTORE, &RESET_ROOT, &DISCOVERY, &GATEWAY, &EXPLAIN, &REPLAY, &JOIN];
 
 /// Builds the top-level command: the member flags and all subcommands.
 pub(super) fn serve() -> Command {

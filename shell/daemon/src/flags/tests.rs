@@ -303,7 +303,8 @@ fn typos_and_etcd_commands_get_a_hint() {
         (&["--data_dir=x"], "did you mean -data-dir?"),
         (&["discvery"], "did you mean 'quorate discovery'?"),
         (&["reset-rot"], "did you mean 'quorate reset-root'?"),
-        (&["gateway", "start"], "'quorate -proxy on'"),
+        (&["grpc-proxy", "start"], "'quorate gateway start"),
+        (&["gateway", "-endpoints=a:1"], "quorate gateway start"),
         (&["member", "list"], "quorate ctl member"),
         (&["snapshot", "save", "x"], "quorate backup -endpoints"),
         (&["backup", "--data-dir", "/var/lib/etcd", "--backup-dir=x"], "quorate backup -endpoints"),
@@ -383,4 +384,10 @@ fn config_file_overrides_flags_and_variables() {
     );
     let refusal = parse_args(&["-config-file", "/no/such/file"]).unwrap_err();
     assert!(refusal.message.starts_with("cannot read the configuration file /no/such/file: "));
+}
+
+#[test]
+fn gateway_collects_repeated_endpoints() {
+    let args = ["gateway", "start", "--endpoints=a:1,b:1", "--endpoints", "c:1", "-endpoints=d:1"];
+    assert_eq!(parse_args(&args).unwrap().subcommand_flag("endpoints"), Some("a:1,b:1,c:1,d:1"));
 }
