@@ -22,7 +22,7 @@ use crate::support::{QUORATE, sandbox};
 
 /// Beginnings of commands that keep running, unless they contain one of [`PRINT_FLAGS`].
 const SERVER_COMMANDS: &[&str] =
-    &["etcd -", "quorate -", "quorate dev", "quorate discovery", "quorate join"];
+    &["etcd -", "quorate -", "quorate dev", "quorate discovery", "quorate gateway", "quorate join"];
 const PRINT_FLAGS: &[&str] = &["-help", "-print-config"];
 
 /// Seconds after which any other command is stopped, and the test fails with its name.
@@ -56,6 +56,8 @@ page_tests! {
     migration_page_commands_work: "docs/migration.md",
     #[ignore = "slow: runs in CI"]
     operations_page_commands_work: "docs/operations.md",
+    #[ignore = "slow: runs in CI"]
+    networking_page_commands_work: "docs/networking.md",
     #[ignore = "slow: runs in CI"]
     security_page_commands_work: "docs/security.md",
     #[ignore = "slow: runs in CI"]
