@@ -4,11 +4,13 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::process::Command;
 
 use quorate_core::api::v3::RpcRequest;
 use quorate_core::proto::kv::RangeRequest;
 
 use crate::backup::backup;
+use crate::support::QUORATE;
 use crate::support::certificates::TestCa;
 use crate::support::client::Client;
 use crate::support::cluster::{Cluster, name};
@@ -60,6 +62,10 @@ fn cluster_forms_on_unix_sockets_and_replaces_stale_ones() {
     let endpoint = format!("unix://{}", socket(1).display());
     let output = backup(&endpoint, &dir.join("backup"), &[]);
     assert!(output.status.success(), "{output:?}");
+
+    let mut ctl = Command::new(QUORATE);
+    let output = ctl.args(["ctl", "--endpoints", &endpoint, "set", "/a", "1"]).output();
+    assert!(output.as_ref().is_ok_and(|output| output.stdout == b"1\n"), "{output:?}");
 
     assert!(cluster.terminate(1).success());
     assert!(!socket(1).exists() && !dir.join("infra1:2380").exists());

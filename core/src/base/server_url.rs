@@ -92,6 +92,19 @@ impl ServerUrl {
         parse_redacting(text, |text| text.split(',').map(server).collect(), invalid_user)
     }
 
+    /// Refuses a Unix socket, which a call to a server outside the cluster cannot name.
+    pub(crate) fn require_tcp(self) -> Result<Self, String> {
+        if is_socket_path(&self.host) {
+            return Err(format!("URL scheme must be http or https: {self}"));
+        }
+        Ok(self)
+    }
+
+    /// The value of the `Host` header.
+    pub fn host_header(&self) -> &str {
+        if is_socket_path(&self.host) { "localhost" } else { &self.authority }
+    }
+
     /// The URL of the resource at `path`, for a [`Call`](super::http::Call). It has no credentials.
     pub fn join(&self, path: &str) -> String {
         if is_socket_path(&self.host) {

@@ -140,6 +140,7 @@ fn endpoint(settings: &Settings, text: &str) -> Result<ServerUrl, Refusal> {
         (false, false) => format!("http://{text}"),
     };
     let (server, rest) = ServerUrl::parse(&url)
+        .and_then(|(server, rest)| Ok((server.require_tcp()?, rest)))
         .map_err(|cause| malformed(&format!("-discovery-endpoints: {cause}")))?;
     if !matches!(rest, "" | "/") {
         return Err(malformed(&format!("-discovery-endpoints: no path may follow {server}")));

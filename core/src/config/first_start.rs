@@ -207,7 +207,8 @@ fn parse_proxy(text: &str) -> Result<HttpProxy, Refusal> {
         Refusal::new(format!("invalid proxy address {:?}: {cause}", redact(text)))
             .hint("-discovery-proxy takes an HTTP proxy: [http://][USER:PASSWORD@]HOST:PORT")
     };
-    let (address, _) = ServerUrl::parse(&url).map_err(|cause| invalid(&cause))?;
+    let address = ServerUrl::parse(&url).and_then(|(server, _)| server.require_tcp());
+    let address = address.map_err(|cause| invalid(&cause))?;
     if address.scheme == Scheme::Https {
         return Err(invalid("only proxies with plain HTTP are supported"));
     }

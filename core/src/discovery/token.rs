@@ -44,9 +44,7 @@ impl DiscoveryToken {
     /// A message that names the cause.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (server, rest) = ServerUrl::parse(text)?;
-        if crate::base::url::is_socket_path(&server.host) {
-            return Err(format!("URL scheme must be http or https: {server}"));
-        }
+        let server = server.require_tcp()?;
         let path = &rest[..rest.find(['?', '#']).unwrap_or(rest.len())];
         let path = path.trim_end_matches('/').to_owned();
         Ok(Self { text: Secret::new(text.to_owned()), servers: [server].into(), path, v3: None })

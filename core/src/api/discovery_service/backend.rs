@@ -34,7 +34,8 @@ impl Backend {
     /// # Errors
     /// A message that describes the invalid URL.
     pub fn parse(text: &str) -> Result<Self, String> {
-        Ok(Self { members: ServerUrl::parse_all(text)? })
+        let members = ServerUrl::parse_all(text)?.into_iter().map(ServerUrl::require_tcp);
+        Ok(Self { members: members.collect::<Result<_, _>>()? })
     }
 
     /// The number of members, at least one.

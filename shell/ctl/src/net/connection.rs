@@ -12,7 +12,7 @@ use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::server_url::ServerUrl;
 use quorate_core::base::tls::TlsRole;
-use quorate_core::base::url::Scheme;
+use quorate_core::base::url::{Scheme, is_socket_path};
 use quorate_shell::http::Io;
 use quorate_shell::{Endpoint, Platform};
 use tokio::time::timeout;
@@ -128,6 +128,7 @@ impl<P: Platform> ConnectionPool<P> {
                 format!("{host}:{port}")
             };
             let cause = match error.kind() {
+                _ if is_socket_path(host) => format!("dial unix {host}: {error}"),
                 ErrorKind::ConnectionRefused => {
                     format!("dial tcp {at}: connect: connection refused")
                 }
@@ -169,10 +170,8 @@ fn build_request(
     let mut message = hyper::Request::new(Full::new(request.body.clone()));
     *message.method_mut() = request.method.parse().map_err(|_| "unknown method".to_owned())?;
     *message.uri_mut() = path.parse().map_err(|error| format!("{path}: {error}"))?;
-    let authority = address.to_string();
-    let authority = authority.split_once("://").map_or("", |(_, authority)| authority);
     let headers = message.headers_mut();
-    headers.insert(HOST, value(authority)?);
+    headers.insert(HOST, value(address.host_header())?);
     if let Some(content_type) = request.content_type {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     }
