@@ -25,7 +25,7 @@ pub(super) enum PeerSource {
     /// A discovery service, with its client while a search is running.
     Discovery(Discovery, Option<Box<DiscoveryClient>>),
     /// DNS SRV records, with the search while one is running.
-    Srv(SrvDiscovery, Option<SrvSearch>),
+    Srv(SrvDiscovery, Option<Box<SrvSearch>>),
     /// The flags are invalid, so only the peers saved in the data directory are known.
     Unusable,
 }
@@ -67,8 +67,8 @@ impl PeerSource {
                 None
             }
             Self::Srv(options, search @ None) => {
-                *search =
-                    Some(SrvSearch::begin(&config.name, options.clone(), Vec::new(), now, fx));
+                let begun = SrvSearch::begin(&config.name, options.clone(), Vec::new(), now, fx);
+                *search = Some(Box::new(begun));
                 None
             }
             Self::Discovery(_, Some(_)) | Self::Srv(_, Some(_)) | Self::Unusable => None,
