@@ -17,6 +17,7 @@ mod file;
 mod refusals;
 mod restore;
 pub mod retention;
+mod snapshot;
 #[cfg(test)]
 mod tests;
 
@@ -37,6 +38,7 @@ pub use etcd::{decode_etcd, decode_etcd_unbumped, decode_etcd_unverified, read_e
 pub use file::{BackupError, BackupReader, BackupWriter, CHUNK_BYTES};
 pub use refusals::{directory_in_use, exists, missing_flag, undeletable, unreadable, unwritable};
 pub use restore::{RestoredMember, decode, restore, restore_bumped, restore_state};
+pub use snapshot::{SnapshotStatus, SnapshotVerifier};
 
 /// The metadata of a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

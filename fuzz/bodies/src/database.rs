@@ -10,6 +10,7 @@ use quorate_core::state::v2::store::Store;
 use quorate_core::storage::dump::{StateSnapshot, V3State};
 use quorate_core::storage::etcd;
 use quorate_core::storage::etcd_db::DatabaseContents;
+use quorate_core::tools::backup::SnapshotStatus;
 
 use crate::memory::with_alloc_limit;
 
@@ -32,6 +33,9 @@ pub fn run(input: &[u8]) {
 
 /// Asserts that a readable file has the same contents after it is exported and read again.
 fn check_file(file: &[u8]) {
+    if let Ok(status) = with_alloc_limit(file.len(), || SnapshotStatus::of(file)) {
+        assert!(status.size <= file.len() as u64, "{status:?}");
+    }
     let file = Bytes::copy_from_slice(file);
     let found = match with_alloc_limit(file.len(), || etcd::read(&file)) {
         Ok(found) => found,

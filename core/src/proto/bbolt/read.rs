@@ -115,6 +115,19 @@ impl<'a> Database<'a> {
         Ok(None)
     }
 
+    /// Iterates over all buckets with their names, in order.
+    pub(crate) fn buckets(self) -> impl Iterator<Item = Result<(&'a [u8], Bucket<'a>), BoltError>> {
+        let elements = Cursor::new(self, BucketRoot::Page(self.root));
+        let buckets = elements.filter(|element| !element.as_ref().is_ok_and(|it| !it.is_bucket));
+        buckets
+            .map(move |element| element.and_then(|it| Ok((it.key, self.decode_bucket(it.value)?))))
+    }
+
+    /// The size of all pages, in bytes. The file may be longer.
+    pub(crate) const fn size(&self) -> u64 {
+        self.pages * self.page_size as u64
+    }
+
     fn decode_bucket(&self, value: &'a [u8]) -> Result<Bucket<'a>, BoltError> {
         let truncated = BoltError::Page { page: self.root, what: "a bucket is cut off" };
         let (mut header, inline) = value.split_at_checked(BUCKET_HEADER_LEN).ok_or(truncated)?;
