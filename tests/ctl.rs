@@ -1,6 +1,6 @@
 //! Tests that `quorate ctl` has the same output and exit status as `etcdctl` with the v2 API.
 //!
-//! `docs/client.md` names the differences that [`CtlOutcome::without_differences`] leaves out.
+//! `docs/client-v2.md` names the differences that [`CtlOutcome::without_differences`] leaves out.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -53,7 +53,7 @@ impl CtlOutcome {
         Self { line: line.to_owned(), status: output.status.code(), stdout, stderr }
     }
 
-    /// Removes the differences that `docs/client.md` documents.
+    /// Removes the differences that `docs/client-v2.md` documents.
     fn without_differences(mut self) -> Self {
         let rename = |text: &str| text.replace("etcdctl", "quorate ctl");
         if self.stdout.contains("GLOBAL OPTIONS:") {
@@ -213,7 +213,13 @@ fn export_and_import_copy_a_subtree_across_clusters_and_apis() {
         format!("51 keys were written to {file}\n")
     );
     assert_eq!(ctl_ok(&other, &format!("import {file}")), "51 keys were imported\n");
-    assert_eq!(ctl_ok(&other, "export /app"), ctl_ok(&one, "export /app"));
+    // A second may pass between the exports, so any TTL from 400 to 500 is equal.
+    let export = |cluster| ctl_ok(cluster, "export /app").replace("\"ttl\": 500", "\"ttl\": 499");
+    let without_seconds = |text: String| {
+        let (before, after) = text.split_once("\"ttl\": 4").expect("the key has its TTL");
+        format!("{before}{}", &after[2..])
+    };
+    assert_eq!(without_seconds(export(&other)), without_seconds(export(&one)));
     let repeated = ctl_ok(&other, &format!("import {file} --new"));
     assert_eq!(repeated, "0 keys were imported, and 51 existed already\n");
     assert_eq!(ctl_ok(&other, &format!("import {file} --into /copy")), "51 keys were imported\n");

@@ -17,6 +17,8 @@ mod command_line;
 mod concurrent_membership;
 mod crash;
 mod ctl;
+mod ctl_recording;
+mod ctl_v3;
 mod discovery;
 mod discovery_backend;
 mod discovery_https;

@@ -1,4 +1,4 @@
-//! Parses the command line as `etcdctl` does.
+//! Parses the command line as `etcdctl` does for v2.
 //!
 //! Flags take one or two dashes and may follow the arguments. An unknown word with a leading dash
 //! is an argument if it follows another argument, so `set /key -5` works.
@@ -35,6 +35,7 @@ pub(crate) enum ArgKind {
     Key,
     Directory,
     Member,
+    Lease,
     User,
     Role,
     File,
@@ -59,6 +60,8 @@ pub(crate) enum FlagKind {
     /// May be given more than once.
     Texts,
     Number,
+    /// A number whose default is not 0, or is not worth showing.
+    Integer(&'static str),
     Duration(&'static str),
 }
 
@@ -82,6 +85,21 @@ impl ParsedArgs {
 
     pub(crate) fn is_set(&self, flag: &str) -> bool {
         self.value(flag).is_some_and(|text| parse_bool(text) == Some(true))
+    }
+
+    /// Like [`Self::is_set`], for a switch whose default is true.
+    pub(crate) fn is_set_by_default(&self, flag: &str) -> bool {
+        self.value(flag).is_none() || self.is_set(flag)
+    }
+
+    /// Whether it has no flags.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.values.is_empty()
+    }
+
+    /// Adds a value of a flag.
+    pub(crate) fn push(&mut self, flag: &'static str, value: impl Into<String>) {
+        self.values.push((flag, value.into()));
     }
 
     /// Returns the value of a numeric flag, or 0 if it is absent.
@@ -179,12 +197,12 @@ impl UsedNames {
     }
 }
 
-fn looks_like_flag(arg: &str) -> bool {
+pub(crate) fn looks_like_flag(arg: &str) -> bool {
     arg.len() > 1 && arg.starts_with('-')
 }
 
 /// Returns the flag that `arg` names, and the matching alias.
-fn find<'a>(flags: &'a [Flag], arg: &str) -> Option<(&'a Flag, &'static str)> {
+pub(crate) fn find<'a>(flags: &'a [Flag], arg: &str) -> Option<(&'a Flag, &'static str)> {
     let name = arg.strip_prefix("--").or_else(|| arg.strip_prefix('-'))?;
     let name = name.split('=').next()?;
     let matching = |flag: &'a Flag| {
@@ -226,19 +244,19 @@ fn parse_flag(
         FlagKind::Switch if parse_bool(&value).is_none() => {
             return Err(format!("invalid boolean value {value:?} for -{name}: parse error"));
         }
-        FlagKind::Number => parse_int(&value).err(),
+        FlagKind::Number | FlagKind::Integer(_) => parse_int(&value).err(),
         FlagKind::Duration(_) if parse_duration(&value).is_none() => Some("parse error"),
         _ => None,
     };
     if let Some(cause) = cause {
         return Err(format!("invalid value {value:?} for flag -{name}: {cause}"));
     }
-    parsed.values.push((flag.names[0], value));
+    parsed.push(flag.names[0], value);
     Ok(next)
 }
 
 /// Parses a Go duration. Unlike a member's flags, it must not be negative and needs a unit.
-fn parse_duration(text: &str) -> Option<Duration> {
+pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     if text == "0" {
         return Some(Duration::ZERO);
     }
@@ -250,7 +268,7 @@ fn parse_duration(text: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-fn parse_bool(text: &str) -> Option<bool> {
+pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
@@ -259,7 +277,7 @@ fn parse_bool(text: &str) -> Option<bool> {
 }
 
 /// Parses an integer as Go does: the prefixes `0x`, `0o`, `0b` and `0` select the base.
-fn parse_int(text: &str) -> Result<i64, &'static str> {
+pub(crate) fn parse_int(text: &str) -> Result<i64, &'static str> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),
         None => (false, text.strip_prefix('+').unwrap_or(text)),

@@ -1,9 +1,13 @@
-//! The table of commands and flags, for the parser, the help, completions and the manual page.
+//! The commands and flags of the v2 syntax, for the parser, the help, completions and the manual page.
 
 use crate::args::ArgKind::{Directory, File, Key, Member, Role, Text, User};
 use crate::args::{ArgKind, Command, Flag, FlagKind};
 
-const fn flag(names: &'static [&'static str], kind: FlagKind, help: &'static str) -> Flag {
+pub(crate) const fn flag(
+    names: &'static [&'static str],
+    kind: FlagKind,
+    help: &'static str,
+) -> Flag {
     Flag { names, kind, help }
 }
 
@@ -24,7 +28,7 @@ pub(crate) static GLOBAL_FLAGS: [Flag; 18] = [
         FlagKind::Text("simple"),
         "output response in the given format (`simple`, `extended` or `json`)",
     ),
-    flag(&["api"], FlagKind::Text("2"), "reach the keys of this API: 2 or 3"),
+    flag(&["api"], FlagKind::Text("2"), "use the keys of this API, 2 or 3, with the same output"),
     flag(
         &["discovery-srv", "D"],
         FlagKind::Text(""),
@@ -98,7 +102,7 @@ const DEFAULT_COMMAND: Command = Command {
     takes_command: false,
 };
 
-const fn command(
+pub(crate) const fn command(
     name: &'static str,
     usage: &'static str,
     arguments: &'static str,
@@ -108,7 +112,11 @@ const fn command(
     Command { name, usage, arguments, arg_kinds, flags, ..DEFAULT_COMMAND }
 }
 
-const fn group(name: &'static str, usage: &'static str, commands: &'static [Command]) -> Command {
+pub(crate) const fn group(
+    name: &'static str,
+    usage: &'static str,
+    commands: &'static [Command],
+) -> Command {
     Command { name, usage, arguments: "", commands, ..DEFAULT_COMMAND }
 }
 

@@ -1,37 +1,53 @@
-//! Shell completions: commands, flags, and the cluster's keys, members, users and roles.
+//! Shell completions: commands, flags, and the cluster's keys, leases, members, users and roles.
 //!
 //! A shell passes the line up to the cursor to `quorate ctl complete`, which prints one candidate
 //! per line.
+
+use std::collections::BTreeSet;
 
 use quorate_shell::Platform;
 
 use crate::args::{ArgKind, Command, Flag, FlagKind, ParsedArgs, parse_command, parse_global};
 use crate::commands::{COMMANDS, GLOBAL_FLAGS, find, visible};
 use crate::console::Console;
+use crate::dialect::{Dialect, ProgramName};
 use crate::keys::{KeyAction, Node};
 use crate::net::{ClusterClient, basic_auth};
-use crate::settings::{Api, Environment, Settings, TlsFiles};
+use crate::settings::{Api, Environment, Settings};
 use crate::store::KeysClient;
-use crate::users;
+use crate::{Host, users, v3};
 
 /// Describes `quorate ctl` to clap, for the binary's completions and manual page.
 pub fn command() -> clap::Command {
     let root = clap::Command::new("ctl")
-        .about("Read and change keys, members and users of a cluster, like etcdctl.")
+        .about("Use the v3 or v2 API as etcdctl does: keys, leases, locks, members, users.")
         .disable_help_flag(true)
         .disable_help_subcommand(true)
         .after_help("Run 'quorate ctl help' for its flags and commands.")
-        .args(GLOBAL_FLAGS.iter().map(arg));
-    root.subcommands(visible(&COMMANDS).map(subcommand))
+        .args(args(&v3::GLOBAL_FLAGS, &GLOBAL_FLAGS));
+    root.subcommands(subcommands(&v3::COMMANDS, &COMMANDS))
 }
 
-fn subcommand(command: &'static Command) -> clap::Command {
-    clap::Command::new(command.name)
-        .about(command.usage)
-        .disable_help_flag(true)
-        .disable_help_subcommand(true)
-        .args(command.flags.iter().map(arg))
-        .subcommands(command.commands.iter().map(subcommand))
+/// Merges the commands of both syntaxes, because clap needs unique names.
+fn subcommands(new: &'static [Command], old: &'static [Command]) -> Vec<clap::Command> {
+    let named = |all: &'static [Command], name| all.iter().find(|command| command.name == name);
+    let only_old = visible(old).filter(|command| named(new, command.name).is_none());
+    let subcommand = |(command, twin): (&'static Command, Option<&'static Command>)| {
+        let (flags, commands) = twin.map(|twin| (twin.flags, twin.commands)).unwrap_or_default();
+        clap::Command::new(command.name)
+            .about(command.usage)
+            .disable_help_flag(true)
+            .disable_help_subcommand(true)
+            .args(args(command.flags, flags))
+            .subcommands(subcommands(command.commands, commands))
+    };
+    let with_twins = new.iter().map(|command| (command, named(old, command.name)));
+    with_twins.chain(only_old.map(|command| (command, None))).map(subcommand).collect()
+}
+
+fn args(new: &'static [Flag], old: &'static [Flag]) -> impl Iterator<Item = clap::Arg> {
+    let only_old = old.iter().filter(|flag| new.iter().all(|it| it.names[0] != flag.names[0]));
+    new.iter().chain(only_old).map(arg)
 }
 
 fn arg(flag: &'static Flag) -> clap::Arg {
@@ -62,30 +78,80 @@ pub fn script(shell: &str) -> &'static str {
 
 /// Prints the candidates for the last word of a line. Errors are silent, because the user is still
 /// typing.
-pub(crate) async fn print<P: Platform>(
+pub(crate) async fn print(
     line: &str,
     environment: &Environment,
-    platform: impl FnOnce(&TlsFiles) -> Result<P, String>,
+    host: &impl Host,
     console: Console,
 ) {
     let mut words = split_words(line);
     let last = words.pop().unwrap_or_default();
     let start = words.iter().position(|word| word == "ctl").map_or(0, |at| at + 1);
-    let Ok((mut global, rest)) = parse_global(&GLOBAL_FLAGS, &words[start..]) else { return };
-    let candidates = match completion_for(rest, &last, &mut global) {
-        Completion::Words(candidates) => candidates,
-        Completion::FromCluster(argument) => {
-            let Ok(settings) = Settings::new(&global, environment) else { return };
-            let Ok(platform) = platform(&settings.tls) else { return };
-            query_candidates(platform, &settings, argument, &last).await.unwrap_or_default()
-        }
+    let words = &words[start..];
+    let candidates = match Dialect::of(ProgramName::QuorateCtl, words, environment) {
+        Dialect::V2 => v2_candidates(words, &last, environment, host).await,
+        Dialect::V3 => v3_candidates(words, &last, environment, host).await,
     };
-    for candidate in candidates.iter().filter(|candidate| candidate.starts_with(&last)) {
+    for candidate in candidates.iter().flatten().filter(|candidate| candidate.starts_with(&last)) {
         // A candidate with a line break would be taken for two.
         if !candidate.chars().any(char::is_control) {
             console.println(candidate);
         }
     }
+}
+
+async fn v3_candidates(
+    words: &[String],
+    last: &str,
+    environment: &Environment,
+    host: &impl Host,
+) -> Option<Vec<String>> {
+    let words: Vec<_> = words.iter().map(|word| word.clone().into()).collect();
+    let line = v3::CommandLine::parse(&words).ok()?;
+    let command = line.command();
+    if last.starts_with('-') {
+        let own = command.map(|command| command.flags).unwrap_or_default();
+        return Some(flag_names(&[own, &v3::GLOBAL_FLAGS]));
+    }
+    let Some(command) = command else { return Some(command_names(&[&v3::COMMANDS, &COMMANDS])) };
+    match command.arg_kinds.get(line.arguments.len()) {
+        Some(ArgKind::Text | ArgKind::File) | None => Some(command_names(&[command.commands])),
+        Some(kind) => {
+            let settings = v3::V3Settings::new(&line.global, environment).ok()?.common;
+            v3::candidates(host.platform(&settings.tls).ok()?, settings, *kind, last).await
+        }
+    }
+}
+
+async fn v2_candidates(
+    words: &[String],
+    last: &str,
+    environment: &Environment,
+    host: &impl Host,
+) -> Option<Vec<String>> {
+    let (mut global, rest) = parse_global(&GLOBAL_FLAGS, words).ok()?;
+    match completion_for(rest, last, &mut global) {
+        Completion::Words(candidates) => Some(candidates),
+        Completion::FromCluster(kind) => {
+            let settings = Settings::new(&global, environment).ok()?;
+            let platform = host.platform(&settings.tls).ok()?;
+            match settings.api {
+                Api::V2 => query_candidates(platform, &settings, kind, last).await,
+                Api::V3 => v3::candidates(platform, settings, kind, last).await,
+            }
+        }
+    }
+}
+
+fn command_names(tables: &[&'static [Command]]) -> Vec<String> {
+    let commands = tables.iter().flat_map(|commands| visible(commands));
+    Vec::from_iter(commands.map(|command| command.name.to_owned()).collect::<BTreeSet<_>>())
+}
+
+fn flag_names(tables: &[&'static [Flag]]) -> Vec<String> {
+    let names = tables.iter().copied().flatten().map(|flag| flag.names[0]);
+    let names = names.map(|name| format!("{}{name}", if name.len() == 1 { "-" } else { "--" }));
+    Vec::from_iter(names.collect::<BTreeSet<_>>())
 }
 
 /// Splits a line into words, with basic shell quoting. The last word may be empty.
@@ -120,31 +186,32 @@ enum Completion {
     FromCluster(ArgKind),
 }
 
-/// Determines the candidates for `last`, the word after `words`.
+/// Determines the candidates for `last`, the word after `words`. They include the commands and flags
+/// of v3, because each of those selects v3.
 fn completion_for(words: &[String], last: &str, global: &mut ParsedArgs) -> Completion {
-    let names = |commands| visible(commands).map(|command| command.name.to_owned()).collect();
-    let flags = |flags: &'static [Flag]| -> Vec<String> {
-        flags.iter().map(|flag| format!("--{}", flag.names[0])).collect()
-    };
     let mut commands: &'static [Command] = &COMMANDS;
+    let mut v3_commands: &'static [Command] = &v3::COMMANDS;
     let mut rest = words;
-    let command = loop {
+    let (command, v3_flags) = loop {
         let Some((name, tail)) = rest.split_first() else {
             return Completion::Words(if last.starts_with('-') {
-                flags(&GLOBAL_FLAGS)
+                flag_names(&[&GLOBAL_FLAGS, &v3::GLOBAL_FLAGS])
             } else {
-                names(commands)
+                command_names(&[commands, v3_commands])
             });
         };
         let Some(command) = find(commands, name) else { return Completion::Words(Vec::new()) };
+        let twin = find(v3_commands, name);
         rest = tail;
         if command.commands.is_empty() {
-            break command;
+            break (command, twin.map(|twin| twin.flags).unwrap_or_default());
         }
         commands = command.commands;
+        v3_commands = twin.map(|twin| twin.commands).unwrap_or_default();
     };
     if last.starts_with('-') {
-        return Completion::Words([flags(command.flags), flags(&GLOBAL_FLAGS)].concat());
+        let tables = [command.flags, v3_flags, &GLOBAL_FLAGS, &v3::GLOBAL_FLAGS];
+        return Completion::Words(flag_names(&tables));
     }
     // A flag that still lacks its value is an error here, and has no candidates.
     let Ok(args) = parse_command(command, &GLOBAL_FLAGS, rest, global) else {
@@ -175,11 +242,8 @@ async fn query_candidates<P: Platform>(
         ArgKind::User => users::names(&cluster, "user").await.ok(),
         ArgKind::Role => users::names(&cluster, "role").await.ok(),
         _ => {
-            let store = KeysClient::new(settings.api, &cluster, user).await.ok()?;
-            let directory = match (settings.api, last.rfind('/')) {
-                (Api::V2, at) => &last[..at.map_or(0, |at| at + 1)],
-                (Api::V3, _) => "",
-            };
+            let store = KeysClient::V2(&cluster);
+            let directory = &last[..last.rfind('/').map_or(0, |at| at + 1)];
             let action = KeyAction::List {
                 directory: directory.to_owned(),
                 recursive: false,
@@ -190,7 +254,7 @@ async fn query_candidates<P: Platform>(
             let name = |node: &Node| {
                 let key = String::from_utf8(node.key.0.clone()).ok()?;
                 // The user may leave out the first slash.
-                let key = if last.is_empty() || last.starts_with('/') || settings.api == Api::V3 {
+                let key = if last.is_empty() || last.starts_with('/') {
                     key
                 } else {
                     key.trim_start_matches('/').to_owned()

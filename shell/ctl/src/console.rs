@@ -5,8 +5,8 @@
 //! because programs read them.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
-use std::io::{IsTerminal as _, Write, stderr, stdout};
+use std::fmt::{Display, Write as _};
+use std::io::{self, IsTerminal as _, Write, stderr, stdout};
 
 /// The standard output and the standard error.
 #[derive(Clone, Copy, Debug)]
@@ -28,10 +28,14 @@ impl Console {
 
     /// Prints text without a line feed.
     pub(crate) fn print(self, text: impl AsRef<[u8]>) {
-        let text = text.as_ref();
+        let _ = self.try_print(text.as_ref());
+    }
+
+    /// Like [`Self::print`], but reports a closed pipe or a full disk.
+    pub(crate) fn try_print(self, text: &[u8]) -> io::Result<()> {
         let escaped = if self.out_is_terminal { escape_controls(text) } else { Cow::from(text) };
         let mut out = stdout().lock();
-        let _ = out.write_all(&escaped).and_then(|()| out.flush());
+        out.write_all(&escaped).and_then(|()| out.flush())
     }
 
     /// Writes an escape sequence, if standard output is a terminal.
@@ -39,6 +43,11 @@ impl Console {
         if self.out_is_terminal {
             let _ = stdout().write_all(sequence.as_bytes());
         }
+    }
+
+    /// Prints a line of advice to standard error.
+    pub(crate) fn hint(self, hint: impl Display) {
+        self.eprint(format!("hint: {hint}\n"));
     }
 
     /// Prints text to standard error, without a line feed.

@@ -1,4 +1,4 @@
-//! The client's errors and exit statuses. Messages and statuses match etcdctl's.
+//! The client's errors and exit statuses. Messages and statuses match etcdctl's for v2.
 
 /// The command line is invalid, or a user, role or member command failed.
 pub(crate) const BAD_ARGUMENTS: u8 = 1;
@@ -71,6 +71,12 @@ impl CliError {
     /// Creates an error with the status [`BAD_ARGUMENTS`].
     pub(crate) fn new(text: impl Into<String>) -> Self {
         Self { status: BAD_ARGUMENTS, text: text.into() }
+    }
+
+    /// Appends a line with a remedy, or with a detail that etcdctl's message lacks.
+    pub(crate) fn hint(mut self, hint: impl std::fmt::Display) -> Self {
+        self.text.push_str(&format!("hint: {hint}\n"));
+        self
     }
 
     /// Creates the error for a key command that lacks an argument.

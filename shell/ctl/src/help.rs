@@ -4,22 +4,41 @@ use std::fmt::Write as _;
 
 use crate::args::{Command, Flag, FlagKind};
 use crate::commands::{COMMANDS, GLOBAL_FLAGS, HELP, visible};
+use crate::v3;
 
 /// The client's name in help and messages.
 pub(crate) const PROGRAM: &str = "quorate ctl";
+
+/// How a command line selects an API.
+const DESCRIPTION: &str = "\
+   The v3 and v2 APIs have separate keys and users. Use v3 unless your data is in v2:
+
+   $ quorate ctl -3 put greeting hello
+   $ quorate ctl -3 get greeting
+   $ quorate ctl -3 help get
+
+   -3 selects the commands and output of etcdctl for v3. So does a command or flag that only v3
+   has, and calling the binary through a link named etcdctl. Other lines are those of etcdctl for
+   v2; with --api 3 or ETCDCTL_API=3 they use the v3 keys. Each global option of v3 has a variable,
+   such as ETCDCTL_ENDPOINTS. 'quorate ctl status' diagnoses the cluster.";
 
 /// Returns the top-level help of `quorate ctl`.
 pub fn program() -> String {
     let mut text = format!(
         "NAME:\n   {PROGRAM} - A simple command line client for etcd and Quorate.\n\nUSAGE:\n   \
          {PROGRAM} [global options] command [command options] [arguments...]\n\nVERSION:\n   \
-         {}\n\nCOMMANDS:\n",
+         {}\n\nDESCRIPTION:\n   {DESCRIPTION}\n",
         env!("CARGO_PKG_VERSION")
     );
-    push_commands(&mut text, &COMMANDS);
-    text.push_str("\nGLOBAL OPTIONS:\n");
-    for line in option_lines(GLOBAL_FLAGS.iter()) {
-        let _ = writeln!(text, "   {line}");
+    for (prefix, commands, flags) in
+        [("V3", &v3::COMMANDS[..], &v3::GLOBAL_FLAGS[..]), ("V2", &COMMANDS, &GLOBAL_FLAGS)]
+    {
+        let _ = writeln!(text, "\n{prefix} COMMANDS:");
+        push_commands(&mut text, commands);
+        let _ = writeln!(text, "\n{prefix} GLOBAL OPTIONS:");
+        for line in option_lines(flags.iter()) {
+            let _ = writeln!(text, "   {line}");
+        }
     }
     text
 }
@@ -92,7 +111,9 @@ fn flag_row(flag: &Flag) -> (String, String) {
     let names = flag.names.iter().map(|name| format!("{}{name}{value}", dashes(name)));
     let default = match flag.kind {
         FlagKind::Number => " (default: 0)".to_owned(),
-        FlagKind::Duration(default) => format!(" (default: {default})"),
+        FlagKind::Duration(default) | FlagKind::Integer(default) if !default.is_empty() => {
+            format!(" (default: {default})")
+        }
         FlagKind::Text(default) if !default.is_empty() => format!(" (default: {default:?})"),
         _ => String::new(),
     };

@@ -1,15 +1,17 @@
-//! `quorate ctl`: a client with the commands, flags and output of `etcdctl` for the v2 API.
+//! `quorate ctl`: a client with the commands, flags and output of `etcdctl`, for v3 and for v2.
 //!
-//! Existing scripts run with only the binary's name changed. The same commands also work on the
-//! keys of the v3 API, and `status` reports whether the cluster is healthy.
+//! Existing scripts run with only the binary's name changed. `dialect` decides which of the two a
+//! command line means. The module `v3` has everything for v3. For v2, there are the grammar (`args`,
+//! `commands`), the output formats (`keys`) and the exit statuses (`failure`). `status` reports
+//! whether the cluster is healthy.
 //!
-//! The command-line grammar (`args`, `commands`), the output formats (`keys`) and the exit statuses
-//! (`failure`) need no server. Connections come from a [`Platform`], as the server's do.
+//! Connections come from a [`Platform`], as the server's do.
 
 mod args;
 mod commands;
 mod complete;
 mod console;
+mod dialect;
 mod failure;
 mod health;
 mod help;
@@ -22,32 +24,71 @@ mod run;
 mod settings;
 mod store;
 mod users;
+mod v3;
 
+use std::ffi::OsString;
+use std::fs::File;
+use std::io;
+use std::os::unix::ffi::OsStringExt as _;
+
+use bytes::Bytes;
+use quorate_core::base::error::Refusal;
 use quorate_shell::Platform;
 use tokio::signal::ctrl_c;
 
 use args::{Command, ParsedArgs, parse_command, parse_global};
 use commands::{COMMANDS, COMPLETE, GLOBAL_FLAGS, find};
 use console::Console;
+use dialect::Dialect;
 use failure::{CliError, NO_COMMAND};
 use help::PROGRAM;
 use run::CommandRun;
-use settings::{Environment, Settings};
+use settings::{Environment, Format, Settings};
 
 pub use complete::{command, script};
+pub use dialect::ProgramName;
 pub use help::program as help;
 pub use settings::TlsFiles;
 
-/// Runs a command line, without the binary's name, and returns the exit status.
-///
-/// `platform` creates the network platform from the TLS files, and may reject them.
-pub async fn run<P: Platform>(
-    args: &[String],
+/// What the client needs from the binary.
+pub trait Host {
+    /// The network.
+    type Platform: Platform;
+
+    /// Creates the network platform.
+    ///
+    /// # Errors
+    /// The TLS settings are invalid.
+    fn platform(&self, tls: &TlsFiles) -> Result<Self::Platform, String>;
+
+    /// Maps a file into memory.
+    ///
+    /// # Errors
+    /// The file cannot be mapped.
+    fn map(&self, file: &File) -> io::Result<Bytes>;
+
+    /// Runs `quorate restore` with these flags, and returns the lines to print.
+    ///
+    /// # Errors
+    /// Nothing was restored.
+    fn restore(&self, flags: Vec<OsString>) -> Result<Vec<String>, Refusal>;
+}
+
+/// Runs a command line, without the client's name, and returns the exit status.
+pub async fn run(
+    program: ProgramName,
+    args: Vec<OsString>,
     environment: Vec<(String, String)>,
-    platform: impl FnOnce(&TlsFiles) -> Result<P, String>,
+    host: &impl Host,
 ) -> u8 {
     let console = Console::new();
-    match start(args, &Environment::new(environment), platform, console).await {
+    let environment = Environment::new(environment);
+    let texts: Vec<String> = args.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    let result = match Dialect::of(program, &texts, &environment) {
+        Dialect::V2 => start_v2(&texts, &environment, host, console).await,
+        Dialect::V3 => start_v3(args, &environment, host, console).await,
+    };
+    match result {
         Ok(()) => 0,
         Err(CliError { status, text }) => {
             console.eprint(text);
@@ -66,10 +107,40 @@ enum Invocation<'a> {
     Completions(&'a str),
 }
 
-async fn start<P: Platform>(
+async fn start_v3(
+    args: Vec<OsString>,
+    environment: &Environment,
+    host: &impl Host,
+    console: Console,
+) -> Result<(), CliError> {
+    let words: Vec<Bytes> = args.into_iter().map(|arg| arg.into_vec().into()).collect();
+    let line = v3::CommandLine::parse(&words)?;
+    let command = line.command().filter(|command| command.name != COMPLETE);
+    let Some(command) = command else {
+        console.print(if line.global.is_set("version") { v3::version() } else { help::program() });
+        return Ok(());
+    };
+    if line.global.is_set("help") || !command.commands.is_empty() {
+        console.print(help::command(&line.name(), command));
+        return Ok(());
+    }
+    let settings = v3::V3Settings::new(&line.global, environment)?;
+    if !line.is_v2_command {
+        return v3::run(&line, settings, environment, host, console).await;
+    }
+    let (mut args, settings) = (line.to_v2_args(), &settings.common);
+    if settings.format == Format::Json {
+        // `status` has its own flag for that.
+        args.push("json", "true");
+    }
+    let args = &args;
+    execute(&CommandRun { group: command.name, command, args, settings, console }, host).await
+}
+
+async fn start_v2(
     args: &[String],
     environment: &Environment,
-    platform: impl FnOnce(&TlsFiles) -> Result<P, String>,
+    host: &impl Host,
     console: Console,
 ) -> Result<(), CliError> {
     let (mut global, rest) = parse_global(&GLOBAL_FLAGS, args)
@@ -80,18 +151,23 @@ async fn start<P: Platform>(
             return Ok(());
         }
         Invocation::Completions(line) => {
-            complete::print(line, environment, platform, console).await;
+            complete::print(line, environment, host, console).await;
             return Ok(());
         }
         Invocation::Command(group, command, parsed) => (group, command, parsed),
     };
     let settings = Settings::new(&global, environment)?;
-    let run = CommandRun { group, command, args: &parsed, settings: &settings, console };
+    execute(&CommandRun { group, command, args: &parsed, settings: &settings, console }, host).await
+}
+
+/// Runs a command of the v2 syntax.
+async fn execute(run: &CommandRun<'_>, host: &impl Host) -> Result<(), CliError> {
     run.check()?;
-    let platform = platform(&settings.tls).map_err(|cause| CliError::new(format!("{cause}\n")))?;
-    let runs_forever = matches!(command.name, "watch" | "exec-watch")
-        || parsed.is_set("forever")
-        || parsed.is_set("watch");
+    let platform = host.platform(&run.settings.tls);
+    let platform = platform.map_err(|cause| CliError::new(format!("{cause}\n")))?;
+    let runs_forever = matches!(run.command.name, "watch" | "exec-watch")
+        || run.args.is_set("forever")
+        || run.args.is_set("watch");
     if !runs_forever {
         return run.run(platform).await;
     }

@@ -2,15 +2,18 @@
 
 mod cluster;
 mod connection;
-mod discovery;
+pub(crate) mod discovery;
 
 pub(crate) use cluster::{ClusterClient, Member};
-pub(crate) use connection::PendingResponse;
+pub(crate) use connection::{PendingResponse, with_timeout};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_core::base::server_url::ServerUrl;
+use quorate_core::base::tls::TlsRole;
+use quorate_shell::Endpoint;
 use serde::de::DeserializeOwned;
 
 use crate::failure::RequestError;
@@ -48,6 +51,20 @@ impl Request {
     pub(crate) fn json(method: &'static str, path: impl Into<String>, body: String) -> Self {
         let content_type = Some("application/json");
         Self { method, content_type, body: body.into(), ..Self::get(path) }
+    }
+}
+
+/// Where an endpoint's URL leads.
+pub(crate) struct Server {
+    pub(crate) endpoint: Endpoint,
+    /// The value of an `Authorization` header, if the URL has a user.
+    pub(crate) credentials: Option<String>,
+}
+
+impl Server {
+    pub(crate) fn parse(url: &str) -> Result<Self, String> {
+        let (ServerUrl { scheme, host, port, credentials, .. }, _) = ServerUrl::parse(url)?;
+        Ok(Self { endpoint: Endpoint { role: TlsRole::Client, scheme, host, port }, credentials })
     }
 }
 

@@ -10,7 +10,7 @@ use crate::console::Console;
 use crate::failure::CliError;
 
 /// The exit status after Ctrl-C.
-const INTERRUPTED: u8 = 130;
+pub(crate) const INTERRUPTED: u8 = 130;
 
 /// Prints `prompt` and reads a line from standard input, with terminal echo disabled.
 pub(crate) async fn prompt(console: Console, prompt: &str) -> Result<String, CliError> {

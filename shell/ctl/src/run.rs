@@ -15,7 +15,7 @@ use crate::keys::{self, KeyAction, KeysResponse, Precondition};
 use crate::net::{ClusterClient, basic_auth};
 use crate::settings::{Api, Format, Settings};
 use crate::store::KeysClient;
-use crate::{health, members, password, users};
+use crate::{health, members, password, users, v3};
 
 /// A command with its arguments.
 pub(crate) struct CommandRun<'a> {
@@ -61,9 +61,6 @@ impl CommandRun<'_> {
             ("backup", _) => usage_error(
                 "'quorate ctl' does not copy data directories: back up the running cluster with \
                  'quorate backup -endpoints URLS -to FILE'\n",
-            ),
-            ("user" | "role" | "auth", _) if self.settings.api == Api::V3 => usage_error(
-                "the users of the v3 API are managed with etcdctl: ETCDCTL_API=3 etcdctl user\n",
             ),
             _ => Ok(()),
         }
@@ -117,9 +114,41 @@ impl CommandRun<'_> {
             _ => {
                 let store = KeysClient::new(self.settings.api, &cluster, user).await;
                 let store = store.map_err(RequestError::into_server_error)?;
-                self.run_key_command(&store, first).await
+                self.warn_about_v3_range();
+                let result = self.run_key_command(&store, first).await;
+                match result {
+                    Err(error) => Err(self.with_v3_hint(error, &cluster, first).await),
+                    Ok(()) => Ok(()),
+                }
             }
         }
+    }
+
+    /// Warns if an argument that this syntax ignores looks like the end of a v3 range.
+    fn warn_about_v3_range(&self) {
+        let takes_range_in_v3 = matches!(self.command.name, "get" | "rm" | "watch");
+        if self.settings.api == Api::V3 && takes_range_in_v3 && self.args.arguments.len() > 1 {
+            self.console
+                .hint("only the first argument counts; for etcdctl's, use -3 and not --api 3");
+        }
+    }
+
+    /// Adds a hint if a v2 `get` has found no key, and the v3 API has it.
+    async fn with_v3_hint<P: Platform>(
+        &self,
+        error: CliError,
+        cluster: &ClusterClient<P>,
+        key: &str,
+    ) -> CliError {
+        let is_v2_get = self.settings.api == Api::V2 && self.command.name == "get";
+        if !is_v2_get || !error.text.starts_with("Error:  100: ") {
+            return error;
+        }
+        let settings = Settings { endpoints: cluster.urls(), ..self.settings.clone() };
+        if !v3::has_key(cluster.platform().clone(), settings, key).await {
+            return error;
+        }
+        error.hint("the v3 API has this key, and its keys are separate: use 'quorate ctl -3 get'")
     }
 
     /// Returns the user name and password, prompting for the password if it was not given.

@@ -16,7 +16,7 @@ impl Environment {
     }
 
     /// Returns a variable's value, unless it is unset or empty.
-    fn get(&self, name: &str) -> Option<&str> {
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
         let found = self.0.iter().find(|(known, value)| known == name && !value.is_empty());
         found.map(|(_, value)| value.as_str())
     }
@@ -38,6 +38,8 @@ pub struct TlsFiles {
     pub key: String,
     /// The CAs to trust instead of the system's.
     pub ca: String,
+    /// Whether any certificate of a server is accepted.
+    pub skip_verification: bool,
 }
 
 /// How responses are printed.
@@ -98,6 +100,7 @@ impl Settings {
             certificate: with_v3_env("cert-file", "ETCDCTL_CERT_FILE", "ETCDCTL_CERT"),
             key: with_v3_env("key-file", "ETCDCTL_KEY_FILE", "ETCDCTL_KEY"),
             ca: with_v3_env("ca-file", "ETCDCTL_CA_FILE", "ETCDCTL_CACERT"),
+            skip_verification: false,
         };
         if tls.certificate.is_empty() != tls.key.is_empty() {
             return Err(CliError::new(format!(
@@ -139,17 +142,28 @@ impl Settings {
 
 /// Parses a list of endpoints, tolerating spaces, quotes and a missing `http://`.
 fn parse_endpoints(text: &str) -> Vec<String> {
-    let trimmed = |text: &str| {
-        let quotes = ['"', '\'', '“', '”', '‘', '’'];
+    split_endpoints(text).iter().map(|endpoint| endpoint_url(endpoint, "http")).collect()
+}
+
+/// Splits a list at its commas, and removes spaces and quotes.
+pub(crate) fn split_endpoints(text: &str) -> Vec<String> {
+    let quotes = ['"', '\'', '“', '”', '‘', '’'];
+    let trim = |text: &str| {
         text.trim_matches(|c: char| c.is_whitespace() || quotes.contains(&c)).to_owned()
     };
-    let urls = trimmed(text);
-    let urls = urls.split(',').map(trimmed).filter(|url| !url.is_empty());
-    urls.map(|url| {
-        let url = url.trim_end_matches('/');
-        if url.contains("://") { url.to_owned() } else { format!("http://{url}") }
-    })
-    .collect()
+    text.split(',').map(trim).filter(|endpoint| !endpoint.is_empty()).collect()
+}
+
+/// Whether an endpoint has the short form `unix:PATH`, and is no port of a host with that name.
+fn is_socket(endpoint: &str) -> bool {
+    matches!(endpoint.split_once(':'), Some(("unix" | "unixs", path)) if path.parse::<u16>().is_err())
+}
+
+/// Returns an endpoint as a URL, with `scheme` if it has none.
+pub(crate) fn endpoint_url(endpoint: &str, scheme: &str) -> String {
+    let url = endpoint.trim_end_matches('/');
+    let has_scheme = url.contains("://") || is_socket(url);
+    if has_scheme { url.to_owned() } else { format!("{scheme}://{url}") }
 }
 
 #[cfg(test)]

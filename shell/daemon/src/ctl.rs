@@ -1,26 +1,61 @@
 //! `quorate ctl`: runs the client of the `quorate_ctl` crate on real connections.
 
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io;
+use std::path::Path;
 use std::process::ExitCode;
 
+use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::config::Settings;
-use quorate_ctl::TlsFiles;
+use quorate_ctl::{Host, ProgramName, TlsFiles};
 use tokio::runtime::Runtime;
 
 use crate::platform::TokioPlatform;
 use crate::serve::runtime;
+use crate::{flags, mmap, restore};
 
-pub(crate) fn run(args: &[String]) -> Result<ExitCode, Refusal> {
-    let runtime = runtime()?;
+/// Whether the binary was called through a link named `etcdctl`.
+pub(crate) fn is_called_as_etcdctl() -> bool {
+    let program = std::env::args_os().next().unwrap_or_default();
+    Path::new(&program).file_name() == Some(OsStr::new("etcdctl"))
+}
+
+/// Runs the client with the arguments of this process. Keys and values need not be UTF-8.
+pub(crate) fn run(program: ProgramName) -> Result<ExitCode, Refusal> {
+    let host = Binary { runtime: runtime()? };
+    let args = std::env::args_os().skip(if program == ProgramName::Etcdctl { 1 } else { 2 });
     let variables = std::env::vars_os().map(|(name, value)| {
         (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
     });
-    let future = quorate_ctl::run(args, variables.collect(), |files| platform(&runtime, files));
-    let status = runtime.block_on(future);
+    let future = quorate_ctl::run(program, args.collect(), variables.collect(), &host);
+    let status = host.runtime.block_on(future);
     // A password prompt may still be blocked on standard input.
-    runtime.shutdown_background();
+    host.runtime.shutdown_background();
     Ok(ExitCode::from(status))
+}
+
+struct Binary {
+    runtime: Runtime,
+}
+
+impl Host for Binary {
+    type Platform = TokioPlatform;
+
+    fn platform(&self, tls: &TlsFiles) -> Result<TokioPlatform, String> {
+        platform(&self.runtime, tls)
+    }
+
+    fn map(&self, file: &File) -> io::Result<Bytes> {
+        mmap::map(file)
+    }
+
+    fn restore(&self, args: Vec<OsString>) -> Result<Vec<String>, Refusal> {
+        // Like etcdctl, this ignores the variables of a member.
+        restore::run(&flags::parse(["restore".into()].into_iter().chain(args), [])?)
+    }
 }
 
 /// Creates a platform that connects and verifies certificates exactly as a member does.
@@ -37,5 +72,9 @@ fn platform(runtime: &Runtime, files: &TlsFiles) -> Result<TokioPlatform, String
     }
     let config =
         Config::validate(settings, TokioPlatform::random()).map_err(|refusal| refusal.message)?;
-    Ok(TokioPlatform::new(runtime.handle().clone(), &config, None))
+    let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
+    if files.skip_verification {
+        platform.accept_any_server();
+    }
+    Ok(platform)
 }

@@ -107,12 +107,12 @@ fn print_welcome(dir: &Path) {
     for spec in &MEMBERS {
         console::line(format_args!("  {}  http://127.0.0.1:{}", spec.name, spec.client_port));
     }
-    let address = |spec: &DevMember| format!("http://127.0.0.1:{}", spec.client_port);
-    console::line("Try:");
-    console::line(format_args!(
-        "  curl {}/v2/keys/hello -XPUT -d value=world",
-        address(&MEMBERS[0])
-    ));
-    console::line(format_args!("  curl {}/v2/keys/hello", address(&MEMBERS[1])));
+    let [first, second] = [0, 1].map(|member| format!("127.0.0.1:{}", MEMBERS[member].client_port));
+    console::line("Try the v3 API, with this client or with etcdctl:");
+    console::line("  quorate ctl -3 put hello world");
+    console::line(format_args!("  quorate ctl -3 --endpoints {second} get hello"));
+    console::line("Or the v2 API:");
+    console::line(format_args!("  curl http://{first}/v2/keys/hello -XPUT -d value=world"));
+    console::line(format_args!("  curl http://{second}/v2/keys/hello"));
     console::line("Press Ctrl-C to stop it. The next start continues with the same data.");
 }

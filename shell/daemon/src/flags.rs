@@ -47,8 +47,8 @@ pub(crate) enum Command {
     Serve,
     /// Print the effective settings.
     PrintConfig(ConfigFormat),
-    /// Run the client with these arguments.
-    Ctl(Vec<String>),
+    /// Run the client, which parses its own arguments.
+    Ctl,
     /// Run a local three-member cluster.
     Dev,
     /// Import the data directory of an etcd member.
@@ -127,7 +127,7 @@ pub(crate) fn parse(
         ("ctl" | "man" | "completions" | "version", [arg]) if hints::is_help_flag(arg) => {
             return help(&args[..1]);
         }
-        ("ctl", _) => return Ok(CommandLine::new(Command::Ctl(rest.to_vec()))),
+        ("ctl", _) => return Ok(CommandLine::new(Command::Ctl)),
         ("completions", _) => return completions(rest),
         ("man", []) => return Ok(CommandLine::print(command::man())),
         ("gateway", _) => return parse_gateway(rest, environment),

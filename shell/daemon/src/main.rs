@@ -33,6 +33,7 @@ use std::process::ExitCode;
 use exit::run_command;
 use flags::{Command, CommandLine};
 use quorate_core::base::error::Refusal;
+use quorate_ctl::ProgramName;
 
 /// The system allocator retains most of a large store's memory after its deletion, because one
 /// thread allocates the store and readers on other threads free the last references.
@@ -49,12 +50,15 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result<ExitCode, Refusal> {
+    if ctl::is_called_as_etcdctl() {
+        return ctl::run(ProgramName::Etcdctl);
+    }
     let cli = flags::parse(std::env::args_os().skip(1), std::env::vars_os())?;
     match &cli.command {
         Command::Print(text) => Ok(console::text(text)),
         Command::PrintConfig(format) => serve::print_config(&cli, *format),
         Command::Serve | Command::Join => serve::run(cli),
-        Command::Ctl(args) => ctl::run(args),
+        Command::Ctl => ctl::run(ProgramName::QuorateCtl),
         Command::Dev => dev::run(&cli),
         Command::Import => run_command(&cli, import::run),
         Command::Backup => run_command(&cli, backup::run),

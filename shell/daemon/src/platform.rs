@@ -93,6 +93,11 @@ impl TokioPlatform {
         Self { listeners: ListenerSet::dry_run(), is_dry_run: true, ..self }
     }
 
+    /// Stops verifying the certificates of client URLs. Call it before the first connection.
+    pub(crate) fn accept_any_server(&self) {
+        self.tls.accept_any_server();
+    }
+
     /// Describes the certificate of the member at a peer URL. Returns `None` if the member has none
     /// or refuses the connection.
     pub(crate) async fn certificate_at(&self, url: &str) -> Option<String> {

@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{ByteString, Node};
 
@@ -47,6 +48,50 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+/// Says why a file is no export, and names the field if there is one.
+fn explain(text: &[u8], error: &serde_json::Error) -> String {
+    let remedy = "it must be the output of 'quorate ctl export'";
+    match serde_json::from_slice::<Value>(text) {
+        _ if text.trim_ascii().is_empty() => format!("it is empty; {remedy}"),
+        _ if matches!(text, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) => {
+            "it is in UTF-16; save it as UTF-8".to_owned()
+        }
+        Err(error) if error.is_eof() => format!("it is truncated: {error}"),
+        Err(error) => format!("it is not JSON ({error}); {remedy}"),
+        Ok(file) => {
+            let found = match file.get("node").filter(|node| !node.is_null()) {
+                Some(node) => wrong_field(node, ".node"),
+                None => wrong_field(&file, ""),
+            };
+            found.unwrap_or_else(|| error.to_string())
+        }
+    }
+}
+
+/// Describes the first field of a node or its descendants that has the wrong type.
+fn wrong_field(node: &Value, path: &str) -> Option<String> {
+    let Some(fields) = node.as_object() else {
+        let subject = if path.is_empty() { "the file" } else { path };
+        return Some(format!(
+            "{subject} must be an object with \"key\" and \"value\" or \"nodes\""
+        ));
+    };
+    let wrong = fields.iter().find_map(|(name, value)| {
+        let expected = match name.as_str() {
+            "key" | "value" if !value.is_string() && !value.is_null() => "a string in quotes",
+            "keyBase64" | "valueBase64" if !value.is_string() => "a string in quotes",
+            "dir" if !value.is_boolean() => "true or false, without quotes",
+            "ttl" if !value.is_i64() => "a whole number of seconds, without quotes",
+            "nodes" if !value.is_array() && !value.is_null() => "an array",
+            _ => return None,
+        };
+        let key = node["key"].as_str().map(|key| format!(" of the key {key:?}"));
+        Some(format!("the field {path}.{name}{} must be {expected}", key.unwrap_or_default()))
+    });
+    let mut children = node["nodes"].as_array().into_iter().flatten().enumerate();
+    wrong.or_else(|| children.find_map(|(at, it)| wrong_field(it, &format!("{path}.nodes[{at}]"))))
+}
+
 /// A key or directory to create during an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ImportEntry {
@@ -77,10 +122,11 @@ impl ExportedNode {
     pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
         // Windows editors start a file with a byte order mark.
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-        let envelope: Envelope = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+        let invalid = |error| explain(text, &error);
+        let envelope: Envelope = serde_json::from_slice(text).map_err(invalid)?;
         let tree = match envelope.node {
             Some(node) => node,
-            None => serde_json::from_slice(text).map_err(|error| error.to_string())?,
+            None => serde_json::from_slice(text).map_err(invalid)?,
         };
         let is_empty = tree.key.is_empty() && tree.nodes.is_empty() && tree.key_base64.is_empty();
         if is_empty && !tree.dir {
@@ -115,7 +161,9 @@ impl ExportedNode {
         name: &dyn Fn(&str) -> String,
     ) -> Result<(), String> {
         let decode = |text: &str| {
-            STANDARD.decode(text).map_err(|error| format!("{}: not in base64: {error}", self.key))
+            STANDARD.decode(text).map_err(|error| {
+                format!("the field valueBase64 of the key {:?} is not base64: {error}", self.key)
+            })
         };
         if !self.key_base64.is_empty() {
             return Err("it has a key that is not UTF-8, and cannot be imported".to_owned());

@@ -125,3 +125,25 @@ fn import_accepts_curl_output_and_a_byte_order_mark() {
         assert!(ExportedNode::parse(text.as_bytes()).is_err(), "{text}");
     }
 }
+
+#[test]
+fn import_errors_name_the_field() {
+    for (text, cause) in [
+        (
+            &br#"{"nodes":[{"key":"/a"},{"key":"/b","ttl":"60"}]}"#[..],
+            "the field .nodes[1].ttl of the key \"/b\" must be a whole number",
+        ),
+        (
+            br#"{"node":{"key":"/a","value":5}}"#,
+            "the field .node.value of the key \"/a\" must be a",
+        ),
+        (br#"{"nodes":["/a"]}"#, ".nodes[0] must be an object"),
+        (b"/a=b", "it is not JSON (expected value at line 1 column 1); it must be the output"),
+        (br#"{"key":"/a"#, "it is truncated"),
+        (b"\xff\xfe{\0", "it is in UTF-16"),
+        (b"\n", "it is empty"),
+    ] {
+        let error = ExportedNode::parse(text).unwrap_err();
+        assert!(error.starts_with(cause), "{error}");
+    }
+}

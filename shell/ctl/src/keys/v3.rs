@@ -1,5 +1,8 @@
 //! Key operations over the JSON gateway of the v3 API, with responses in the form of the v2 API.
 //!
+//! This serves the v2 syntax with `--api 3`. It uses HTTP/1 as the v2 commands do, so it passes the
+//! same proxies.
+//!
 //! The v3 API has no directories. A name that starts with a slash stands for that path and
 //! everything below it. Any other name stands for all keys with that prefix.
 
@@ -53,7 +56,7 @@ impl<'a, P: Platform> V3Client<'a, P> {
     }
 
     async fn call(&self, path: &str, body: &Value) -> Result<GatewayResponse, RequestError> {
-        let mutates = matches!(path, "kv/txn" | "kv/deleterange" | "lease/grant");
+        let mutates = matches!(path, "kv/put" | "kv/txn" | "lease/grant");
         let request = Request { retryable: !mutates, ..self.request(path, body) };
         parse_response(&self.cluster.send(&request).await?)
     }

@@ -232,7 +232,7 @@ impl PendingResponse {
 }
 
 /// Awaits `future`. Returns `None` if `limit` is set and expires first.
-pub(super) async fn with_timeout<T>(
+pub(crate) async fn with_timeout<T>(
     limit: Option<Duration>,
     future: impl Future<Output = T>,
 ) -> Option<T> {

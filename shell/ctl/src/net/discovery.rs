@@ -10,7 +10,7 @@ use crate::failure::CliError;
 use crate::settings::Settings;
 
 /// Returns the URLs in the domain's SRV records. Those without TLS need `--insecure-discovery`.
-pub(super) async fn endpoints<P: Platform>(
+pub(crate) async fn endpoints<P: Platform>(
     platform: &P,
     console: Console,
     domain: &str,

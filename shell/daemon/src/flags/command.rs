@@ -412,8 +412,8 @@ pub(super) fn serve() -> Command {
 fn root_command(includes: impl Fn(&Flag) -> bool) -> Command {
     let mut command = base("quorate")
         .about(
-            "A clustered key-value store that serves etcd's v2 API, and bootstraps as etcd's \
-             Clustering Guide describes.",
+            "A clustered key-value store that serves etcd's v3 and v2 APIs. Try 'quorate dev', and \
+             then 'quorate ctl -3 put greeting hello'.",
         )
         .after_help(HELP_FOOTER);
     for (group, flags) in FLAGS {

@@ -10,7 +10,16 @@ const GRPC_PROXY_HINT: &str = "quorate has no 'grpc-proxy': 'quorate gateway sta
     gRPC. Neither has a cache or a namespace";
 
 /// Commands of `quorate ctl`, most of which are those of `etcdctl`.
-const CTL_COMMANDS: [&str; 22] = [
+const CTL_COMMANDS: [&str; 31] = [
+    "alarm",
+    "compaction",
+    "defrag",
+    "elect",
+    "endpoint",
+    "lease",
+    "lock",
+    "move-leader",
+    "txn",
     "auth",
     "cluster-health",
     "exec-watch",

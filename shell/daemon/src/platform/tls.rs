@@ -27,7 +27,7 @@ mod trust_store;
 mod verifier;
 
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use arc_swap::ArcSwapOption;
@@ -67,6 +67,8 @@ pub(crate) struct TlsManager {
     public: TlsContext,
     /// With v3 discovery, these settings replace those of `public`.
     discovery: Option<DiscoveryTls>,
+    /// Set by `quorate ctl --insecure-skip-tls-verify`, and never in a member.
+    accepts_any_server: AtomicBool,
 }
 
 /// The contexts built from the most recently loaded files.
@@ -97,7 +99,12 @@ impl TlsManager {
             generation: AtomicU64::new(0),
             init_lock: Mutex::new(()),
             discovery: config.discovery_tls(),
+            accepts_any_server: AtomicBool::new(false),
         }
+    }
+
+    pub(super) fn accept_any_server(&self) {
+        self.accepts_any_server.store(true, Ordering::Relaxed);
     }
 
     /// Loads the files on the first call, and starts a task that reloads them when they change.
@@ -122,8 +129,9 @@ impl TlsManager {
             let tls = self.security.of(role);
             TlsContext::load(role, &tls, client_files, &self.self_signed, &self.shared)
         };
-        let loaded =
+        let mut loaded =
             RoleContexts { peer: context(TlsRole::Peer)?, client: context(TlsRole::Client)? };
+        loaded.client.verifies_server &= !self.accepts_any_server.load(Ordering::Relaxed);
         self.loaded.store(Some(Arc::new(loaded)));
         self.generation.fetch_add(1, Ordering::Release);
         Ok(())

@@ -70,7 +70,7 @@ pub(super) struct TlsContext {
     revoked: Arc<RevocationSet>,
     /// Which servers are accepted.
     allowed: AllowedCerts,
-    verifies_server: bool,
+    pub(super) verifies_server: bool,
     server_config: Option<Arc<ServerConfig>>,
     client_config: OnceLock<Arc<ClientConfig>>,
 }

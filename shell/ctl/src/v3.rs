@@ -1,0 +1,137 @@
+//! The commands of `etcdctl` for the v3 API, over gRPC.
+//!
+//! `args` parses a line by the table in `commands`. Each command builds requests, sends them through
+//! a [`Client`], and prints a [`Report`](report::Report) in the selected format.
+
+mod args;
+mod auth;
+mod client;
+mod commands;
+mod endpoints;
+mod error;
+mod go;
+mod kv;
+mod lease;
+mod lock;
+mod lookup;
+mod members;
+mod process;
+mod report;
+mod settings;
+mod snapshot;
+mod txn;
+mod watch;
+
+use quorate_shell::Platform;
+use rustix::fs::{Access, access};
+use tokio::signal::ctrl_c;
+
+pub(crate) use args::{CommandLine, is_format_shorthand};
+pub(crate) use commands::{COMMANDS, GLOBAL_FLAGS};
+pub(crate) use lookup::{candidates, has_key};
+pub(crate) use settings::V3Settings;
+
+use crate::Host;
+use crate::console::Console;
+use crate::failure::CliError;
+use crate::help::PROGRAM;
+use crate::net::discovery;
+use crate::password::{self, INTERRUPTED};
+use crate::settings::{Environment, TlsFiles};
+use client::Client;
+use error::{FAILED, bad_arguments, error, silent};
+use report::Printer;
+
+/// The release of `etcdctl` whose output this client has.
+const API_VERSION: &str = "3.5";
+
+/// What a command works with.
+struct Context<'a, P> {
+    line: &'a CommandLine,
+    settings: &'a V3Settings,
+    environment: &'a Environment,
+    client: Client<P>,
+    printer: Printer,
+}
+
+/// Returns the output of `version`.
+pub(crate) fn version() -> String {
+    format!("{PROGRAM} version: {}\nAPI version: {API_VERSION}\n", env!("CARGO_PKG_VERSION"))
+}
+
+/// Executes a command line.
+pub(crate) async fn run(
+    line: &CommandLine,
+    mut settings: V3Settings,
+    environment: &Environment,
+    host: &impl Host,
+    console: Console,
+) -> Result<(), CliError> {
+    let printer = Printer { console, format: settings.format, hex: settings.hex };
+    let name = line.name();
+    match name.as_str() {
+        "version" => return printer.line(version().trim_end()),
+        "snapshot status" => return snapshot::status(line, host, printer),
+        "snapshot restore" => return snapshot::restore(line, host, printer),
+        _ => {}
+    }
+    check_readable(&settings.common.tls)?;
+    let mut has_prompted = false;
+    if let Some((_, password @ None)) = &mut settings.common.user {
+        *password = Some(password::prompt(console, "Password: ").await?);
+        has_prompted = true;
+    }
+    let platform = host.platform(&settings.common.tls).map_err(bad_arguments)?;
+    if let Some(domain) = &settings.common.domain {
+        let urls = discovery::endpoints(&platform, console, domain, &settings.common).await?;
+        if !urls.is_empty() {
+            settings.endpoint_names.clone_from(&urls);
+            settings.common.endpoints = urls;
+        }
+    }
+    let client = Client::new(platform, settings.common.clone(), settings.limits, console);
+    let context = Context { line, settings: &settings, environment, client, printer };
+    // A prompt has replaced the default action of Ctrl-C. Some commands handle it themselves.
+    let needs_handler = has_prompted && !matches!(&*name, "lock" | "elect" | "snapshot save");
+    tokio::select! {
+        biased;
+        result = execute(&context, &name) => result,
+        _ = ctrl_c(), if needs_handler => Err(silent(INTERRUPTED)),
+    }
+}
+
+/// The platform reads these files at the first connection, whose failure would only be retried.
+fn check_readable(tls: &TlsFiles) -> Result<(), CliError> {
+    for path in [&tls.ca, &tls.certificate, &tls.key].into_iter().filter(|path| !path.is_empty()) {
+        access(path.as_str(), Access::READ_OK)
+            .map_err(|cause| bad_arguments(format!("cannot read {path}: {cause}")))?;
+    }
+    Ok(())
+}
+
+async fn execute<P: Platform>(context: &Context<'_, P>, name: &str) -> Result<(), CliError> {
+    match name.split_once(' ').unwrap_or((name, "")) {
+        ("put", _) => kv::put(context).await,
+        ("get", _) => kv::get(context).await,
+        ("del", _) => kv::delete(context).await,
+        ("compaction", _) => kv::compact(context).await,
+        ("txn", _) => txn::run(context).await,
+        ("watch", _) => watch::run(context).await,
+        ("lease", command) => lease::run(context, command).await,
+        ("lock", _) => lock::lock(context).await,
+        ("elect", _) => lock::elect(context).await,
+        ("member", command) => members::run(context, command).await,
+        ("move-leader", _) => members::move_leader(context).await,
+        ("downgrade", command) => members::downgrade(context, command).await,
+        ("endpoint", "health") => endpoints::health(context).await,
+        ("endpoint", "status") => endpoints::status(context).await,
+        ("endpoint", "hashkv") => endpoints::hash(context).await,
+        ("defrag", _) => endpoints::defragment(context).await,
+        ("alarm", command) => endpoints::alarm(context, command).await,
+        ("snapshot", "save") => snapshot::save(context).await,
+        ("user", command) => auth::user(context, command).await,
+        ("role", command) => auth::role(context, command).await,
+        ("auth", command) => auth::switch(context, command).await,
+        _ => Err(error(FAILED, format!("unknown command {name:?}"))),
+    }
+}

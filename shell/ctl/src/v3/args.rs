@@ -1,0 +1,263 @@
+//! Parses a command line as `etcdctl` does for v3.
+//!
+//! Flags may stand anywhere before `--`, and a unique prefix names a command. Arguments stay bytes,
+//! because keys and values need not be UTF-8.
+
+use bytes::Bytes;
+
+use super::commands::{COMMANDS, GLOBAL_FLAGS, UNSUPPORTED};
+use super::error::{BAD_ARGUMENTS, FAILED, bad_arguments, error};
+use super::settings::Format;
+use crate::args::{self, Command, Flag, FlagKind, ParsedArgs, looks_like_flag};
+use crate::commands::{self as v2, find};
+use crate::failure::CliError;
+use crate::help::PROGRAM;
+
+/// A parsed command line.
+#[derive(Debug, Default)]
+pub(crate) struct CommandLine {
+    /// The group, if there is one, and the command. Empty if the line has only flags.
+    pub(crate) path: Vec<&'static Command>,
+    /// Whether only the v2 syntax has this command, like `status` and `export`.
+    pub(crate) is_v2_command: bool,
+    pub(crate) global: ParsedArgs,
+    pub(crate) flags: ParsedArgs,
+    pub(crate) arguments: Vec<Bytes>,
+    /// The number of arguments before `--`, if the line has that separator.
+    pub(crate) separator: Option<usize>,
+}
+
+impl CommandLine {
+    /// Parses the words after the client's name.
+    pub(crate) fn parse(words: &[Bytes]) -> Result<Self, CliError> {
+        let mut line = Self::default();
+        let rest = line.take_path(words)?;
+        let mut rest = rest.iter();
+        while let Some(word) = rest.next() {
+            let text = String::from_utf8_lossy(word);
+            if text == "--" {
+                line.separator = Some(line.arguments.len());
+                line.arguments.extend(rest.by_ref().cloned());
+            } else if looks_like_flag(&text) {
+                let next = || rest.next().map(|word| String::from_utf8_lossy(word).into_owned());
+                line.parse_flag(&text, next).map_err(|cause| line.usage_error(&cause))?;
+            } else {
+                line.arguments.push(word.clone());
+            }
+        }
+        Ok(line)
+    }
+
+    /// Finds the command, and returns all other words.
+    fn take_path(&mut self, words: &[Bytes]) -> Result<Vec<Bytes>, CliError> {
+        let mut rest = Vec::new();
+        let mut words = words.iter();
+        while self.command().is_none_or(|command| !command.commands.is_empty()) {
+            let Some(word) = words.next() else { break };
+            let text = String::from_utf8_lossy(word);
+            match &*text {
+                "-3" => {}
+                "--" if self.path.is_empty() => {}
+                "help" | "h" => self.global.push("help", "true"),
+                _ if looks_like_flag(&text) => {
+                    rest.push(word.clone());
+                    let flag = global_flag(&text).filter(|_| !text.contains('='));
+                    if flag.is_some_and(|flag| flag.kind != FlagKind::Switch) {
+                        rest.extend(words.next().cloned());
+                    }
+                }
+                name => self.descend(name)?,
+            }
+        }
+        rest.extend(words.cloned());
+        Ok(rest)
+    }
+
+    fn descend(&mut self, name: &str) -> Result<(), CliError> {
+        let is_top = self.path.is_empty();
+        let commands = self.command().map_or(&COMMANDS[..], |group| group.commands);
+        let exact = find(commands, name);
+        let of_v2 = find(&v2::COMMANDS, name).filter(|_| is_top && exact.is_none());
+        let prefixed: Vec<_> = commands.iter().filter(|it| it.name.starts_with(name)).collect();
+        let unique = prefixed.first().copied().filter(|_| prefixed.len() == 1);
+        if let Some(command) = exact.or(of_v2).or(unique) {
+            self.is_v2_command = of_v2.is_some();
+            self.path.push(command);
+            return Ok(());
+        }
+        if let Some((_, remedy)) = UNSUPPORTED.iter().find(|(known, _)| is_top && *known == name) {
+            return Err(error(FAILED, format!("{PROGRAM} does not support {name}")).hint(remedy));
+        }
+        let parent = format!("{PROGRAM} {}", self.name());
+        let unknown =
+            error(FAILED, format!("unknown command {name:?} for {:?}", parent.trim_end()));
+        let closest = quorate_core::config::closest(name, commands.iter().map(|it| it.name));
+        Err(match closest {
+            Some(closest) => unknown.hint(format!("did you mean '{closest}'?")),
+            None => unknown.hint(self.help_hint()),
+        })
+    }
+
+    /// Parses one flag. `next` takes the following word.
+    fn parse_flag(
+        &mut self,
+        word: &str,
+        next: impl FnOnce() -> Option<String>,
+    ) -> Result<(), String> {
+        let own = self.command().map(|command| command.flags).unwrap_or_default();
+        let lookup = |word: &str| match args::find(own, word) {
+            Some((flag, _)) => Some((flag, true)),
+            None => global_flag(word).map(|flag| (flag, false)),
+        };
+        let (name, value) = match word.split_once('=') {
+            Some((name, value)) => (name, Some(value)),
+            None => (word, None),
+        };
+        // A shorthand and its value may form one word: `-wjson`.
+        let joined = || {
+            let (short, value) = word.split_at_checked(2)?;
+            let found = lookup(short).filter(|(flag, _)| flag.kind != FlagKind::Switch)?;
+            Some((found, Some(value)))
+        };
+        let Some(((flag, is_own), value)) = lookup(name).map(|it| (it, value)).or_else(joined)
+        else {
+            return Err(match name.chars().nth(1) {
+                Some('-') | None => format!("unknown flag: {name}"),
+                Some(short) => format!("unknown shorthand flag: '{short}' in {name}"),
+            });
+        };
+        let value = match value {
+            Some(value) => value.to_owned(),
+            None if flag.kind == FlagKind::Switch => "true".to_owned(),
+            None => next().ok_or_else(|| format!("flag needs an argument: {name}"))?,
+        };
+        check_value(flag, &value).map_err(|cause| {
+            format!("invalid argument {value:?} for \"--{}\" flag: {cause}", flag.names[0])
+        })?;
+        let parsed = if is_own { &mut self.flags } else { &mut self.global };
+        parsed.push(flag.names[0], value);
+        Ok(())
+    }
+
+    fn usage_error(&self, cause: &str) -> CliError {
+        error(FAILED, cause).hint(self.help_hint())
+    }
+
+    fn help_hint(&self) -> String {
+        format!("see '{}'", format!("{PROGRAM} -3 help {}", self.name()).trim_end())
+    }
+
+    /// Returns the command, or the group if the line ends there.
+    pub(crate) fn command(&self) -> Option<&'static Command> {
+        self.path.last().copied()
+    }
+
+    /// Returns the command's full name, such as `lease grant`.
+    pub(crate) fn name(&self) -> String {
+        self.path.iter().map(|command| command.name).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Returns the command's flags and arguments as the v2 syntax has them.
+    pub(crate) fn to_v2_args(&self) -> ParsedArgs {
+        let mut args = self.flags.clone();
+        let arguments = self.arguments.iter().map(|word| String::from_utf8_lossy(word).into());
+        args.arguments = arguments.collect();
+        args
+    }
+
+    /// Returns exactly `N` arguments as text. `usage` is the error for any other number.
+    pub(super) fn texts<const N: usize>(&self, usage: &str) -> Result<[String; N], CliError> {
+        let texts = self.arguments.iter().map(text).collect::<Result<Vec<_>, _>>()?;
+        texts.try_into().map_err(|_| bad_arguments(usage))
+    }
+}
+
+/// Converts an argument that must be text, such as a name.
+pub(super) fn text(argument: &Bytes) -> Result<String, CliError> {
+    String::from_utf8(argument.to_vec()).map_err(|_| {
+        error(BAD_ARGUMENTS, "an argument is not UTF-8; only keys and values may be binary")
+    })
+}
+
+/// Whether a word is `-w` joined with a format, such as `-wjson`.
+pub(crate) fn is_format_shorthand(word: &str) -> bool {
+    word.strip_prefix("-w").and_then(Format::parse).is_some()
+}
+
+/// Looks up a global flag. Those of the v2 syntax work too, so one set of flags fits all commands.
+fn global_flag(word: &str) -> Option<&'static Flag> {
+    let found = args::find(&GLOBAL_FLAGS, word).or_else(|| args::find(&v2::GLOBAL_FLAGS, word));
+    // After the command, `-3` is more likely a negative value.
+    found.map(|(flag, _)| flag).filter(|flag| flag.names[0] != "3")
+}
+
+/// Checks that a flag's value has its type. The error is the message of Go's parser.
+pub(super) fn check_value(flag: &Flag, value: &str) -> Result<(), String> {
+    let invalid = |parser, cause| Err(format!("strconv.{parser}: parsing {value:?}: {cause}"));
+    match flag.kind {
+        FlagKind::Switch if args::parse_bool(value).is_none() => {
+            invalid("ParseBool", "invalid syntax")
+        }
+        FlagKind::Number | FlagKind::Integer(_) => match args::parse_int(value) {
+            Ok(_) => Ok(()),
+            Err("parse error") => invalid("ParseInt", "invalid syntax"),
+            Err(cause) => invalid("ParseInt", cause),
+        },
+        FlagKind::Duration(_) if args::parse_duration(value).is_none() => {
+            let is_number = value.parse::<f64>().is_ok();
+            let cause = if is_number { "missing unit in duration" } else { "invalid duration" };
+            Err(format!("time: {cause} {value:?}"))
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+impl CommandLine {
+    /// Parses a line whose words are separated by spaces.
+    pub(super) fn of(line: &str) -> Result<Self, CliError> {
+        let words: Vec<Bytes> = line.split(' ').map(|word| word.to_owned().into()).collect();
+        Self::parse(&words)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_may_stand_anywhere_before_the_separator() {
+        for text in [
+            "-3 -w json --rev=3 get a -- -b",
+            "get -wjson a --rev 3 -- -b",
+            "-write-out json ge a -rev 3 -- -b",
+            "get --rev 1 -w=json --rev 3 a -- -b",
+        ] {
+            let line = CommandLine::of(text).unwrap();
+            assert_eq!((line.name().as_str(), line.flags.number("rev")), ("get", 3), "{text}");
+            assert_eq!(line.global.value("write-out"), Some("json"), "{text}");
+            assert_eq!(line.arguments, ["a", "-b"], "{text}");
+            assert_eq!(line.separator, Some(1), "{text}");
+        }
+    }
+
+    #[test]
+    fn flag_of_the_command_shadows_a_global_flag() {
+        let line = CommandLine::of("--cacert ca.pem status -w").unwrap();
+        assert!(line.is_v2_command && line.flags.is_set("watch"));
+    }
+
+    #[test]
+    fn errors_name_the_word_and_a_remedy() {
+        for (text, expected) in [
+            ("put a -3", "unknown shorthand flag: '3' in -3\nhint: see 'quorate ctl -3 help put'"),
+            ("lease grnat", "\"grnat\" for \"quorate ctl lease\"\nhint: did you mean 'grant'?"),
+            ("l", "unknown command \"l\""),
+            ("make-mirror x", "does not support make-mirror\nhint: use etcdctl"),
+            ("get a --pasword=secret", "unknown flag: --pasword\n"),
+        ] {
+            let error = CommandLine::of(text).unwrap_err();
+            assert!(error.text.contains(expected), "{text}: {}", error.text);
+        }
+    }
+}

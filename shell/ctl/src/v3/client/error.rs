@@ -1,0 +1,190 @@
+//! Why a call has failed, whether it may be retried, and how `etcdctl` words that.
+
+use std::fmt::{self, Display};
+
+use quorate_core::api::v3::{GrpcCode, RpcError};
+use quorate_shell::grpc_client::GrpcError;
+
+use crate::failure::CliError;
+use crate::v3::error::{BAD_CONNECTION, FAILED, error};
+
+/// The names of the gRPC status codes, by number.
+const CODE_NAMES: [&str; 17] = [
+    "OK",
+    "Canceled",
+    "Unknown",
+    "InvalidArgument",
+    "DeadlineExceeded",
+    "NotFound",
+    "AlreadyExists",
+    "PermissionDenied",
+    "ResourceExhausted",
+    "FailedPrecondition",
+    "Aborted",
+    "OutOfRange",
+    "Unimplemented",
+    "Internal",
+    "Unavailable",
+    "DataLoss",
+    "Unauthenticated",
+];
+
+/// A failed call.
+#[derive(Clone, Debug)]
+pub(in crate::v3) struct CallError {
+    kind: Kind,
+    /// The gRPC status code, if there is one.
+    code: Option<u32>,
+    message: String,
+    hints: Vec<String>,
+    is_login: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// The member has applied nothing, and another one may serve the request.
+    Unapplied,
+    /// The member has failed, and may have applied the request.
+    Uncertain,
+    /// A retry would fail too.
+    Final,
+}
+
+impl CallError {
+    fn new(kind: Kind, code: Option<u32>, message: impl Into<String>) -> Self {
+        Self { kind, code, message: message.into(), hints: Vec::new(), is_login: false }
+    }
+
+    pub(super) fn fatal(message: String) -> Self {
+        Self::new(Kind::Final, None, message)
+    }
+
+    pub(super) fn timed_out() -> Self {
+        Self::new(Kind::Uncertain, None, "context deadline exceeded")
+    }
+
+    pub(super) fn too_large_to_send(len: usize, limit: usize) -> Self {
+        Self::too_large("trying to send", len, limit, "--max-request-bytes")
+    }
+
+    pub(super) fn too_large_to_receive(len: usize, limit: usize) -> Self {
+        Self::too_large("grpc: received", len, limit, "--max-recv-bytes")
+    }
+
+    fn too_large(action: &str, len: usize, limit: usize, flag: &str) -> Self {
+        let message = format!("{action} message larger than max ({len} vs. {limit})");
+        Self::new(Kind::Final, Some(GrpcCode::ResourceExhausted as u32), message)
+            .with_hints([format!("{flag} sets this limit of the client")])
+    }
+
+    pub(super) fn with_hints(mut self, hints: impl IntoIterator<Item = String>) -> Self {
+        self.hints.extend(hints);
+        self
+    }
+
+    /// Marks the error as one of the login, which has its own exit status.
+    pub(super) fn of_login(self) -> Self {
+        Self { is_login: true, ..self }
+    }
+
+    /// Marks the error as one of a write whose outcome is unknown.
+    pub(super) fn of_write(self) -> Self {
+        let hint =
+            "the request may have been applied, so it was not repeated; check before you retry";
+        self.with_hints([hint.to_owned()])
+    }
+
+    pub(super) fn into_final(self) -> Self {
+        Self { kind: Kind::Final, ..self }
+    }
+
+    pub(in crate::v3) fn is(&self, error: RpcError) -> bool {
+        self.message == error.text()
+    }
+
+    pub(in crate::v3) fn has_code(&self, code: GrpcCode) -> bool {
+        self.code == Some(code as u32)
+    }
+
+    /// Whether a retry may succeed, possibly at another member.
+    pub(in crate::v3) fn is_transient(&self) -> bool {
+        self.kind != Kind::Final
+    }
+
+    pub(super) fn is_unapplied(&self) -> bool {
+        self.kind == Kind::Unapplied
+    }
+
+    pub(in crate::v3) fn needs_login(&self) -> bool {
+        needs_login(&self.message)
+    }
+
+    /// Returns the message without the status code.
+    pub(super) fn cause(&self) -> &str {
+        &self.message
+    }
+
+    /// Returns the lines that follow the message.
+    pub(in crate::v3) fn hints(&self) -> String {
+        self.hints.iter().map(|hint| format!("hint: {hint}\n")).collect()
+    }
+
+    /// Converts the error for a command that has its own exit status.
+    pub(in crate::v3) fn with_status(&self, status: u8) -> CliError {
+        self.hints.iter().fold(error(status, self), CliError::hint)
+    }
+
+    /// Converts the error for a command that words it as `ACTION (CAUSE)`.
+    pub(in crate::v3) fn within(self, action: &str) -> CliError {
+        if self.is_login {
+            return self.into();
+        }
+        self.hints.iter().fold(error(FAILED, format!("{action} ({self})")), CliError::hint)
+    }
+}
+
+/// Whether a refusal says that the token has expired, or that auth has been enabled meanwhile.
+pub(in crate::v3) fn needs_login(message: &str) -> bool {
+    // etcd's maintenance service sends these errors with the prefix `auth: `.
+    [RpcError::InvalidAuthToken, RpcError::OldAuthRevision, RpcError::EmptyUserName]
+        .iter()
+        .any(|error| message.ends_with(error.text().trim_start_matches("etcdserver")))
+}
+
+impl From<GrpcError> for CallError {
+    fn from(error: GrpcError) -> Self {
+        const UNAVAILABLE: u32 = GrpcCode::Unavailable as u32;
+        const CANCELED: u32 = GrpcCode::Canceled as u32;
+        match error {
+            GrpcError::Unsent(cause) => Self::new(Kind::Unapplied, Some(UNAVAILABLE), cause),
+            GrpcError::Status { code, message } => {
+                let refusals = [RpcError::NotForLearners, RpcError::NotCapable];
+                let kind = match code {
+                    _ if refusals.iter().any(|it| it.text() == message) => Kind::Unapplied,
+                    // A member that stops cancels its calls.
+                    UNAVAILABLE | CANCELED => Kind::Uncertain,
+                    _ => Kind::Final,
+                };
+                Self::new(kind, Some(code), message)
+            }
+            broken => Self::new(Kind::Uncertain, Some(UNAVAILABLE), broken.to_string()),
+        }
+    }
+}
+
+impl From<CallError> for CliError {
+    fn from(error: CallError) -> Self {
+        error.with_status(if error.is_login { BAD_CONNECTION } else { FAILED })
+    }
+}
+
+impl Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = self.code.and_then(|code| CODE_NAMES.get(code as usize));
+        // etcd's client shows its server's own errors without the code.
+        match name.filter(|_| !self.message.starts_with("etcdserver: ")) {
+            Some(name) => write!(f, "rpc error: code = {name} desc = {}", self.message),
+            None => f.write_str(&self.message),
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Connects to the endpoints, and decides after a failure whether the next one gets the request.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message;
+use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
+use quorate_core::base::secret::redact;
+use quorate_shell::Platform;
+use quorate_shell::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
+use tokio::time::sleep;
+
+use super::{
+    CallError, Client, Limits, MIN_PING_INTERVAL, RETRY_INTERVAL, ResponseStream, RetryPolicy,
+    nonzero,
+};
+use crate::net::{Server, with_timeout};
+use crate::settings::Settings;
+
+/// The timeout for connecting if `--dial-timeout` is 0.
+const DEFAULT_DIAL_TIMEOUT: Duration = Duration::from_secs(20);
+
+impl<P: Platform> Client<P> {
+    /// Sends a request to the endpoints in turn, until one responds.
+    pub(super) async fn fail_over<R: Message + Default>(
+        &self,
+        request: &RpcRequest,
+        token: &str,
+        policy: RetryPolicy,
+    ) -> Result<(R, ResponseStream), CallError> {
+        let message = Bytes::from(request.encode());
+        if message.len() > self.limits.request_bytes {
+            return Err(CallError::too_large_to_send(message.len(), self.limits.request_bytes));
+        }
+        let count = self.settings.endpoints.len();
+        if count == 0 {
+            return Err(CallError::fatal("there are no endpoints".to_owned()));
+        }
+        let mut causes = BTreeMap::new();
+        // The endpoint that has the request, and has not responded yet.
+        let mut pending = None;
+        let attempts = async {
+            let mut learners = 0;
+            for attempt in 1.. {
+                let endpoint = self.current.get();
+                let result = async {
+                    let channel = self.connect(endpoint).await?;
+                    pending = Some(endpoint);
+                    self.send(&channel, endpoint, request, token, message.clone()).await
+                };
+                let error = match result.await {
+                    Ok(response) => return Ok(response),
+                    Err(error) => error,
+                };
+                pending = None;
+                if !error.is_transient() {
+                    return Err(error);
+                }
+                if !policy.is_repeatable && !error.is_unapplied() {
+                    return Err(error.of_write());
+                }
+                learners = if error.is(RpcError::NotForLearners) { learners + 1 } else { 0 };
+                if learners == count || policy.is_single_round && attempt == count {
+                    return Err(error.into_final());
+                }
+                causes.insert(endpoint, error.cause().to_owned());
+                self.leave_endpoint(endpoint);
+                if attempt % count == 0 {
+                    sleep(RETRY_INTERVAL).await;
+                }
+            }
+            Err(CallError::timed_out())
+        };
+        if let Some(result) = with_timeout(nonzero(policy.timeout), attempts).await {
+            return result;
+        }
+        let silent = pending.unwrap_or_else(|| self.current.get());
+        if pending.is_some() || causes.is_empty() {
+            causes.insert(silent, "no response".to_owned());
+        }
+        self.leave_endpoint(silent);
+        let hint = |(endpoint, cause): (usize, String)| format!("{}: {cause}", self.name(endpoint));
+        let error = CallError::timed_out().with_hints(causes.into_iter().map(hint));
+        Err(if pending.is_some() && !policy.is_repeatable { error.of_write() } else { error })
+    }
+
+    pub(super) fn leave_endpoint(&self, endpoint: usize) {
+        // A concurrent call may have moved on already.
+        if self.current.get() == endpoint {
+            self.current.set((endpoint + 1) % self.settings.endpoints.len());
+            self.channel.take();
+        }
+    }
+
+    /// Returns an endpoint's URL without its password.
+    fn name(&self, endpoint: usize) -> String {
+        redact(&self.settings.endpoints[endpoint]).into_owned()
+    }
+
+    fn server(&self, endpoint: usize) -> Result<Server, CallError> {
+        Server::parse(&self.settings.endpoints[endpoint]).map_err(CallError::fatal)
+    }
+
+    async fn connect(&self, endpoint: usize) -> Result<GrpcChannel, CallError> {
+        let open = self.channel.borrow().clone();
+        if let Some(channel) = open {
+            return Ok(channel);
+        }
+        let Settings { timeout, domain, insecure_discovery, .. } = &self.settings;
+        let Limits { ping_interval, ping_timeout, .. } = self.limits;
+        let mut options = ChannelOptions::new(nonzero(*timeout).unwrap_or(DEFAULT_DIAL_TIMEOUT));
+        // With SRV discovery, certificates are verified against the domain and not the host.
+        options.server_name = domain.clone().filter(|_| !insecure_discovery);
+        options.keepalive = nonzero(ping_interval).map(|interval| {
+            (interval.max(MIN_PING_INTERVAL), nonzero(ping_timeout).unwrap_or(DEFAULT_DIAL_TIMEOUT))
+        });
+        // Otherwise a write would go to a member that hangs, and could not be sent elsewhere.
+        options.confirms = true;
+        let server = self.server(endpoint)?;
+        let channel = GrpcChannel::connect(&self.platform, &server.endpoint, &options).await;
+        let channel = channel.map_err(|cause| GrpcError::Unsent(cause.to_string()))?;
+        if self.current.get() == endpoint {
+            self.channel.replace(Some(channel.clone()));
+        }
+        Ok(channel)
+    }
+
+    /// Sends a request to one endpoint, and waits for the first response.
+    async fn send<R: Message + Default>(
+        &self,
+        channel: &GrpcChannel,
+        endpoint: usize,
+        request: &RpcRequest,
+        token: &str,
+        message: Bytes,
+    ) -> Result<(R, ResponseStream), CallError> {
+        let path = request.method().path();
+        if self.settings.debug {
+            self.console.eprint(format!("calling {path} at {}\n", self.name(endpoint)));
+        }
+        let is_watch = request.method() == RpcMethod::Watch;
+        let credentials = self.server(endpoint)?.credentials.unwrap_or_default();
+        // A member without a leader then refuses the call, so that another one can serve it.
+        let needs_leader = match request {
+            RpcRequest::Range(range) | RpcRequest::RangeStream(range) => !range.serializable,
+            _ => is_watch,
+        };
+        let has_leader = if needs_leader { "true" } else { "" };
+        let mut metadata =
+            vec![("token", token), ("authorization", &credentials), ("hasleader", has_leader)];
+        metadata.retain(|(_, value)| !value.is_empty());
+        let (mut sender, receiver) = channel.call(path, &metadata).await?;
+        sender.send(message).await;
+        let mut stream =
+            ResponseStream::new(endpoint, sender, receiver, self.limits.response_bytes);
+        if !is_watch {
+            stream.finish_sending();
+        }
+        let first = stream.next().await?;
+        Ok((first.ok_or_else(|| GrpcError::Broken("the response is empty".into()))?, stream))
+    }
+}

@@ -1,0 +1,168 @@
+//! The table of the commands of `etcdctl` for v3.
+
+mod flags;
+
+pub(crate) use flags::GLOBAL_FLAGS;
+
+use crate::args::ArgKind::{File, Key, Lease, Member, Role, Text, User};
+use crate::args::Command;
+use crate::commands::{command, group};
+
+/// Commands of `etcdctl` that this client lacks, and what to use instead.
+pub(super) const UNSUPPORTED: [(&str, &str); 3] = [
+    ("make-mirror", "use etcdctl, which works with Quorate, or 'export' and 'import' for one copy"),
+    ("check", "use etcdctl, which works with Quorate"),
+    ("completion", "use 'quorate completions SHELL'"),
+];
+
+/// Every command, in the order of the help.
+pub(crate) static COMMANDS: [Command; 20] = [
+    Command {
+        description: "Without <value>, the value is the standard input. Put '--' before a value \
+                      that begins with a dash.",
+        ..command("put", "write a key", "<key> [value]", &[Key, Text], &flags::PUT)
+    },
+    command("get", "read a key, or a range of keys", "<key> [range_end]", &[Key, Key], &flags::GET),
+    command(
+        "del",
+        "delete a key, or a range of keys",
+        "<key> [range_end]",
+        &[Key, Key],
+        &flags::DEL,
+    ),
+    Command {
+        description: "The standard input has three sections, each ended by an empty line: \
+                      comparisons,\n   the requests if all of them hold, and the requests \
+                      otherwise.\n\n   value(\"size\") = \"3\"\n\n   put size 4\n\n   get size\n\n   \
+                      Compare value, version, create, mod or lease with =, !=, < or >. Requests \
+                      are put, get and del.",
+        ..command("txn", "run several requests atomically", " ", &[], &flags::TXN)
+    },
+    Command {
+        description: "The command runs for each event, with the variables ETCD_WATCH_REVISION,\n   \
+                      ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE.",
+        ..command(
+            "watch",
+            "print each change of a key, or of a range of keys",
+            "<key> [range_end] [-- command [args...]]",
+            &[Key, Key],
+            &flags::WATCH,
+        )
+    },
+    Command {
+        aliases: &["compact"],
+        ..command(
+            "compaction",
+            "discard the history before a revision",
+            "<revision>",
+            &[Text],
+            &flags::COMPACTION,
+        )
+    },
+    group("lease", "grant, renew and revoke leases, which give keys a TTL", &LEASE),
+    Command {
+        description: "With a command, the lock is held while it runs; it gets the variables \
+                      ETCD_LOCK_KEY and\n   ETCD_LOCK_REV. Otherwise, the lock is held until CTRL+C.",
+        ..command("lock", "acquire a lock", "<name> [-- command [args...]]", &[Text], &flags::LOCK)
+    },
+    command(
+        "elect",
+        "campaign in an election, or observe it",
+        "<name> [proposal]",
+        &[Text, Text],
+        &flags::ELECT,
+    ),
+    group("member", "list, add, promote, update and remove members", &MEMBER),
+    group("endpoint", "query the health, status or hash of each endpoint", &ENDPOINT),
+    group(
+        "alarm",
+        "list and disarm alarms",
+        &[
+            command("list", "list all alarms", " ", &[], &[]),
+            command("disarm", "disarm all alarms", " ", &[], &[]),
+        ],
+    ),
+    group("snapshot", "save, inspect and restore snapshots in etcd's format", &SNAPSHOT),
+    command("move-leader", "transfer leadership to a member", "<memberID>", &[Member], &[]),
+    command("defrag", "defragment the storage of each endpoint", " ", &[], &flags::DEFRAG),
+    group(
+        "downgrade",
+        "validate, enable and cancel a downgrade of an etcd cluster",
+        &[
+            command("validate", "check that a downgrade is possible", "<version>", &[Text], &[]),
+            command("enable", "begin a downgrade", "<version>", &[Text], &[]),
+            command("cancel", "cancel the downgrade", " ", &[], &[]),
+        ],
+    ),
+    group("user", "manage users", &USER),
+    group("role", "manage roles and their permissions", &ROLE),
+    group(
+        "auth",
+        "enable and disable authentication",
+        &[
+            command("enable", "enable authentication", " ", &[], &[]),
+            command("disable", "disable authentication", " ", &[], &[]),
+            command("status", "show whether authentication is enabled", " ", &[], &[]),
+        ],
+    ),
+    command("version", "print the version of this client", " ", &[], &[]),
+];
+
+const LEASE: [Command; 5] = [
+    command("grant", "create a lease", "<ttl in seconds>", &[Text], &[]),
+    command("revoke", "revoke a lease, and delete its keys", "<leaseID>", &[Lease], &[]),
+    command("timetolive", "show the remaining TTL", "<leaseID>", &[Lease], &flags::TIME_TO_LIVE),
+    command("list", "list all leases", " ", &[], &[]),
+    command("keep-alive", "renew a lease until CTRL+C", "<leaseID>", &[Lease], &flags::KEEP_ALIVE),
+];
+
+const MEMBER: [Command; 5] = [
+    command("list", "list all members", " ", &[], &[flags::CONSISTENCY]),
+    command("add", "add a member", "<name>", &[Text], &[flags::PEER_URLS, flags::LEARNER]),
+    command("promote", "promote a learner to a voter", "<memberID>", &[Member], &[]),
+    command("update", "change a member's peer URLs", "<memberID>", &[Member], &[flags::PEER_URLS]),
+    command("remove", "remove a member", "<memberID>", &[Member], &[]),
+];
+
+const ENDPOINT: [Command; 3] = [
+    command("health", "check that each endpoint serves a read", " ", &[], &[flags::CLUSTER]),
+    command("status", "show the status of each endpoint", " ", &[], &[flags::CLUSTER]),
+    command("hashkv", "show each endpoint's hash of the key history", " ", &[], &flags::HASH_KV),
+];
+
+const SNAPSHOT: [Command; 3] = [
+    command("save", "save a snapshot of one endpoint", "<file>", &[File], &[]),
+    command("status", "show the hash, revision, rows and size of a file", "<file>", &[File], &[]),
+    command("restore", "create a data directory from a file", "<file>", &[File], &flags::RESTORE),
+];
+
+const USER: [Command; 7] = [
+    command("add", "add a user", "<user>[:<password>]", &[Text], &flags::USER_ADD),
+    command("get", "show the roles of a user", "<user>", &[User], &flags::USER_GET),
+    command("list", "list all users", " ", &[], &[]),
+    command("delete", "delete a user", "<user>", &[User], &[]),
+    command("passwd", "change the password of a user", "<user>", &[User], &[flags::ASK_PASSWORD]),
+    command("grant-role", "grant a role to a user", "<user> <role>", &[User, Role], &[]),
+    command("revoke-role", "revoke a role from a user", "<user> <role>", &[User, Role], &[]),
+];
+
+const ROLE: [Command; 6] = [
+    command("add", "add a role", "<role>", &[Text], &[]),
+    command("get", "show the permissions of a role", "<role>", &[Role], &[]),
+    command("list", "list all roles", " ", &[], &[]),
+    command("delete", "delete a role", "<role>", &[Role], &[]),
+    command(
+        "grant-permission",
+        "permit a role to use a key, or a range of keys",
+        "<role> <read|write|readwrite> <key> [range_end]",
+        &[Role, Text, Key, Key],
+        &flags::KEY_RANGE,
+    ),
+    command(
+        "revoke-permission",
+        "revoke a permission from a role",
+        "<role> <key> [range_end]",
+        &[Role, Key, Key],
+        &flags::KEY_RANGE,
+    ),
+];

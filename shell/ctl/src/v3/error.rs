@@ -1,0 +1,35 @@
+//! The exit statuses and the error format of `etcdctl` for v3.
+
+use std::fmt::Display;
+
+use crate::failure::CliError;
+
+/// A request has failed, or a flag or command is unknown.
+pub(super) const FAILED: u8 = 1;
+/// The login has failed, or a lease cannot be queried or renewed.
+pub(super) const BAD_CONNECTION: u8 = 2;
+/// The standard input of `txn` or `watch` is malformed.
+pub(super) const INVALID_INPUT: u8 = 3;
+/// A flag has an unsupported value.
+pub(super) const UNSUPPORTED: u8 = 4;
+/// A watch or a snapshot was cut short.
+pub(super) const INTERRUPTED: u8 = 5;
+/// The output cannot be written.
+pub(super) const IO: u8 = 6;
+/// The arguments do not fit the command.
+pub(super) const BAD_ARGUMENTS: u8 = 128;
+/// The reader has closed the pipe. Shells report this status for a process that SIGPIPE ends.
+pub(super) const BROKEN_PIPE: u8 = 141;
+
+pub(super) fn error(status: u8, cause: impl Display) -> CliError {
+    CliError { status, text: format!("Error: {cause}\n") }
+}
+
+pub(super) fn bad_arguments(cause: impl Display) -> CliError {
+    error(BAD_ARGUMENTS, cause)
+}
+
+/// Creates an error whose cause has been printed already, or needs no message.
+pub(super) const fn silent(status: u8) -> CliError {
+    CliError { status, text: String::new() }
+}

@@ -1,0 +1,190 @@
+//! The results of v3 commands, and their output in the formats of `etcdctl` 3.5.
+
+mod fields;
+mod json;
+mod output;
+mod simple;
+mod table;
+
+use prost::Message as _;
+use quorate_core::proto::ResponseHeader;
+use quorate_core::proto::auth::{
+    AuthStatusResponse, RoleGetResponse, RoleListResponse, UserGetResponse, UserListResponse,
+};
+use quorate_core::proto::cluster::{MemberAddResponse, MembersResponse};
+use quorate_core::proto::kv::{
+    DeleteRangeResponse, Event, EventType, PutResponse, RangeResponse, TxnResponse,
+};
+use quorate_core::proto::lease::{
+    LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse,
+};
+use quorate_core::proto::maintenance::{
+    AlarmMember, AlarmResponse, AlarmType, DowngradeResponse, HashKvResponse, HeaderResponse,
+    StatusResponse,
+};
+use quorate_core::proto::watch::WatchResponse;
+use quorate_core::tools::backup::SnapshotStatus;
+
+use super::error::{UNSUPPORTED, error};
+use super::settings::Format;
+use crate::console::Console;
+use crate::failure::CliError;
+use output::Output;
+
+/// The result of a command. A `summary` is its simple format.
+#[derive(Debug)]
+pub(super) enum Report<'a> {
+    Range {
+        response: &'a RangeResponse,
+        values_only: bool,
+    },
+    Put(&'a PutResponse),
+    Delete(&'a DeleteRangeResponse),
+    Txn(&'a TxnResponse),
+    Watch(&'a WatchResponse),
+    LeaseGrant(&'a LeaseGrantResponse),
+    LeaseRenewal(&'a LeaseKeepAliveResponse),
+    LeaseTtl {
+        response: &'a LeaseTimeToLiveResponse,
+        with_keys: bool,
+    },
+    Leases(&'a LeaseLeasesResponse),
+    Members(&'a MembersResponse),
+    MemberAdd {
+        response: &'a MemberAddResponse,
+        summary: String,
+    },
+    MemberChange {
+        response: &'a MembersResponse,
+        summary: String,
+    },
+    Health(&'a [EndpointHealth]),
+    Status(&'a [(String, StatusResponse)]),
+    Hashes(&'a [(String, HashKvResponse)]),
+    Alarms(&'a AlarmResponse),
+    Downgrade {
+        response: &'a DowngradeResponse,
+        summary: String,
+    },
+    Snapshot(&'a SnapshotStatus),
+    AuthStatus(&'a AuthStatusResponse),
+    User {
+        name: &'a str,
+        response: &'a UserGetResponse,
+    },
+    Users(&'a UserListResponse),
+    Role {
+        name: &'a str,
+        response: &'a RoleGetResponse,
+    },
+    Roles(&'a RoleListResponse),
+    /// A change whose response has only a header.
+    Done {
+        response: &'a HeaderResponse,
+        summary: Vec<u8>,
+    },
+}
+
+/// The result of one health check.
+#[derive(Debug)]
+pub(super) struct EndpointHealth {
+    pub(super) endpoint: String,
+    /// The duration of the read.
+    pub(super) took: String,
+    /// Empty if the endpoint is healthy.
+    pub(super) error: String,
+}
+
+/// Prints reports to standard output.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Printer {
+    pub(super) console: Console,
+    pub(super) format: Format,
+    pub(super) hex: bool,
+}
+
+impl Printer {
+    /// Prints a report.
+    ///
+    /// # Errors
+    /// The format does not exist for this report, or the output cannot be written.
+    pub(super) fn print(self, report: &Report<'_>) -> Result<(), CliError> {
+        let mut out = Output::new(self.console);
+        let printed = match self.format {
+            Format::Simple => {
+                simple::print(&mut out, report, self.hex);
+                Some(())
+            }
+            Format::Json => {
+                json::print(&mut out, report, self.hex);
+                Some(())
+            }
+            Format::Fields => fields::print(&mut out, report),
+            Format::Table => table::Table::of(report).map(|table| table.print(&mut out)),
+            Format::Protobuf => protobuf(report).map(|message| out.push(message)),
+        };
+        printed.ok_or_else(|| {
+            error(UNSUPPORTED, format!("{} not supported as output format", self.format.name()))
+                .hint("the command has run; only its result is not printed")
+        })?;
+        out.finish()
+    }
+
+    /// Prints a line that is the same in all formats.
+    pub(super) fn line(self, text: impl AsRef<[u8]>) -> Result<(), CliError> {
+        let mut out = Output::new(self.console);
+        out.line(text);
+        out.finish()
+    }
+}
+
+fn protobuf(report: &Report<'_>) -> Option<Vec<u8>> {
+    Some(match report {
+        Report::Range { response, .. } => response.encode_to_vec(),
+        Report::Put(response) => response.encode_to_vec(),
+        Report::Delete(response) => response.encode_to_vec(),
+        Report::Txn(response) => response.encode_to_vec(),
+        Report::Watch(response) => {
+            WatchResponse { watch_id: 0, ..(*response).clone() }.encode_to_vec()
+        }
+        Report::LeaseGrant(response) => response.encode_to_vec(),
+        Report::LeaseRenewal(response) => response.encode_to_vec(),
+        Report::LeaseTtl { response, .. } => response.encode_to_vec(),
+        Report::Leases(response) => response.encode_to_vec(),
+        Report::Members(response) | Report::MemberChange { response, .. } => {
+            response.encode_to_vec()
+        }
+        Report::MemberAdd { response, .. } => response.encode_to_vec(),
+        Report::Alarms(response) => response.encode_to_vec(),
+        Report::Downgrade { response, .. } => response.encode_to_vec(),
+        Report::AuthStatus(response) => response.encode_to_vec(),
+        Report::User { response, .. } => response.encode_to_vec(),
+        Report::Users(response) => response.encode_to_vec(),
+        Report::Role { response, .. } => response.encode_to_vec(),
+        Report::Roles(response) => response.encode_to_vec(),
+        Report::Done { response, .. } => response.encode_to_vec(),
+        Report::Health(_) | Report::Status(_) | Report::Hashes(_) | Report::Snapshot(_) => {
+            return None;
+        }
+    })
+}
+
+/// Returns the ID of the member that sent a response.
+pub(super) fn member_id(header: Option<ResponseHeader>) -> u64 {
+    header.unwrap_or_default().member_id
+}
+
+pub(super) fn event_name(event: &Event) -> &'static str {
+    match event.r#type() {
+        EventType::Put => "PUT",
+        EventType::Delete => "DELETE",
+    }
+}
+
+pub(super) fn alarm_name(alarm: &AlarmMember) -> &'static str {
+    match alarm.alarm() {
+        AlarmType::Nospace => "NOSPACE",
+        AlarmType::Corrupt => "CORRUPT",
+        AlarmType::None => "UNKNOWN",
+    }
+}
