@@ -51,6 +51,10 @@ page_tests! {
     status_page_commands_work: "docs/status.md",
     keys_page_commands_work: "docs/keys.md",
     #[ignore = "slow: runs in CI"]
+    client_v2_page_commands_work: "docs/client-v2.md",
+    #[ignore = "slow: runs in CI"]
+    keys_v2_page_commands_work: "docs/keys-v2.md",
+    #[ignore = "slow: runs in CI"]
     discovery_page_commands_work: "docs/discovery.md",
     #[ignore = "slow: runs in CI"]
     migration_page_commands_work: "docs/migration.md",
