@@ -92,7 +92,7 @@ impl V3Settings {
             (Some((name, password)), None) => (name.to_owned(), Some(password.to_owned())),
             (_, password) => (user, password),
         });
-        let duration = |flag, seconds| flags.duration(flag).unwrap_or(Duration::from_secs(seconds));
+        let duration = |flag, default| flags.duration(flag).unwrap_or(default);
         let size = |flag| usize::try_from(flags.number(flag)).ok().filter(|size| *size > 0);
         let default = Limits::default();
         let limits = Limits {
@@ -115,8 +115,8 @@ impl V3Settings {
             insecure_discovery: flags.is_set_by_default("insecure-discovery"),
             tls,
             user,
-            timeout: duration("dial-timeout", 2),
-            total_timeout: duration("command-timeout", 5),
+            timeout: duration("dial-timeout", Duration::from_secs(2)),
+            total_timeout: duration("command-timeout", Duration::from_secs(5)),
             sync: false,
             debug: flags.is_set("debug"),
         };

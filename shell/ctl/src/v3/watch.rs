@@ -127,7 +127,7 @@ async fn run_for_each_event<P>(
         for (name, bytes) in [("ETCD_WATCH_KEY", &kv.key), ("ETCD_WATCH_VALUE", &kv.value)] {
             match quote(bytes) {
                 quoted if quoted.len() <= MAX_VARIABLE_BYTES => {
-                    variables.push((name, quoted.into()))
+                    variables.push((name, quoted.into()));
                 }
                 _ => context.printer.console.hint(format!("{name} is not set: it exceeds 128 KiB")),
             }

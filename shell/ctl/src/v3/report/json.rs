@@ -128,7 +128,7 @@ fn txn(o: &mut Object<'_>, it: &TxnResponse) {
             OpResponse::Range(it) => object(o.key("response_range"), |o| range(o, it)),
             OpResponse::Put(it) => object(o.key("response_put"), |o| put(o, it)),
             OpResponse::DeleteRange(it) => {
-                object(o.key("response_delete_range"), |o| delete(o, it))
+                object(o.key("response_delete_range"), |o| delete(o, it));
             }
             OpResponse::Txn(it) => object(o.key("response_txn"), |o| txn(o, it)),
         });

@@ -99,7 +99,7 @@ async fn changed(requests: &mut Option<Receiver<()>>) {
     {
         return;
     }
-    pending().await
+    pending::<()>().await;
 }
 
 /// Moves the start of a watch past a response.
