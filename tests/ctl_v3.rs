@@ -99,6 +99,18 @@ fn v3_commands_need_no_gateway() {
 }
 
 #[test]
+fn endpoint_may_be_a_unix_socket() {
+    let mut cluster = Cluster::new(1);
+    let socket = cluster.dir().join("client.sock").display().to_string();
+    let urls = format!("{},unix://{socket}", cluster.url(0, ""));
+    cluster = started(cluster.with_flags(&["-listen-client-urls", &urls]));
+    let script = format!(
+        "ctl -3 --endpoints unix://{socket} put a 1; ctl -3 --endpoints unix:client.sock get a"
+    );
+    assert_eq!(sh(&cluster, &script), "OK\na\n1\n");
+}
+
+#[test]
 fn tls_flags_of_v3_work_for_all_commands() {
     let mut cluster = Cluster::new(1).with_tls();
     cluster.start_all();
