@@ -39,6 +39,7 @@ mod guide;
 mod import;
 mod import_3_5;
 mod import_v3;
+mod installers;
 mod join;
 mod joining;
 mod learners;

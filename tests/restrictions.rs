@@ -159,3 +159,29 @@ fn anonymous_v2_clients_leave_quota_for_v3() {
     v3_post(&cluster, 0, &root, "kv/put", &json!({"key": "aw==", "value": "eHh4".repeat(130_000)}))
         .ok();
 }
+
+#[test]
+fn peer_certificate_for_another_host_is_refused_unless_the_check_is_skipped() {
+    let mut cluster = Cluster::new(2).with_tls();
+    let ca = TestCa::new("peers");
+    ca.write(&cluster.dir().join("peers.pem"));
+    ca.issue(&[cluster.host()]).write(cluster.dir(), "serving");
+    ca.issue(&["elsewhere.test"]).write(cluster.dir(), "dialing");
+    let flags = [
+        ("trusted-ca", "peers.pem"),
+        ("cert", "serving.pem"),
+        ("key", "serving.key"),
+        ("client-cert", "dialing.pem"),
+        ("client-key", "dialing.key"),
+    ]
+    .map(|(flag, file)| format!("-peer-{flag}-file={}", cluster.dir().join(file).display()));
+    cluster = cluster.with_flags(&flags.each_ref().map(String::as_str));
+    cluster.start_all();
+    wait_until("the certificate is refused", || {
+        cluster.process(0).log().contains("the certificate is for elsewhere.test")
+    });
+    cluster.kill_all();
+    cluster = cluster.with_flags(&["-peer-skip-client-san-verification"]);
+    cluster.start_all();
+    cluster.await_ready();
+}
