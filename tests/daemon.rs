@@ -42,6 +42,7 @@ mod import_v3;
 mod installers;
 mod join;
 mod joining;
+mod kubeadm;
 mod learners;
 mod listeners;
 mod logging;

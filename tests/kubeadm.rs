@@ -1,0 +1,31 @@
+//! Tests that the real kubeadm accepts Quorate: as an external etcd, in its static pod, and as the
+//! member that `kubeadm join` adds and promotes.
+
+use std::env;
+use std::process::Command;
+
+use crate::support::generated::root;
+use crate::support::{QUORATE, report_skipped, sandbox};
+
+/// Lists directories with `kubeadm`, `kubectl` and `kube-apiserver`, one for each release.
+const RELEASES_VAR: &str = "QUORATE_KUBERNETES";
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn kubeadm_builds_a_control_plane_on_quorate() {
+    let name = "kubeadm_builds_a_control_plane_on_quorate";
+    let Some(releases) = env::var_os(RELEASES_VAR) else {
+        return report_skipped(name, format!("{RELEASES_VAR} is not set"));
+    };
+    for release in env::split_paths(&releases) {
+        let dir = tempfile::tempdir().expect("a directory for the test");
+        let inherited = env::var_os("PATH").unwrap_or_default();
+        let path = [release].into_iter().chain(env::split_paths(&inherited));
+        // The script's background processes end with its PID namespace.
+        let mut script = Command::new("unshare");
+        script.args(["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]);
+        script.arg("bash").arg(root().join("tests/data/kubeadm.sh")).current_dir(dir.path());
+        script.env("PATH", env::join_paths(path).expect("a valid PATH")).env("QUORATE", QUORATE);
+        sandbox::run(&mut script).unwrap_or_else(|error| panic!("{error}"));
+    }
+}
