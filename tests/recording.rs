@@ -21,7 +21,7 @@ use crate::support::cluster::{Cluster, dir_contents};
 use crate::support::membership::{add, id_of, learner_count, remove};
 use crate::support::process::Signal;
 use crate::support::rng::{SplitMix64, env_number};
-use crate::support::wait::wait_until;
+use crate::support::wait::{wait_for, wait_until};
 use crate::support::writer::BackgroundWriter;
 
 const PASSWORD: &str = "correct-horse-battery";
@@ -240,6 +240,52 @@ fn sigusr1_starts_and_stops_a_recording() {
     let until = replay(&[path, "-until", "3", "-state"]);
     let until = String::from_utf8(until.stdout).expect("text");
     assert!(until.contains("replayed 2 inputs") && until.contains("Replica {"), "{until}");
+}
+
+#[test]
+fn timeline_shows_a_killed_leader_as_down() {
+    let mut cluster = Cluster::new(3);
+    for member in 0..3 {
+        start(&mut cluster, member, &[0, 1, 2], "new");
+    }
+    cluster.await_ready();
+    let killed = cluster.leader();
+    let recorded = recording_dir(&cluster, killed);
+    cluster.put(killed, "/before", "1");
+    wait_until("the write is recorded", || any_file_has(&recorded, "/1/before"));
+    cluster.kill(killed);
+    let leader = wait_for("another member leads", || {
+        Some(cluster.leader()).filter(|leader| *leader != killed)
+    });
+    cluster.put(leader, "/after", "1");
+    for member in cluster.running() {
+        cluster.terminate(member);
+    }
+    // The third member's recording is left out.
+    let paths = [recorded, recording_dir(&cluster, leader), cluster.dir().join("timeline.html")];
+    let [first, second, page] = paths.each_ref().map(|path| path.to_str().expect("ASCII"));
+    assert!(replay(&[first, second, "-timeline", page]).status.success());
+
+    let page = fs::read_to_string(page).expect("a page");
+    let data = page.split_once(r#"id="data">"#).and_then(|(_, rest)| rest.split_once("</script>"));
+    let chart: serde_json::Value = serde_json::from_str(data.expect("data").0).expect("JSON");
+    let lane = |member: usize| {
+        let mut lanes = chart["members"].as_array().expect("lanes").iter();
+        let name = format!("infra{member} (");
+        lanes
+            .find(|lane| lane["name"].as_str().is_some_and(|text| text.starts_with(&name)))
+            .expect("a named lane")
+    };
+    let end = |member, kind: &str| {
+        let spans = lane(member)["spans"].as_array().expect("spans").iter();
+        spans.filter(|span| span["kind"] == kind).filter_map(|span| span["to"].as_u64()).max()
+    };
+    let last_term = |member| lane(member)["leads"].as_array().expect("terms").last().cloned();
+    let elected = last_term(leader).and_then(|term| term["from"].as_u64());
+    assert!(end(killed, "up").is_some() && end(killed, "up") < elected, "{chart}");
+    assert_eq!(last_term(killed).and_then(|term| term["to"].as_u64()), end(killed, "up"));
+    let unrecorded = 3 - killed - leader;
+    assert!(end(unrecorded, "up").is_none() && end(unrecorded, "heard") > elected);
 }
 
 #[test]

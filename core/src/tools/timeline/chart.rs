@@ -75,7 +75,7 @@ pub struct Violation {
 pub struct ChartMember {
     /// The member's name.
     pub name: String,
-    /// The intervals of the kinds `up`, `paused`, `full` and `isolated`.
+    /// The intervals of the kinds `up`, `heard`, `paused`, `full` and `isolated`.
     pub spans: Vec<Span>,
     /// The intervals in which the member was the leader.
     pub leads: Vec<LeaderSpan>,

@@ -4,7 +4,15 @@
 const data = JSON.parse(document.getElementById("data").textContent);
 const $ = (id) => document.getElementById(id);
 const canvas = $("chart"), overview = $("overview");
-const LABEL = 62, AXIS = 24, CUT = 17, LANE = 92, BAR = 15, CLIENT = 13;
+const FONT = "11px system-ui, 'DejaVu Sans', sans-serif";
+// The column of labels fits the longest name, up to a third of the page.
+const LABEL = (() => {
+  const c = canvas.getContext("2d");
+  c.font = FONT;
+  const widest = Math.max(50, ...data.members.map((member) => c.measureText(member.name).width));
+  return Math.ceil(Math.min(widest + 16, innerWidth / 3));
+})();
+const AXIS = 24, CUT = 17, LANE = 92, BAR = 15, CLIENT = 13;
 const END = Math.max(data.end, 1);
 const MOST_MESSAGES = 6000;
 
@@ -18,12 +26,13 @@ const marks = {
   leader: ["elected", "#1b7f3b", "★"], follower: ["follows", "#9aa4b2", "▽"],
   snapshot: ["snapshot", "#0d9488", "◆"], fault: ["fault", "#c62828", "⚡"],
   end: ["process ends", "#c62828", "✖"], halt: ["halts", "#c62828", "◼"],
+  unrecorded: ["recording ends", "#c62828", "⊣"],
   start: ["starts", "#1b7f3b", "▸"], trouble: ["trouble", "#d97706", "!"],
   note: ["other notes", "#667085", "·"],
 };
 const spans = {
   up: ["up (down is dark)", "#dbe7d9"], paused: ["paused", "#f6c453"], full: ["disk full", "#e08a4f"],
-  isolated: ["isolated", "#e9a8a2"],
+  isolated: ["isolated", "#e9a8a2"], heard: ["up, but not recorded", "#a9b8a7"],
 };
 const ends = {
   done: ["answered", "#3b9a5b"], failed: ["refused by the store", "#c9a227"],
@@ -162,7 +171,8 @@ function stairs(c, host, steps, colour) {
     }
     last = index;
   }
-  if (last !== null) c.lineTo(Math.min(x(END), width()), y(last));
+  const end = data.members[host].spans.reduce((end, span) => span.kind === "up" ? Math.max(end, span.to) : end, 0);
+  if (last !== null) c.lineTo(Math.min(x(end), width()), y(last));
   c.stroke();
 }
 function member(c, host) {
@@ -172,8 +182,8 @@ function member(c, host) {
 }
 function memberBars(c, host) {
   const lane = data.members[host], top = laneTop(host) + 10;
-  box(c, 0, END, top, BAR, "#3f4652", `${name(host)} is down`);
-  for (const kind of ["up", "paused", "full", "isolated"]) {
+  box(c, 0, END, top, BAR, "#3f4652", `${name(host)} shows no sign of life`);
+  for (const kind of ["heard", "up", "paused", "full", "isolated"]) {
     if (off.has(kind)) continue;
     for (const span of lane.spans) {
       if (span.kind !== kind) continue;
@@ -266,7 +276,7 @@ function verticals(c) {
 function draw() {
   hits = [];
   const c = prepare(canvas, height);
-  c.font = "11px system-ui, 'DejaVu Sans', sans-serif";
+  c.font = FONT;
   data.members.forEach((_, host) => member(c, host));
   axis(c);
   c.save();

@@ -9,7 +9,7 @@ use quorate_core::base::member::display_name;
 use quorate_core::base::time::Now;
 use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_core::interface::{Input, Output};
-use quorate_core::node::Node;
+use quorate_core::node::{Inspection, Node};
 use quorate_core::raft::Message;
 use quorate_core::tools::recording::RecordingHeader;
 use quorate_core::tools::timeline::{self, Chart, ChartBuilder, ChartMessage, describe_message};
@@ -21,16 +21,31 @@ const MAX_MESSAGES: usize = 100_000;
 /// not paired. An unpaired receipt is drawn with zero latency.
 const MAX_LATENCY_MICROS: u64 = 5_000_000;
 
+/// A member counts as up between two of its messages that are at most this far apart.
+const MAX_SILENCE_MICROS: u64 = 1_000_000;
+
 /// Builds the timeline. All times are Unix microseconds until it is finished.
 #[derive(Default)]
 pub(super) struct TimelineBuilder {
     lanes: Option<ChartBuilder>,
     members: BTreeMap<MemberId, usize>,
-    /// When the recording of each member began, by its monotonic clock and its wall clock.
-    started_at: BTreeMap<MemberId, Now>,
+    /// The recording that is being drawn for each member.
+    recordings: BTreeMap<MemberId, OpenRecording>,
+    /// When the messages of each lane arrived at recorded members.
+    heard: BTreeMap<usize, Vec<u64>>,
     /// The send times of messages, by sender lane, receiver lane and label.
     sent: BTreeMap<(usize, usize, usize), VecDeque<u64>>,
+    earliest_time: Option<u64>,
     latest_time: u64,
+}
+
+/// The extent of one process's recording.
+#[derive(Clone, Copy)]
+struct OpenRecording {
+    /// When it began, by the member's monotonic clock and its wall clock.
+    began: Now,
+    /// The time of its last event.
+    last: u64,
 }
 
 impl TimelineBuilder {
@@ -41,13 +56,30 @@ impl TimelineBuilder {
         for member in names {
             self.lane(member.id, &display_name(&member.name, member.id));
         }
-        let lane = self.lane(member_id, &display_name(&header.name, member_id));
-        if let Some(before) = self.started_at.insert(member_id, header.began) {
-            let at = self.latest_time.max(unix_micros(before, before));
-            self.lanes().ended(lane, at);
-        }
+        self.end_recording(member_id);
+        let name = display_name(&header.name, member_id);
+        let lane = self.lane(member_id, &name);
+        // An earlier recording may have known only the member's ID.
+        self.lanes().chart.members[lane].name = name;
         let now = unix_micros(header.began, header.began);
+        self.recordings.insert(member_id, OpenRecording { began: header.began, last: now });
+        self.earliest_time = Some(self.earliest_time.map_or(now, |earliest| earliest.min(now)));
         self.lanes().began(lane, now, "recorded".to_owned());
+        if let Some(Inspection { raft, .. }) = node.inspect()
+            && raft.leader() == Some(member_id)
+        {
+            self.lanes().leads(lane, now, raft.term());
+        }
+    }
+
+    /// Closes a member's lane at the last event of its recording. A killed process writes nothing
+    /// more, so only that event says how long it ran.
+    fn end_recording(&mut self, member: MemberId) {
+        let Some(OpenRecording { last, .. }) = self.recordings.remove(&member) else { return };
+        let lane = self.lane(member, &member.to_string());
+        self.lanes().ended(lane, last);
+        let cause = "the process exited or was killed, or its recording or the replay was stopped";
+        self.lanes().mark(lane, last, "unrecorded", cause.to_owned());
     }
 
     fn lanes(&mut self) -> &mut ChartBuilder {
@@ -64,16 +96,20 @@ impl TimelineBuilder {
     }
 
     fn time(&mut self, member: MemberId, now: Now) -> u64 {
-        let at = unix_micros(self.started_at.get(&member).copied().unwrap_or(now), now);
+        let first = OpenRecording { began: now, last: 0 };
+        let recording = self.recordings.entry(member).or_insert(first);
+        let at = unix_micros(recording.began, now);
+        recording.last = recording.last.max(at);
         self.latest_time = self.latest_time.max(at);
         at
     }
 
-    /// Draws a received message. Other inputs are ignored.
+    /// Draws a received message. Other inputs only extend the member's lane.
     pub(super) fn input(&mut self, member_id: MemberId, now: Now, input: &Input) {
-        let Input::Peer { message, .. } = input else { return };
         let at = self.time(member_id, now);
+        let Input::Peer { message, .. } = input else { return };
         let from = self.lane(message.from, &message.from.to_string());
+        self.heard.entry(from).or_default().push(at);
         let to = self.lane(member_id, &member_id.to_string());
         if self.lanes().chart.messages.len() < MAX_MESSAGES {
             // `html` fills in the send time later. `false` means that the message was not lost.
@@ -109,13 +145,18 @@ impl TimelineBuilder {
     pub(super) fn html(mut self) -> String {
         let last = self.latest_time;
         let members: Vec<String> = self.members.keys().map(ToString::to_string).collect();
-        let recorded = self.started_at.len();
-        let first = self
-            .started_at
-            .values()
-            .map(|started_at| unix_micros(*started_at, *started_at))
-            .min()
-            .unwrap_or(last);
+        let first = self.earliest_time.unwrap_or(last);
+        let recorded: Vec<MemberId> = self.recordings.keys().copied().collect();
+        for member in &recorded {
+            self.end_recording(*member);
+        }
+        for (lane, mut times) in std::mem::take(&mut self.heard) {
+            times.sort_unstable();
+            for run in times.chunk_by(|earlier, later| later - earlier <= MAX_SILENCE_MICROS) {
+                let text = "recorded members received its messages".to_owned();
+                self.lanes().span(lane, "heard", run[0], run[run.len() - 1], text);
+            }
+        }
         let mut chart = self.lanes.take().map(|lanes| lanes.finish(last)).unwrap_or_default();
         chart.messages.sort_by_key(|&ChartMessage(_, _, _, _, received_at, ..)| received_at);
         for ChartMessage(_, from, to, sent_at, received_at, _, label) in &mut chart.messages {
@@ -130,7 +171,8 @@ impl TimelineBuilder {
         chart.end = last;
         chart.shift_origin(first);
         chart.title = format!(
-            "{recorded} recorded members, {:.3} s from {}",
+            "{} recorded members, {:.3} s from {}",
+            recorded.len(),
             chart.end as f64 / 1e6,
             Rfc3339(first.cast_signed().saturating_mul(1000))
         );
