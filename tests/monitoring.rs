@@ -194,6 +194,7 @@ fn alerts_and_dashboard_use_only_exported_metrics_and_labels() {
 
 /// Prometheus's own checker accepts all queries, and the alerts fire when they should.
 #[test]
+#[ignore = "slow: runs in CI"]
 fn prometheus_accepts_the_queries_and_alerts_fire() {
     let test = "prometheus_accepts_the_queries_and_alerts_fire";
     if sandbox::run(Command::new("promtool").arg("--version")).is_err() {

@@ -1,6 +1,5 @@
-# Alerts for Prometheus. They expect that the job of the members has "quorate" in its name, and that each
-# cluster has a job of its own.
-# docs/monitoring.md explains how to use them, and what to do about each.
+# Alert rules for Prometheus. Each cluster must be a job of its own, with "quorate" in its name.
+# docs/alerts.md lists them.
 groups:
   - name: quorate
     rules:
@@ -10,8 +9,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Member {{ $labels.instance }} of {{ $labels.job }} does not answer."
-          description: "The cluster works while most of its members do. Read the log of this one: the last line says why it ended."
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} does not respond."
+          description: "The cluster works while a majority is up. The last line of this member's log says why it exited."
 
       - alert: QuorateQuorumLost
         expr: sum by (job) (up{job=~".*quorate.*"}) < (count by (job) (up{job=~".*quorate.*"}) + 1) / 2
@@ -19,7 +18,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Only {{ $value }} members of {{ $labels.job }} answer. It takes no writes."
+          summary: "Only {{ $value }} members of {{ $labels.job }} respond. The cluster accepts no writes."
           description: "Start the members that are down. If their data is lost for good, see docs/membership.md: Recover from a lost quorum."
 
       - alert: QuorateNoLeader
@@ -28,8 +27,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Member {{ $labels.instance }} of {{ $labels.job }} knows no leader. It takes no writes."
-          description: "Either most members are down, or this one cannot reach them: quorate ctl status."
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} has no leader. It accepts no writes."
+          description: "A majority is down, or this member cannot reach it. Run quorate ctl status."
 
       - alert: QuorateManyElections
         expr: increase(etcd_server_leader_changes_seen_total{job=~".*quorate.*"}[15m]) > 4
@@ -65,13 +64,40 @@ groups:
           summary: "{{ $labels.job }} has raised the alarm NOSPACE. It refuses writes."
           description: "Delete keys and compact the history, or raise -quota-backend-bytes or the memory. The log names the limit and the largest prefixes."
 
+      - alert: QuorateHashMismatch
+        expr: max by (job) (quorate_hash_mismatch{job=~".*quorate.*"}) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "The members of {{ $labels.job }} have different data."
+          description: "Run quorate ctl status, which names the member that differs. docs/corruption.md has the remedy."
+
+      - alert: QuorateTransferStuck
+        # The second half catches a transfer that starts over again and again.
+        expr: (quorate_transfer_pending{job=~".*quorate.*"} == 1 and changes(quorate_transfer_received_bytes{job=~".*quorate.*"}[5m]) == 0) or (min_over_time(quorate_transfer_pending{job=~".*quorate.*"}[1h]) == 1 and quorate_transfer_pending{job=~".*quorate.*"} offset 1h == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} cannot finish fetching the leader's snapshot."
+          description: "It cannot catch up until then. quorate ctl status shows the progress, and the cause of a failure."
+
+      - alert: QuorateBackupStale
+        # A restart resets the gauge. The second half spares a cluster that is younger than the limit.
+        expr: time() - max by (job) (max_over_time(quorate_last_backup_timestamp_seconds{job=~".*quorate.*"}[26h])) > 26 * 3600 and count by (job) (quorate_last_backup_timestamp_seconds{job=~".*quorate.*"} offset 26h)
+        labels:
+          severity: warning
+        annotations:
+          summary: "No member of {{ $labels.job }} has served a backup for 26 hours."
+          description: "Read the log of the job that takes the backups. docs/backups.md shows how to schedule one."
+
       - alert: QuorateSlowDisk
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*quorate.*"}[5m])) > 0.5
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "Member {{ $labels.instance }} of {{ $labels.job }} needs {{ $value | humanizeDuration }} to get a write on its disk."
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} needs {{ $value | humanizeDuration }} to sync its log (p99)."
           description: "Another program may use the same disk. -wal-dir moves the log to a disk of its own."
 
       - alert: QuorateSlowNetwork
@@ -90,7 +116,7 @@ groups:
           severity: warning
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} lacks {{ $value | humanize }} entries of the log."
-          description: "Its reads are old. Its disk or its network is slower than that of the others: quorate ctl status."
+          description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate ctl status."
 
       - alert: QuorateLearnerStays
         expr: etcd_server_is_learner{job=~".*quorate.*"} == 1
@@ -107,8 +133,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value | humanize }} requests a second get no result in time from {{ $labels.instance }} of {{ $labels.job }}."
-          description: "The answers of these requests say why. Without a quorum, all writes fail."
+          summary: "{{ $value | humanize }} requests a second time out at {{ $labels.instance }} of {{ $labels.job }}."
+          description: "The responses to these requests say why. Without a quorum, all writes fail."
 
       - alert: QuorateSnapshotsFail
         # The counter appears with the first failure, which increase() would miss.
@@ -125,7 +151,7 @@ groups:
           severity: warning
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} refuses another member."
-          description: "That one belongs to another cluster, has lost its data, or has an old copy of it. The logs of both say which."
+          description: "That member belongs to another cluster, has lost its data, or has an old copy of it. The logs of both say which."
 
       - alert: QuorateFewFileDescriptors
         expr: process_open_fds{job=~".*quorate.*"} / process_max_fds{job=~".*quorate.*"} > 0.8

@@ -27,15 +27,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: quorate, instance: infra1}
             exp_annotations:
-              summary: "Member infra1 of quorate does not answer."
-              description: "The cluster works while most of its members do. Read the log of this one: the last line says why it ended."
+              summary: "Member infra1 of quorate does not respond."
+              description: "The cluster works while a majority is up. The last line of this member's log says why it exited."
       - {alertname: QuorateQuorumLost, eval_time: 30m}
       - alertname: QuorateQuorumLost
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
-              summary: "Only 1 members of quorate answer. It takes no writes."
+              summary: "Only 1 members of quorate respond. The cluster accepts no writes."
               description: "Start the members that are down. If their data is lost for good, see docs/membership.md: Recover from a lost quorum."
       - {alertname: QuorateNoLeader, eval_time: 30m}
       - alertname: QuorateNoLeader
@@ -43,8 +43,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: quorate, instance: infra0}
             exp_annotations:
-              summary: "Member infra0 of quorate knows no leader. It takes no writes."
-              description: "Either most members are down, or this one cannot reach them: quorate ctl status."
+              summary: "Member infra0 of quorate has no leader. It accepts no writes."
+              description: "A majority is down, or this member cannot reach it. Run quorate ctl status."
       - {alertname: QuorateMemberBehind, eval_time: 10m}
       - alertname: QuorateMemberBehind
         eval_time: 40m
@@ -52,7 +52,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate, instance: infra1}
             exp_annotations:
               summary: "Member infra1 of quorate lacks 60k entries of the log."
-              description: "Its reads are old. Its disk or its network is slower than that of the others: quorate ctl status."
+              description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate ctl status."
       - {alertname: QuorateSnapshotsFail, eval_time: 15m}
       - {alertname: QuorateSnapshotsFail, eval_time: 100m}
       - alertname: QuorateSnapshotsFail
@@ -78,7 +78,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate, instance: b, pod: b}
             exp_annotations:
               summary: "Member b of quorate lacks 20k entries of the log."
-              description: "Its reads are old. Its disk or its network is slower than that of the others: quorate ctl status."
+              description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate ctl status."
   # The store of a fills up. b has no quota.
   - interval: 1m
     input_series:
@@ -105,3 +105,112 @@ tests:
             exp_annotations:
               summary: "quorate has raised the alarm NOSPACE. It refuses writes."
               description: "Delete keys and compact the history, or raise -quota-backend-bytes or the memory. The log names the limit and the largest prefixes."
+  # The remaining cases have pod labels too. Each compares all firing alerts, so the others stay quiet.
+  # The store of a fills up, and is compacted.
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="quorate", instance="a", pod="a"}', values: 0+20x50 100x10}
+      - {series: 'etcd_server_quota_backend_bytes{job="quorate", instance="a", pod="a"}', values: 1000x60}
+      - {series: 'quorate_alarm_nospace{job="quorate", instance="a", pod="a"}', values: 0x49 1 0x10}
+      - {series: 'quorate_alarm_nospace{job="quorate", instance="b", pod="b"}', values: 0x49 1 0x10}
+    promql_expr_test:
+      - {expr: &firing 'count by (alertname, pod) (ALERTS{alertstate="firing"})', eval_time: 44m}
+      - expr: *firing
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="QuorateStoreFilling", pod="a"}', value: 1}
+          - {labels: '{alertname="QuorateStoreFull"}', value: 1}
+      - {expr: *firing, eval_time: 52m}
+  # Two members report one mismatch, which is then resolved.
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_hash_mismatch{job="quorate", instance="a", pod="a"}', values: 0x9 1x10 0x10}
+      - {series: 'quorate_hash_mismatch{job="quorate", instance="b", pod="b"}', values: 0x9 1x10 0x10}
+      - {series: 'quorate_hash_mismatch{job="quorate", instance="c", pod="c"}', values: 0x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m}
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="QuorateHashMismatch"}', value: 1}
+      - {expr: *firing, eval_time: 25m}
+  # The transfer to a is slow but finishes. That to b stalls, and that to c keeps starting over.
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_transfer_pending{job="quorate", instance="a", pod="a"}', values: 1x40 0x50}
+      - {series: 'quorate_transfer_received_bytes{job="quorate", instance="a", pod="a"}', values: 0+10x40 0x50}
+      - {series: 'quorate_transfer_pending{job="quorate", instance="b", pod="b"}', values: 1x30 0x60}
+      - {series: 'quorate_transfer_received_bytes{job="quorate", instance="b", pod="b"}', values: 0+10x10 100x19 0x60}
+      - {series: 'quorate_transfer_pending{job="quorate", instance="c", pod="c"}', values: 1x90}
+      - {series: 'quorate_transfer_received_bytes{job="quorate", instance="c", pod="c"}', values: 0+10x29 0+10x29 0+10x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 15m}
+      - expr: *firing
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="QuorateTransferStuck", pod="b"}', value: 1}
+      - {expr: *firing, eval_time: 55m}
+      - expr: *firing
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="QuorateTransferStuck", pod="c"}', value: 1}
+  # A new cluster has its first backup at hour 30, from a member that restarts at hour 35. The next is at hour 60.
+  - interval: 5m
+    input_series:
+      - {series: 'quorate_last_backup_timestamp_seconds{job="quorate", instance="a", pod="a"}', values: 0x359 108000x59 0x400}
+      - {series: 'quorate_last_backup_timestamp_seconds{job="quorate", instance="b", pod="b"}', values: 0x719 216000x100}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 25h}
+      - expr: *firing
+        eval_time: 27h
+        exp_samples:
+          - {labels: '{alertname="QuorateBackupStale"}', value: 1}
+      - {expr: *firing, eval_time: 31h}
+      - {expr: *firing, eval_time: 55h}
+      - expr: *firing
+        eval_time: 57h
+        exp_samples:
+          - {labels: '{alertname="QuorateBackupStale"}', value: 1}
+      - {expr: *firing, eval_time: 61h}
+  # Each remaining alert fires for a, and not for the healthy b.
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_server_leader_changes_seen_total{job="quorate", instance="a", pod="a"}', values: 0+1x90}
+      - {series: 'etcd_server_leader_changes_seen_total{job="quorate", instance="b", pod="b"}', values: 3x90}
+      - {series: 'quorate_disk_full{job="quorate", instance="a", pod="a"}', values: 0x9 1x80}
+      - {series: 'quorate_disk_full{job="quorate", instance="b", pod="b"}', values: 0x90}
+      - {series: 'etcd_server_is_learner{job="quorate", instance="a", pod="a"}', values: 1x90}
+      - {series: 'etcd_server_is_learner{job="quorate", instance="b", pod="b"}', values: 1x30 0x60}
+      - {series: 'etcd_server_proposals_failed_total{job="quorate", instance="a", pod="a"}', values: 0+60x90}
+      - {series: 'etcd_server_proposals_failed_total{job="quorate", instance="b", pod="b"}', values: 0+1x90}
+      - {series: 'quorate_peers_refused_total{job="quorate", instance="a", pod="a"}', values: 0x65 1x25}
+      - {series: 'quorate_peers_refused_total{job="quorate", instance="b", pod="b"}', values: 1x90}
+      - {series: 'process_open_fds{job="quorate", instance="a", pod="a"}', values: 90x90}
+      - {series: 'process_open_fds{job="quorate", instance="b", pod="b"}', values: 70x90}
+      - {series: 'process_max_fds{job="quorate", instance="a", pod="a"}', values: 100x90}
+      - {series: 'process_max_fds{job="quorate", instance="b", pod="b"}', values: 100x90}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate", instance="a", pod="a", le="0.1"}', values: 0x90}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate", instance="a", pod="a", le="1"}', values: 0+9x90}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate", instance="a", pod="a", le="+Inf"}', values: 0+9x90}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate", instance="b", pod="b", le="0.1"}', values: 0+9x90}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate", instance="b", pod="b", le="1"}', values: 0+9x90}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate", instance="b", pod="b", le="+Inf"}', values: 0+9x90}
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="quorate", instance="a", pod="a", le="0.1"}', values: 0x90}
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="quorate", instance="a", pod="a", le="1"}', values: 0+9x90}
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="quorate", instance="a", pod="a", le="+Inf"}', values: 0+9x90}
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="quorate", instance="b", pod="b", le="0.1"}', values: 0+9x90}
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="quorate", instance="b", pod="b", le="1"}', values: 0+9x90}
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="quorate", instance="b", pod="b", le="+Inf"}', values: 0+9x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m}
+      - expr: *firing
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="QuorateManyElections", pod="a"}', value: 1}
+          - {labels: '{alertname="QuorateDiskFull", pod="a"}', value: 1}
+          - {labels: '{alertname="QuorateLearnerStays", pod="a"}', value: 1}
+          - {labels: '{alertname="QuorateWritesFail", pod="a"}', value: 1}
+          - {labels: '{alertname="QuoratePeersRefused", pod="a"}', value: 1}
+          - {labels: '{alertname="QuorateFewFileDescriptors", pod="a"}', value: 1}
+          - {labels: '{alertname="QuorateSlowDisk", pod="a"}', value: 1}
+          - {labels: '{alertname="QuorateSlowNetwork", pod="a"}', value: 1}

@@ -12,6 +12,7 @@ mod registry;
 mod requests;
 mod server;
 mod store;
+mod transfer;
 
 use std::sync::Mutex;
 

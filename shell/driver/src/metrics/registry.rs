@@ -20,6 +20,7 @@ use super::latency::FileKind;
 use super::process::ProcessMetrics;
 use super::server::{ServerCounters, ServerGauges};
 use super::store::StoreMetrics;
+use super::transfer::TransferMetrics;
 use super::{MetricFactory, ScrapeInput, doubling_buckets, set_counter};
 use crate::sync::lock;
 
@@ -72,6 +73,7 @@ struct ScrapedMetrics {
     cluster_version: IntGaugeVec,
     watchers: IntGauge,
     store: StoreMetrics,
+    transfer: TransferMetrics,
     keys: MvccGauges,
     server: ServerGauges,
     memory_used: IntGauge,
@@ -309,6 +311,7 @@ impl ScrapedMetrics {
             ),
             watchers: factory.gauge("etcd_debugging_store_watchers", "Open watches."),
             store: StoreMetrics::new(factory),
+            transfer: TransferMetrics::new(factory),
             keys: MvccGauges::new(factory),
             server: ServerGauges::new(factory),
             memory_used: factory
@@ -346,6 +349,7 @@ impl ScrapedMetrics {
         self.watchers.set(input.watchers.cast_signed());
         self.store.update(&store.stats());
         self.server.update(input.view);
+        self.transfer.update(input.view);
         self.memory_used.set(i64::try_from(input.budget.used()).unwrap_or(i64::MAX));
         self.memory_limit.set(i64::try_from(input.budget.limit()).unwrap_or(i64::MAX));
         set_counter(&self.memory_refusals, input.budget.refusals());
