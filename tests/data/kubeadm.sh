@@ -93,6 +93,7 @@ join() { on infra1 kubeadm join phase "$@" --config join.yaml -v 1 >>kubeadm.log
 join control-plane-prepare certs
 join control-plane-prepare kubeconfig
 run_pod infra1 etcd "$QUORATE" &
-join control-plane-join etcd
+# The phase has another name in 1.34.
+if [[ $version == v1.32.* ]]; then join control-plane-join etcd; else join etcd-join; fi
 retry on infra1 curl --fail http://127.0.0.1:2381/readyz/non_learner
 kubectl create configmap after-the-join >/dev/null
