@@ -314,6 +314,25 @@ fn enter_overlay_root() {
     std::env::set_current_dir("/").expect("there is a root");
 }
 
+/// Runs the README's commands with the installed binary, and compares their output.
+fn run_readme_example(dir: &Path) {
+    let quorate = |args: &str| {
+        let mut command = Command::new("/usr/bin/quorate");
+        command.args(args.split(' ')).current_dir(dir);
+        command
+    };
+    let _cluster = start(quorate("dev"), dir, "dev");
+    let examples = include_str!("../README.md").split("$ target/debug/quorate ").skip(1);
+    assert!(examples.clone().count() >= 2, "the README has no example");
+    for example in examples {
+        let (args, rest) = example.split_once('\n').expect("a line");
+        let expected = rest.split("```").next().expect("the output");
+        wait_until(&format!("`quorate {args}` prints {expected:?}"), || {
+            quorate(args).output().is_ok_and(|output| output.stdout == expected.as_bytes())
+        });
+    }
+}
+
 #[test]
 #[ignore = "slow: runs in CI"]
 fn package_keeps_data_until_it_is_purged() {
@@ -356,6 +375,7 @@ fn package_keeps_data_until_it_is_purged() {
         let unit = SystemdUnit::read(Path::new("/usr/lib/systemd/system/quorate-backup.service"));
         sandbox::run(&mut unit.command(Path::new("/usr/bin/quorate"))).expect("a backup is taken");
     });
+    run_readme_example(dir.path());
     let changed = read(Path::new(SETTINGS)) + "ETCD_MAX_WATCHERS=77\n";
     fs::write(SETTINGS, &changed).expect("settings are written");
     dpkg(&["--install", &new]);

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Each cluster must be a job of its own, with "quorate" in its name.
-# docs/alerts.md lists them.
+# docs/monitoring.md lists them.
 groups:
   - name: quorate
     rules:
