@@ -15,6 +15,7 @@ mod client_memory;
 mod client_port;
 mod command_line;
 mod concurrent_membership;
+mod corruption;
 mod crash;
 mod ctl;
 mod ctl_recording;

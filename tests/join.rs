@@ -9,7 +9,7 @@ use crate::support::refusal::{is_absent, run};
 use crate::support::wait::wait_until;
 
 /// The command of a member that adds itself through `endpoints`.
-fn join_command(cluster: &Cluster, member: usize, endpoints: &str) -> Command {
+pub(crate) fn join_command(cluster: &Cluster, member: usize, endpoints: &str) -> Command {
     let plain = cluster.command(member);
     let mut command = Command::new(binary());
     command.args(["join", "-endpoints", endpoints]).args(plain.get_args());

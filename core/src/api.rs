@@ -26,6 +26,7 @@ pub mod v2;
 pub mod v3;
 pub mod versions;
 
+mod corruption;
 pub(crate) mod path;
 
 pub use crate::compat::api::*;

@@ -4,6 +4,7 @@
 pub use crate::compat::base::*;
 
 pub mod activity;
+pub mod corruption;
 pub mod digest;
 pub mod disk;
 pub mod dns;

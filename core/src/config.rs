@@ -5,6 +5,7 @@
 
 pub mod arguments;
 mod bounds;
+mod corruption;
 mod discovery_v3;
 pub mod effective;
 pub mod environment;
@@ -38,6 +39,7 @@ mod validate;
 
 pub use crate::compat::config::*;
 pub use bounds::{Bounds, BoundsReached};
+pub(crate) use corruption::CorruptionChecks;
 pub use discovery_v3::DiscoveryTls;
 pub use effective::Origin;
 pub use exposure::Exposure;

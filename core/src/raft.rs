@@ -22,6 +22,7 @@
 
 mod conf;
 mod election;
+mod eligibility;
 pub mod entry;
 mod fingerprint;
 mod follower;
@@ -42,6 +43,7 @@ mod timers;
 #[cfg(test)]
 mod tests;
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::mem;
 
@@ -140,6 +142,8 @@ pub struct Raft {
     installing: bool,
     disk_full: bool,
     integrity: Integrity,
+    /// The members that must not lead.
+    ineligible: BTreeSet<MemberId>,
     pending_snapshot: Option<Snapshot>,
     /// The responses to this member's read index requests.
     read_states: Vec<(u64, Bytes)>,
@@ -218,6 +222,7 @@ impl Raft {
             installing: false,
             disk_full: false,
             integrity: Integrity::Sound,
+            ineligible: BTreeSet::new(),
             pending_snapshot: None,
             read_states: Vec::new(),
             outbox: Vec::new(),

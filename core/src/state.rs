@@ -4,6 +4,7 @@
 //! clock or depends on a client, the disk or the network.
 
 pub mod cluster;
+pub(crate) mod digest;
 pub mod entry;
 pub(crate) mod machine;
 pub(crate) mod span;

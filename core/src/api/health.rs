@@ -37,6 +37,9 @@ impl HealthQuery {
 
     /// Renders the reply. A member is healthy if it knows a leader and no alarm is active.
     pub fn reply(self, view: &View) -> Reply {
+        if let Some(cause) = &view.corruption().out_of_service {
+            return unhealthy(&format!("OUT OF SERVICE: {cause}"));
+        }
         let ignored = |alarm| match alarm {
             AlarmType::Nospace => self.ignores_nospace,
             AlarmType::Corrupt => self.ignores_corrupt,
@@ -94,8 +97,13 @@ impl ProbeCheck {
     }
 
     /// Returns why the check fails, if it does.
-    fn failure(self, view: &View) -> Option<&'static str> {
+    fn failure(self, view: &View) -> Option<&str> {
+        let out_of_service = view.corruption().out_of_service.as_deref();
         let (fails, reason) = match self {
+            Self::DataCorruption if out_of_service.is_some() => return out_of_service,
+            Self::SerializableRead if out_of_service.is_some() => {
+                (true, "the member is out of service")
+            }
             Self::DataCorruption => {
                 (view.alarms.has(AlarmType::Corrupt), "alarm activated: CORRUPT")
             }
@@ -144,7 +152,7 @@ impl Probe {
     }
 
     /// Returns the name of each requested check, and why it fails, if it does.
-    pub fn run(self, view: &View) -> impl Iterator<Item = (&'static str, Option<&'static str>)> {
+    pub fn run(self, view: &View) -> impl Iterator<Item = (&'static str, Option<&str>)> {
         // A process that is waiting for its cluster is live: a restart would not help.
         let run =
             move |check: ProbeCheck| (check.name(), check.failure(view).filter(|_| self.readiness));

@@ -3,6 +3,7 @@
 use alloc::string::String;
 
 use super::capacity::Capacity;
+use super::corruption::{self, CorruptionReport};
 use super::versions::ClientVersions;
 use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
@@ -98,6 +99,9 @@ pub fn member_variables(
         }
         if !leader_losses.is_empty() {
             lines.value("quorate.leaderLosses", |w| w.serialize(&leader_losses));
+        }
+        if let Some(report) = CorruptionReport::of(view) {
+            lines.value(corruption::VARIABLE, |w| w.serialize(&report));
         }
         if !openings.is_empty() {
             lines.value("quorate.openings", |w| w.serialize(&openings));

@@ -7,6 +7,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
+use super::corruption::CheckEvent;
 use super::id::{ClusterId, LogId, MemberId};
 use super::member::Member;
 use super::time::Duration;
@@ -356,6 +357,8 @@ pub enum Note {
         /// The file, relative to the data directory.
         path: String,
     },
+    /// An event of a corruption check.
+    CorruptionCheck(CheckEvent),
 }
 
 /// A restarted member's flags have other peer URLs than its record in the cluster.

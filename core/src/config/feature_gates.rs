@@ -44,8 +44,6 @@ pub(super) struct GateSpec {
 const ALL_ALPHA: &str = "AllAlpha";
 const ALL_BETA: &str = "AllBeta";
 
-const CHECKS: Scope =
-    Scope::NoEffect { why: "this version does not compare the v3 keys of the members" };
 const CHECKPOINTS: Scope =
     Scope::NoEffect { why: "the remaining time of long leases is always kept" };
 
@@ -57,7 +55,7 @@ pub(super) const GATES: [GateSpec; 9] = [
         stage: ALL_ALPHA,
         default: false,
         former_flag: Some("experimental-initial-corrupt-check"),
-        scope: CHECKS,
+        scope: Scope::Always,
     },
     GateSpec {
         gate: FeatureGate::CompactHashCheck,
@@ -65,7 +63,7 @@ pub(super) const GATES: [GateSpec; 9] = [
         stage: ALL_ALPHA,
         default: false,
         former_flag: Some("experimental-compact-hash-check-enabled"),
-        scope: CHECKS,
+        scope: Scope::Always,
     },
     GateSpec {
         gate: FeatureGate::SetMemberLocalAddr,

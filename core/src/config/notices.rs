@@ -37,6 +37,7 @@ impl Settings {
         lines.extend(self.log_rotation_notices());
         lines.extend(self.kept_v2_keys_notice());
         lines.extend(self.default_advertise_notice());
+        lines.extend(self.corruption_notice());
         lines
     }
 

@@ -99,6 +99,7 @@ impl Config {
                     || super::network::FLAGS.contains(&flag)
                     || super::resources::FLAGS.contains(&flag)
                     || super::monitoring::FLAGS.contains(&flag)
+                    || super::corruption::FLAGS.contains(&flag)
                     || is_first_start_flag(flag)
             }),
             entropy,

@@ -10,6 +10,7 @@ use alloc::sync::Arc;
 use super::IndexStamp;
 use super::v3::ApplyCounters;
 use crate::base::activity::Activity;
+use crate::base::corruption::CorruptionStatus;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::ExpiryClock;
@@ -46,7 +47,8 @@ pub struct View {
     /// The members that contacted this member during formation, but are not in its initial cluster.
     pub unlisted: BTreeSet<MemberId>,
     /// Whether serializable and non-quorum reads may be served. After a restart, the member must
-    /// first reapply everything that it may have published before.
+    /// first reapply everything that it may have published before. Never while it is
+    /// [out of service](Self::is_out_of_service).
     pub ready: bool,
     /// The cluster membership.
     pub cluster: Arc<Cluster>,
@@ -96,6 +98,16 @@ impl View {
     /// The events and the background work of this member.
     pub fn activity(&self) -> Activity {
         self.keys.activity.as_deref().copied().unwrap_or_default()
+    }
+
+    /// The results of corruption checks.
+    pub fn corruption(&self) -> &CorruptionStatus {
+        self.keys.corruption.as_deref().unwrap_or(CorruptionStatus::NONE)
+    }
+
+    /// Whether this member serves no data, because its state differs from that of the majority.
+    pub fn is_out_of_service(&self) -> bool {
+        self.corruption().out_of_service.is_some()
     }
 
     /// This member as the peer protocol sees it. `None` before the boot decision.

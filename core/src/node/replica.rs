@@ -8,6 +8,7 @@
 mod apply;
 mod clients;
 mod context;
+mod corruption;
 mod data_loss;
 pub mod durability;
 mod durable_log;
@@ -38,7 +39,7 @@ use crate::config::Config;
 use crate::interface::progress::Progress;
 use crate::interface::{Effects, Output, View};
 use crate::node::boot::{BootOutcome, RestoredSnapshot};
-use crate::raft::{InitialState, Raft, RaftSettings};
+use crate::raft::{Body, InitialState, Raft, RaftSettings};
 use crate::state::cluster::boots::AckPosition;
 use crate::state::cluster::identity::Introduction;
 use crate::state::entry::redactor::Redactor;
@@ -46,6 +47,7 @@ use crate::state::machine::State;
 use crate::storage::dump::StateSnapshot;
 use clients::Clients;
 use context::{Context, Start};
+use corruption::CorruptionDetector;
 use data_loss::DataLossDetector;
 use durable_log::DurableLog;
 use expiry::KeyExpiry;
@@ -73,6 +75,7 @@ pub(crate) struct Replica {
     snapshots: Snapshots,
     peers: KnownPeers,
     data_loss: DataLossDetector,
+    corruption: CorruptionDetector,
     /// The cluster version, and the upgrades that depend on the versions of the members.
     versions: Versions,
     clients: Clients,
@@ -124,6 +127,7 @@ impl Replica {
             snapshots,
             peers: KnownPeers::default(),
             data_loss: DataLossDetector::new(booted.identity, ack_baseline, wait_until, start),
+            corruption: CorruptionDetector::new(&config, start, now.mono),
             versions: Versions::new(now.mono),
             clients: Clients::default(),
             leases: Leases::new(&config.bounds),
@@ -158,6 +162,8 @@ impl Replica {
         self.run_housekeeping(now, fx);
         self.propose_requests(fx);
         self.apply_committed(fx);
+        // Before the state is sent to a client or a peer.
+        self.check_corruption(now, fx);
         // After applying, so that snapshots and reads see the newest state.
         self.write_files(fx);
         self.serve_clients(fx);
@@ -229,6 +235,13 @@ impl Replica {
         }
     }
 
+    /// Advances the corruption checks. A member that goes out of service fails all its clients.
+    fn check_corruption(&mut self, now: Now, fx: &mut Effects<'_>) {
+        if self.corruption.advance(&mut self.cx, now.wall, &mut self.files, fx) {
+            self.clients.reject_all(&mut self.cx, self.leases.take_clients());
+        }
+    }
+
     /// Starts the writes of all files other than the log.
     fn write_files(&mut self, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
@@ -274,7 +287,12 @@ impl Replica {
                 self.log.durability.hold(outgoing);
             }
         }
-        self.log.durability.release(|message| fx.out.push(Output::Send(message)));
+        let may_send_state = self.corruption.is_loaded() && !self.corruption.is_out_of_service();
+        self.log.durability.release(|message| {
+            if may_send_state || !matches!(message.body, Body::Snapshot(_)) {
+                fx.out.push(Output::Send(message));
+            }
+        });
         for note in cx.raft.take_notes() {
             match note {
                 Note::PeerRefused { peer: Some(id), cause } => self.peers.refuse(cx, id, cause, fx),
@@ -287,7 +305,9 @@ impl Replica {
     fn may_publish_view(&self) -> bool {
         // A connection sends this member's record of the peer only once, from the view. So no view
         // is published before the records are loaded.
-        let is_loaded = self.peers.is_loaded() && self.data_loss.durable_boots().is_some();
+        let is_loaded = self.peers.is_loaded()
+            && self.data_loss.durable_boots().is_some()
+            && self.corruption.is_loaded();
         // A member that exits before it is ready may be running on another member's directory.
         is_loaded && (self.cx.ready || self.cx.exit.is_none())
     }
@@ -301,6 +321,7 @@ impl Replica {
         let mut keys = cx.state.keys.image();
         keys.transfers = self.snapshots.transfers().map(Arc::new);
         keys.activity = Some(cx.published_activity.clone());
+        keys.corruption = Some(self.corruption.status());
         fx.out.push(Output::Publish(Arc::new(View {
             member: Some(cx.owner.member),
             cluster_id: Some(cx.owner.cluster),
@@ -316,7 +337,7 @@ impl Replica {
             peers: self.peers.known().clone(),
             formed: true,
             unlisted: BTreeSet::new(),
-            ready: cx.ready,
+            ready: cx.ready && !self.corruption.is_out_of_service(),
             cluster: cx.members().clone(),
             auth: cx.state.auth.clone(),
             store: cx.state.store.image(),
@@ -361,6 +382,7 @@ impl Replica {
             (self.space.compactor.deadline(), Timer::Expire),
             (self.clients.v3_deadline(), Timer::Request),
             (self.space.deadline(), Timer::Request),
+            (self.corruption.deadline(cx), Timer::Request),
             (self.lifecycle.root_reset.deadline(cx), Timer::Request),
         ];
         let timers = timers.into_iter().filter_map(|(at, timer)| Some((at?, timer)));
@@ -379,6 +401,7 @@ impl Replica {
             && !self.cx.raft.is_installing()
             && !self.clients.has_deferred_writes()
             && self.snapshots.is_copyable()
+            && self.corruption.is_copyable()
             && self.cx.exit.is_none()
             && !self.cx.state.keys.as_image().needs_sweep()
     }

@@ -272,6 +272,14 @@ bugs! {
     IgnoreRevisionBump,
     /// A member installs a snapshot from etcd and drops its v3 data.
     DropEtcdV3Data,
+    /// A corruption check hashes the state after a batch of entries, not at the check's entry.
+    HashLaterState,
+    /// The digest of a corruption check omits leases and users.
+    HashOnlyKeys,
+    /// A member goes out of service although no majority has equal digests.
+    OutvoteWithoutMajority,
+    /// A member that is out of service serves again after a restart.
+    ForgetQuarantine,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug::ALL`].

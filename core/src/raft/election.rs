@@ -49,6 +49,7 @@ impl Raft {
     pub(super) fn may_campaign(&self) -> bool {
         self.conf.is_voter(self.settings.id)
             && self.integrity != Integrity::Behind
+            && self.is_eligible(self.settings.id)
             && !self.leads()
             && !self.installing
             && !self.disk_full
@@ -175,7 +176,7 @@ impl Raft {
     /// Handles a leadership transfer to this member. The election skips the pre-vote, and voters
     /// ignore their leader lease.
     pub(super) fn handle_timeout_now(&mut self, now: Instant) {
-        let intact = self.integrity == Integrity::Sound;
+        let intact = self.integrity == Integrity::Sound && self.is_eligible(self.settings.id);
         self.timeout_now_pending = intact && matches!(self.role, RaftRole::Follower);
         self.campaign_if_requested(now);
     }

@@ -201,6 +201,7 @@ impl Raft {
             self.send_heartbeats();
         }
         self.check_quorum(now);
+        self.step_down_if_ineligible(now);
     }
 
     pub(super) fn send_heartbeats(&mut self) {
@@ -262,10 +263,13 @@ impl Raft {
         if !self.release.has_leader_transfer() {
             return false;
         }
-        let is_eligible = |(id, progress): &(&MemberId, &Progress)| {
-            self.conf.is_voter(**id) && progress.active && progress.in_quorum
+        let can_lead = |(id, progress): &(&MemberId, &Progress)| {
+            self.conf.is_voter(**id)
+                && self.is_eligible(**id)
+                && progress.active
+                && progress.in_quorum
         };
-        let best = leader.progress.iter().filter(is_eligible).max_by_key(|(_, p)| p.matched);
+        let best = leader.progress.iter().filter(can_lead).max_by_key(|(_, p)| p.matched);
         let Some((&to, _)) = best else { return false };
         self.transfer_to(now, to);
         true
@@ -279,9 +283,9 @@ impl Raft {
 
     pub(super) fn transfer_to(&mut self, now: Instant, to: MemberId) {
         let expires_at = now + self.settings.election_timeout;
-        let voter = self.conf.is_voter(to);
+        let can_lead = self.conf.is_voter(to) && self.is_eligible(to);
         let RaftRole::Leader(leader) = &mut self.role else { return };
-        if !voter || !leader.progress.contains_key(&to) || leader.transfer.is_some() {
+        if !can_lead || !leader.progress.contains_key(&to) || leader.transfer.is_some() {
             return;
         }
         leader.transfer = Some(LeaderTransfer { to, expires_at, timeout_now_sent: false });

@@ -3,6 +3,7 @@
 mod changes;
 mod commits;
 mod elections;
+mod eligibility;
 mod harness;
 mod integrity;
 mod links;

@@ -1,5 +1,6 @@
 //! The contents of log entries, in etcd's encoding.
 
+pub(crate) mod check;
 pub mod command;
 pub mod conf_change;
 pub mod error;

@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::cluster::Cluster;
 use super::cluster::change::{AppliedChange, ConfChangeError};
 use super::cluster::record::WriteEffect;
+use super::entry::check::CheckEntry;
 use super::entry::command::{ClockUpdate, CommandError};
 use super::entry::conf_change::ConfChange;
 use super::entry::error::WireError;
@@ -67,6 +68,8 @@ pub(crate) enum Applied {
     V3 { id: u64, result: Result<V3Change, Rejection>, has_response: bool },
     /// The remaining TTLs of leases were recorded.
     LeaseCheckpoint { id: u64 },
+    /// A corruption check has begun, or a member has reported its digest.
+    Check(CheckEntry),
     /// A membership change was executed or rejected.
     ConfChange { id: u64, member: MemberId, result: Result<AppliedChange, ConfChangeError> },
 }
@@ -156,7 +159,10 @@ impl State {
         }
         let effect = match command.verb {
             Verb::Quorate if clock.is_some() => return Applied::Nothing,
-            Verb::Quorate => return self.apply_upgrade(command),
+            Verb::Quorate => {
+                let check = CheckEntry::from_command(command);
+                return check.map_or_else(|| self.apply_upgrade(command), Applied::Check);
+            }
             Verb::Unknown => return Applied::UnknownMethod { id: command.id },
             Verb::Put => self.cluster.classify_write(&command.path),
             Verb::Get | Verb::Post | Verb::Delete | Verb::Sync => WriteEffect::None,

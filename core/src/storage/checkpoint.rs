@@ -23,7 +23,7 @@ pub(crate) use files::{SegmentEvent, SegmentFiles, SegmentWriter};
 pub(crate) use load::{LoadedSnapshot, listed_segments, load};
 pub(crate) use verifier::SegmentVerifier;
 pub use work::{CheckpointResult, CheckpointTask};
-pub(crate) use work::{ResultKind, TaskKind};
+pub(crate) use work::{HashProgress, PendingHash, ResultKind, TaskKind};
 pub(crate) use writer::CheckpointWriter;
 
 use super::{etcd_files, snap};

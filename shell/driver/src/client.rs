@@ -314,7 +314,9 @@ impl<P: Platform> ClientPort<P> {
         }
         tokio::select! {
             biased;
-            view = published.wait_for(predicate) => Ok(view),
+            view = published.wait_while_in_service(predicate) => {
+                if predicate(&view) { Ok(view) } else { Err(not_ready(Some(&view))) }
+            }
             () = self.platform.sleep(self.shared.options.request_timeout) => {
                 Err(not_ready(published.view().as_deref()))
             }

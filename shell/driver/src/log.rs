@@ -6,6 +6,7 @@
 // A wildcard arm would let a new kind of note go unlogged.
 #![deny(clippy::wildcard_enum_match_arm)]
 
+mod corruption;
 mod names;
 mod waiting;
 
@@ -244,6 +245,7 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
                  not vote until the leader has restored its data"
             );
         }
+        Note::CorruptionCheck(event) => corruption::log(event, names),
         Note::BroughtBack => info!("the leader has restored this member's data: it votes again"),
         Note::ChangeRefused { member, cause } => {
             let label = names.label(*member);

@@ -4,6 +4,7 @@
 //! bytes. Metrics never affect the node's behavior.
 
 mod capacity;
+mod corruption;
 mod grpc;
 mod keys;
 mod latency;

@@ -33,6 +33,7 @@ struct MemberState {
     started: bool,
     is_identified: bool,
     ready: bool,
+    is_out_of_service: bool,
     has_leader: bool,
     is_proxy: bool,
 }
@@ -52,15 +53,22 @@ impl PublishedView {
         let is_identified = view.member.is_some() && view.cluster_id.is_some();
         let is_proxy = self.routes.load().is_some();
         let has_leader = view.leader.is_some();
-        let state =
-            MemberState { started: true, is_identified, ready: view.ready, has_leader, is_proxy };
+        let is_out_of_service = view.is_out_of_service();
+        let state = MemberState {
+            started: true,
+            is_identified,
+            ready: view.ready,
+            is_out_of_service,
+            has_leader,
+            is_proxy,
+        };
         let keys = view.keys.clone();
         let auth_version = AuthVersion::of(&view);
         let before = self.view.swap(Some(view));
         self.state.set(state);
         self.listeners.notify(&keys);
-        if before.is_some_and(|before| !auth_version.is_current(&before)) {
-            // Some listeners may have lost their permissions.
+        if is_out_of_service || before.is_some_and(|before| !auth_version.is_current(&before)) {
+            // Some listeners may have lost their permissions, or all must end.
             self.listeners.wake_all();
         }
     }
@@ -104,6 +112,14 @@ impl PublishedView {
     /// Waits for a view that has the member ID and the cluster ID.
     pub(crate) async fn wait_for_member_id(&self) -> Arc<View> {
         self.wait_for(|view| view.member.is_some() && view.cluster_id.is_some()).await
+    }
+
+    /// Waits for a view that satisfies `predicate`, or for this member to go out of service.
+    pub(crate) async fn wait_while_in_service(
+        &self,
+        predicate: impl Fn(&View) -> bool,
+    ) -> Arc<View> {
+        self.wait_for(|view| predicate(view) || view.is_out_of_service()).await
     }
 
     /// Resolves once there has been no leader for `timeout`.

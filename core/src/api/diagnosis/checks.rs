@@ -1,6 +1,7 @@
 //! Checks a cluster report for problems, and suggests a remedy for each.
 
 mod capacity;
+mod corruption;
 mod member;
 
 use alloc::collections::BTreeSet;
@@ -65,6 +66,7 @@ pub(super) fn findings(
             found.warn(format!("{} {}", member.label(), access.what), &access.remedy);
         }
     }
+    corruption::check(report, results, &mut found);
     check_elections(report, now_s, &mut found);
     check_topology(report, &mut found);
     found.0.sort_by_key(|finding| finding.severity);

@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use super::metrics::ScrapedMetrics;
 use crate::api::capacity::Capacity;
+use crate::api::corruption::CorruptionReport;
 use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
 use crate::base::id::{ClusterId, MemberId};
@@ -67,6 +68,8 @@ pub(super) struct DebugVars {
     pub(super) capacity: Option<Capacity>,
     #[serde(rename = "quorate.leaderLosses")]
     pub(super) leader_losses: Vec<LeaderLoss>,
+    #[serde(rename = "quorate.corruption")]
+    pub(super) corruption: CorruptionReport,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -102,6 +102,37 @@ fn healthy_cluster_has_no_findings() {
 }
 
 #[test]
+fn mismatch_is_reported_once_with_the_members_names() {
+    let findings = |out_of_service: &str, mismatches: Value| -> Vec<String> {
+        let report = survey(|member| {
+            let mut all = responses(member, 1, &healthy_condition());
+            let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+            let cause = if member == 3 { out_of_service } else { "" };
+            vars["quorate.corruption"] = json!({"outOfService": cause, "mismatches": mismatches});
+            all[1] = response(200, &vars.to_string());
+            Ok(all)
+        });
+        assert!(!report.well);
+        report.findings.into_iter().map(|finding| finding.what).collect()
+    };
+    let mismatch =
+        |id, outvoted| json!({"member": id, "index": 9, "parts": "keys", "outvoted": outvoted});
+    assert_eq!(
+        findings("its keys differ", json!([mismatch("3", true)])),
+        ["infra3 is out of service: its keys differ"]
+    );
+    assert_eq!(
+        findings("", json!([mismatch("3", true)])),
+        ["the keys of infra3 differ from those of the majority at log index 9"]
+    );
+    assert_eq!(
+        findings("", json!([mismatch("1", false), mismatch("2", false)])),
+        ["the keys of these members do not all match, and no majority shows which are right: \
+          infra1, infra2"]
+    );
+}
+
+#[test]
 fn unreachable_member_is_a_warning_with_remaining_tolerance() {
     let report = survey(|member| match member {
         3 => Err("connection refused".to_string()),

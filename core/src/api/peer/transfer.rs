@@ -23,6 +23,7 @@ pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply
     let from = view.local_member().ok_or_else(not_offered)?.check_download(head)?;
     let transfers = view.transfers();
     let offered = transfers.offered.as_ref().filter(|_| transfers.outgoing(from).is_some());
+    let offered = offered.filter(|_| !view.is_out_of_service());
     let file = offered.and_then(|files| files.get(name)).ok_or_else(not_offered)?;
     let range = requested_range(&head.query).filter(|range| range.end <= file.len());
     let range = range.ok_or_else(|| reply::text(416, "offset and length do not fit the file\n"))?;

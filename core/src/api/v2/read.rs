@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::error::{V2Code, V2Error};
+use crate::api::corruption::out_of_service;
 use crate::base::http::Reply;
 pub use crate::compat::api::v2::read::*;
 use crate::interface::response::failure_message;
@@ -41,8 +42,12 @@ pub const fn admit(view: &View) -> bool {
     view.ready
 }
 
-/// The reply when this member did not become ready in time, saying what it is waiting for.
+/// The reply when this member did not become ready in time, saying what it is waiting for, or
+/// why it is out of service.
 pub fn not_ready(view: Option<&View>) -> Reply {
+    if let Some(cause) = view.and_then(out_of_service) {
+        return V2Error::new(V2Code::RaftInternal, cause).reply(view.and_then(|it| it.cluster_id));
+    }
     let timeout = failure_message(&RequestFailure::TimedOut);
     let Some(view) = view.filter(|view| !view.ready) else {
         return V2Error::new(V2Code::RaftInternal, timeout)

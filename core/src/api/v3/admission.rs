@@ -2,6 +2,8 @@
 
 use super::error::RpcError;
 use super::method::RpcMethod;
+use super::status::{GrpcCode, Status};
+use crate::api::corruption::out_of_service;
 use crate::api::is_learner;
 pub use crate::compat::api::v3::admission::*;
 use crate::interface::View;
@@ -18,6 +20,15 @@ pub const fn is_ready(method: RpcMethod, view: &View) -> bool {
         RpcMethod::HealthCheck => true,
         _ => view.ready || is_always_served(method) && view.knows_users(),
     }
+}
+
+/// Checks that no corruption check has taken this member out of service. Call this instead of
+/// waiting for [`is_ready`], and before each message of a stream.
+///
+/// # Errors
+/// The cause, with the code `Unavailable`. etcd's clients then try another member.
+pub fn check_in_service(view: &View) -> Result<(), Status> {
+    out_of_service(view).map_or(Ok(()), |cause| Err(Status::new(GrpcCode::Unavailable, cause)))
 }
 
 /// Returns whether a new or restored cluster has yet to confirm that all members run Quorate. The

@@ -20,7 +20,7 @@ use alloc::string::String;
 
 use bytes::Bytes;
 
-use super::admission::admit;
+use super::admission::{admit, check_in_service};
 use super::caller::Caller;
 use super::check;
 use super::large_range::LargeRange;
@@ -207,7 +207,7 @@ fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, S
         RpcRequest::MoveLeader(request) => {
             Ok(ask_node(NodeRequest::MoveLeader(MemberId(request.target_id)), Awaiting::MoveLeader))
         }
-        RpcRequest::HealthCheck(request) => maintenance::health(&request).map(done),
+        RpcRequest::HealthCheck(request) => maintenance::health(&request, context.view).map(done),
         RpcRequest::Lock(LockRequest { name, lease }) => {
             Contender::begin(ContenderKind::Lock, name, lease, Bytes::new(), context)
         }
@@ -261,6 +261,7 @@ impl Continuation {
         context: CallContext<'_>,
     ) -> Result<CallStep, Status> {
         let view = context.view;
+        check_in_service(view)?;
         let reply = match response {
             Response::V3(NodeResponse::Refused(refused)) => return self.handle_refusal(refused),
             Response::V3(reply) => reply,
@@ -355,7 +356,9 @@ impl Continuation {
         let Awaiting::Contest(ContenderStage::Waiting, contender) = self.0 else {
             return refuse(unexpected());
         };
-        contender.poll(context.view).unwrap_or_else(refuse)
+        check_in_service(context.view)
+            .and_then(|()| contender.poll(context.view))
+            .unwrap_or_else(refuse)
     }
 
     /// Returns the cleanup to send to the node if the client cancels a waiting call.

@@ -24,6 +24,11 @@ pub const STORAGE: &[Flag] = &[
         "Number of log entries to keep in memory after a snapshot, so that a lagging follower can \
          catch up without one. At most 32 MiB of them are kept.",
     ),
+    Flag::switch_on(
+        "corrupt-check",
+        "Compare the keys, leases and users of the members after each start and every hour. A member \
+         that differs from the majority goes out of service.",
+    ),
     Flag::count("max-snapshots", "3", "Number of snapshots to keep, at least 2; 0 keeps all."),
     Flag::count(
         "max-wals",

@@ -8,7 +8,6 @@ use crate::config::{Flag, Scope};
 
 const DATABASE: Scope = no_effect("the v3 keys are not in a database like etcd's");
 const PINGS: Scope = no_effect("clients may send pings as often as they like");
-const CHECKS: Scope = no_effect("this version does not compare the v3 keys of the members");
 const TRACING: Scope = no_effect("this server exports no OpenTelemetry traces");
 const EXPERIMENT: Scope = no_effect("the client port serves the v3 API");
 
@@ -130,14 +129,17 @@ pub const V3: &[Flag] = &[
     ),
     time("downgrade-check-time", "5s", "Time between two checks of the progress of a downgrade.")
         .with_scope(no_effect("this server does not run etcd's downgrade procedure")),
-    time("corrupt-check-time", "0s", "Time between two comparisons of the v3 keys of all members.")
-        .with_scope(CHECKS),
+    time(
+        "corrupt-check-time",
+        "0s",
+        "Time between two corruption checks. 0 means one hour, or never with -corrupt-check=false.",
+    ),
     time(
         "compact-hash-check-time",
         "1m",
-        "Time between two comparisons of the hashes of compacted revisions.",
-    )
-    .with_scope(CHECKS),
+        "With the feature gate CompactHashCheck: minimum time between two corruption checks that \
+         follow a compaction.",
+    ),
     Flag::switch("enable-distributed-tracing", "Export OpenTelemetry traces.").with_scope(TRACING),
     Flag::new(
         "distributed-tracing-address",

@@ -17,7 +17,7 @@ use crate::interface::{Effects, Exit, RequestFailure, Response};
 use crate::proto::log::Proposal;
 use crate::raft::Entry;
 use crate::state::entry::command::ClockUpdate;
-use crate::state::machine::{Applied, MalformedEntry, Rejection, State, V3Change};
+use crate::state::machine::{Applied, MalformedEntry, Record, Rejection, State, V3Change};
 use crate::state::v3::keyspace::KeyspaceImage;
 use crate::storage::checkpoint::Completion;
 
@@ -81,6 +81,9 @@ impl Replica {
                     self.expiry.handle_clock_update(cx, update);
                 }
                 clients.watches.notify(&outcome.changes, &mut cx.replies);
+                if let Some(Record::Attributes(_)) = record {
+                    self.corruption.schedule.record_start();
+                }
                 if let Some(record) = record {
                     lifecycle.handle_record(cx, &mut self.data_loss, id, record, fx);
                 }
@@ -107,6 +110,7 @@ impl Replica {
                 self.clients.proposals.complete(&mut self.cx, id, Response::V3(response));
             }
             Applied::LeaseCheckpoint { id } => self.leases.handle_checkpoint(cx, id),
+            Applied::Check(entry) => self.corruption.handle_entry(cx, entry),
             Applied::ConfChange { id, result: Ok(applied), .. } => {
                 clients.watches.notify(&applied.writes, &mut cx.replies);
                 if let Some(change) = applied.raft {
@@ -147,6 +151,7 @@ impl Replica {
             }
             V3Change::Compaction { revision } => {
                 self.space.schedule_sweep(self.cx.now, revision);
+                self.corruption.schedule.record_compaction();
                 WriteOutcome::Done
             }
             V3Change::LeaseGrant { lease, response } => {

@@ -15,7 +15,7 @@ use crate::base::time::Now;
 use crate::interface::{Effects, Input, LinkEvent, Output, TaskResult};
 use crate::raft::{Body, Message};
 use crate::state::cluster::identity::Introduction;
-use crate::storage::checkpoint::Completion;
+use crate::storage::checkpoint::{Completion, ResultKind};
 use crate::storage::wal::WalEvent;
 
 impl Replica {
@@ -167,6 +167,7 @@ impl Replica {
                 }
             }
             SmallFile::RootReset => self.lifecycle.root_reset.handle_read(cx.now, done, fx),
+            SmallFile::Quarantine => self.corruption.handle_file(cx, done, fx),
             SmallFile::WalLocation => {
                 // If the disk is full, the next start writes the file.
                 if let Err(error) = &done.result
@@ -185,9 +186,12 @@ impl Replica {
             TaskResult::Encoded(data) => self.snapshots.handle_encoded(cx, call, data, fx),
             TaskResult::Piece(chunk) => self.snapshots.handle_encoded_chunk(call, chunk, fx),
             TaskResult::Decoded(state) => self.snapshots.handle_decoded(cx, call, state, fx),
-            TaskResult::Checkpoint(outcome) => {
-                self.advance_snapshots(Completion::Work(call, &outcome.0), fx);
-            }
+            TaskResult::Checkpoint(outcome) => match *outcome.0 {
+                ResultKind::Hashed(progress) => {
+                    self.corruption.handle_hashed(cx, call, progress, fx);
+                }
+                outcome => self.advance_snapshots(Completion::Work(call, &outcome), fx),
+            },
             // Only the driver's client tasks request these.
             TaskResult::Hashed(_)
             | TaskResult::Verified(_)

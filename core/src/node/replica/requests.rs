@@ -13,6 +13,12 @@ impl Replica {
     pub(crate) fn handle_request(&mut self, now: Now, client: ClientId, request: Request) {
         let Self { cx, clients, .. } = self;
         match request {
+            // The API layer reads the cause from the view.
+            Request::Keys(_) | Request::Watch(_) | Request::Members(_) | Request::V3(_)
+                if self.corruption.is_out_of_service() =>
+            {
+                cx.fail(client, RequestFailure::Stopping);
+            }
             Request::Watch(watch) => clients.watches.start(cx, client, &watch),
             Request::Progress => {
                 cx.reply(client, Response::Progress(promote::progress(cx).map(Box::new)));

@@ -30,6 +30,8 @@ pub(super) enum SmallFile {
     WalLocation,
     /// The password hash that `quorate reset-root` has left.
     RootReset,
+    /// Why this member is out of service.
+    Quarantine,
 }
 
 /// The meaning of a disk result for the small files.
@@ -74,6 +76,11 @@ impl SmallFiles {
     pub(super) fn is_busy(&self, file: SmallFile) -> bool {
         self.reads.iter().any(|(busy, _)| *busy == file)
             || self.writes.iter().any(|(busy, _)| *busy == file)
+    }
+
+    /// Starts to read a file.
+    pub(super) fn read(&mut self, file: SmallFile, path: &'static str, ops: &mut DiskOps) {
+        self.reads.push((file, read(path, ops)));
     }
 
     /// Takes over a write that has just begun.

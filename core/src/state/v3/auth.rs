@@ -15,6 +15,7 @@
 //! and only older sessions, log entries and JWTs of that user are invalid.
 
 mod change;
+mod digest;
 mod encode;
 mod error;
 pub mod jwt;

@@ -37,6 +37,7 @@ mod builder;
 mod change;
 mod compaction;
 mod cost;
+mod digest;
 mod encode;
 mod error;
 mod growth;
@@ -60,6 +61,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::base::activity::Activity;
+use crate::base::corruption::CorruptionStatus;
 use crate::base::transfer::Transfers;
 use crate::state::tree::Tree;
 use history::ChangeHistory;
@@ -134,6 +136,8 @@ pub struct KeyspaceImage {
     pub(crate) transfers: Option<Arc<Transfers>>,
     /// Likewise set only in a published `View`.
     pub(crate) activity: Option<Arc<Activity>>,
+    /// Likewise set only in a published `View`.
+    pub(crate) corruption: Option<Arc<CorruptionStatus>>,
 }
 
 #[derive(Clone)]
@@ -200,7 +204,7 @@ impl KeyspaceState {
 impl KeyspaceImage {
     fn new(state: KeyspaceState) -> Self {
         assert!(state.compacted <= state.revision, "the compacted revision is in the future");
-        Self { state: Arc::new(state), transfers: None, activity: None }
+        Self { state: Arc::new(state), transfers: None, activity: None, corruption: None }
     }
 
     fn state(&self) -> &KeyspaceState {

@@ -1,4 +1,4 @@
-//! The background tasks of checkpoints, which would block the node's event loop for too long.
+//! The background tasks of checkpoints and corruption checks, which would block the node's event loop for too long.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -11,6 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{CheckpointLimits, LoadedSnapshot, load};
+use crate::state::digest::{StateDigest, StateHasher};
 use crate::state::entry::redactor::Redactor;
 use crate::state::v3::keyspace::segment::{self, EncodedSegment, SegmentId};
 use crate::state::v3::keyspace::{DroppedRecord, KeyRows, KeyspaceImage};
@@ -18,7 +19,10 @@ use crate::storage::catalog::{Catalog, SegmentInfo};
 use crate::storage::dump::StateSnapshot;
 use crate::storage::snap;
 
-/// One step of writing, verifying or loading a checkpoint.
+/// The bytes of records that one task hashes. A process that exits waits for a running task.
+const HASH_STEP_BYTES: usize = 8 << 20;
+
+/// One step of writing, verifying or loading a checkpoint, or of hashing the state.
 #[derive(Clone)]
 pub struct CheckpointTask(pub(crate) Box<TaskKind>);
 
@@ -46,6 +50,8 @@ pub(crate) enum TaskKind {
     VerifySnapshot(Bytes),
     /// Verifies and loads a snapshot file whose segments are already verified.
     Load { file: Bytes, segments: BTreeMap<SegmentId, Bytes> },
+    /// Continues to compute the digest of a state.
+    Hash(PendingHash),
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -62,6 +68,26 @@ pub(crate) enum ResultKind {
     },
     Intact(bool),
     Loaded(Result<LoadedSnapshot, String>),
+    Hashed(HashProgress),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum HashProgress {
+    Paused(PendingHash),
+    Done(StateDigest),
+}
+
+/// A state whose digest is not complete. A recording omits it, like [`PendingRows`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PendingHash {
+    #[serde(skip)]
+    hasher: Option<Box<StateHasher>>,
+}
+
+impl PendingHash {
+    pub(crate) fn new(hasher: StateHasher) -> Self {
+        Self { hasher: Some(Box::new(hasher)) }
+    }
 }
 
 /// The records that a checkpoint has yet to write. A recording of the node's inputs omits them,
@@ -123,6 +149,10 @@ impl TaskKind {
                 let decoded = snap::decode(&file).map_err(|error| error.to_string());
                 ResultKind::Loaded(decoded.and_then(|(_, file)| load(&file.data, &segments)))
             }
+            Self::Hash(mut pending) => {
+                let digest = pending.hasher.as_mut().and_then(|it| it.step(HASH_STEP_BYTES));
+                ResultKind::Hashed(digest.map_or(HashProgress::Paused(pending), HashProgress::Done))
+            }
         }
     }
 }
@@ -154,6 +184,7 @@ impl fmt::Debug for CheckpointTask {
             TaskKind::Verify { id, .. } => write!(f, "Verify({})", id.name()),
             TaskKind::VerifySnapshot(_) => f.write_str("VerifySnapshot"),
             TaskKind::Load { segments, .. } => write!(f, "Load({})", segments.len()),
+            TaskKind::Hash(_) => f.write_str("Hash"),
         }
     }
 }
@@ -167,6 +198,7 @@ impl fmt::Debug for CheckpointResult {
             }
             ResultKind::Intact(is_intact) => write!(f, "Intact({is_intact})"),
             ResultKind::Loaded(loaded) => write!(f, "Loaded({:?})", loaded.as_ref().map(drop)),
+            ResultKind::Hashed(progress) => progress.fmt(f),
         }
     }
 }

@@ -174,7 +174,7 @@ impl CheckpointWriter {
                     return;
                 }
             }
-            ResultKind::Intact(_) | ResultKind::Loaded(_) => return,
+            ResultKind::Intact(_) | ResultKind::Loaded(_) | ResultKind::Hashed(_) => return,
         }
         self.next_segment(io);
     }

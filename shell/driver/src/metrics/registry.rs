@@ -14,6 +14,7 @@ use quorate_core::base::time::WallTime;
 use quorate_core::interface::View;
 use quorate_core::state::cluster::version::Version;
 
+use super::corruption::CorruptionGauges;
 use super::grpc::GrpcMetrics;
 use super::keys::{MvccCounters, MvccGauges};
 use super::latency::FileKind;
@@ -76,6 +77,7 @@ struct ScrapedMetrics {
     transfer: TransferMetrics,
     keys: MvccGauges,
     server: ServerGauges,
+    corruption: CorruptionGauges,
     memory_used: IntGauge,
     memory_limit: IntGauge,
     memory_refusals: IntCounter,
@@ -272,6 +274,7 @@ impl MetricsRegistry {
         let scraped = lock(&self.scraped);
         scraped.update(input, leader_changes);
         scraped.keys.update(input.view, input.quota, &self.keys);
+        scraped.corruption.update(input.view);
         let gathered = self.registry.gather();
         drop(scraped);
         // Encoding names and numbers cannot fail.
@@ -314,6 +317,7 @@ impl ScrapedMetrics {
             transfer: TransferMetrics::new(factory),
             keys: MvccGauges::new(factory),
             server: ServerGauges::new(factory),
+            corruption: CorruptionGauges::new(factory),
             memory_used: factory
                 .gauge("quorate_client_memory_bytes", "Memory that is reserved for clients."),
             memory_limit: factory

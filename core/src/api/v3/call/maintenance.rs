@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 
 use super::{Awaiting, CallContext, CallStep, Continuation, header};
+use crate::api::corruption::out_of_service;
 use crate::api::is_learner;
 use crate::api::v3::{GrpcCode, RpcError, RpcResponse, Status};
 use crate::api::versions::{ClientVersions, STORAGE_VERSION};
@@ -36,6 +37,7 @@ pub(super) fn status(CallContext { view, settings, .. }: CallContext<'_>) -> Sta
         raft_applied_index: view.applied,
         errors: no_leader
             .into_iter()
+            .chain(out_of_service(view))
             .chain(view.alarms.iter().map(|alarm| describe(&alarm)))
             .collect(),
         db_size_quota: settings.quota.map_or(0, number),
@@ -101,9 +103,17 @@ pub(super) fn downgrade(
 }
 
 /// Serves gRPC's health check. As in etcd, only the server as a whole has a status.
-pub(super) fn health(request: &HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
+pub(super) fn health(
+    request: &HealthCheckRequest,
+    view: &View,
+) -> Result<HealthCheckResponse, Status> {
     if request.service.is_empty() {
-        Ok(HealthCheckResponse { status: ServingStatus::Serving.into() })
+        let status = if view.is_out_of_service() {
+            ServingStatus::NotServing
+        } else {
+            ServingStatus::Serving
+        };
+        Ok(HealthCheckResponse { status: status.into() })
     } else {
         Err(Status::new(GrpcCode::NotFound, "unknown service"))
     }

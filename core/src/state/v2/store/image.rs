@@ -159,6 +159,11 @@ impl StoreImage {
         });
     }
 
+    /// Visits each node in order, with its path, its value if it is a file, and whether it expires.
+    pub(crate) fn visit_nodes(&self, mut visit: impl FnMut(&str, Option<&[u8]>, bool)) {
+        self.0.tree.for_each_node(|path, node| visit(path, node.value(), node.expires.is_some()));
+    }
+
     /// Returns how much [`bytes`](Self::bytes) grows if `value` is written to `path`.
     pub(crate) fn growth(&self, path: &str, value: &[u8]) -> u64 {
         let path = path::clean(path);

@@ -3,6 +3,7 @@
 use std::task::{Context, Poll, ready};
 
 use quorate_core::api::budget::{Account, Reservation};
+use quorate_core::api::v3::admission::check_in_service;
 use quorate_core::api::v3::{RpcResponse, Status, cost, timeout};
 
 use super::throttle::{Throttle, out_of_memory};
@@ -16,7 +17,7 @@ use crate::timer::DeadlineTimer;
 /// Releases each message of a stream once the budget has room for its encoding.
 pub(super) struct Outbox<P: Platform> {
     responses: Box<dyn ResponseStream>,
-    platform: P,
+    port: ClientPort<P>,
     account: Account,
     /// A message whose encoding did not fit, with the reservation for the unencoded message.
     pending: Option<(Box<RpcResponse>, Reservation)>,
@@ -37,9 +38,8 @@ impl<P: Platform> Outbox<P> {
             responses.pinned_history().map(|history| HistoryPin::new(published, history, &account));
         let mut deadline = DeadlineTimer::new();
         deadline.set(metadata.deadline);
-        let platform = port.platform.clone();
         let throttle = Throttle::new(port);
-        Self { responses, platform, account, pending: None, throttle, pinned, deadline }
+        Self { responses, port: port.clone(), account, pending: None, throttle, pinned, deadline }
     }
 
     /// Returns an empty reservation for [`poll_next`](Self::poll_next).
@@ -53,9 +53,11 @@ impl<P: Platform> Outbox<P> {
         cx: &mut Context<'_>,
         batch: &mut Reservation,
     ) -> Poll<Option<Result<RpcResponse, Status>>> {
-        if self.deadline.poll(&self.platform, cx).is_ready() {
+        if self.deadline.poll(&self.port.platform, cx).is_ready() {
             return Poll::Ready(Some(Err(timeout::exceeded())));
         }
+        // A stream with a backlog would send it before it polls its closer.
+        self.port.shared.published.with_view(check_in_service).transpose()?;
         if self.pending.is_none() {
             // Wait first, because a message that was read from the store cannot be put back.
             ready!(self.throttle.poll(cx, || self.account.has_room().then_some(())))?;

@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use quorate_core::api::v3::admission::check_in_service;
 use quorate_core::api::v3::caller::StreamGuard;
 use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::api::v3::observe::ElectionObserver;
@@ -15,8 +16,9 @@ use crate::client::ClientPort;
 use crate::platform::Platform;
 use crate::published::KeyListener;
 
-/// Resolves when a stream must be closed: on shutdown, or after too long without a leader.
-pub(super) struct StreamCloser(Pin<Box<dyn Future<Output = RpcError> + Send>>);
+/// Resolves when a stream must be closed: on shutdown, after too long without a leader, or when
+/// this member goes out of service.
+pub(super) struct StreamCloser(Pin<Box<dyn Future<Output = Status> + Send>>);
 
 impl StreamCloser {
     pub(super) fn new<P: Platform>(port: &ClientPort<P>, needs_leader: bool) -> Self {
@@ -26,9 +28,12 @@ impl StreamCloser {
             let published = &port.shared.published;
             tokio::select! {
                 biased;
-                () = port.tasks.draining() => RpcError::Stopped,
+                () = port.tasks.draining() => RpcError::Stopped.into(),
+                view = published.wait_for(View::is_out_of_service) => {
+                    check_in_service(&view).err().unwrap_or_else(|| RpcError::Stopped.into())
+                }
                 () = published.wait_leaderless(&port.platform, timeout), if needs_leader => {
-                    RpcError::NoLeader
+                    RpcError::NoLeader.into()
                 }
             }
         }))
@@ -36,7 +41,7 @@ impl StreamCloser {
 
     /// Returns the error that closes the stream. Must not be polled again after that.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Status> {
-        self.0.as_mut().poll(cx).map(Status::from)
+        self.0.as_mut().poll(cx)
     }
 }
 

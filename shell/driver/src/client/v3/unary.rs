@@ -6,7 +6,7 @@ use std::task::Poll;
 use bytes::Bytes;
 use quorate_core::api::budget::Reservation;
 use quorate_core::api::usage::RequestRecord;
-use quorate_core::api::v3::admission::{is_ready, is_v3_support_undecided};
+use quorate_core::api::v3::admission::{check_in_service, is_ready, is_v3_support_undecided};
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, PasswordClaim, begin};
 use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
@@ -212,9 +212,10 @@ impl<P: Platform> ClientPort<P> {
             return Ok(());
         }
         let timeout = self.shared.options.request_timeout;
-        let ready = self.shared.published.wait_for(move |view| serves(view, method));
+        let ready = self.shared.published.wait_while_in_service(move |view| serves(view, method));
         let view = Box::pin(with_timeout(&self.platform, timeout, ready)).await;
-        view.map(drop).ok_or_else(|| RpcError::TimedOut.into())
+        let view = view.ok_or(RpcError::TimedOut)?;
+        if serves(&view, method) { Ok(()) } else { check_in_service(&view) }
     }
 
     /// Waits until a change of the watched key lets the call continue.

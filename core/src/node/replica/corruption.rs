@@ -1,0 +1,264 @@
+//! Corruption checks: members compare digests of their state, and a member that differs from a
+//! majority goes out of service.
+//!
+//! A check runs through the log, so all members hash the same state and see the same digests:
+//!
+//! ```text
+//!   leader:       Begin ───────────────────────────────────────────▶ log
+//!   each member:    └─ applies it ─▶ hashes its state ─▶ Report ───▶ log
+//!   each member:                       applies the reports ─▶ verdicts
+//! ```
+//!
+//! Only a reported digest counts. A member that is down, lags, has checks turned off or runs an
+//! earlier release reports none, and is neither accused nor part of a majority.
+
+mod hashing;
+mod quarantine;
+mod schedule;
+mod verdicts;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::context::{Context, Start};
+use super::small_files::SmallFiles;
+use crate::base::corruption::{CheckEvent, CorruptionStatus, Verdict};
+use crate::base::disk::OpResult;
+use crate::base::id::{CallId, MemberId};
+use crate::base::note::Note;
+use crate::base::time::{Instant, WallTime};
+use crate::config::{Config, CorruptionChecks};
+use crate::interface::Effects;
+use crate::state::entry::check::CheckEntry;
+use crate::storage::checkpoint::HashProgress;
+use hashing::Hashing;
+use quarantine::Quarantine;
+pub(super) use schedule::CheckSchedule;
+use verdicts::Verdicts;
+
+/// This member's part in corruption checks.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct CorruptionDetector {
+    is_enabled: bool,
+    pub(super) schedule: CheckSchedule,
+    hashing: Hashing,
+    verdicts: Verdicts,
+    quarantine: Quarantine,
+    status: Arc<CorruptionStatus>,
+}
+
+impl CorruptionDetector {
+    pub(super) fn new(config: &Config, start: Start, now: Instant) -> Self {
+        let checks = CorruptionChecks::read(&config.first_start);
+        let is_enabled = checks.is_enabled();
+        Self {
+            is_enabled,
+            schedule: CheckSchedule::new(checks, now),
+            hashing: Hashing::default(),
+            verdicts: Verdicts::default(),
+            // Without checks, nothing could end a quarantine. So turning them off overrides it.
+            quarantine: Quarantine::new(is_enabled && start == Start::Restart),
+            status: Arc::default(),
+        }
+    }
+
+    /// Whether this member knows if an earlier process went out of service.
+    pub(super) const fn is_loaded(&self) -> bool {
+        self.quarantine.is_loaded()
+    }
+
+    pub(super) fn is_out_of_service(&self) -> bool {
+        self.quarantine.cause().is_some()
+    }
+
+    /// The status, for the view.
+    pub(super) fn status(&self) -> Arc<CorruptionStatus> {
+        self.status.clone()
+    }
+
+    /// Whether serialization loses nothing.
+    pub(super) const fn is_copyable(&self) -> bool {
+        !self.hashing.has_queued()
+    }
+
+    pub(super) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        let timers = [self.next_check(cx), self.hashing.deadline(cx), self.quarantine.deadline()];
+        timers.into_iter().flatten().min()
+    }
+
+    /// Handles the entry that was just applied.
+    pub(super) fn handle_entry(&mut self, cx: &Context, entry: CheckEntry) {
+        if !self.is_enabled {
+            return;
+        }
+        match entry {
+            CheckEntry::Begin => {
+                self.schedule.record_check(cx.now);
+                // Until it is ready, a member applies the entries of checks that are long over.
+                if cx.ready {
+                    self.hashing.enqueue(cx);
+                }
+            }
+            CheckEntry::Report { member, index, digest } => {
+                if member == cx.owner.member {
+                    self.hashing.confirm_report(index);
+                }
+                self.verdicts.record(member, index, digest);
+            }
+        }
+    }
+
+    pub(super) fn handle_hashed(
+        &mut self,
+        cx: &Context,
+        call: CallId,
+        progress: HashProgress,
+        fx: &mut Effects<'_>,
+    ) {
+        if let Some((index, duration)) = self.hashing.handle_step(cx.now, call, progress, fx) {
+            self.schedule.record_cost(cx.now, duration);
+            log(CheckEvent::Hashed { index, duration }, fx);
+        }
+    }
+
+    /// Handles the end of a read or write of the quarantine file.
+    pub(super) fn handle_file(&mut self, cx: &mut Context, done: &OpResult, fx: &mut Effects<'_>) {
+        self.quarantine.handle_file(cx, done, fx.ops);
+    }
+
+    /// Does all pending work. Returns whether this member has just gone out of service.
+    pub(super) fn advance(
+        &mut self,
+        cx: &mut Context,
+        wall: WallTime,
+        files: &mut SmallFiles,
+        fx: &mut Effects<'_>,
+    ) -> bool {
+        if !self.is_enabled {
+            return false;
+        }
+        let was_out = self.status.out_of_service.is_some();
+        let mut matched_at = self.status.matched_at;
+        // Before that, the membership may be too old to count a majority.
+        let changed = if cx.ready && self.is_loaded() {
+            self.verdicts.update(&cx.state.cluster, &cx.raft.conf().voters)
+        } else {
+            None
+        };
+        if let Some(changed) = &changed {
+            log_peers(cx, changed, fx);
+            if self.judge_self(cx, changed, fx) {
+                matched_at = Some(wall);
+            }
+        }
+        // An operator has removed all other voters, and so has chosen this member's data.
+        if self.is_out_of_service() && cx.is_only_voter() {
+            self.quarantine.end();
+            log(CheckEvent::BackInService { reason: "it is the only voter" }, fx);
+        }
+        if changed.is_some() || self.quarantine.cause() != self.status.out_of_service.as_deref() {
+            self.update_status(cx, matched_at, fx);
+        }
+        self.quarantine.sync_file(cx.now, files, fx.ops);
+        self.hashing.advance(cx, fx);
+        if self.next_check(cx).is_some_and(|due| due <= cx.now) {
+            let is_proposed = cx.propose(CheckEntry::Begin.to_command()).is_some();
+            self.schedule.retry_at(cx.now + hashing::retry_delay(cx, is_proposed));
+        }
+        self.is_out_of_service() && !was_out
+    }
+
+    /// When this member begins the next check, if it is the one to do so.
+    fn next_check(&self, cx: &Context) -> Option<Instant> {
+        let cluster = &cx.state.cluster;
+        // Without a nonce, the cluster may have etcd members.
+        let may_begin = cx.is_established_leader()
+            && cx.ready
+            && cluster.nonce.is_some()
+            && cluster.members.len() > 1
+            && !self.hashing.is_busy();
+        may_begin.then(|| self.schedule.due()).flatten()
+    }
+
+    /// Acts on a new verdict about this member. Returns whether its digest has matched.
+    fn judge_self(
+        &mut self,
+        cx: &Context,
+        changed: &BTreeMap<MemberId, Verdict>,
+        fx: &mut Effects<'_>,
+    ) -> bool {
+        // A digest of an earlier process says nothing about the state that this one has loaded.
+        let own = changed.get(&cx.owner.member).filter(|own| self.hashing.is_recent(own.index));
+        let Some(&Verdict { index, parts, has_majority }) = own else { return false };
+        match (parts.is_empty(), has_majority) {
+            (false, true) => self.quarantine.begin(format!(
+                "its {parts} differ from those of the majority at log index {index}"
+            )),
+            (true, true) if self.is_out_of_service() => {
+                self.quarantine.end();
+                log(CheckEvent::BackInService { reason: "it matches the majority again" }, fx);
+            }
+            _ => {}
+        }
+        let has_matched = parts.is_empty() && !self.is_out_of_service();
+        if has_matched {
+            log(CheckEvent::Matched { index }, fx);
+        }
+        has_matched
+    }
+
+    /// Passes the verdicts on to readers and to Raft.
+    fn update_status(
+        &mut self,
+        cx: &mut Context,
+        matched_at: Option<WallTime>,
+        fx: &mut Effects<'_>,
+    ) {
+        let status = CorruptionStatus {
+            out_of_service: self.quarantine.cause().map(Into::into),
+            mismatches: self.verdicts.mismatches().collect(),
+            matched_at,
+        };
+        if let Some(cause) = &status.out_of_service
+            && status.out_of_service != self.status.out_of_service
+        {
+            log(CheckEvent::OutOfService { cause: cause.clone() }, fx);
+        }
+        if self.status.has_mismatch() && !status.has_mismatch() {
+            log(CheckEvent::Resolved, fx);
+        }
+        let local = cx.owner.member;
+        let peers = status.mismatches.iter().filter(|(id, it)| *id != local && it.is_outvoted());
+        let mut ineligible: BTreeSet<MemberId> = peers.map(|(id, _)| *id).collect();
+        ineligible.extend(self.is_out_of_service().then_some(local));
+        cx.raft.set_ineligible(cx.now, ineligible);
+        cx.observe_leader();
+        cx.view_dirty = true;
+        self.status = Arc::new(status);
+    }
+}
+
+/// Logs the peers that differ from the majority, and the members that differ without one.
+fn log_peers(cx: &Context, changed: &BTreeMap<MemberId, Verdict>, fx: &mut Effects<'_>) {
+    let mut members = Vec::new();
+    let mut disputed = None;
+    for (&member, &verdict) in changed.iter().filter(|(_, verdict)| !verdict.parts.is_empty()) {
+        if !verdict.has_majority {
+            members.push(member);
+            disputed = Some(verdict);
+        } else if member != cx.owner.member {
+            log(CheckEvent::Outvoted { member, verdict }, fx);
+        }
+    }
+    if let Some(verdict) = disputed {
+        log(CheckEvent::Disputed { members, verdict }, fx);
+    }
+}
+
+fn log(event: CheckEvent, fx: &mut Effects<'_>) {
+    fx.log(Note::CorruptionCheck(event));
+}

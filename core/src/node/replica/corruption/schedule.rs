@@ -1,0 +1,121 @@
+//! Decides when the leader begins a corruption check.
+//!
+//! Every member follows the log with its schedule, so a new leader continues where the last one
+//! left off.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::time::{Duration, Instant};
+use crate::config::CorruptionChecks;
+
+/// After hashing, the leader pauses for this many times as long. So a member that keeps
+/// restarting, or a short interval, cannot keep a core busy.
+const PAUSE_FACTOR: u32 = 20;
+
+/// The longest such pause. Hashing also seems slow if the machine was suspended meanwhile.
+const MAX_PAUSE: Duration = Duration::from_secs(3600);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct CheckSchedule {
+    checks: CorruptionChecks,
+    /// When the last check began, or else when this process started.
+    last_check: Instant,
+    /// Whether a member has started since then.
+    has_start: bool,
+    /// Whether the history was compacted since then.
+    has_compaction: bool,
+    paused_until: Instant,
+    /// When a proposed check counts as lost.
+    retry_at: Instant,
+}
+
+impl CheckSchedule {
+    pub(super) const fn new(checks: CorruptionChecks, now: Instant) -> Self {
+        Self {
+            checks,
+            last_check: now,
+            has_start: false,
+            has_compaction: false,
+            paused_until: now,
+            retry_at: now,
+        }
+    }
+
+    /// Records that a member has published its attributes, which it does at each start.
+    pub(crate) const fn record_start(&mut self) {
+        self.has_start = true;
+    }
+
+    pub(crate) const fn record_compaction(&mut self) {
+        self.has_compaction = true;
+    }
+
+    pub(super) const fn record_check(&mut self, now: Instant) {
+        *self = Self { paused_until: self.paused_until, ..Self::new(self.checks, now) };
+    }
+
+    /// Records that this member has hashed its state for `duration`.
+    pub(super) fn record_cost(&mut self, now: Instant, duration: Duration) {
+        self.paused_until = now + duration.saturating_mul(PAUSE_FACTOR).min(MAX_PAUSE);
+    }
+
+    pub(super) const fn retry_at(&mut self, at: Instant) {
+        self.retry_at = at;
+    }
+
+    /// When the next check is due.
+    pub(super) fn due(&self) -> Option<Instant> {
+        let CorruptionChecks { at_start, interval, after_compaction } = self.checks;
+        let delays = [
+            (at_start && self.has_start).then_some(Duration::ZERO),
+            after_compaction.filter(|_| self.has_compaction),
+            interval,
+        ];
+        let delay = delays.into_iter().flatten().min()?;
+        Some((self.last_check + delay).max(self.paused_until).max(self.retry_at))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Instant {
+        Instant::default() + Duration::from_secs(seconds)
+    }
+
+    fn schedule(at_start: bool, interval: Option<u64>, compaction: Option<u64>) -> CheckSchedule {
+        let [interval, after_compaction] =
+            [interval, compaction].map(|seconds| seconds.map(Duration::from_secs));
+        CheckSchedule::new(CorruptionChecks { at_start, interval, after_compaction }, at(0))
+    }
+
+    #[test]
+    fn check_is_due_after_start_compaction_or_interval() {
+        let mut all = schedule(true, Some(3600), Some(60));
+        assert_eq!(all.due(), Some(at(3600)));
+        all.record_compaction();
+        assert_eq!(all.due(), Some(at(60)));
+        all.record_start();
+        assert_eq!(all.due(), Some(at(0)));
+        all.retry_at(at(7));
+        assert_eq!(all.due(), Some(at(7)));
+        all.record_check(at(1));
+        assert_eq!(all.due(), Some(at(3601)));
+
+        let mut none = schedule(false, None, None);
+        none.record_start();
+        none.record_compaction();
+        assert_eq!(none.due(), None);
+    }
+
+    #[test]
+    fn slow_hash_delays_the_next_check() {
+        let mut schedule = schedule(true, Some(1), None);
+        schedule.record_cost(at(10), Duration::from_secs(10));
+        schedule.record_start();
+        assert_eq!(schedule.due(), Some(at(210)));
+        schedule.record_cost(at(10), Duration::MAX);
+        assert_eq!(schedule.due(), Some(at(3610)));
+    }
+}
