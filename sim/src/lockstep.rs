@@ -4,6 +4,7 @@
 //! time and then by creation. A run is a function of its seed and options.
 
 mod clients;
+mod divergence;
 mod driver;
 mod event;
 mod faults;

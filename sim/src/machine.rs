@@ -13,6 +13,7 @@ use quorate_core::interface::{IndexStamp, Input, Output, Response, View};
 use quorate_core::raft::{Entry, Message};
 use quorate_core::state::v2::store::{self, Command, StoreHistory, StoreImage};
 use quorate_core::state::v3::keyspace;
+use quorate_core::storage::dump::StateSnapshot;
 
 /// The response to a non-quorum v2 read: a store event or error, with its indexes.
 #[derive(Clone, Debug)]
@@ -98,6 +99,11 @@ pub trait Machine: Sized {
 
     /// An independent copy of the running member, if one can be made now.
     fn fork(&self) -> Option<Self> {
+        None
+    }
+
+    /// A copy of the running member with a changed state, if one can be made now.
+    fn with_state(&self, _change: &dyn Fn(StateSnapshot) -> StateSnapshot) -> Option<Self> {
         None
     }
 

@@ -238,7 +238,9 @@ pub(crate) fn config(
         first_start: bootstrap_flags(options, first_start)
             .flag("initial-advertise-peer-urls", advertised)
             .flag("max-learners", "8")
-            .flag("initial-cluster-token", token),
+            .flag("initial-cluster-token", token)
+            .flag("corrupt-check", (options.corrupt_check_ms > 0).to_string())
+            .flag("corrupt-check-time", format!("{}ms", options.corrupt_check_ms)),
         endpoints: Vec::new(),
         replaces: false,
         resolver: None,

@@ -267,6 +267,13 @@ options! {
     v3_checkpoint_s,
     /// v3 clients that contend for a lock.
     v3_lockers,
+    /// Time between two corruption checks; 0 turns them off.
+    corrupt_check_ms,
+    /// What is damaged in one member after the liveness phase: 1 for a v2 key, 2 for a v3 key, 3 for
+    /// a lease, 4 for a role; 0 for nothing. Only in `lockstep`.
+    divergence,
+    /// Whether that member is the leader.
+    leader_diverges,
 }
 
 impl Options {
@@ -317,6 +324,7 @@ impl Options {
         options.v3_lockers = if options.v3_leases > 1 { 3 } else { 0 };
         options.draw_members(seed);
         options.draw_v3_discovery(seed);
+        options.draw_corruption_checks(seed);
         options.normalized()
     }
 
@@ -463,6 +471,16 @@ impl Options {
         }
     }
 
+    /// Turns on corruption checks in a quarter of the runs.
+    fn draw_corruption_checks(&mut self, seed: u64) {
+        let mut rng = SimRng::new(seed, RngStream::Corruption);
+        if rng.below(4) == 0 {
+            self.corrupt_check_ms = [200, 500, 1000, 5000][rng.index(4)];
+            self.divergence = rng.between(1, 4);
+            self.leader_diverges = rng.below(2);
+        }
+    }
+
     /// Adapts the options to `world`. It simulates a third of the time, because it costs many times
     /// as much as `lockstep`. It has no extra hosts: they would become proxies, which only relay
     /// the responses of members.
@@ -481,6 +499,7 @@ impl Options {
         self.exact_moments = 1;
         self.manual_learners = 0;
         self.imported = 0;
+        self.divergence = 0;
         self.first_death_ms = 0;
         self.without_v3()
     }

@@ -7,10 +7,12 @@
 pub mod bootstrap;
 pub mod committed_log;
 pub mod configurations;
+pub mod divergence;
 pub mod durability;
 pub mod election_safety;
 mod etcd_snapshots;
 pub mod event_history;
+mod false_alarms;
 mod full_disk;
 mod incarnations;
 pub mod index_history;
@@ -153,6 +155,7 @@ impl Oracles {
         self.completeness.on_note(node, note);
         self.full_disk.on_note(node, note);
         self.restarts.on_note(node, note)?;
+        false_alarms::on_note(node, note)?;
         self.publications.on_note(node, note, self.committed_log.last_index());
         self.old_copies.on_note(node, machine, note)?;
         match note {

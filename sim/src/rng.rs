@@ -28,6 +28,8 @@ pub enum RngStream {
     Members = 9,
     /// The options of v3 discovery.
     Discovery = 12,
+    /// The options of corruption checks.
+    Corruption = 16,
 }
 
 /// The random streams that a world draws from during a run.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
 use quorate_core::base::transfer::TransferDirection;
@@ -227,6 +228,16 @@ counters! {
     torn_tails,
     /// Histories too complex for the budget of the linearizability checker.
     undecided,
+    /// Corruption checks in which a member's digest matched that of its peers.
+    digests_matched,
+    /// Members whose state was damaged after the liveness phase.
+    divergences,
+    /// Such members that went out of service.
+    taken_out,
+    /// Such members that returned to service, because a restart had undone the damage.
+    back_in_service,
+    /// Divergences that were only reported, because no majority had equal digests.
+    disputes,
     /// Completed v3 requests that went through the log.
     written_v3,
     /// Completed linearizable v3 reads.
@@ -280,6 +291,7 @@ impl Stats {
                 self.transfers += 1;
                 self.transfers_interrupted += status.failure.is_some() as u64;
             }
+            Note::CorruptionCheck(CheckEvent::Matched { .. }) => self.digests_matched += 1,
             Note::TornTail { .. } => self.torn_tails += 1,
             Note::DiscoveryFull => self.no_place += 1,
             _ => {}

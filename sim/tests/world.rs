@@ -17,7 +17,7 @@ const RUNS: u64 = 145;
 const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: inherently rare events, and those of `lockstep` only.
-const RARE_COUNTERS: [&str; 21] = [
+const RARE_COUNTERS: [&str; 25] = [
     "undecided",
     "torn_tails",
     "cleared",
@@ -37,6 +37,10 @@ const RARE_COUNTERS: [&str; 21] = [
     "transfers_interrupted",
     "first_deaths",
     "imports",
+    "divergences",
+    "taken_out",
+    "back_in_service",
+    "disputes",
     "promotions",
     "promotions_refused",
 ];

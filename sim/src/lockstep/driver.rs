@@ -153,6 +153,9 @@ impl<M: Machine> World<M> {
 
     /// Passes a node's outputs to the oracles, before they take effect.
     fn check_outputs(&mut self, host: usize, outputs: &[Output]) {
+        if self.divergence.is_some() {
+            return self.check_diverged_outputs(host, outputs);
+        }
         let Some(running) = &self.hosts[host].running else { return };
         let mut verdict = Ok(());
         for output in outputs {

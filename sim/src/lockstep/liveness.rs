@@ -91,9 +91,9 @@ impl<M: Machine> World<M> {
         self.wake_idle_v3();
         match self.unmet_condition(&healthy) {
             None => {
-                self.done = true;
                 liveness::finish(self, &healthy);
                 self.finish_v3(&healthy);
+                self.done = self.done || !self.begin_divergence(&healthy);
             }
             Some(why) if self.time > self.liveness_since + self.options.liveness_ms * MS => {
                 self.fail(liveness::timeout_violation(&healthy, &why));

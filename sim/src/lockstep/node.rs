@@ -11,11 +11,12 @@ use quorate_core::base::timer::Timer;
 use quorate_core::config::BoundsReached;
 use quorate_core::interface::progress::PromotionBlocker;
 use quorate_core::interface::{Input, Output, Response, View};
-use quorate_core::node::Inspection;
+use quorate_core::node::{Inspection, MemberCopy};
 use quorate_core::peer::message::{PeerFrame, decode_message, encode_message};
 use quorate_core::raft::{Entry, Log, Message};
 use quorate_core::state::v2::store::{Command, StoreImage};
 use quorate_core::state::v3::keyspace;
+use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::{Config, Node};
 
 use crate::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
@@ -116,6 +117,11 @@ impl Machine for Node {
 
     fn fork(&self) -> Option<Self> {
         self.copy().map(Self::from)
+    }
+
+    fn with_state(&self, change: &dyn Fn(StateSnapshot) -> StateSnapshot) -> Option<Self> {
+        let copy = self.copy()?;
+        MemberCopy::decode(&copy.encode(), change(copy.state())).ok().map(Self::from)
     }
 
     fn limits_reached(&self) -> BoundsReached {

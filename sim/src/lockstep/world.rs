@@ -7,6 +7,7 @@ use quorate_core::base::id::CallId;
 use quorate_core::interface::Output;
 
 use super::clients::Client;
+use super::divergence::DivergencePhase;
 use super::event::{Event, Process};
 use super::host::Host;
 use super::queue::EventQueue;
@@ -66,6 +67,8 @@ pub struct World<M> {
     pub(super) clients_paused: bool,
     /// Whether a write was both requested and acknowledged in the liveness phase.
     pub(super) write_acknowledged: bool,
+    /// The last phase of some runs, once it has begun.
+    pub(super) divergence: Option<DivergencePhase>,
     pub(super) violation: Option<Violation>,
     pub(super) done: bool,
     /// The current simulated second, and the number of its events so far.
@@ -106,6 +109,7 @@ impl<M: Machine> World<M> {
             liveness_since: 0,
             clients_paused: false,
             write_acknowledged: false,
+            divergence: None,
             violation: None,
             done: false,
             event_rate: (0, 0),
@@ -205,6 +209,7 @@ impl<M: Machine> World<M> {
             Event::StopDeadline(process) => self.on_stop_timeout(process),
             Event::Fault(event) => self.handle_fault_event(event),
             Event::BeginLiveness => self.begin_liveness(),
+            Event::CheckLiveness if self.divergence.is_some() => self.check_divergence(),
             Event::CheckLiveness => self.check_liveness(),
         }
     }
@@ -231,7 +236,8 @@ impl<M: Machine> World<M> {
     }
 
     pub(super) fn check(&mut self, result: Result<(), Violation>) {
-        if let Err(violation) = result {
+        // These oracles assume that no member has diverged.
+        if let (Err(violation), None) = (result, &self.divergence) {
             self.fail(violation);
         }
     }

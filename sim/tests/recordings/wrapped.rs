@@ -12,6 +12,7 @@ use quorate_core::node::Node;
 use quorate_core::raft::{Entry, Message};
 use quorate_core::state::v2::store::{Command, StoreImage};
 use quorate_core::state::v3::keyspace;
+use quorate_core::storage::dump::StateSnapshot;
 use sim::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
 
 /// Intercepts the inputs of a node.
@@ -71,6 +72,11 @@ impl<W: NodeWrapper> Machine for WrappedNode<W> {
 
     fn raft_status(&self) -> Option<RaftStatus> {
         self.0.raft_status()
+    }
+
+    fn with_state(&self, change: &dyn Fn(StateSnapshot) -> StateSnapshot) -> Option<Self> {
+        // A recording cannot explain the change, so the wrapper starts over.
+        self.0.with_state(change).map(|node| Self(node, W::default()))
     }
 
     fn limits_reached(&self) -> BoundsReached {

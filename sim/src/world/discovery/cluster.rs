@@ -149,6 +149,7 @@ fn config(options: &Options, entropy: [u8; 32]) -> Config {
         name: DISCOVERY_HOST.to_owned(),
         data_dir: format!("{DISCOVERY_HOST}.quorate"),
         first_start: Settings::default()
+            .flag("corrupt-check", "false")
             .flag("initial-cluster", format!("{DISCOVERY_HOST}={peers}"))
             .flag("initial-advertise-peer-urls", peers.as_str()),
         listen_peer_urls: vec![peers],
