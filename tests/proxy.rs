@@ -343,8 +343,11 @@ fn proxy_serves_as_soon_as_the_cluster_does() {
     cluster.start(1);
     proxy.await_endpoints(2);
     assert_eq!(proxy.put("/v2/keys/a", "value=1").status, 201);
-    let warnings = proxy.log().matches("no member serves clients yet").count();
-    assert!(warnings <= 2, "each cause is logged once: {}", proxy.log());
+    let log = proxy.log();
+    let warnings: Vec<&str> =
+        log.lines().filter_map(|line| Some(line.split_once("WARN")?.1)).collect();
+    let distinct = BTreeSet::from_iter(&warnings);
+    assert_eq!(distinct.len(), warnings.len(), "each cause is logged once: {log}");
 }
 
 #[test]
