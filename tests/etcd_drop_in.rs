@@ -26,14 +26,16 @@ const UNIT: &str = "/lib/systemd/system/etcd.service";
 const STATE_DIR: &str = "/var/lib/etcd";
 const KEY_URL: &str = "http://127.0.0.1:2379/v2/keys/kept";
 
-/// Every flag of etcd, with its default in 2.3 and in 3.4, if that release has it.
-fn etcd_flags() -> BTreeMap<&'static str, [Option<&'static str>; 2]> {
+const RELEASES: [&str; 5] = ["2.3", "3.4", "3.5", "3.6", "3.7"];
+
+/// Every flag of etcd, with its default in each of [`RELEASES`] that has it.
+fn etcd_flags() -> BTreeMap<&'static str, [Option<&'static str>; 5]> {
     let table = include_str!("../core/src/config/tests/etcd-flags.tsv");
     let rows = table.lines().filter(|line| !line.starts_with('#'));
     let row = |line: &'static str| {
         let mut columns = line.split('\t');
         let name = columns.next().expect("a name");
-        let defaults = [(); 2].map(|()| match columns.next().expect("three columns") {
+        let defaults = RELEASES.map(|_| match columns.next().expect("a column for each release") {
             "-" => None,
             "''" => Some(""),
             default => Some(default),
@@ -49,24 +51,38 @@ fn generated_flag_table_is_up_to_date() {
     let mut text = String::new();
     for (group, flags) in FLAGS {
         let heading = group.heading();
-        let _ = write!(text, "\n## {heading}\n\n| flag | etcd 2.3 | etcd 3.4 | Quorate | |\n");
+        let _ = write!(text, "\n## {heading}\n\n| flag | in etcd | etcd's default | default | |\n");
         text.push_str("|---|---|---|---|---|\n");
         for flag in flags {
-            let [old, new] = etcd_flags.get(flag.name).copied().unwrap_or_default();
-            let defaults = [old, new, Some(flag.default)].map(default_cell).join(" | ");
-            let _ = writeln!(text, "| `-{}` | {defaults} | {} |", flag.name, describe(flag));
+            let defaults = etcd_flags.get(flag.name).copied().unwrap_or_default();
+            let cells = [etcd_cells(defaults), default_cell(flag.default), describe(flag)];
+            let _ = writeln!(text, "| `-{}` | {} |", flag.name, cells.join(" | "));
         }
     }
     assert_generated("generated/flags.md", "flags", text.trim_start());
 }
 
-/// Formats a default for the table. A dash means that the flag does not exist.
-fn default_cell(default: Option<&str>) -> String {
-    match default {
-        None => "–".to_owned(),
-        Some("") => String::new(),
-        Some(default) => format!("`{default}`"),
+/// Formats two cells: the releases of etcd that have a flag, and its defaults there. A dash means
+/// that no release has it.
+fn etcd_cells(defaults: [Option<&str>; 5]) -> String {
+    let known = RELEASES.into_iter().zip(defaults);
+    let mut known: Vec<_> = known.filter_map(|(release, value)| Some((release, value?))).collect();
+    let releases = match known[..] {
+        [] => return "– | ".to_owned(),
+        [(only, _)] => only.to_owned(),
+        [(first, _), .., (last, _)] => format!("{first} to {last}"),
+    };
+    known.dedup_by_key(|(_, default)| *default);
+    let mut text = default_cell(known[0].1);
+    for (release, default) in &known[1..] {
+        let separator = if text.is_empty() { "" } else { "; " };
+        let _ = write!(text, "{separator}since {release} {}", default_cell(default));
     }
+    format!("{releases} | {text}")
+}
+
+fn default_cell(default: &str) -> String {
+    if default.is_empty() { String::new() } else { format!("`{default}`") }
 }
 
 fn describe(flag: &Flag) -> String {
@@ -183,10 +199,10 @@ fn debian_etcd_unit_starts_on_etcd_data_after_the_hinted_import() {
     await_value(&client, "of-etcd");
 }
 
-/// All flags of 3.4 that can be given at once: first with their defaults, then with common values.
+/// All flags of a release that can be given at once, with their defaults; then common values.
 #[test]
-fn etcd_3_4_command_line_starts_a_member() {
-    let test = "etcd_3_4_command_line_starts_a_member";
+fn etcd_3_command_lines_start_a_member() {
+    let test = "etcd_3_command_lines_start_a_member";
     if !sandbox::enter(module_path!(), test, &["--net"], &["ip"]) {
         return;
     }
@@ -194,8 +210,10 @@ fn etcd_3_4_command_line_starts_a_member() {
     let excluded = ["config-file", "version", "data-dir", "initial-cluster"];
     // A test in quorate-core checks that every flag of etcd is known.
     let is_used = |name: &str| find(name).is_some() && !excluded.contains(&name);
-    let all = etcd_flags().into_iter().filter(|(name, _)| is_used(name));
-    let defaults = all.filter_map(|(name, [_, new])| Some(format!("--{name}={}", new?)));
+    let defaults = |release: usize| {
+        let all = etcd_flags().into_iter().filter(|(name, _)| is_used(name));
+        all.filter_map(|(name, values)| Some(format!("--{name}={}", values[release]?))).collect()
+    };
     let set = [
         "--name=infra0",
         "--initial-cluster=infra0=http://127.0.0.1:2380",
@@ -212,7 +230,7 @@ fn etcd_3_4_command_line_starts_a_member() {
         "--metrics=extensive",
     ];
     let client = Client::new();
-    for flags in [defaults.collect::<Vec<_>>(), set.map(str::to_owned).into()] {
+    for flags in (1..RELEASES.len()).map(defaults).chain([set.map(str::to_owned).to_vec()]) {
         let dir = tempfile::tempdir().expect("a directory for the test");
         let mut command = Command::new(QUORATE);
         clear_etcd_env(&mut command);

@@ -122,3 +122,19 @@ fn gateway_refuses_long_chunk_extensions_and_closes_on_ambiguous_length() {
     assert_eq!(raw::status(&request("", 20_000)), Some(400));
     assert!(request("Content-Length: 2\r\n", 0).contains("Connection: close"));
 }
+
+#[test]
+fn gateway_clients_do_not_share_the_limit_on_streams() {
+    let mut cluster = Cluster::new(1).with_flags(&["-max-concurrent-streams=1"]);
+    cluster.start_all();
+    cluster.await_ready();
+    let url = cluster.url(0, "/v3/watch");
+    let mut watches = [(); 2].map(|()| {
+        let watch = cluster.client.post_watch(&url, r#"{"create_request":{"key":"aw=="}}"#);
+        watch.expect("the member responds")
+    });
+    for watch in &mut watches {
+        assert_eq!(watch.next_event().expect("a response")["result"]["created"], true);
+    }
+    v3_post(&cluster, 0, "", "kv/range", &json!({"key": "aw=="})).ok();
+}

@@ -1,5 +1,6 @@
 //! Tests the validation of flags.
 
+mod etcd_releases;
 mod experimental;
 mod first_start;
 mod legacy;
@@ -157,29 +158,6 @@ fn duplicate_listen_address_is_refused() {
 #[test]
 fn empty_name_is_refused() {
     assert!(refusal_message(flag("name", "")).ends_with("-name must not be empty"));
-}
-
-/// Users have these flags in unit files and variables, often with etcd's own defaults.
-#[test]
-fn every_etcd_flag_is_accepted_with_its_default() {
-    let table = include_str!("tests/etcd-flags.tsv");
-    for line in table.lines().filter(|line| !line.starts_with('#')) {
-        let mut columns = line.split('\t');
-        let name = columns.next().unwrap();
-        let known = flags::find(name).unwrap_or_else(|| panic!("-{name} is unknown"));
-        let is_present = |default: &&str| *default != "-" && known.scope != Scope::Gone;
-        for default in columns.filter(is_present) {
-            let default = default.trim_matches('\'');
-            for source in [ValueSource::Flag, ValueSource::Environment] {
-                let mut settings = Settings::new();
-                settings.set(name, GivenValue { text: default.into(), source });
-                assert_eq!(settings.sanitize(), None, "{name}");
-                let result = validate(settings).and_then(|config| config.bootstrap());
-                let refused = result.err().filter(|refusal| refusal.message != ADVERTISE_REQUIRED);
-                assert_eq!(refused, None, "{name}={default}");
-            }
-        }
-    }
 }
 
 /// If the flag of a missing feature were accepted, users would believe that it works.

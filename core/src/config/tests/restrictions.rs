@@ -89,12 +89,3 @@ fn v2_keys_are_off_once_they_are_deprecated() {
     assert_eq!(v2_keys("v2-deprecation", "write-only"), V2Keys::Off);
     assert_eq!(v2_keys("enable-v2", "true"), V2Keys::On);
 }
-
-#[test]
-fn flags_are_new_in_etcd_3_if_etcd_2_lacks_them() {
-    for line in include_str!("etcd-flags.tsv").lines().filter(|line| !line.starts_with('#')) {
-        let columns: Vec<&str> = line.split('\t').collect();
-        let is_missing_in_etcd_2 = columns[1] == "-" && !columns[0].starts_with("test.");
-        assert_eq!(etcd3::is_new_in_etcd_3(columns[0]), is_missing_in_etcd_2, "{line}");
-    }
-}
