@@ -15,7 +15,8 @@ use super::{NODE_FIELD, sanitize};
 /// A format of zap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ZapFormat {
-    /// One object, which begins with the keys `level`, `ts`, `caller` and `msg`.
+    /// One object, which begins with the keys `level`, `ts`, `caller` and `msg`. For parsers of
+    /// earlier releases, `level` is in capitals, and `timestamp` and `message` follow.
     Json,
     /// Time, level, caller, message and an object of the other fields, separated by tabs.
     Console,
@@ -46,9 +47,9 @@ where
         let (level, caller) = (level_name(*event.metadata().level()), caller(event.metadata()));
         match self {
             Self::Json => {
-                let caller = Value::from(caller);
+                let (level, caller) = (level.to_uppercase(), Value::from(caller));
                 write!(writer, r#"{{"level":"{level}","ts":"{time}","caller":{caller}"#)?;
-                write!(writer, r#","msg":{message}"#)?;
+                write!(writer, r#","msg":{message},"timestamp":"{time}","message":{message}"#)?;
                 for (name, value) in fields {
                     write!(writer, ",{}:{value}", Value::from(name))?;
                 }
@@ -150,16 +151,19 @@ mod tests {
     }
 
     #[test]
-    fn json_line_has_the_keys_of_etcd() {
+    fn json_line_has_the_keys_of_etcd_and_of_earlier_releases() {
         let line = line(ZapFormat::Json);
-        assert!(line.starts_with(r#"{"level":"warn","ts":""#), "{line}");
+        assert!(line.starts_with(r#"{"level":"WARN","ts":""#), "{line}");
         let mut object: Map<String, Value> = serde_json::from_str(&line).unwrap();
+        for (earlier, key) in [("timestamp", "ts"), ("message", "msg")] {
+            assert_eq!(object.remove(earlier).unwrap(), object[key]);
+        }
         assert!(rfc3339::parse(object.remove("ts").unwrap().as_str().unwrap()).is_some());
         assert!(object.remove("caller").unwrap().as_str().unwrap().starts_with("logging/zap.rs:"));
         let message = format!("key {FORGERY}");
         assert_eq!(
             Value::Object(object),
-            json!({"level": "warn", "msg": message, "term": 7, "cause": FORGERY, "node": "infra0"})
+            json!({"level": "WARN", "msg": message, "term": 7, "cause": FORGERY, "node": "infra0"})
         );
     }
 
