@@ -17,6 +17,7 @@ mod file;
 pub mod first_start;
 pub mod flag;
 pub mod flags;
+mod gate_settings;
 pub mod gateway;
 pub mod grammar;
 mod limits;

@@ -14,7 +14,7 @@ mod v3;
 
 pub use clustering::CLUSTERING;
 pub use deprecated::DEPRECATED;
-pub(super) use experimental::renamings;
+pub(super) use deprecated::renamings;
 pub use limits::LIMITS;
 pub use logging::LOGGING;
 pub use member::MEMBER;

@@ -1,6 +1,6 @@
 //! The flags of etcd 0.4, as listed in etcd's clustering guide, and former names of later flags.
 
-use super::experimental::{gated, renamed};
+use super::experimental::{PREFIX, RENAMED_HELP, gated, renamed};
 use crate::config::feature_gates::FeatureGate;
 use crate::config::grammar::Grammar;
 use crate::config::{Flag, Scope};
@@ -90,3 +90,9 @@ pub const DEPRECATED: &[Flag] = &[
         "Use the feature gate TxnModeWriteWithSharedBuffer instead.",
     ),
 ];
+
+/// All former names, each with its successor.
+pub(in crate::config) fn renamings() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let renamed = DEPRECATED.iter().filter(|flag| flag.help == RENAMED_HELP);
+    renamed.filter_map(|flag| Some((flag.name, flag.name.strip_prefix(PREFIX)?)))
+}

@@ -3,12 +3,12 @@
 //! Each copies the format, the default and the scope of its successor. Code asks only for the
 //! successor: [`Settings`](crate::config::Settings) falls back to the former name.
 
-use super::{CLUSTERING, DEPRECATED, LIMITS, LOGGING, MEMBER, SECURITY, STORAGE, V3};
+use super::{CLUSTERING, LIMITS, LOGGING, MEMBER, SECURITY, STORAGE, V3};
 use crate::config::Flag;
 use crate::config::feature_gates::{FeatureGate, GATES};
 
-const PREFIX: &str = "experimental-";
-const RENAMED_HELP: &str = "Former name of the flag without 'experimental-'.";
+pub(super) const PREFIX: &str = "experimental-";
+pub(super) const RENAMED_HELP: &str = "Former name of the flag without 'experimental-'.";
 
 /// The former name of a flag. The build fails if there is no flag without the prefix.
 pub(super) const fn renamed(name: &'static str) -> Flag {
@@ -32,10 +32,4 @@ pub(super) const fn gated(gate: FeatureGate, help: &'static str) -> Flag {
     let Some(name) = spec.former_flag else { panic!("the gate replaced no flag") };
     let flag = if spec.default { Flag::switch_on(name, help) } else { Flag::switch(name, help) };
     flag.with_scope(spec.scope)
-}
-
-/// All former names, each with its successor.
-pub(in crate::config) fn renamings() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let renamed = DEPRECATED.iter().filter(|flag| flag.help == RENAMED_HELP);
-    renamed.filter_map(|flag| Some((flag.name, flag.name.strip_prefix(PREFIX)?)))
 }
