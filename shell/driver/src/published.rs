@@ -6,6 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use quorate_core::api::v3::RpcMethod;
+use quorate_core::api::v3::admission::is_v3_support_undecided;
 use quorate_core::api::v3::caller::AuthVersion;
 use quorate_core::api::v3::compaction_hashes::CompactionHashes;
 use quorate_core::interface::{Routes, Task, TaskResult, View};
@@ -35,6 +37,7 @@ struct MemberState {
     ready: bool,
     is_out_of_service: bool,
     has_leader: bool,
+    is_v3_support_undecided: bool,
     is_proxy: bool,
 }
 
@@ -60,6 +63,7 @@ impl PublishedView {
             ready: view.ready,
             is_out_of_service,
             has_leader,
+            is_v3_support_undecided: is_v3_support_undecided(RpcMethod::Put, &view),
             is_proxy,
         };
         let keys = view.keys.clone();
@@ -134,7 +138,7 @@ impl PublishedView {
         }
     }
 
-    /// Waits for a view that satisfies `predicate`.
+    /// Waits for a view that satisfies `predicate`. Only a change of [`MemberState`] wakes the task.
     pub(crate) async fn wait_for(&self, predicate: impl Fn(&View) -> bool) -> Arc<View> {
         loop {
             if let Some(view) = self.view().filter(|view| predicate(view)) {

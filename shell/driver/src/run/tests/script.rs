@@ -130,7 +130,7 @@ pub(super) fn client_port(number: u16) -> u16 {
 }
 
 impl ScriptedNode {
-    fn view(&self) -> View {
+    pub(super) fn view(&self) -> View {
         let numbers = self.script.peers.iter().chain([&self.script.member_id]);
         let members = numbers.map(|number| {
             let id = MemberId(u64::from(*number));

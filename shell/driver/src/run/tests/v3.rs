@@ -1,5 +1,8 @@
 //! Tests the v3 API on the client port.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
@@ -7,6 +10,7 @@ use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper::header::CONTENT_TYPE;
 use hyper::rt::Executor;
 use hyper::{HeaderMap, Response};
+use quorate_core::api::v3::admission::is_v3_support_undecided;
 use quorate_core::api::v3::frame::FrameReader;
 use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
 use quorate_core::proto::kv::{PutRequest, RangeRequest};
@@ -17,6 +21,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::script::{RunningNode, Script, client_port, start};
 use crate::http::{ClientBody, Io};
+use crate::published::PublishedView;
 use crate::testing::Network;
 
 #[derive(Clone)]
@@ -360,4 +365,22 @@ async fn gateway_sends_each_message_in_its_own_chunk() {
     assert!(last.starts_with(r#"{"result":{"header":{"#) && last.contains("events"), "{all}");
     running.stopper.stop();
     assert!(read_until(4).await.contains(r#"{"error":{"grpc_code":14,"http_code":503,"#));
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_request_wakes_when_v3_support_is_decided() {
+    let published = Arc::new(PublishedView::new());
+    let decided = Script::default().view();
+    let mut undecided = decided.clone();
+    let cluster = Arc::make_mut(&mut undecided.cluster);
+    (cluster.nonce, cluster.version) = (None, None);
+    published.publish(Arc::new(undecided));
+    let waiting = Arc::clone(&published);
+    let request = tokio::spawn(async move {
+        waiting.wait_for(|view| !is_v3_support_undecided(RpcMethod::Range, view)).await
+    });
+    tokio::task::yield_now().await;
+    assert!(!request.is_finished());
+    published.publish(Arc::new(decided));
+    assert!(tokio::time::timeout(Duration::from_secs(1), request).await.is_ok());
 }
