@@ -154,16 +154,17 @@ pub(crate) fn split_endpoints(text: &str) -> Vec<String> {
     text.split(',').map(trim).filter(|endpoint| !endpoint.is_empty()).collect()
 }
 
-/// Whether an endpoint has the short form `unix:PATH`, and is no port of a host with that name.
-fn is_socket(endpoint: &str) -> bool {
-    matches!(endpoint.split_once(':'), Some(("unix" | "unixs", path)) if path.parse::<u16>().is_err())
-}
-
 /// Returns an endpoint as a URL, with `scheme` if it has none.
 pub(crate) fn endpoint_url(endpoint: &str, scheme: &str) -> String {
     let url = endpoint.trim_end_matches('/');
-    let has_scheme = url.contains("://") || is_socket(url);
-    if has_scheme { url.to_owned() } else { format!("{scheme}://{url}") }
+    match url.split_once(':') {
+        _ if url.contains("://") => url.to_owned(),
+        // `unix:PATH` is a socket, and `unix:2379` a host with that name.
+        Some((socket @ ("unix" | "unixs"), path)) if path.parse::<u16>().is_err() => {
+            format!("{socket}://{path}")
+        }
+        _ => format!("{scheme}://{url}"),
+    }
 }
 
 #[cfg(test)]
@@ -200,6 +201,14 @@ mod tests {
         assert_eq!(
             parse_endpoints(" \"http://a:1/, b:2 ,,'https://c' \" "),
             ["http://a:1", "http://b:2", "https://c"]
+        );
+    }
+
+    #[test]
+    fn socket_endpoints_may_omit_the_slashes() {
+        assert_eq!(
+            parse_endpoints("unix:a.sock,unixs:/run/b,unix:2379"),
+            ["unix://a.sock", "unixs:///run/b", "http://unix:2379"]
         );
     }
 
