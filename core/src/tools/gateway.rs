@@ -221,8 +221,10 @@ mod tests {
 
     fn config(flags: &[(&str, &'static str)]) -> GatewayConfig {
         let given = |name: &str| flags.iter().find(|it| it.0 == name).map(|it| it.1);
-        GatewayConfig::parse(|name| given(name).or((name == "discovery-srv").then_some("d")))
-            .unwrap()
+        GatewayConfig::parse(|name| {
+            given(name).or_else(|| (name == "discovery-srv").then_some("d"))
+        })
+        .unwrap()
     }
 
     /// A balancer for records with these priorities and weights.

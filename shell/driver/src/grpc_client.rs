@@ -100,7 +100,9 @@ impl GrpcChannel {
         if let Some(pings) = pings.as_mut().filter(|_| options.confirms) {
             tokio::select! {
                 biased;
-                pong = pings.ping(Ping::opaque()) => drop(pong.map_err(io::Error::other)?),
+                pong = pings.ping(Ping::opaque()) => {
+                    pong.map_err(io::Error::other)?;
+                }
                 closed = &mut connection => {
                     closed.map_err(io::Error::other)?;
                     return Err(io::ErrorKind::UnexpectedEof.into());

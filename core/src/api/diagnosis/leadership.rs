@@ -55,7 +55,7 @@ pub(super) fn periods(
     let mut next_election = None;
     for (term, (elected, election)) in elections(witnesses).into_iter().rev() {
         let is_last = next_election.is_none();
-        let until = next_election.replace(elected).unwrap_or(now.unix_nanos());
+        let until = next_election.replace(elected).unwrap_or_else(|| now.unix_nanos());
         let period = |since: i64, until: i64| LeadershipPeriod {
             term,
             since: Rfc3339(since).to_string(),

@@ -66,6 +66,9 @@ const WRITTEN_BYTES_PER_STREAM: usize = 256;
 
 type Socket<P> = CoalescingStream<AuthorityRewriter<MeteredStream<<P as Platform>::Stream>>>;
 
+/// The server, the client and the state that the streams of one connection share.
+type SharedConnection<P, S> = Arc<(Arc<Server<P, S>>, ConnectInfo, ConnectionState)>;
+
 /// Serves a connection until it closes. `buffered` holds the bytes already read from it.
 pub(super) async fn serve_http2<P: Platform, S: Service>(
     server: Arc<Server<P, S>>,
@@ -131,7 +134,7 @@ fn builder(limits: &PortLimits) -> Builder {
 struct Http2Connection<P: Platform, S> {
     connection: Connection<Socket<P>, ReservedChunk>,
     pings: Option<h2::PingPong>,
-    client: Arc<(Arc<Server<P, S>>, ConnectInfo, ConnectionState)>,
+    client: SharedConnection<P, S>,
     meter: Meter,
     liveness: Liveness,
     timer: DeadlineTimer<P>,

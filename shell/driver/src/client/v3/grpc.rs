@@ -190,7 +190,7 @@ fn finish_trace<P: Platform>(
     match result {
         Ok(ResponseBody::Stream(body)) => return Ok(ResponseBody::Stream(trace.follow(now, body))),
         Ok(ResponseBody::Full(ref body, _)) => {
-            trace.finish(now, RequestOutcome::Success, body.len())
+            trace.finish(now, RequestOutcome::Success, body.len());
         }
         Err(ref status) => trace.finish(now, RequestOutcome::Failed(status.code), 0),
     }

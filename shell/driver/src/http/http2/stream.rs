@@ -33,7 +33,7 @@ const QUEUED_BYTES: usize = 512;
 /// Spawns the task of a stream, or refuses the stream if the client's budget is exhausted. The task
 /// finishes soon after the connection closes.
 pub(super) fn spawn<P: Platform, S: Service>(
-    client: &Arc<(Arc<Server<P, S>>, ConnectInfo, ConnectionState)>,
+    client: &super::SharedConnection<P, S>,
     account: &Account,
     request: Request<RecvStream>,
     mut respond: SendResponse<ReservedChunk>,

@@ -101,16 +101,7 @@ pub(super) fn start(network: &Network, script: Script) -> RunningNode {
     let inputs = InputLog::default();
     let resources = script.resources;
     let platform = MemoryPlatform::new(network.clone());
-    let machine = ScriptedNode {
-        script,
-        inputs: inputs.clone(),
-        tickets: 0,
-        pending: Vec::new(),
-        watches: Vec::new(),
-        keys: Keyspace::new(),
-        users: Users::new(),
-        started: false,
-    };
+    let machine = ScriptedNode::new(script, inputs.clone());
     let options = DriverOptions { request_timeout: REQUEST_TIMEOUT, ..DriverOptions::default() };
     let driver = Driver::new(platform.clone(), machine, options).with_resources(resources);
     let stopper = driver.stopper();
@@ -130,6 +121,19 @@ pub(super) fn client_port(number: u16) -> u16 {
 }
 
 impl ScriptedNode {
+    pub(super) fn new(script: Script, inputs: InputLog) -> Self {
+        Self {
+            script,
+            inputs,
+            tickets: 0,
+            pending: Vec::new(),
+            watches: Vec::new(),
+            keys: Keyspace::new(),
+            users: Users::new(),
+            started: false,
+        }
+    }
+
     pub(super) fn view(&self) -> View {
         let numbers = self.script.peers.iter().chain([&self.script.member_id]);
         let members = numbers.map(|number| {

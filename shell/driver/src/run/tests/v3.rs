@@ -19,7 +19,7 @@ use quorate_core::proto::lock::{LockRequest, UnlockRequest};
 use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::script::{RunningNode, Script, client_port, start};
+use super::script::{InputLog, RunningNode, Script, ScriptedNode, client_port, start};
 use crate::http::{ClientBody, Io};
 use crate::published::PublishedView;
 use crate::testing::Network;
@@ -370,7 +370,7 @@ async fn gateway_sends_each_message_in_its_own_chunk() {
 #[tokio::test(start_paused = true)]
 async fn waiting_request_wakes_when_v3_support_is_decided() {
     let published = Arc::new(PublishedView::new());
-    let decided = Script::default().view();
+    let decided = ScriptedNode::new(Script::default(), InputLog::default()).view();
     let mut undecided = decided.clone();
     let cluster = Arc::make_mut(&mut undecided.cluster);
     (cluster.nonce, cluster.version) = (None, None);
