@@ -62,7 +62,7 @@ const LOG: &[&str] = &["0000000000000000-0000000000000001.wal"];
 fn member_with_data_listens_without_network_calls() {
     let first_start = flags::all().filter(|flag| flag.scope == Scope::FirstStart);
     let names: Vec<&str> = first_start.map(|flag| flag.name).collect();
-    assert_eq!(names.len(), 13);
+    assert_eq!(names.len(), 27);
     let unreachable = [
         ("initial-cluster", "default=http://infra0.example.com:2380"),
         ("discovery", "https://discovery.example.com/token"),
