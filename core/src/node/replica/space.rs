@@ -43,8 +43,8 @@ pub(super) struct Space {
     sweep: Option<(Instant, i64)>,
     /// While an alarm is active, when to check next whether it can be disarmed.
     check_at: Option<Instant>,
-    /// The size of the v3 keys at the last check.
-    v3_bytes: u64,
+    /// The v3 revision at the last check.
+    checked_revision: i64,
     /// The alarm is not raised again before this time, because its entry may be on its way.
     raise_at: Instant,
     /// Whether a task is searching for the largest prefixes.
@@ -63,7 +63,7 @@ impl Space {
             compactor: Compactor::new(config.v3.history, now),
             sweep: None,
             check_at: None,
-            v3_bytes: 0,
+            checked_revision: 0,
             raise_at: now,
             is_scanning: false,
             unreadable: (0, 0),
@@ -157,10 +157,10 @@ impl Space {
     /// member that admitted the write may have a higher one.
     fn raise_alarm_if_exceeded(&mut self, cx: &mut Context, bytes: u64) {
         let keys = cx.state.keys.as_image();
-        let previous = core::mem::replace(&mut self.v3_bytes, keys.bytes());
+        let previous = core::mem::replace(&mut self.checked_revision, keys.revision());
         // A member that replays its log, or has yet to sweep, counts compacted history.
         let is_current = cx.ready && !keys.needs_sweep();
-        if keys.bytes() > previous
+        if keys.revision() > previous
             && is_current
             && self.quota.is_exceeded(bytes)
             && !cx.state.alarms.has(AlarmType::Nospace)
