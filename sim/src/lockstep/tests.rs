@@ -117,6 +117,12 @@ fn correct_toy_passes_all_oracles() {
         "service_troubles",
         "no_place",
         "discovered_v3",
+        // The toy has no corruption checks.
+        "digests_matched",
+        "divergences",
+        "taken_out",
+        "back_in_service",
+        "disputes",
     ];
     for (name, value) in stats.values() {
         // The toy has no v3 API.
