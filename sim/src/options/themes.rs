@@ -86,7 +86,14 @@ const CHECKPOINTS: Theme = &[
 
 /// The faults added to the [`CHECKPOINTS`] theme, besides those that were drawn anyway.
 const CHECKPOINT_FAULTS: &[Theme] = &[
-    &[("power_mean_ms", &[3000]), ("kill_mean_ms", &[4000]), ("down_ms", &[1000, 5000])],
+    // Crashes cause many transfers, so these runs also misread the files that are sent.
+    &[
+        ("power_mean_ms", &[3000]),
+        ("kill_mean_ms", &[4000]),
+        ("down_ms", &[1000, 5000]),
+        ("segment_rot", &[1]),
+        ("misread_mean_ms", &[500]),
+    ],
     &[("full_mean_ms", &[4000]), ("no_files_mean_ms", &[10_000]), ("kill_mean_ms", &[8000])],
     &[("segment_rot", &[1]), ("rot_mean_ms", &[5000]), ("kill_mean_ms", &[4000])],
     &[("segment_rot", &[1]), ("rot_mean_ms", &[0]), ("misread_mean_ms", &[500])],
