@@ -86,14 +86,7 @@ const CHECKPOINTS: Theme = &[
 
 /// The faults added to the [`CHECKPOINTS`] theme, besides those that were drawn anyway.
 const CHECKPOINT_FAULTS: &[Theme] = &[
-    // Crashes cause many transfers, so these runs also misread the files that are sent.
-    &[
-        ("power_mean_ms", &[3000]),
-        ("kill_mean_ms", &[4000]),
-        ("down_ms", &[1000, 5000]),
-        ("segment_rot", &[1]),
-        ("misread_mean_ms", &[500]),
-    ],
+    &[("power_mean_ms", &[3000]), ("kill_mean_ms", &[4000]), ("down_ms", &[1000, 5000])],
     &[("full_mean_ms", &[4000]), ("no_files_mean_ms", &[10_000]), ("kill_mean_ms", &[8000])],
     &[("segment_rot", &[1]), ("rot_mean_ms", &[5000]), ("kill_mean_ms", &[4000])],
     &[("segment_rot", &[1]), ("rot_mean_ms", &[0]), ("misread_mean_ms", &[500])],
@@ -110,7 +103,13 @@ impl Options {
     pub(super) fn draw_checkpoints(&mut self, rng: &mut SimRng) {
         if rng.below(5) == 0 && self.log_bytes == 0 {
             self.apply_theme(CHECKPOINTS, rng);
-            self.apply_theme(CHECKPOINT_FAULTS[rng.index(CHECKPOINT_FAULTS.len())], rng);
+            let faults = rng.index(CHECKPOINT_FAULTS.len());
+            self.apply_theme(CHECKPOINT_FAULTS[faults], rng);
+            // Crashes cause many transfers, so these runs also misread the files that are sent. A
+            // member that misreads exits, so with long downtimes the cluster would take few writes.
+            if faults == 0 && self.down_ms == 1000 {
+                (self.segment_rot, self.misread_mean_ms) = (1, 500);
+            }
         } else if rng.below(7) == 0 && self.discovery == 0 {
             self.apply_theme(JOINS, rng);
             // Where members are isolated at all, it happens so often that some peer usually lags.
