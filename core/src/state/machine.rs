@@ -114,6 +114,11 @@ impl State {
         self.allows_v3_entries = true;
     }
 
+    /// Whether etcd's rules apply. See [`StoreImage::is_migrating`](super::v2::store::StoreImage::is_migrating).
+    pub(crate) fn is_migrating(&self) -> bool {
+        self.store.as_image().is_migrating()
+    }
+
     /// Applies the next committed entry.
     ///
     /// `wants_response` decides, by request ID, whether the response to a v3 write is built. It has

@@ -65,6 +65,11 @@ impl Store {
         self.image.state_mut().identity = identity;
     }
 
+    /// Marks the cluster as [migrating](StoreImage::is_migrating).
+    pub(crate) fn begin_migration(&mut self) {
+        self.set_identity(Bytes::from_static(image::MIGRATING));
+    }
+
     /// Sets the last logged reading of the leader's TTL clock. It is stored like the identity.
     pub fn set_leader_clock(&mut self, clock: LeaderClock) {
         self.image.state_mut().clock = clock;

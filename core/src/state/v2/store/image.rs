@@ -23,6 +23,9 @@ use super::{
     Action, NodeView, StoreError, StoreErrorCode, StoreEvent, StoreHistory, StoreStats, path,
 };
 
+/// The identity of a migrating cluster. The cluster's nonce replaces it when the migration finishes.
+pub(super) const MIGRATING: &[u8] = b"migrating";
+
 /// The maximum depth of a recursive read. Deeper levels are omitted, because the nested response is
 /// built, encoded and dropped recursively.
 const MAX_LISTED_LEVELS: u32 = 512;
@@ -138,6 +141,12 @@ impl StoreImage {
     /// Returns the value of [`Store::set_identity`](super::Store::set_identity), initially empty.
     pub fn identity(&self) -> &Bytes {
         &self.0.identity
+    }
+
+    /// Whether the cluster is *migrating*: it came from etcd 3.5 or later, and the operator has not
+    /// finished the migration. Such a cluster follows etcd's rules, so that etcd can be a member.
+    pub fn is_migrating(&self) -> bool {
+        self.0.identity == MIGRATING
     }
 
     /// Returns the value of [`Store::set_leader_clock`](super::Store::set_leader_clock).
