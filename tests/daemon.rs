@@ -29,6 +29,8 @@ mod dns;
 mod docs;
 mod etcd_discovery;
 mod etcd_drop_in;
+mod etcd_mixed_soak;
+mod etcd_move;
 mod etcd_peers;
 mod etcd_restores;
 mod etcd_rollback;

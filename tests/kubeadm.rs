@@ -5,19 +5,12 @@ use std::env;
 use std::process::Command;
 
 use crate::support::generated::root;
-use crate::support::{QUORATE, report_skipped, sandbox};
-
-/// Lists directories with `kubeadm`, `kubectl` and `kube-apiserver`, one for each release.
-const RELEASES_VAR: &str = "QUORATE_KUBERNETES";
+use crate::support::{QUORATE, kubernetes, sandbox};
 
 #[test]
 #[ignore = "slow: runs in CI"]
 fn kubeadm_builds_a_control_plane_on_quorate() {
-    let name = "kubeadm_builds_a_control_plane_on_quorate";
-    let Some(releases) = env::var_os(RELEASES_VAR) else {
-        return report_skipped(name, format!("{RELEASES_VAR} is not set"));
-    };
-    for release in env::split_paths(&releases) {
+    for release in kubernetes::releases_or_skip("kubeadm_builds_a_control_plane_on_quorate") {
         let dir = tempfile::tempdir().expect("a directory for the test");
         let inherited = env::var_os("PATH").unwrap_or_default();
         let path = [release].into_iter().chain(env::split_paths(&inherited));

@@ -6,6 +6,7 @@
 #![allow(dead_code, reason = "each test binary uses only some of the helpers")]
 
 pub(crate) mod address;
+pub(crate) mod background;
 pub(crate) mod backup;
 pub(crate) mod blackhole;
 pub(crate) mod browser;
@@ -21,9 +22,13 @@ pub(crate) mod generated;
 pub(crate) mod grpc;
 pub(crate) mod identity;
 pub(crate) mod interrupt;
+pub(crate) mod kubernetes;
 pub(crate) mod lag;
+pub(crate) mod lease_probe;
 pub(crate) mod link;
 pub(crate) mod membership;
+pub(crate) mod mixed;
+pub(crate) mod partition;
 pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod proxy;
@@ -43,6 +48,7 @@ pub(crate) mod template;
 pub(crate) mod token;
 pub(crate) mod transcript;
 pub(crate) mod tunnel;
+pub(crate) mod v3_client;
 pub(crate) mod wait;
 pub(crate) mod write_gaps;
 pub(crate) mod writer;

@@ -5,8 +5,8 @@
 //! first seed.
 
 mod pair;
-mod release;
-mod requests;
+pub(crate) mod release;
+pub(crate) mod requests;
 mod server;
 mod watching;
 
@@ -31,7 +31,7 @@ const MAX_SEQUENCE_LEN: usize = 60;
 const MAX_DIFFERENCES: usize = 5;
 
 /// Creates a proptest runner for one sequence, seeded with `seed`.
-fn runner(seed: u64) -> TestRunner {
+pub(crate) fn runner(seed: u64) -> TestRunner {
     let config = Config {
         cases: 1,
         failure_persistence: None,

@@ -71,9 +71,19 @@ impl TestCa {
     }
 
     pub(crate) fn issue_with(&self, names: &[&str], validity: ValidityPeriod) -> IssuedCert {
+        self.sign(names, validity, "infra")
+    }
+
+    /// Issues a client certificate for a user. etcd's JSON gateway takes only an empty name.
+    #[allow(dead_code, reason = "the unit tests of the daemon include this file too")]
+    pub(crate) fn issue_for_user(&self, user: &str) -> IssuedCert {
+        self.sign(&[], ValidityPeriod::Current, user)
+    }
+
+    fn sign(&self, names: &[&str], validity: ValidityPeriod, common_name: &str) -> IssuedCert {
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         let mut params = CertificateParams::new(names).expect("the names must be valid");
-        params.distinguished_name.push(DnType::CommonName, "infra");
+        params.distinguished_name.push(DnType::CommonName, common_name);
         validity.apply_to(&mut params);
         let serial = NEXT_SERIAL.fetch_add(1, Ordering::Relaxed);
         params.serial_number = Some(SerialNumber::from(serial));

@@ -77,11 +77,14 @@ impl Cluster {
 
     /// Uses mutual TLS for peers and clients.
     pub(crate) fn with_tls(self) -> Self {
-        let ca = TestCa::new("members and clients");
-        let issued = ca.issue(&[self.host()]);
+        self.with_tls_by(&TestCa::new("members and clients"), "infra")
+    }
+
+    /// Like [`Self::with_tls`], with the CA and the name in the client's certificate.
+    pub(crate) fn with_tls_by(self, ca: &TestCa, user: &str) -> Self {
         ca.write(&self.dir().join("ca.pem"));
-        issued.write(self.dir(), "member");
-        let client = Client::with_tls(&ca, Some(&issued));
+        ca.issue(&[self.host()]).write(self.dir(), "member");
+        let client = Client::with_tls(ca, Some(&ca.issue_for_user(user)));
         let mut cluster = self.with_https(client);
         let file = |name: &str| cluster.dir().join(name).to_string_lossy().into_owned();
         let [certificate, key, ca_file] = ["member.pem", "member.key", "ca.pem"].map(file);

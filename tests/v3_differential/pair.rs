@@ -86,7 +86,7 @@ impl ServerPair {
 
     fn execute_request(&mut self, request: &V3Request) -> Result<(), String> {
         let V3Request { user, path, .. } = *request;
-        let mut body = self.resolve_revisions(&request.body);
+        let mut body = request.body_at(self.revision);
         if path == "hash" {
             // The peer API takes plain JSON numbers.
             body = body.replace(":\"", ":").replace("\"}", "}");
@@ -141,9 +141,7 @@ impl ServerPair {
         match request.path {
             // etcd reads the history for its watches lazily, so a compaction races with them.
             "kv/compaction" if !self.watches.is_empty() => return true,
-            // etcd overlooks that an open-ended delete covers later keys. It then crashes if a put
-            // keeps the value of a deleted key.
-            "kv/txn" if has("ignore_") && has("\"range_end\":\"AA==\"") => return true,
+            _ if request.may_crash_etcd() => return true,
             // As in 3.7, all clients may read the auth status.
             "auth/status" => return self.auth_enabled && request.user != "root",
             // Later etcd releases refuse permissions that cover no key.
@@ -172,18 +170,6 @@ impl ServerPair {
             "kv/txn" => has("request_txn") || has("prev_kv") || has("lease"),
             path => path.starts_with("lease/") && !is_known,
         }
-    }
-
-    /// Replaces each relative revision `"@N"` in `body` with an absolute one.
-    fn resolve_revisions(&self, body: &str) -> String {
-        let mut parts = body.split("\"@");
-        let mut resolved = parts.next().unwrap_or_default().to_owned();
-        for part in parts {
-            let (distance, rest) = part.split_once('"').expect("the string ends");
-            let distance: i64 = distance.parse().expect("a number");
-            resolved += &format!("\"{}\"{rest}", (self.revision + distance).max(1));
-        }
-        resolved
     }
 
     /// Sends a request to both servers, and compares the responses. Returns etcd's response.

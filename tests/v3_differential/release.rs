@@ -10,15 +10,15 @@ use crate::support::{etcd, report_skipped};
 
 /// A server of etcd.
 #[derive(Clone, Debug)]
-pub(super) struct Release {
-    pub(super) binary: PathBuf,
+pub(crate) struct Release {
+    pub(crate) binary: PathBuf,
     version: Version,
 }
 
 impl Release {
     /// Finds etcd 3.4 on the path, and a later release by `QUORATE_ETCD_3_N`. If it is missing,
     /// reports the test as skipped.
-    pub(super) fn find_or_skip(minor: u16) -> Option<Self> {
+    pub(crate) fn find_or_skip(minor: u16) -> Option<Self> {
         let test = format!("random v3 requests beside etcd 3.{minor}");
         let variable = format!("QUORATE_ETCD_3_{minor}");
         let binary = match env::var_os(&variable) {
@@ -39,18 +39,18 @@ impl Release {
 
     /// Whether the release is 3.5 or later. It then has more methods, and keeps the checksums of
     /// its last compactions.
-    pub(super) fn is_after_3_4(&self) -> bool {
+    pub(crate) fn is_after_3_4(&self) -> bool {
         self.version >= Version::new(3, 5, 0)
     }
 
     /// Whether the release authorizes compactions, nested transactions and all lease requests.
-    pub(super) fn authorizes_all_requests(&self) -> bool {
+    pub(crate) fn authorizes_all_requests(&self) -> bool {
         let first_patch = if self.version.minor == 5 { 28 } else { 9 };
         self.is_after_3_4() && self.version.patch >= first_patch
     }
 
     /// Whether the release is 3.6 or later. It then has more fields, and translates more errors.
-    pub(super) fn is_3_6_or_later(&self) -> bool {
+    pub(crate) fn is_3_6_or_later(&self) -> bool {
         self.version >= Version::new(3, 6, 0)
     }
 }

@@ -13,25 +13,46 @@ use serde_json::{Value, json};
 use super::release::Release;
 
 /// Users with a password, which is their name.
-pub(super) const USERS: [&str; 3] = ["root", "u1", "u2"];
+pub(crate) const USERS: [&str; 3] = ["root", "u1", "u2"];
 
 /// One request.
 #[derive(Clone, Debug)]
-pub(super) struct V3Request {
+pub(crate) struct V3Request {
     /// The user who sends the request while auth is enabled. Only [`USERS`] can log in.
-    pub(super) user: &'static str,
+    pub(crate) user: &'static str,
     /// The path below `/v3/`, or `hash` for the checksum of the keys.
-    pub(super) path: &'static str,
+    pub(crate) path: &'static str,
     /// The body, which may be malformed. `"@N"` stands for the current revision plus `N`.
-    pub(super) body: String,
+    pub(crate) body: String,
+}
+
+impl V3Request {
+    /// The body, in which each `"@N"` is replaced with a revision relative to `revision`.
+    pub(crate) fn body_at(&self, revision: i64) -> String {
+        let mut parts = self.body.split("\"@");
+        let mut resolved = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let (distance, rest) = part.split_once('"').expect("the string ends");
+            let distance: i64 = distance.parse().expect("a number");
+            resolved += &format!("\"{}\"{rest}", (revision + distance).max(1));
+        }
+        resolved
+    }
+
+    /// etcd overlooks that an open-ended delete covers later keys. It then crashes if a put keeps
+    /// the value of a deleted key.
+    pub(crate) fn may_crash_etcd(&self) -> bool {
+        let has = |text| self.body.contains(text);
+        self.path == "kv/txn" && has("ignore_") && has("\"range_end\":\"AA==\"")
+    }
 }
 
 /// Requests that are made one after the other.
 #[derive(Clone, Debug)]
-pub(super) struct Sequence {
+pub(crate) struct Sequence {
     /// Whether authentication is turned on first.
-    pub(super) with_auth: bool,
-    pub(super) requests: Vec<V3Request>,
+    pub(crate) with_auth: bool,
+    pub(crate) requests: Vec<V3Request>,
 }
 
 type JsonStrategy = BoxedStrategy<Value>;
@@ -58,7 +79,7 @@ fn one_of(values: &[Value]) -> JsonStrategy {
     select(values.to_vec()).boxed()
 }
 
-pub(super) fn b64(plain: &[u8]) -> Value {
+pub(crate) fn b64(plain: &[u8]) -> Value {
     STANDARD.encode(plain).into()
 }
 
@@ -399,7 +420,7 @@ fn later_request() -> BoxedStrategy<V3Request> {
 }
 
 /// Random sequences of at most `max_len` requests.
-pub(super) fn sequences(max_len: usize, release: &Release) -> BoxedStrategy<Sequence> {
+pub(crate) fn sequences(max_len: usize, release: &Release) -> BoxedStrategy<Sequence> {
     let mut requests = vec![(40, any_request())];
     requests.extend(release.is_after_3_4().then(|| (1, later_request())));
     let with_auth =
