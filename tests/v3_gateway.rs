@@ -123,18 +123,32 @@ fn gateway_refuses_long_chunk_extensions_and_closes_on_ambiguous_length() {
     assert!(request("Content-Length: 2\r\n", 0).contains("Connection: close"));
 }
 
+/// Sends a range request with a deadline, and returns the HTTP status.
+fn range_status(cluster: &Cluster, timeout: &str) -> u16 {
+    let headers = [("Grpc-Timeout".to_owned(), timeout.to_owned())].into();
+    let url = cluster.url(0, "/v3/kv/range");
+    let response = cluster.client.request("POST", &url, &headers, Some(r#"{"key":"aw=="}"#));
+    response.expect("the member responds").status
+}
+
 #[test]
-fn gateway_clients_do_not_share_the_limit_on_streams() {
-    let mut cluster = Cluster::new(1).with_flags(&["-max-concurrent-streams=1"]);
+fn gateway_clients_share_the_limit_on_streams() {
+    let mut cluster = Cluster::new(1).with_flags(&["-max-concurrent-streams=2"]);
     cluster.start_all();
     cluster.await_ready();
+    let create = r#"{"create_request":{"key":"aw=="}}"#;
     let url = cluster.url(0, "/v3/watch");
-    let mut watches = [(); 2].map(|()| {
-        let watch = cluster.client.post_watch(&url, r#"{"create_request":{"key":"aw=="}}"#);
-        watch.expect("the member responds")
-    });
-    for watch in &mut watches {
-        assert_eq!(watch.next_event().expect("a response")["result"]["created"], true);
-    }
-    v3_post(&cluster, 0, "", "kv/range", &json!({"key": "aw=="})).ok();
+    let mut watch = cluster.client.post_watch(&url, create).expect("the member responds");
+    assert_eq!(watch.next_event().expect("a response")["result"]["created"], true);
+    assert_eq!(range_status(&cluster, "1H"), 200);
+
+    let socket = WebSocket::open(&cluster, "/v3/watch", "");
+    assert_eq!(range_status(&cluster, "300m"), 504, "both streams are in use");
+    cluster.put(0, "/v2", "is not limited");
+    drop(socket);
+    assert_eq!(range_status(&cluster, "1H"), 200);
+
+    let _socket = WebSocket::open(&cluster, "/v3/watch", "");
+    drop(watch);
+    assert_eq!(range_status(&cluster, "1H"), 200);
 }

@@ -45,7 +45,8 @@ pub(crate) const fn store_memory_limit(memory: u64) -> u64 {
 pub struct Resources {
     /// `-max-client-memory-bytes`: the [budget](crate::api::budget) of all clients together.
     pub memory_bytes: usize,
-    /// `-max-concurrent-streams`: open streams of one HTTP/2 connection.
+    /// `-max-concurrent-streams`: open streams of one HTTP/2 connection, and open calls of the JSON
+    /// gateway. `u32::MAX` means no limit.
     pub streams: u32,
     /// `-max-watchers`, if it was given. Otherwise only the budget limits v3 watches.
     pub v3_watches: Option<usize>,

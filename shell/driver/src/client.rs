@@ -56,7 +56,7 @@ use auth::PasswordVerifier;
 use backup::MAX_BACKUPS;
 use cache::ResultCache;
 use page::StatusReplies;
-use v3::{ActiveSessions, IdRng, MAX_SNAPSHOTS, TokenCache};
+use v3::{ActiveSessions, GatewayLimit, IdRng, MAX_SNAPSHOTS, TokenCache};
 
 /// Returns the connection limits and timeouts of the client port.
 pub(crate) const fn port_limits(limits: &ClientLimits, resources: Resources) -> PortLimits {
@@ -95,6 +95,7 @@ pub(crate) struct PortState<P: Platform> {
     pub(crate) node: NodeClient,
     pub(crate) v2_watches: Arc<Semaphore>,
     v3_watches: Arc<Semaphore>,
+    gateway_limit: GatewayLimit,
     passwords: Arc<PasswordVerifier>,
     backups: Arc<Semaphore>,
     snapshots: Arc<Semaphore>,
@@ -168,6 +169,7 @@ impl<P: Platform> ClientPort<P> {
         let rng = IdRng::new(&platform.entropy());
         let forwarder = Forwarder { platform: platform.clone(), tasks: tasks.clone(), mailbox };
         let state = PortState {
+            gateway_limit: GatewayLimit::new(shared.resources.streams),
             platform,
             shared,
             node,

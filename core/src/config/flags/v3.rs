@@ -91,7 +91,7 @@ pub const V3: &[Flag] = &[
     Flag::count(
         "max-concurrent-streams",
         "4294967295",
-        "Maximum number of simultaneous streams of an HTTP/2 connection.",
+        "Maximum number of simultaneous streams of an HTTP/2 connection, and of the JSON gateway.",
     ),
     time("backend-batch-interval", "", "Maximum time between two commits of etcd's database.")
         .with_scope(DATABASE),

@@ -6,6 +6,7 @@
 mod caller;
 mod forward;
 mod gateway;
+mod gateway_limit;
 mod grpc;
 mod keep_alive;
 mod large_response;
@@ -40,6 +41,7 @@ use super::{ClientPort, with_body_timeout};
 use crate::platform::Platform;
 use crate::timer::DeadlineTimer;
 pub(super) use caller::{ActiveSessions, TokenCache};
+pub(super) use gateway_limit::GatewayLimit;
 use keep_alive::KeepAliveStream;
 use outbox::Outbox;
 use requests::RequestStream;

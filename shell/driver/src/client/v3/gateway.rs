@@ -15,6 +15,7 @@ use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, check, cost
 use quorate_core::base::http::{Reply, RequestHead, websocket};
 use quorate_core::state::v2::auth::V2Credentials;
 
+use super::gateway_limit::StreamPermit;
 use super::large_response::LargeResponse;
 use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
 use crate::client::auth::common_name;
@@ -40,7 +41,10 @@ impl<P: Platform> ClientPort<P> {
         if websocket::is_upgrade(head) {
             let upgraded = match metadata {
                 _ if !body.can_upgrade() => Err(upgrade_refusal()),
-                Ok(metadata) => self.upgrade_websocket(method, head, metadata),
+                Ok(metadata) => match self.wait_for_stream(&metadata, body).await? {
+                    Ok(permit) => self.upgrade_websocket(method, head, metadata, permit),
+                    Err(status) => Err(refusal(&status)),
+                },
                 Err(status) => Err(refusal(&status)),
             };
             return Some(upgraded.unwrap_or_else(ServerResponse::from));
@@ -64,7 +68,12 @@ impl<P: Platform> ClientPort<P> {
                 Err(status) => Some(stream_error_reply(&status).into()),
             };
         }
+        let permit = match &metadata {
+            Ok(metadata) => self.wait_for_stream(metadata, body).await?.map(Some),
+            Err(_) => Ok(None),
+        };
         let responding = async {
+            let _permit = permit?;
             let request = RpcRequest::from_json(method, &text)?;
             drop(text);
             check::size(&request, &self.shared.options.v3.limits)?;
@@ -95,6 +104,21 @@ impl<P: Platform> ClientPort<P> {
                 refusal(&status).into()
             }
         })
+    }
+
+    /// Waits until `-max-concurrent-streams` admits a call, or its deadline passes. Returns `None` if
+    /// the client has disconnected.
+    async fn wait_for_stream(
+        &self,
+        metadata: &CallMetadata,
+        body: &mut Incoming<'_>,
+    ) -> Option<Result<StreamPermit, Status>> {
+        let acquiring = async { Ok(self.gateway_limit.acquire(metadata.is_anonymous).await) };
+        tokio::select! {
+            biased;
+            permit = self.with_deadline(metadata.deadline, acquiring) => Some(permit),
+            () = body.closed() => None,
+        }
     }
 
     /// Identifies the client of an HTTP request. Unless the client is authenticated, its body is
@@ -187,6 +211,10 @@ impl<P: Platform> ClientPort<P> {
             Ok(requests) => requests.into_iter(),
             Err(status) => return Some(refusal(&status).into()),
         };
+        let permit = match self.wait_for_stream(metadata, body).await? {
+            Ok(permit) => permit,
+            Err(status) => return Some(stream_error_reply(&status).into()),
+        };
         let _reservation = mem::replace(&mut body.reservation, metadata.account.charge(0));
         let requests = RequestStream::Buffered { requests, _reservation };
         let starting = self.start_stream(method, requests, metadata);
@@ -194,7 +222,7 @@ impl<P: Platform> ClientPort<P> {
             Ok(responses) => responses,
             Err(status) => return Some(stream_error_reply(&status).into()),
         };
-        let mut lines = JsonLines { first: None, responses, ended: false };
+        let mut lines = JsonLines { first: None, responses, ended: false, _permit: permit };
         let first = tokio::select! {
             biased;
             first = poll_fn(|cx| lines.poll_line(cx)) => first,
@@ -225,6 +253,7 @@ struct JsonLines<P: Platform> {
     first: Option<Bytes>,
     responses: Outbox<P>,
     ended: bool,
+    _permit: StreamPermit,
 }
 
 impl<P: Platform> JsonLines<P> {

@@ -12,6 +12,7 @@ use quorate_core::base::http::websocket::{self, WebSocketDecoder, WebSocketEvent
 use quorate_core::base::http::{Reply, RequestHead};
 use tokio::sync::mpsc;
 
+use super::gateway_limit::StreamPermit;
 use super::requests::QueuedRequest;
 use super::{CallMetadata, Outbox, RequestStream};
 use crate::client::ClientPort;
@@ -38,6 +39,7 @@ struct WebSocket<P: Platform> {
     /// Covers the partially received request.
     partial: Reservation,
     requests: mpsc::Sender<QueuedRequest>,
+    _permit: StreamPermit,
 }
 
 impl<P: Platform> ClientPort<P> {
@@ -47,6 +49,7 @@ impl<P: Platform> ClientPort<P> {
         method: RpcMethod,
         head: &RequestHead,
         metadata: CallMetadata,
+        permit: StreamPermit,
     ) -> Result<ServerResponse, Reply> {
         let accepted = websocket::accept(head)?;
         let (requests, queue) = mpsc::channel(1);
@@ -66,6 +69,7 @@ impl<P: Platform> ClientPort<P> {
             splitter: Splitter::new(body_limit(self.shared.options.v3.limits.message_bytes())),
             partial,
             requests,
+            _permit: permit,
         };
         Ok(ServerResponse::streaming(accepted, socket))
     }
