@@ -39,6 +39,7 @@ mod fd_limits;
 mod full_disk;
 mod gateway;
 mod guide;
+mod health;
 mod import;
 mod import_3_5;
 mod import_v3;

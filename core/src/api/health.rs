@@ -1,7 +1,7 @@
 //! A member's health: `/health`, and the Kubernetes probes `/livez` and `/readyz`.
 //!
-//! Names and messages match current etcd releases. etcd reads a key to test whether it can serve.
-//! Here it is enough that this member knows a leader, because a leader without a quorum steps down.
+//! Names and messages match current etcd releases. As there, a linearizable read tests whether the
+//! member can serve: a member may know a leader that it cannot reach, or lag far behind it.
 
 use alloc::format;
 use alloc::string::String;
@@ -11,7 +11,8 @@ use crate::api::v3::RpcError;
 use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::health::*;
-use crate::interface::View;
+use crate::interface::response::failure_message;
+use crate::interface::{Response, View};
 use crate::proto::maintenance::AlarmType;
 
 /// A request to `/health`.
@@ -21,6 +22,8 @@ pub struct HealthQuery {
     serializable: bool,
     ignores_nospace: bool,
     ignores_corrupt: bool,
+    /// Why the linearizable read has failed.
+    read_error: Option<&'static str>,
 }
 
 impl HealthQuery {
@@ -32,13 +35,29 @@ impl HealthQuery {
             serializable: query_values(query, "serializable").next() == Some("true"),
             ignores_nospace: excludes(AlarmType::Nospace),
             ignores_corrupt: excludes(AlarmType::Corrupt),
+            read_error: None,
         }
     }
 
-    /// Renders the reply. A member is healthy if it knows a leader and no alarm is active.
+    /// Whether the reply depends on a linearizable read.
+    pub(crate) fn needs_read(self, view: &View) -> bool {
+        !self.serializable && can_read(view) && self.failure(view).is_none()
+    }
+
+    pub(crate) const fn after_read(self, response: &Response) -> Self {
+        Self { read_error: read_error(response), ..self }
+    }
+
+    /// Renders the reply. A member is healthy if it knows a leader, no alarm is active, and no read
+    /// has failed.
     pub fn reply(self, view: &View) -> Reply {
+        self.failure(view).map_or_else(healthy, |reason| unhealthy(&reason))
+    }
+
+    /// Returns why the member is unhealthy, if it is.
+    fn failure(self, view: &View) -> Option<String> {
         if let Some(cause) = &view.corruption().out_of_service {
-            return unhealthy(&format!("OUT OF SERVICE: {cause}"));
+            return Some(format!("OUT OF SERVICE: {cause}"));
         }
         let ignored = |alarm| match alarm {
             AlarmType::Nospace => self.ignores_nospace,
@@ -47,10 +66,23 @@ impl HealthQuery {
         };
         let mut alarms = view.alarms.iter().map(|raised| raised.alarm());
         match alarms.find(|alarm| !ignored(*alarm)) {
-            Some(alarm) => unhealthy(&format!("ALARM {}", alarm.name())),
-            None if !self.serializable && view.leader.is_none() => unhealthy("RAFT NO LEADER"),
-            None => healthy(),
+            Some(alarm) => Some(format!("ALARM {}", alarm.name())),
+            None if !self.serializable && view.leader.is_none() => Some("RAFT NO LEADER".into()),
+            None => self.read_error.map(|error| format!("RANGE ERROR:{error}")),
         }
+    }
+}
+
+/// Whether there is a leader to ask for a read index. In a mixed cluster with v2 data, the leader may
+/// be etcd 2.3, which has none. Knowing a leader is then enough.
+fn can_read(view: &View) -> bool {
+    view.leader.is_some() && (view.cluster.nonce.is_some() || view.store.is_migrating())
+}
+
+const fn read_error(response: &Response) -> Option<&'static str> {
+    match response {
+        Response::Failed(failure) => Some(failure_message(failure)),
+        _ => None,
     }
 }
 
@@ -97,7 +129,7 @@ impl ProbeCheck {
     }
 
     /// Returns why the check fails, if it does.
-    fn failure(self, view: &View) -> Option<&str> {
+    fn failure<'a>(self, view: &'a View, read_error: Option<&'a str>) -> Option<&'a str> {
         let out_of_service = view.corruption().out_of_service.as_deref();
         let (fails, reason) = match self {
             Self::DataCorruption if out_of_service.is_some() => return out_of_service,
@@ -108,6 +140,7 @@ impl ProbeCheck {
                 (view.alarms.has(AlarmType::Corrupt), "alarm activated: CORRUPT")
             }
             Self::SerializableRead => (!view.ready, "the member is still starting"),
+            Self::LinearizableRead if read_error.is_some() => return read_error,
             Self::LinearizableRead => (view.leader.is_none(), RpcError::NoLeader.text()),
             Self::NonLearner => (is_learner(view), "not supported for learner"),
         };
@@ -123,6 +156,8 @@ pub struct Probe {
     checks: [Option<ProbeCheck>; 4],
     /// Whether a successful reply lists the checks.
     verbose: bool,
+    /// Why the linearizable read has failed.
+    read_error: Option<&'static str>,
 }
 
 impl Probe {
@@ -143,7 +178,18 @@ impl Probe {
         let checks = all.map(|check| check.filter(wanted));
         let exists = check.is_none() || checks.iter().any(Option::is_some);
         let verbose = query_values(query, "verbose").next().is_some();
-        exists.then_some(Self { readiness, checks, verbose })
+        exists.then_some(Self { readiness, checks, verbose, read_error: None })
+    }
+
+    /// Whether the reply depends on a linearizable read.
+    pub(crate) fn needs_read(self, view: &View) -> bool {
+        self.checks.contains(&Some(ProbeCheck::LinearizableRead))
+            && can_read(view)
+            && !view.is_out_of_service()
+    }
+
+    pub(crate) const fn after_read(self, response: &Response) -> Self {
+        Self { read_error: read_error(response), ..self }
     }
 
     /// The name of the probe: `livez` or `readyz`.
@@ -154,8 +200,9 @@ impl Probe {
     /// Returns the name of each requested check, and why it fails, if it does.
     pub fn run(self, view: &View) -> impl Iterator<Item = (&'static str, Option<&str>)> {
         // A process that is waiting for its cluster is live: a restart would not help.
-        let run =
-            move |check: ProbeCheck| (check.name(), check.failure(view).filter(|_| self.readiness));
+        let run = move |check: ProbeCheck| {
+            (check.name(), check.failure(view, self.read_error).filter(|_| self.readiness))
+        };
         self.checks.into_iter().flatten().map(run)
     }
 
@@ -192,7 +239,10 @@ mod tests {
 
     use super::*;
     use crate::api::v2::fixture::{text, view, with_cluster};
+    use crate::interface::RequestFailure;
+    use crate::interface::v3::NodeResponse;
     use crate::proto::maintenance::{AlarmAction, AlarmRequest};
+    use crate::state::cluster::identity::Nonce;
     use crate::state::v3::alarms::Alarms;
 
     fn view_with_alarm(alarm: AlarmType) -> View {
@@ -226,6 +276,49 @@ mod tests {
             };
             assert_eq!((reply.status, text(&reply).to_string()), wanted, "{query}");
         }
+    }
+
+    #[test]
+    fn read_is_needed_only_if_it_can_change_the_reply() {
+        let nonce = Some(Nonce::new(&[1; 32]));
+        let pure = |view: &View| with_cluster(view, |cluster| cluster.nonce = nonce);
+        let serving = pure(&view());
+        let leaderless = View { leader: None, ..pure(&view()) };
+        let full = pure(&view_with_alarm(AlarmType::Nospace));
+        for (view, query, needs_read) in [
+            (&serving, "", true),
+            (&serving, "serializable=true", false),
+            (&leaderless, "", false),
+            (&full, "", false),
+            (&full, "exclude=NOSPACE", true),
+            (&view(), "", false),
+        ] {
+            assert_eq!(HealthQuery::new(query).needs_read(view), needs_read, "{query}");
+        }
+        for (view, path, query, needs_read) in [
+            (&serving, "/readyz", "", true),
+            (&serving, "/readyz/linearizable_read", "", true),
+            (&serving, "/readyz", "exclude=linearizable_read", false),
+            (&serving, "/livez", "", false),
+            (&leaderless, "/readyz", "", false),
+            (&view(), "/readyz", "", false),
+        ] {
+            let probe = Probe::find(path.as_bytes(), query).unwrap();
+            assert_eq!(probe.needs_read(view), needs_read, "{path}?{query}");
+        }
+    }
+
+    #[test]
+    fn failed_read_fails_health_and_readiness() {
+        let health = |read| HealthQuery::default().after_read(read).reply(&view());
+        let ready = |read| Probe::find(b"/readyz", "").unwrap().after_read(read).reply(&view());
+        let served = Response::V3(NodeResponse::Latest);
+        assert_eq!((health(&served).status, ready(&served).status), (200, 200));
+        let failed = Response::Failed(RequestFailure::TimedOut);
+        assert_eq!((health(&failed).status, ready(&failed).status), (503, 503));
+        assert!(text(&health(&failed)).contains("RANGE ERROR:etcdserver: request timed out"));
+        let check = "[-]linearizable_read failed: etcdserver: request timed out\n";
+        assert!(text(&ready(&failed)).contains(check));
     }
 
     #[test]

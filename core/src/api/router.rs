@@ -1,5 +1,6 @@
 //! Maps requests on the client port to their resources.
 
+use alloc::boxed::Box;
 use alloc::format;
 
 use super::health::{HealthQuery, Probe};
@@ -11,7 +12,8 @@ use super::v2::{auth, form};
 use super::v3::{self, gateway};
 use super::{KeyTarget, progress, status};
 use crate::base::http::{Method, Reply, RequestHead, reply};
-use crate::interface::View;
+use crate::interface::v3::NodeRequest;
+use crate::interface::{Request, Response, View};
 
 /// The path at which a member serves a backup.
 pub const BACKUP_PATH: &str = "/quorate/backup";
@@ -47,7 +49,7 @@ pub enum Route {
     V3(v3::RpcMethod),
 }
 
-/// A resource that is served entirely from this member's published state (its view).
+/// A resource that is rendered from this member's published state (its view).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ViewResource {
     /// `GET /v2/members`
@@ -69,6 +71,28 @@ pub enum ViewResource {
 }
 
 impl ViewResource {
+    /// Returns the request with which a health check tests that a quorum responds. The driver passes
+    /// the response to [`after_read`](Self::after_read), or stops waiting once there is no leader.
+    /// Without that read, the check only requires a leader.
+    pub fn quorum_read(self, view: &View) -> Option<Request> {
+        let is_needed = match self {
+            Self::Health(health) => health.needs_read(view),
+            Self::Probe(probe) => probe.needs_read(view),
+            _ => false,
+        };
+        is_needed.then(|| Request::V3(Box::new(NodeRequest::Latest)))
+    }
+
+    /// Records the response to [`quorum_read`](Self::quorum_read).
+    #[must_use]
+    pub const fn after_read(self, response: &Response) -> Self {
+        match self {
+            Self::Health(health) => Self::Health(health.after_read(response)),
+            Self::Probe(probe) => Self::Probe(probe.after_read(response)),
+            _ => self,
+        }
+    }
+
     /// Renders the resource.
     pub fn reply(self, view: &View) -> Reply {
         match self {

@@ -237,11 +237,23 @@ impl<P: Platform> ClientPort<P> {
         Some(reply.into())
     }
 
-    async fn handle_resource(&self, resource: ViewResource) -> Result<Reply, Reply> {
+    async fn handle_resource(&self, mut resource: ViewResource) -> Result<Reply, Reply> {
         // `/v2/machines` has no way to say that the member is still starting, so the request waits.
         let predicate =
             if resource == ViewResource::Machines { View::knows_users } else { |_: &View| true };
-        let view = self.wait_for_view(predicate).await?;
+        let mut view = self.wait_for_view(predicate).await?;
+        if let Some(read) = resource.quorum_read(&view) {
+            // A view that is held while the read waits would pin its version of the store.
+            drop(view);
+            view = tokio::select! {
+                biased;
+                response = self.node.request(None, read) => {
+                    resource = resource.after_read(&response);
+                    self.wait_for_view(predicate).await?
+                }
+                view = self.shared.published.wait_for(|view| view.leader.is_none()) => view,
+            };
+        }
         let reply = resource.reply(&view);
         let metrics = &self.shared.metrics.registry;
         match resource {
