@@ -1,5 +1,7 @@
 //! Tests the NOSPACE alarm: a store at its quota accepts requests that free space, then recovers.
 
+use std::time::{Duration, Instant};
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
@@ -57,6 +59,7 @@ fn free_space(cluster: &Cluster, member: usize) {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
 fn nospace_alarm_clears_after_delete_and_compaction() {
     let mut cluster = Cluster::new(1).with_flags(QUOTA);
     cluster.start_all();
@@ -93,7 +96,23 @@ fn nospace_alarm_clears_after_delete_and_compaction() {
     cluster.client.get(&cluster.url(0, "/health")).expect("the server responds").ok();
 }
 
+/// The delay is a lower bound, so a slow machine cannot fail this test.
 #[test]
+#[ignore = "slow: runs in CI"]
+fn nospace_alarm_stays_long_enough_for_an_operator_to_disarm_it() {
+    let mut cluster = Cluster::new(1).with_flags(QUOTA);
+    cluster.start_all();
+    cluster.await_ready();
+    fill(&cluster, 0);
+    wait_until("there is an alarm", || alarms(&cluster, 0).as_array().is_some());
+    let full_at = Instant::now();
+    free_space(&cluster, 0);
+    wait_until("the alarm clears", || alarms(&cluster, 0) == Value::Null);
+    assert!(full_at.elapsed() >= Duration::from_secs(3));
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
 fn nospace_alarm_of_a_down_member_clears_too() {
     let mut cluster = Cluster::new(3).with_flags(QUOTA);
     cluster.start_all();

@@ -2,8 +2,8 @@
 //!
 //! A member raises the alarm if it refuses a write for lack of space, or if writes through other
 //! members take it beyond its quota. Then all members refuse requests that grow the store. The
-//! member disarms the alarm once there is room again. If it is down or was removed, the leader does
-//! so.
+//! member disarms the alarm once there has been room for a few seconds. If it is down or was removed,
+//! the leader does so.
 
 mod compactor;
 mod quota;
@@ -29,6 +29,10 @@ use quota::{Quota, Usage};
 /// How often a member checks whether it can disarm an alarm.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long there must be room before an alarm is disarmed. etcd's procedure is to compact, defragment
+/// and disarm, and scripts check that the last step reports the alarm.
+const DISARM_DELAY: Duration = Duration::from_secs(3);
+
 /// The most compacted records that are freed in one loop iteration.
 const SWEEP_BATCH: usize = 1000;
 
@@ -43,6 +47,8 @@ pub(super) struct Space {
     sweep: Option<(Instant, i64)>,
     /// While an alarm is active, when to check next whether it can be disarmed.
     check_at: Option<Instant>,
+    /// While an alarm is active, since when every check has found room.
+    room_since: Option<Instant>,
     /// The v3 revision at the last check.
     checked_revision: i64,
     /// The alarm is not raised again before this time, because its entry may be on its way.
@@ -63,6 +69,7 @@ impl Space {
             compactor: Compactor::new(config.v3.history, now),
             sweep: None,
             check_at: None,
+            room_since: None,
             checked_revision: 0,
             raise_at: now,
             is_scanning: false,
@@ -188,13 +195,15 @@ impl Space {
         let mut raised = cx.state.alarms.automatic(AlarmType::Nospace).peekable();
         if raised.peek().is_none() {
             self.check_at = None;
+            self.room_since = None;
             return;
         }
         if self.check_at.is_some_and(|at| cx.now < at) {
             return;
         }
         self.check_at = Some(cx.now + CHECK_INTERVAL);
-        if !self.quota.has_room(bytes) {
+        self.room_since = self.quota.has_room(bytes).then(|| self.room_since.unwrap_or(cx.now));
+        if self.room_since.is_none_or(|since| cx.now < since + DISARM_DELAY) {
             return;
         }
         let is_active = |member| cx.raft.follower_status(member).is_some_and(|status| status.heard);
