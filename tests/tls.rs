@@ -3,7 +3,7 @@
 
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
+use std::{fs, thread};
 
 use crate::support::certificates::{IssuedCert, TestCa, ValidityPeriod, replace_file};
 use crate::support::client::Client;
@@ -206,6 +206,39 @@ fn certificate_for_another_host_is_logged_by_both_peers() {
     tls.await_log(0, &format!("it is not valid for {host}, only for"));
     tls.await_log(0, "elsewhere");
     tls.await_log(1, "it refused the handshake: it rejected the certificate sent to it");
+}
+
+/// Two machines are set up again with another naming policy, while the third has the data.
+#[test]
+#[ignore = "slow: runs in CI"]
+fn member_with_a_refused_certificate_prevents_a_second_cluster() {
+    let mut tls = TlsCluster::new(SIZE);
+    tls.start_all();
+    tls.cluster.await_ready();
+    tls.cluster.put(2, "/message", "kept");
+    let reinstalled = [0, 1];
+    for member in reinstalled {
+        tls.cluster.kill(member);
+        fs::remove_dir_all(tls.cluster.data_dir(member)).expect("the data can be deleted");
+        tls.install_cert(member, &tls.ca.issue(&[tls.cluster.host(), "new.example.com"]));
+    }
+    for member in reinstalled {
+        let mut command = tls.command(member);
+        command.arg("-peer-cert-allowed-hostname=new.example.com");
+        tls.cluster.start_with(member, command);
+    }
+    for member in reinstalled {
+        let process = tls.cluster.process(member);
+        let names_only_the_survivor = |line: &str| {
+            line.contains("waiting to form the cluster")
+                && line.contains("only certificates for new.example.com")
+                && !line.contains(&format!("infra{}", 1 - member))
+        };
+        wait_until("the member waits only for the survivor", || {
+            process.log().lines().any(names_only_the_survivor)
+        });
+    }
+    assert_eq!(tls.cluster.get_local(2, "/message").at("/node/value"), "kept");
 }
 
 #[test]

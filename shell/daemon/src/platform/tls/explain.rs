@@ -69,6 +69,7 @@ fn describe_mismatch(cause: &PeerIncompatible) -> &'static str {
     }
 }
 
+/// The text in parentheses is what etcd logs in that case, and what its users search for.
 fn describe_alert(alert: AlertDescription) -> String {
     let message = match alert {
         AlertDescription::UnknownCA => {
@@ -83,7 +84,8 @@ fn describe_alert(alert: AlertDescription) -> String {
         }
         AlertDescription::AccessDenied => {
             "it does not allow the certificate sent to it: its log has the reason; see its \
-             -client-cert-allowed-hostname, -peer-cert-allowed-cn and -peer-cert-allowed-hostname"
+             -client-cert-allowed-hostname, -peer-cert-allowed-cn and -peer-cert-allowed-hostname \
+             (remote error: tls: bad certificate)"
         }
         AlertDescription::CertificateRequired => {
             "it requires a certificate, and none was sent to it: see -peer-cert-file and \
@@ -91,7 +93,7 @@ fn describe_alert(alert: AlertDescription) -> String {
         }
         AlertDescription::BadCertificate | AlertDescription::CertificateUnknown => {
             "it rejected the certificate sent to it, perhaps because the certificate lacks the \
-             requested name: its log has the reason"
+             requested name: its log has the reason (remote error: tls: bad certificate)"
         }
         AlertDescription::UnsupportedCertificate => {
             "the certificate sent to it does not allow this use: check its extended key usage"

@@ -74,8 +74,13 @@ impl CertRejection {
         Self::build(chain, alert, &format!("its key is {}", defect.describe()))
     }
 
-    pub(super) fn not_allowed(chain: CertChain<'_>, cause: &str) -> Self {
-        Self::build(chain, CertificateError::ApplicationVerificationFailure, cause)
+    pub(super) fn not_allowed(chain: CertChain<'_>, purpose: KeyPurpose, cause: &str) -> Self {
+        let cause = match purpose {
+            // etcd's message, which users search for.
+            KeyPurpose::Client => format!("client certificate authentication failed: {cause}"),
+            KeyPurpose::Server => cause.to_owned(),
+        };
+        Self::build(chain, CertificateError::ApplicationVerificationFailure, &cause)
     }
 
     /// The certificate is valid, but not for `host`.

@@ -414,6 +414,8 @@ async fn certificate_without_allowed_name_is_rejected() {
             handshake_errors(&any, &end(flag, other), "a").await;
         assert_contains(&verifier_error, other);
         assert_contains(&presenter_error, "it does not allow the certificate sent to it");
+        assert_contains(&verifier_error, "client certificate authentication failed");
+        assert_contains(&presenter_error, "remote error: tls: bad certificate");
     }
 }
 

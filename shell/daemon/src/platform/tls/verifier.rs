@@ -54,7 +54,7 @@ impl ChainVerifier {
         let verified = self.verify_chain(chain, info.as_ref(), purpose, now);
         verified.map_err(|error| CertRejection::new(&error, chain, purpose, &self.roots))?;
         let allowed = self.allowed.check(&names_in(chain.leaf));
-        allowed.map_err(|cause| CertRejection::not_allowed(chain, &cause))
+        allowed.map_err(|cause| CertRejection::not_allowed(chain, purpose, &cause))
     }
 
     fn verify_chain(
