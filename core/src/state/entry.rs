@@ -1,6 +1,7 @@
 //! The contents of log entries, in etcd's encoding.
 
-pub(crate) mod check;
+#[doc(hidden)]
+pub mod check;
 pub mod command;
 pub mod conf_change;
 pub mod error;

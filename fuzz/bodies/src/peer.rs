@@ -10,6 +10,7 @@ use quorate_core::peer::state::{
 };
 use quorate_core::peer::stream::{MessageStreamDecoder, MsgAppStreamDecoder};
 use quorate_core::state::cluster::json;
+use quorate_core::state::entry::check::reencode;
 use quorate_core::state::entry::conf_change::ConfChange;
 use quorate_core::state::entry::error::WireError;
 use quorate_core::state::v2::store::Command;
@@ -26,7 +27,7 @@ pub fn run(input: &[u8]) {
         2 => assert_round_trip(data, decode_hard_state, encode_hard_state),
         3 => assert_round_trip(data, decode_snapshot, encode_snapshot),
         4 => assert_round_trip(data, ConfChange::decode, ConfChange::encode),
-        5 => assert_round_trip(data, |data| Command::decode(&data), Command::encode),
+        5 => check_command(data),
         6 => {
             let mut decoder = MsgAppStreamDecoder::new(MemberId(1), MemberId(2));
             check_stream(rest, |chunk| {
@@ -65,6 +66,16 @@ fn assert_round_trip<T: PartialEq + std::fmt::Debug, E: std::fmt::Debug>(
         let reparsed = decode(encode(&read)).expect("an encoded value decodes");
         assert_eq!(reparsed, read);
     }
+}
+
+/// The value of a command may be another message: the digest report of a corruption check.
+fn check_command(data: Bytes) {
+    if let Ok(command) = Command::decode(&data)
+        && let Some(check) = with_alloc_limit(data.len(), || reencode(&command))
+    {
+        assert_eq!(reencode(&check).as_ref(), Some(&check));
+    }
+    assert_round_trip(data, |data| Command::decode(&data), Command::encode);
 }
 
 fn check_message(data: Bytes) {

@@ -58,6 +58,11 @@ impl CheckEntry {
     }
 }
 
+/// For the fuzzer: parses `command` as an entry of a corruption check, and encodes that again.
+pub fn reencode(command: &Command) -> Option<Command> {
+    CheckEntry::from_command(command).map(CheckEntry::to_command)
+}
+
 #[cfg(test)]
 mod tests {
     use alloc::vec::Vec;
