@@ -2,6 +2,8 @@
 
 #[doc(hidden)]
 pub mod check;
+pub(crate) mod check;
+pub(crate) mod cluster;
 pub mod command;
 pub mod conf_change;
 pub mod error;

@@ -3,6 +3,8 @@
 //! The caller reacts to the returned [`Applied`]: it responds to clients, notifies watchers and
 //! starts timers. None of that can affect the state, so all members stay identical.
 
+mod migration;
+mod rules;
 mod v3;
 
 use alloc::string::String;
@@ -14,6 +16,7 @@ use super::cluster::Cluster;
 use super::cluster::change::{AppliedChange, ConfChangeError};
 use super::cluster::record::WriteEffect;
 use super::entry::check::CheckEntry;
+use super::entry::cluster::ClusterEntry;
 use super::entry::command::{ClockUpdate, CommandError};
 use super::entry::conf_change::ConfChange;
 use super::entry::error::WireError;
@@ -26,7 +29,9 @@ use super::v3::keyspace::{Keyspace, KeyspaceImage};
 use crate::base::id::MemberId;
 use crate::proto::log::Proposal;
 use crate::raft::{Entry, EntryKind};
-pub(crate) use v3::{Rejection, V3Change, has_put, may_grow};
+pub(crate) use migration::begins_migration;
+pub(crate) use rules::{Rules, has_put, may_grow};
+pub(crate) use v3::{Rejection, V3Change};
 
 /// The path of the command that enables the v3 API. It is not a key in the store.
 pub(crate) const ENABLE_V3_PATH: &str = "v3";
@@ -43,8 +48,8 @@ pub(crate) struct State {
     pub(crate) auth: Arc<Auth>,
     /// Whether `keys`, `users` and `alarms` exist, and belong in snapshots. If not, they are empty.
     pub(crate) has_v3_state: bool,
-    /// Whether all members run Quorate with the v3 API, so that the log may hold v3 requests and
-    /// Quorate's private v3 entries.
+    /// Whether all members run Quorate with the v3 API, so that the log may hold Quorate's private
+    /// v3 entries. It is false while the cluster is migrating.
     pub(crate) allows_v3_entries: bool,
     pub(crate) keys: Keyspace,
     pub(crate) users: Users,
@@ -98,8 +103,8 @@ impl State {
         Self {
             cluster: Arc::new(Cluster::from_image(store.as_image())),
             auth: Arc::new(Auth::from_image(store.as_image())),
+            has_v3_state: store.as_image().is_migrating(),
             store,
-            has_v3_state: false,
             allows_v3_entries: false,
             keys: Keyspace::new(),
             users: Users::new(),
@@ -109,9 +114,9 @@ impl State {
     }
 
     /// Enables the v3 API. A cluster has v3 state only once all its members can apply v3 entries.
-    pub(crate) const fn enable_v3(&mut self) {
+    pub(crate) fn enable_v3(&mut self) {
         self.has_v3_state = true;
-        self.allows_v3_entries = true;
+        self.allows_v3_entries = !self.is_migrating();
     }
 
     /// Whether etcd's rules apply. See [`StoreImage::is_migrating`](super::v2::store::StoreImage::is_migrating).
@@ -136,14 +141,33 @@ impl State {
         Ok(match entry.kind {
             // The no-op of a new leader, or a membership change that Raft has dropped.
             EntryKind::Normal if entry.data.is_empty() => Applied::Nothing,
-            EntryKind::Normal if self.allows_v3_entries => match EntryRequest::decode(&entry.data)?
-            {
-                EntryRequest::V2(command) => self.apply_v2(&command),
-                EntryRequest::V3(request) => self.apply_v3(entry.index, request, wants_response),
-            },
-            // A v3 request here comes from an etcd member, and fails to decode.
-            EntryKind::Normal => self.apply_v2(&Command::decode(&entry.data)?),
+            EntryKind::Normal => self.apply_request(&entry, wants_response)?,
             EntryKind::ConfChange => self.apply_conf_change(&ConfChange::decode(entry.data)?),
+        })
+    }
+
+    fn apply_request(
+        &mut self,
+        entry: &Entry,
+        wants_response: impl FnOnce(u64, &Proposal, &KeyspaceImage) -> bool,
+    ) -> Result<Applied, CommandError> {
+        if !self.has_v3_state && self.cluster.nonce.is_some() {
+            // No member may propose a v3 request yet, so it fails to decode.
+            return Ok(self.apply_v2(&Command::decode(&entry.data)?));
+        }
+        Ok(match EntryRequest::decode(&entry.data) {
+            Ok(EntryRequest::V2(command)) => self.apply_v2(&command),
+            Ok(EntryRequest::V3(request)) => {
+                if !self.has_v3_state && request.proposal.as_ref().is_some_and(migration::is_read) {
+                    return Ok(Applied::Nothing);
+                }
+                self.begin_migration();
+                self.apply_v3(entry.index, request, wants_response)
+            }
+            Err(error) => {
+                let (id, request) = ClusterEntry::decode(&entry.data).ok_or(error)?;
+                self.apply_cluster_entry(id, request)
+            }
         })
     }
 
@@ -184,6 +208,9 @@ impl State {
                 Some(Record::Attributes(member))
             }
             WriteEffect::Version => {
+                if begins_migration(&command.value) {
+                    self.begin_migration();
+                }
                 let version = String::from_utf8_lossy(&command.value).into_owned();
                 Arc::make_mut(&mut self.cluster).version = Some(version.clone());
                 Some(Record::ClusterVersion(version))
@@ -199,7 +226,11 @@ impl State {
         if command.path == ENABLE_V3_PATH {
             self.enable_v3();
         }
+        let was_migrating = self.is_migrating();
         let adopted = Arc::make_mut(&mut self.cluster).adopt_nonce(command, &mut self.store);
+        if adopted && was_migrating {
+            self.end_migration();
+        }
         if adopted { Applied::NonceAdopted } else { Applied::Nothing }
     }
 

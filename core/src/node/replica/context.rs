@@ -22,6 +22,7 @@ use crate::interface::{Exit, IndexStamp, Output, RequestFailure, Response};
 use crate::proto::log::{Proposal, RaftRequest, RequestHeader};
 use crate::raft::{EntryKind, ProposeResult, Raft};
 use crate::state::cluster::Cluster;
+use crate::state::entry::cluster::ClusterEntry;
 use crate::state::machine::State;
 use crate::state::v2::store::{Command, Store};
 use crate::state::v3::auth::{Users, internal_header};
@@ -80,6 +81,12 @@ impl InternalRequest for Proposal {
     fn into_entry(self, id: u64) -> Bytes {
         let header = Some(RequestHeader { id, ..internal_header() });
         RaftRequest { id: 0, proposal: Some(self), header }.encode_to_vec().into()
+    }
+}
+
+impl InternalRequest for ClusterEntry {
+    fn into_entry(self, id: u64) -> Bytes {
+        self.encode(id)
     }
 }
 

@@ -82,6 +82,7 @@ fn previous_value_is_returned_only_if_a_response_is_wanted() {
 #[test]
 fn v3_request_is_malformed_until_v3_is_enabled() {
     let mut state = State::new(Store::new(), 0);
+    apply(&mut state, v2(Verb::Quorate, NONCE_PATH, &alloc::format!("{}", Nonce::new(&[1; 32]))));
     assert!(matches!(state.apply(put("x"), |_, _, _| true), Err(MalformedEntry::Request(_))));
     assert!(!state.has_v3_state && !state.allows_v3_entries);
     let mut state = v3_state();

@@ -3,23 +3,17 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::rules::Rules;
 use super::{Applied, State};
+use crate::base::id::LogId;
 use crate::base::time::{Duration, WallTime};
 use crate::proto::auth::AuthenticateResponse;
-use crate::proto::kv::{
-    DeleteRangeResponse, Operation, PutRequest, PutResponse, RequestOp, TxnRequest, TxnResponse,
-};
+use crate::proto::kv::{DeleteRangeResponse, Operation, PutResponse, TxnResponse};
 use crate::proto::lease::LeaseGrantResponse;
 use crate::proto::log::{Proposal, RaftRequest, RequestHeader};
 use crate::proto::maintenance::{AlarmMember, AlarmType};
 use crate::state::v3::auth::{AuthError, internal_header};
-use crate::state::v3::keyspace::{KeyChange, KeyspaceError, KeyspaceImage, Lease, WriteResult};
-
-/// The key through which Kubernetes API servers agree on the next compaction.
-const COMPACTION_KEY: &[u8] = b"compact_rev_key";
-
-/// The longest value of that key, a revision, that a full store still accepts.
-const MAX_REVISION_LEN: usize = 32;
+use crate::state::v3::keyspace::{KeyChange, KeyspaceError, KeyspaceImage, WriteResult};
 
 /// The effect of a v3 request that was executed.
 #[derive(Debug)]
@@ -73,33 +67,31 @@ impl State {
             self.keys.checkpoint(request);
             return Applied::LeaseCheckpoint { id };
         }
-        if let Err(rejection) = self.admit(&header, &proposal) {
+        let rules = Rules::of(self);
+        if let Err(rejection) = self.admit(rules, &header, &proposal) {
             return Applied::V3 { id, result: Err(rejection), has_response: true };
         }
-        let has_response = wants_response(id, &proposal, self.keys.as_image());
+        let keys = self.keys.as_image();
+        let has_response = !rules.skip_unreadable_ranges(&mut proposal, keys)
+            && wants_response(id, &proposal, keys);
         if !has_response {
             omit_values(&mut proposal);
         }
-        Applied::V3 { id, result: self.execute(index, &header, &proposal), has_response }
+        Applied::V3 { id, result: self.execute(rules, index, &header, &proposal), has_response }
     }
 
     /// Checks the user's permissions and the alarms.
-    fn admit(&self, header: &RequestHeader, proposal: &Proposal) -> Result<(), Rejection> {
-        let keys_of = |id| self.keys.as_image().lease(id).into_iter().flat_map(Lease::keys);
-        self.users.as_image().authorize(header, proposal, keys_of)?;
-        // To disarm an alarm, an administrator must be able to log in, possibly after
-        // `quorate reset-root`.
-        let is_exempt = matches!(
-            proposal,
-            Proposal::Alarm(_)
-                | Proposal::Authenticate(_)
-                | Proposal::Sessions(_)
-                | Proposal::UserChangePassword(_)
-        );
-        if !is_exempt && self.alarms.has(AlarmType::Corrupt) {
+    fn admit(
+        &self,
+        rules: Rules,
+        header: &RequestHeader,
+        proposal: &Proposal,
+    ) -> Result<(), Rejection> {
+        rules.authorize(self, header, proposal)?;
+        if self.alarms.has(AlarmType::Corrupt) && rules.refuses_if_corrupt(proposal) {
             return Err(Rejection::Corrupt);
         }
-        if may_grow(proposal) && self.alarms.has(AlarmType::Nospace) {
+        if self.alarms.has(AlarmType::Nospace) && rules.refuses_if_full(proposal) {
             return Err(Rejection::NoSpace);
         }
         Ok(())
@@ -107,6 +99,7 @@ impl State {
 
     fn execute(
         &mut self,
+        rules: Rules,
         index: u64,
         header: &RequestHeader,
         proposal: &Proposal,
@@ -136,6 +129,7 @@ impl State {
             }
             Proposal::Authenticate(request) => {
                 let time = WallTime::from_unix_nanos(request.time);
+                let index = rules.token_index(index);
                 V3Change::Authenticate(self.users.log_in(request, header, index, time)?)
             }
             Proposal::Sessions(request) => {
@@ -155,7 +149,8 @@ impl State {
             | Proposal::RoleDelete(_)
             | Proposal::RoleGrantPermission(_)
             | Proposal::RoleRevokePermission(_) => {
-                self.users.change(proposal).transpose()?;
+                let entry = LogId { term: self.term, index };
+                rules.change_users(&mut self.users, proposal, entry).transpose()?;
                 V3Change::Done
             }
             // Reads change nothing, and Quorate never logs them. `LeaseCheckpoint` and `V2` are
@@ -169,33 +164,6 @@ impl State {
             | Proposal::V2(_) => V3Change::Done,
         })
     }
-}
-
-/// Whether a v3 request may grow the store. The write that precedes a compaction by Kubernetes
-/// does not count, because only a compaction frees space.
-pub(crate) fn may_grow(proposal: &Proposal) -> bool {
-    match proposal {
-        Proposal::Put(_) | Proposal::LeaseGrant(_) => true,
-        Proposal::Txn(txn) => {
-            has_put(txn, |put| put.key != COMPACTION_KEY || put.value.len() > MAX_REVISION_LEN)
-        }
-        _ => false,
-    }
-}
-
-/// Whether a transaction, or one nested in it, has a put that satisfies `predicate`.
-pub(crate) fn has_put(txn: &TxnRequest, predicate: impl Fn(&PutRequest) -> bool) -> bool {
-    let mut stack = Vec::from([txn]);
-    while let Some(txn) = stack.pop() {
-        for RequestOp { request } in txn.success.iter().chain(&txn.failure) {
-            match request {
-                Some(Operation::Put(put)) if predicate(put) => return true,
-                Some(Operation::Txn(txn)) => stack.push(txn),
-                _ => {}
-            }
-        }
-    }
-    false
 }
 
 /// Makes a write return no keys or values, which might have to be read from disk.

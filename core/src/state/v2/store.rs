@@ -70,6 +70,14 @@ impl Store {
         self.set_identity(Bytes::from_static(image::MIGRATING));
     }
 
+    /// Marks the cluster as migrating, with this [downgrade](StoreImage::downgrade_target).
+    pub(crate) fn set_downgrade_target(&mut self, target: Option<&str>) {
+        let Some(target) = target else { return self.begin_migration() };
+        self.set_identity(
+            [image::MIGRATING, image::DOWNGRADING, target.as_bytes()].concat().into(),
+        );
+    }
+
     /// Sets the last logged reading of the leader's TTL clock. It is stored like the identity.
     pub fn set_leader_clock(&mut self, clock: LeaderClock) {
         self.image.state_mut().clock = clock;

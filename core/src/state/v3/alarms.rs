@@ -49,6 +49,11 @@ impl Alarms {
         affected
     }
 
+    /// Treats all active alarms as requested by a client. etcd's snapshots do not tell them apart.
+    pub(crate) fn forget_origins(&mut self) {
+        self.automatic.clear();
+    }
+
     /// Returns the IDs of the members that raised this alarm automatically.
     pub(crate) fn automatic(&self, alarm: AlarmType) -> impl Iterator<Item = u64> {
         let of_kind = move |(_, raised): &&(u64, i32)| *raised == i32::from(alarm);

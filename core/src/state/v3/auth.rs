@@ -18,6 +18,7 @@ mod change;
 mod digest;
 mod encode;
 mod error;
+mod etcd;
 pub mod jwt;
 pub mod password;
 mod permissions;

@@ -26,6 +26,9 @@ use super::{
 /// The identity of a migrating cluster. The cluster's nonce replaces it when the migration finishes.
 pub(super) const MIGRATING: &[u8] = b"migrating";
 
+/// Follows [`MIGRATING`] during a downgrade of etcd, and is followed by the target version.
+pub(super) const DOWNGRADING: &[u8] = b", downgrading to ";
+
 /// The maximum depth of a recursive read. Deeper levels are omitted, because the nested response is
 /// built, encoded and dropped recursively.
 const MAX_LISTED_LEVELS: u32 = 512;
@@ -146,7 +149,13 @@ impl StoreImage {
     /// Whether the cluster is *migrating*: it came from etcd 3.5 or later, and the operator has not
     /// finished the migration. Such a cluster follows etcd's rules, so that etcd can be a member.
     pub fn is_migrating(&self) -> bool {
-        self.0.identity == MIGRATING
+        self.0.identity.starts_with(MIGRATING)
+    }
+
+    /// The version, such as `3.5.0`, to which etcd is downgrading a migrating cluster.
+    pub(crate) fn downgrade_target(&self) -> Option<&str> {
+        let target = self.0.identity.strip_prefix(MIGRATING)?.strip_prefix(DOWNGRADING)?;
+        str::from_utf8(target).ok()
     }
 
     /// Returns the value of [`Store::set_leader_clock`](super::Store::set_leader_clock).

@@ -62,7 +62,7 @@ impl UsersState {
         }
     }
 
-    fn bump_revision(&mut self) {
+    pub(super) fn bump_revision(&mut self) {
         self.revision = self.revision.saturating_add(1);
     }
 

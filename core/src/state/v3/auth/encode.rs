@@ -97,12 +97,15 @@ impl RoleRecord {
     }
 
     fn redacted(mut self, redact: &dyn Redact) -> Self {
+        let is_normalized =
+            RoleEntry::new(self.permissions.clone()).permissions() == self.permissions;
         for Permission { key, range_end, .. } in &mut self.permissions {
             *range_end = redact.range_end(key, range_end).into_owned().into();
             *key = redact.key(key).into_owned().into();
         }
         // Redaction changes the order of the keys, so sort again.
-        Self { permissions: RoleEntry::new(self.permissions).permissions().to_vec(), ..self }
+        let sorted = if is_normalized { RoleEntry::new } else { RoleEntry::in_etcd_order };
+        Self { permissions: sorted(self.permissions).permissions().to_vec(), ..self }
     }
 }
 
@@ -211,7 +214,7 @@ impl UsersSection {
             state.users.insert_mut(name, user);
         }
         for RoleRecord { name, permissions } in self.roles {
-            state.roles.insert_mut(name, RoleEntry::new(permissions));
+            state.roles.insert_mut(name, RoleEntry::in_etcd_order(permissions));
         }
         for SessionRecord { token, user, auth_revision, renewed } in self.sessions {
             let index = login_index(&token).ok_or(UsersDecodeError("a malformed token"))?;

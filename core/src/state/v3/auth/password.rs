@@ -12,11 +12,16 @@
 use alloc::string::String;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::alphabet;
+use base64::engine::general_purpose::{GeneralPurpose, PAD, STANDARD};
 
 use super::{AuthError, UsersImage};
 use crate::proto::auth::{UserAddRequest, UserChangePasswordRequest};
 use crate::proto::log::Proposal;
+
+/// Go's decoder, which ignores the unused bits of the last character.
+const GO_BASE64: GeneralPurpose =
+    GeneralPurpose::new(&alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
 /// Takes the password out of a proposal, and drops any hash supplied by the client. Returns `None`
 /// if the proposal needs no hash.
@@ -56,6 +61,21 @@ pub fn lacks_hash(proposal: &Proposal) -> bool {
         _ => return false,
     };
     hash.is_empty() && needs_hash(proposal)
+}
+
+/// Rewrites a proposal so that it sets the password that it sets in etcd. etcd hashes a plaintext
+/// password of etcd 3.4, and stores any bytes that a client has sent as the hash.
+pub(crate) fn as_in_etcd(mut proposal: Proposal, hash: impl FnOnce(&str) -> String) -> Proposal {
+    if needs_hash(&proposal)
+        && let Some((password, hashed)) = password_fields(&mut proposal)
+    {
+        if hashed.is_empty() && !password.is_empty() {
+            *hashed = STANDARD.encode(hash(password));
+        } else if let Ok(bytes) = GO_BASE64.decode(hashed.replace(['\r', '\n'], "")) {
+            *hashed = STANDARD.encode(String::from_utf8_lossy(&bytes).as_bytes());
+        }
+    }
+    proposal
 }
 
 fn needs_hash(proposal: &Proposal) -> bool {

@@ -39,13 +39,28 @@ impl UsersImage {
         if !self.enabled() {
             return Ok(UserPermissions(PermissionScope::All));
         }
-        let name = caller.username.as_str();
-        if name.is_empty() {
-            return Err(AuthError::EmptyUserName);
-        }
-        let user = self.state().users.get(name);
+        let user = self.state().users.get(&caller.username);
         if user.is_some_and(|user| caller.auth_revision < user.password_revision) {
             return Err(AuthError::OldAuthRevision);
+        }
+        self.permissions_of_user(&caller.username, user)
+    }
+
+    /// Returns a user's permissions while auth is enabled, whatever the age of the credentials.
+    pub(super) fn permissions_by_name<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> Result<UserPermissions<'a>, AuthError> {
+        self.permissions_of_user(name, self.state().users.get(name))
+    }
+
+    fn permissions_of_user<'a>(
+        &'a self,
+        name: &'a str,
+        user: Option<&'a UserEntry>,
+    ) -> Result<UserPermissions<'a>, AuthError> {
+        if name.is_empty() {
+            return Err(AuthError::EmptyUserName);
         }
         if user.is_some_and(|user| user.has_role(ROOT)) {
             return Ok(UserPermissions(PermissionScope::All));
@@ -219,6 +234,30 @@ impl UserPermissions<'_> {
     where
         K: IntoIterator<Item: AsRef<[u8]>>,
     {
+        self.check_txn(request, true, keys_of)
+    }
+
+    /// Like [`may_txn`](Self::may_txn), but checks a range only in a nested transaction.
+    pub(super) fn may_txn_without_direct_ranges<K>(
+        &self,
+        request: &TxnRequest,
+        keys_of: impl Fn(i64) -> K,
+    ) -> Result<(), AuthError>
+    where
+        K: IntoIterator<Item: AsRef<[u8]>>,
+    {
+        self.check_txn(request, false, keys_of)
+    }
+
+    fn check_txn<K>(
+        &self,
+        request: &TxnRequest,
+        mut checks_ranges: bool,
+        keys_of: impl Fn(i64) -> K,
+    ) -> Result<(), AuthError>
+    where
+        K: IntoIterator<Item: AsRef<[u8]>>,
+    {
         if matches!(self.0, PermissionScope::All) {
             return Ok(());
         }
@@ -231,6 +270,7 @@ impl UserPermissions<'_> {
             }
             for operation in success.iter().chain(failure).filter_map(|op| op.request.as_ref()) {
                 match operation {
+                    Operation::Range(_) if !checks_ranges => {}
                     Operation::Range(request) => self.may_read(&request.key, &request.range_end)?,
                     Operation::Put(request) => {
                         self.may_put(request)?;
@@ -240,6 +280,7 @@ impl UserPermissions<'_> {
                     Operation::Txn(request) => stack.push(request),
                 }
             }
+            checks_ranges = true;
         }
         leases.into_iter().try_for_each(|lease| self.may_use_lease(lease, &keys_of))
     }

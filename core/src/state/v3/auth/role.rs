@@ -8,7 +8,7 @@ use crate::proto::auth::{Permission, PermissionType};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct RoleEntry {
-    /// Sorted by key and range end, without duplicate ranges.
+    /// Sorted by key. Unless the cluster is migrating, also by range end, and without duplicates.
     permissions: Vec<Permission>,
     /// The readable and writable ranges, derived from `permissions`.
     read: RangeSet,
@@ -26,6 +26,12 @@ impl RoleEntry {
     pub(super) fn new(mut permissions: Vec<Permission>) -> Self {
         permissions.sort_by(|one, other| range(one).cmp(&range(other)));
         permissions.dedup_by(|later, first| range(later) == range(first));
+        Self::in_etcd_order(permissions)
+    }
+
+    /// Creates a role that keeps the order and the duplicates of permissions with the same key.
+    pub(super) fn in_etcd_order(mut permissions: Vec<Permission>) -> Self {
+        permissions.sort_by(|one, other| one.key.cmp(&other.key));
         let merged = |access: PermissionType| {
             let both = PermissionType::Readwrite;
             let allows = |allowed: i32| allowed == access as i32 || allowed == both as i32;
@@ -54,11 +60,44 @@ impl RoleEntry {
         Self::new([&[permission], self.permissions()].concat())
     }
 
-    /// Returns a copy without the permission for exactly this range, or `None` if there is none.
+    /// Like [`with`](Self::with), but only the first permission with the same key can be replaced.
+    pub(super) fn with_as_in_etcd(&self, permission: Permission) -> Self {
+        let mut permissions = self.permissions.clone();
+        match permissions.iter_mut().find(|other| other.key == permission.key) {
+            Some(first) if first.range_end == permission.range_end => *first = permission,
+            _ => permissions.push(permission),
+        }
+        Self::in_etcd_order(permissions)
+    }
+
+    /// Returns a copy without the permissions for exactly this range, or `None` if there is none.
     pub(super) fn without(&self, key: &[u8], range_end: &[u8]) -> Option<Self> {
         let mut permissions = self.permissions.clone();
-        permissions.remove(permissions.iter().position(|other| range(other) == (key, range_end))?);
-        Some(Self::new(permissions))
+        permissions.retain(|other| range(other) != (key, range_end));
+        (permissions.len() < self.permissions.len()).then(|| Self::in_etcd_order(permissions))
+    }
+
+    /// Returns a role that allows the same, in the form that [`new`](Self::new) creates.
+    pub(super) fn normalized(&self) -> Self {
+        let mut permissions = self.permissions.clone();
+        permissions.sort_by(|one, other| range(one).cmp(&range(other)));
+        permissions.dedup_by(|later, first| {
+            let is_duplicate = range(later) == range(first);
+            if is_duplicate {
+                first.perm_type = union(first.perm_type, later.perm_type);
+            }
+            is_duplicate
+        });
+        Self::in_etcd_order(permissions)
+    }
+}
+
+/// Returns the permission type that allows what either does. An unknown type allows nothing.
+fn union(one: i32, other: i32) -> i32 {
+    match [one, other].map(PermissionType::is_valid) {
+        [true, true] if one != other => PermissionType::Readwrite.into(),
+        [false, true] => other,
+        _ => one,
     }
 }
 

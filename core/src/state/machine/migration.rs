@@ -1,0 +1,65 @@
+//! Begins and ends the migration from etcd, as part of applying the log.
+//!
+//! A member may replay etcd's log from its first entry, where the cluster version is not yet
+//! decided. So the first entry that needs v3 state begins the migration too.
+
+use alloc::sync::Arc;
+
+use super::{Applied, State};
+use crate::proto::log::Proposal;
+use crate::proto::maintenance::AlarmAction;
+use crate::state::cluster::version::Version;
+use crate::state::entry::cluster::ClusterEntry;
+
+/// The lowest cluster version that begins a migration.
+const FIRST_MIGRATING_VERSION: Version = Version::new(3, 5, 0);
+
+/// Whether a cluster of this version is migrating, unless it has a nonce or was imported.
+pub(crate) fn begins_migration(version: &[u8]) -> bool {
+    str::from_utf8(version).ok().and_then(Version::parse) >= Some(FIRST_MIGRATING_VERSION)
+}
+
+/// Whether a request changes nothing, so that a cluster with only v2 data can skip it.
+pub(super) fn is_read(proposal: &Proposal) -> bool {
+    match proposal {
+        Proposal::Alarm(request) => request.action == i32::from(AlarmAction::Get),
+        Proposal::Range(_)
+        | Proposal::UserGet(_)
+        | Proposal::UserList(_)
+        | Proposal::RoleGet(_)
+        | Proposal::RoleList(_) => true,
+        _ => false,
+    }
+}
+
+impl State {
+    /// Begins the migration, unless the cluster has a nonce or v3 state already.
+    pub(super) fn begin_migration(&mut self) {
+        if !self.has_v3_state && self.cluster.nonce.is_none() {
+            self.store.begin_migration();
+            self.has_v3_state = true;
+        }
+    }
+
+    /// Ends the migration. Each member discards what it may hold differently from the others,
+    /// because Quorate's rules depend on it.
+    pub(super) fn end_migration(&mut self) {
+        self.users.end_migration();
+        Arc::make_mut(&mut self.alarms).forget_origins();
+        self.enable_v3();
+    }
+
+    /// Applies an entry of etcd 3.5 or later. It does so after the migration too, because its
+    /// proposer may not have known of the end.
+    pub(super) fn apply_cluster_entry(&mut self, id: u64, entry: ClusterEntry) -> Applied {
+        if entry != ClusterEntry::Read {
+            self.begin_migration();
+        }
+        if let ClusterEntry::Downgrade(target) = &entry
+            && self.is_migrating()
+        {
+            self.store.set_downgrade_target(target.as_deref());
+        }
+        entry.into_command(id).map_or(Applied::Nothing, |command| self.apply_v2(&command))
+    }
+}
