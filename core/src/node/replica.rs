@@ -12,6 +12,7 @@ mod corruption;
 mod data_loss;
 pub mod durability;
 mod durable_log;
+mod etcd_ttls;
 mod expiry;
 mod inputs;
 mod leases;

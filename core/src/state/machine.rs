@@ -3,6 +3,8 @@
 //! The caller reacts to the returned [`Applied`]: it responds to clients, notifies watchers and
 //! starts timers. None of that can affect the state, so all members stay identical.
 
+#[cfg(test)]
+pub(crate) mod fixture;
 mod migration;
 mod rules;
 mod v3;
@@ -156,7 +158,14 @@ impl State {
             return Ok(self.apply_v2(&Command::decode(&entry.data)?));
         }
         Ok(match EntryRequest::decode(&entry.data) {
-            Ok(EntryRequest::V2(command)) => self.apply_v2(&command),
+            Ok(EntryRequest::V2(command)) => {
+                let was_migrating = self.is_migrating();
+                let applied = self.apply_v2(&command);
+                if was_migrating && !self.is_migrating() {
+                    self.end_migration(entry.index);
+                }
+                applied
+            }
             Ok(EntryRequest::V3(request)) => {
                 if !self.has_v3_state && request.proposal.as_ref().is_some_and(migration::is_read) {
                     return Ok(Applied::Nothing);
@@ -226,11 +235,7 @@ impl State {
         if command.path == ENABLE_V3_PATH {
             self.enable_v3();
         }
-        let was_migrating = self.is_migrating();
         let adopted = Arc::make_mut(&mut self.cluster).adopt_nonce(command, &mut self.store);
-        if adopted && was_migrating {
-            self.end_migration();
-        }
         if adopted { Applied::NonceAdopted } else { Applied::Nothing }
     }
 

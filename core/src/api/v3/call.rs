@@ -9,6 +9,7 @@ mod cluster;
 mod concurrency;
 mod lease;
 mod maintenance;
+mod migration;
 mod range_stream;
 mod read;
 #[cfg(test)]
@@ -113,6 +114,8 @@ enum Awaiting {
     Hashed(Box<Proposal>),
     /// The outcome of a write.
     Written(WriteKind),
+    /// The outcome of a write in a migrating cluster, and the state in which it continues.
+    WrittenAmongEtcd(Box<(Proposal, Self)>),
     /// A lease renewal. `revision` goes into the response header.
     KeepAlive { id: i64, revision: i64 },
     /// The remaining TTL of a lease.
@@ -289,6 +292,11 @@ impl Continuation {
                 let (proposal, awaiting) = *refused;
                 retry_write(proposal, awaiting, context)
             }
+            (Awaiting::WrittenAmongEtcd(write), reply) => {
+                let (proposal, awaiting) = *write;
+                let reply = migration::unwrap_response(&proposal, reply)?;
+                Self(awaiting).handle_response(Response::V3(reply), context)
+            }
             (Awaiting::Promotion(id), NodeResponse::Latest) => cluster::promote(id, view),
             (Awaiting::ViewForLogin(request), NodeResponse::Latest) => {
                 auth::check_login(request, context)
@@ -335,6 +343,10 @@ impl Continuation {
             // The password has changed since it was verified, so verify it again.
             (Awaiting::LoggedIn(request), NodeError::Users(AuthError::OldAuthRevision)) => {
                 Ok(ask_node(NodeRequest::Latest, Awaiting::ViewForLogin(request)))
+            }
+            // A user or role has changed since the write was authorized, so authorize it again.
+            (Awaiting::WrittenAmongEtcd(write), NodeError::Users(AuthError::OldAuthRevision)) => {
+                Ok(ask_node(NodeRequest::Latest, Awaiting::ViewForWrite(write)))
             }
             (_, refused) => Err(refused.into()),
         }

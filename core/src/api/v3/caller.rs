@@ -99,6 +99,8 @@ impl Credentials<'_> {
         // A token proves that auth was enabled, even if this view does not show it yet.
         let is_early = match self.signed {
             Some(claims) => claims.revision > view.users.revision(),
+            // Among etcd, the number in a token is the index before its login.
+            None if view.store.is_migrating() => login_index(token) >= Some(view.applied),
             None => login_index(token) > Some(view.applied),
         };
         if !view.users.enabled() {

@@ -5,6 +5,7 @@ use crate::base::time::Duration;
 pub use crate::compat::api::v3::settings::*;
 use crate::config::{Config, V3Config};
 use crate::state::v3::auth::jwt::JwtOptions;
+use crate::state::v3::keyspace::lease;
 
 const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -36,14 +37,12 @@ impl V3Settings {
     }
 
     fn new(timeout: Duration, flags: &V3Config) -> Self {
-        let min_ttl = timeout.saturating_mul(3) / 2;
-        let rounded = min_ttl.as_secs() + u64::from(min_ttl.subsec_nanos() > 0);
         Self {
             limits: RequestLimits {
                 request_bytes: flags.request_bytes,
                 txn_operations: flags.txn_operations,
             },
-            least_ttl: i64::try_from(rounded).unwrap_or(i64::MAX),
+            least_ttl: lease::min_ttl(timeout),
             without_leader: timeout.saturating_mul(3),
             progress_interval: flags.progress_interval,
             session_ttl: flags.session_ttl,

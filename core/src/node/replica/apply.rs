@@ -7,7 +7,7 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::context::Context;
-use super::{Replica, promote};
+use super::{Replica, etcd_ttls, promote};
 use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::base::time::Now;
@@ -133,6 +133,7 @@ impl Replica {
 
     /// Updates the statistics and timers after a v3 request. Returns the result for its client.
     fn handle_v3_change(&mut self, change: V3Change) -> Result<WriteOutcome, Rejection> {
+        etcd_ttls::complete(&mut self.cx, &self.expiry.clock, &change);
         let counters = &mut self.clients.counters;
         Ok(match change {
             V3Change::Put(put) => {
@@ -191,7 +192,7 @@ impl Replica {
 
 fn cannot_apply(state: &State, index: u64, cause: &MalformedEntry) -> Exit {
     let refusal = Refusal::new(format!("cannot apply entry {index} of the log: {cause}"));
-    Exit::Fault(if state.allows_v3_entries {
+    Exit::Fault(if state.has_v3_state {
         refusal.hint("a later release may have written it: upgrade this member")
     } else {
         refusal

@@ -3,11 +3,12 @@
 use alloc::boxed::Box;
 
 use super::clients::reads::ReadKind;
-use super::{Replica, promote};
+use super::{Replica, etcd_ttls, promote};
 use crate::base::id::ClientId;
 use crate::base::time::Now;
-use crate::interface::v3::NodeRequest;
+use crate::interface::v3::{NodeRequest, WriteRequest};
 use crate::interface::{MembershipConfirmation, Request, RequestFailure, Response};
+use crate::proto::log::Proposal;
 
 impl Replica {
     pub(crate) fn handle_request(&mut self, now: Now, client: ClientId, request: Request) {
@@ -45,6 +46,12 @@ impl Replica {
             }
             Request::Keys(command) => clients.add_v2(cx, client, command, &self.expiry.clock),
             Request::V3(request) => match *request {
+                NodeRequest::Write(WriteRequest { proposal: Proposal::Sessions(used), .. })
+                    if cx.state.is_migrating() =>
+                {
+                    let response = etcd_ttls::renew_sessions(cx, &self.expiry.clock, used);
+                    cx.reply(client, Response::V3(response));
+                }
                 NodeRequest::Write(write) => clients.add_v3(cx, &mut self.space, client, write),
                 NodeRequest::Latest => clients.reads.add(cx.now, client, ReadKind::View),
                 NodeRequest::MoveLeader(to) => clients.move_leader(cx, client, to),

@@ -41,9 +41,19 @@ impl State {
         }
     }
 
-    /// Ends the migration. Each member discards what it may hold differently from the others,
-    /// because Quorate's rules depend on it.
-    pub(super) fn end_migration(&mut self) {
+    /// Whether the cluster version is 3.6 or later.
+    pub(super) fn has_version_3_6(&self) -> bool {
+        self.cluster.version.as_deref().and_then(Version::parse) >= Some(Version::new(3, 6, 0))
+    }
+
+    /// Ends the migration at the entry `index`. Each member discards what it may hold differently
+    /// from the others, because Quorate's rules depend on it.
+    pub(super) fn end_migration(&mut self, index: u64) {
+        // A snapshot of etcd 3.6 has no v2 store, so each member has built its own. No entry has
+        // made more than two changes to it.
+        if self.has_version_3_6() {
+            self.store.restart_at(index.saturating_mul(2));
+        }
         self.users.end_migration();
         Arc::make_mut(&mut self.alarms).forget_origins();
         self.enable_v3();
@@ -63,3 +73,6 @@ impl State {
         entry.into_command(id).map_or(Applied::Nothing, |command| self.apply_v2(&command))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -14,7 +14,6 @@ use crate::base::id::LogId;
 use crate::proto::kv::{Operation, PutRequest, RequestOp, TxnRequest};
 use crate::proto::log::{Proposal, RequestHeader};
 use crate::proto::maintenance::AlarmType;
-use crate::state::cluster::version::Version;
 use crate::state::v2;
 use crate::state::v3::auth::{AuthError, Users, password};
 use crate::state::v3::keyspace::{KeyspaceImage, Lease};
@@ -142,9 +141,8 @@ impl Rules {
 /// Whether the members of etcd check no permissions. When etcd 3.5 applies an alarm, it replaces
 /// its checks by those of the alarm, until the alarm is disarmed or the member restarts.
 fn has_alarm_in_3_5(state: &State) -> bool {
-    let version = || state.cluster.version.as_deref().and_then(Version::parse);
     (state.alarms.has(AlarmType::Nospace) || state.alarms.has(AlarmType::Corrupt))
-        && version() < Some(Version::new(3, 6, 0))
+        && !state.has_version_3_6()
 }
 
 /// Whether a v3 request may grow the store. The write that precedes a compaction by Kubernetes
@@ -173,3 +171,6 @@ pub(crate) fn has_put(txn: &TxnRequest, predicate: impl Fn(&PutRequest) -> bool)
     }
     false
 }
+
+#[cfg(test)]
+mod tests;

@@ -78,6 +78,13 @@ impl Store {
         );
     }
 
+    /// Continues from this store index, with no history.
+    pub(crate) fn restart_at(&mut self, index: u64) {
+        let state = self.image.state_mut();
+        state.index = index;
+        state.history = StoreHistory::empty_at(index);
+    }
+
     /// Sets the last logged reading of the leader's TTL clock. It is stored like the identity.
     pub fn set_leader_clock(&mut self, clock: LeaderClock) {
         self.image.state_mut().clock = clock;

@@ -38,6 +38,7 @@ pub(crate) use encode::USERS_VERSION;
 pub use encode::UsersDecodeError;
 pub use error::AuthError;
 pub use permissions::UserPermissions;
+pub(crate) use role::covers_keys;
 pub use session::{MAX_SESSIONS, generate_token, internal_header, login_index};
 
 use role::RoleEntry;

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::log::EtcdLog;
-use super::translate::translate;
+use super::translate::{lower_versions, translate};
 use super::{ImportedMember, membership, refusals, restored, snap, v3};
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
@@ -275,12 +275,14 @@ impl EtcdDirReader {
         };
         let database = database.map(|database| database.state).filter(is_used);
         entries.iter().try_for_each(|entry| check_entry(entry, database.is_some()))?;
-        let Some(database) = database else {
+        let Some(mut database) = database else {
+            lower_versions(&mut entries);
             return Ok((
                 ImportedMember { owner, hard_state, snapshot, entries, cut, v3: None },
                 None,
             ));
         };
+        database.v3.users = database.v3.users.with_normalized_roles();
         let (merged, state, summary) =
             v3::merge_snapshot(owner.cluster, snapshot.as_ref(), &mut entries, database)?;
         // Everything in the database was committed, even if the WAL does not say so yet.

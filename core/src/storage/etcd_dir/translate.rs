@@ -1,7 +1,12 @@
 //! Translates the log entries that etcd 3.5 added into entries that every Quorate member applies.
 
+use alloc::string::ToString as _;
+
 use crate::raft::{Entry, EntryKind};
+use crate::state::cluster::record::VERSION_KEY;
+use crate::state::cluster::version::VersionProfile;
 use crate::state::entry::cluster::ClusterEntry;
+use crate::state::machine::begins_migration;
 use crate::state::v2::store::Command;
 
 /// Translates the entries in place. Returns whether any of them shows a member of etcd 3.6 or
@@ -15,4 +20,18 @@ pub(super) fn translate(entries: &mut [Entry]) -> bool {
         entry.data = command.as_ref().map(Command::encode).unwrap_or_default();
     }
     is_from_3_6
+}
+
+/// Replaces the cluster versions that would begin a migration in a cluster without v3 data. An
+/// imported cluster has no etcd members, and its first leader lowers the version anyway.
+pub(super) fn lower_versions(entries: &mut [Entry]) {
+    for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::Normal) {
+        if let Ok(command) = Command::decode(&entry.data)
+            && command.path == VERSION_KEY
+            && begins_migration(&command.value)
+        {
+            let value = VersionProfile::V3_4.cluster.to_string().into();
+            entry.data = Command { value, ..command }.encode();
+        }
+    }
 }

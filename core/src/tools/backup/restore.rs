@@ -115,7 +115,11 @@ fn restore_with(
     if cluster == header.cluster {
         return Err(refusals::same_cluster(cluster));
     }
-    let StateSnapshot { store: image, v3 } = state;
+    let StateSnapshot { store: image, mut v3 } = state;
+    // The backup may be of a migrating cluster, which the restored one is not.
+    if let Some(v3) = &mut v3 {
+        v3.users = v3.users.with_normalized_roles();
+    }
     if image.index() != header.store_index {
         return Err(refusals::invalid_state(header, "its store index does not match its header"));
     }

@@ -83,7 +83,8 @@ pub fn parse(
 /// Checks a parsed request against the current members.
 ///
 /// # Errors
-/// The reply, if the request has a Unix socket as a peer URL, but no member has one.
+/// The reply, if the request has a Unix socket as a peer URL, but no member has one. Or if it
+/// updates a learner of a migrating cluster.
 pub fn check_peer_urls(request: &MembersRequest, view: &View) -> Result<(), Reply> {
     match request {
         MembersRequest::Add { peer_urls } | MembersRequest::Update { peer_urls, .. }
@@ -92,8 +93,21 @@ pub fn check_peer_urls(request: &MembersRequest, view: &View) -> Result<(), Repl
             let cause = "a peer URL can be a Unix socket only in a cluster that was formed on one";
             Err(reply::with_cluster(reply::message(400, cause), view.cluster_id))
         }
+        MembersRequest::Update { id, .. } => check_update(*id, view)
+            .map_err(|cause| reply::with_cluster(reply::message(409, cause), view.cluster_id)),
         _ => Ok(()),
     }
+}
+
+/// Refuses to update a learner among etcd members. Before 3.5.31 and 3.6.12, they would record it as
+/// a voter, and then refuse its promotion while the other members carry it out.
+pub(crate) fn check_update(id: MemberId, view: &View) -> Result<(), &'static str> {
+    let is_learner = view.cluster.members.get(&id).is_some_and(|member| member.learner);
+    if is_learner && view.store.is_migrating() {
+        return Err("etcd members may disagree on a learner whose peer URLs change: promote the \
+                    learner first, or remove it and add it again");
+    }
+    Ok(())
 }
 
 #[derive(Default)]

@@ -112,7 +112,8 @@ impl Continuation {
             name: request.name.clone(),
             password: String::new(),
             simple_token: generate_token(entropy),
-            time: time.unix_nanos(),
+            // Among etcd, each member times its sessions itself.
+            time: if view.store.is_migrating() { 0 } else { time.unix_nanos() },
         };
         let proposal = Proposal::Authenticate(login);
         let write = WriteRequest { proposal, user: String::new(), auth_revision: revision };

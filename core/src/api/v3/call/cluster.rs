@@ -4,8 +4,8 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::{Awaiting, CallStep, Continuation, done, header};
-use crate::api::v2::members::change::parse_peer_urls;
-use crate::api::v3::{RpcError, Status};
+use crate::api::v2::members::change::{check_update, parse_peer_urls};
+use crate::api::v3::{GrpcCode, RpcError, Status};
 use crate::base::id::MemberId;
 use crate::base::member;
 use crate::base::url::Url;
@@ -52,6 +52,7 @@ pub(super) fn promote(id: MemberId, view: &View) -> Result<CallStep, Status> {
 pub(super) fn update(request: &MemberUpdateRequest, view: &View) -> Result<CallStep, Status> {
     let id = MemberId(request.id);
     let peer_urls = urls(&request.peer_ur_ls, view)?;
+    check_update(id, view).map_err(|cause| Status::new(GrpcCode::FailedPrecondition, cause))?;
     Ok(change_step(MembersRequest::Update { id, peer_urls }, MemberChange::Updated))
 }
 

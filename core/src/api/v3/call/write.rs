@@ -5,6 +5,7 @@ use alloc::boxed::Box;
 use prost::Message as _;
 
 use super::access::authorize;
+use super::migration::{self, ViewAge};
 use super::{Awaiting, CallContext, CallStep, ask_node, unexpected};
 use crate::api::v3::{GrpcCode, RpcResponse, Status, check};
 use crate::interface::v3::{NodeRequest, WriteOutcome, WriteRequest};
@@ -45,7 +46,7 @@ pub(super) fn write(
             NodeRequest::Latest,
             Awaiting::ViewForWrite(Box::new((proposal, awaiting))),
         )),
-        authorized => Ok(propose(proposal, awaiting, authorized?)),
+        authorized => propose(proposal, awaiting, authorized?, ViewAge::Unknown, context),
     }
 }
 
@@ -56,16 +57,25 @@ pub(super) fn retry_write(
     context: CallContext<'_>,
 ) -> Result<CallStep, Status> {
     let caller = authorize(&proposal, context)?;
-    Ok(propose(proposal, awaiting, caller))
+    propose(proposal, awaiting, caller, ViewAge::Latest, context)
 }
 
-fn propose(proposal: Proposal, awaiting: Awaiting, caller: &RequestHeader) -> CallStep {
+fn propose(
+    proposal: Proposal,
+    awaiting: Awaiting,
+    caller: &RequestHeader,
+    age: ViewAge,
+    context: CallContext<'_>,
+) -> Result<CallStep, Status> {
+    if context.view.store.is_migrating() {
+        return migration::propose(proposal, awaiting, caller, age, context);
+    }
     let write = WriteRequest {
         proposal,
         user: caller.username.clone(),
         auth_revision: caller.auth_revision,
     };
-    ask_node(NodeRequest::Write(write), awaiting)
+    Ok(ask_node(NodeRequest::Write(write), awaiting))
 }
 
 impl WriteKind {

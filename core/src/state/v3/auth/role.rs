@@ -131,7 +131,7 @@ impl<T: AsRef<[u8]>> RangeEnd<T> {
 }
 
 /// Whether a range contains any key. The empty key is not a valid key.
-pub(super) fn covers_keys(key: &[u8], range_end: &[u8]) -> bool {
+pub(crate) fn covers_keys(key: &[u8], range_end: &[u8]) -> bool {
     !key.is_empty() && RangeEnd::from_range_end(range_end).is_none_or(|end| end.is_after(key))
 }
 

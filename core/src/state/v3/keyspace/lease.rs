@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::record::KeyRecord;
 use super::write::WriteTxn;
 use super::{Keyspace, KeyspaceError, KeyspaceImage, KeyspaceState, WriteResult};
+use crate::base::time::Duration;
 use crate::proto::lease::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse,
 };
@@ -18,6 +19,12 @@ use crate::state::tree::{Tree, TreeEntry};
 
 /// The maximum TTL, in seconds.
 pub const MAX_TTL: i64 = 9_000_000_000;
+
+/// Returns the minimum TTL in seconds: a lease must outlast an election.
+pub(crate) fn min_ttl(election_timeout: Duration) -> i64 {
+    let ttl = election_timeout.saturating_mul(3) / 2;
+    i64::try_from(ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0)).unwrap_or(i64::MAX)
+}
 
 /// A lease.
 #[derive(Clone)]
@@ -124,6 +131,14 @@ impl Keyspace {
         }
         self.image.state_mut().leases.insert(Lease::new(id, ttl, 0, Tree::new()));
         Ok(LeaseGrantResponse { id, ttl, ..LeaseGrantResponse::default() })
+    }
+
+    /// Raises the granted TTL of a lease to at least `ttl` seconds.
+    pub(crate) fn raise_ttl(&mut self, id: i64, ttl: i64) {
+        if let Some(lease) = self.image.lease(id).filter(|lease| lease.granted_ttl < ttl) {
+            let lease = Lease { granted_ttl: ttl, ..lease.clone() };
+            self.image.state_mut().leases.insert(lease);
+        }
     }
 
     /// Revokes a lease, and deletes its keys in order.
