@@ -3,6 +3,8 @@
 //! Filling a store takes minutes, so several measurements of a contender share one store.
 
 use std::error::Error;
+use std::io::Read as _;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, sleep};
@@ -272,6 +274,7 @@ impl LargeStore {
         command.args(["--endpoints", &url(self.servers.address(member).port())]);
         command.args(["snapshot", "save"]).arg(&file);
         command.stdout(Stdio::null()).stderr(fs::File::create(&log)?);
+        touch_page_cache(&file, 3 * self.keys * LARGE_VALUE_BYTES as u64 / 2)?;
         let start = Instant::now();
         let mut process = match Process::start(&mut command) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -287,6 +290,15 @@ impl LargeStore {
             ended => Ok(ended.is_some()),
         })
     }
+}
+
+/// Writes a file of `bytes` and deletes it. A virtual machine's host provides each page at its first
+/// use, which would slow only the runs that are large enough to need fresh pages.
+fn touch_page_cache(file: &Path, bytes: u64) -> io::Result<()> {
+    let mut out = io::BufWriter::with_capacity(1 << 20, fs::File::create(file)?);
+    io::copy(&mut io::repeat(0).take(bytes), &mut out)?;
+    drop(out);
+    fs::remove_file(file)
 }
 
 fn flags(bytes: u64) -> [String; 2] {
