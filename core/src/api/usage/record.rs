@@ -137,8 +137,14 @@ impl RequestRecord {
     }
 
     /// Records the size and the key range of a v3 request. A transaction counts with its first key.
+    ///
+    /// A size or time of arrival that is already set stays. Otherwise, the request counts as having
+    /// arrived with its headers.
     pub fn set_request(&mut self, request: &RpcRequest) {
-        self.request_bytes = request.encoded_len() as u64;
+        self.received.get_or_insert(self.started);
+        if self.request_bytes == 0 {
+            self.request_bytes = request.encoded_len() as u64;
+        }
         let (key, range_end): (&[u8], &[u8]) = match request {
             RpcRequest::Range(range) | RpcRequest::RangeStream(range) => {
                 (&range.key, &range.range_end)

@@ -11,6 +11,7 @@ use super::gateway::upgrade_refusal;
 use super::grpc::{announces_gzip, refusal};
 use super::requests::GrpcRequests;
 use crate::client::ClientPort;
+use crate::client::trace::RequestTrace;
 use crate::http::{Http2Request, Incoming, ResponseBody, ServerRequest, ServerResponse};
 use crate::platform::{ConnectInfo, Platform};
 use crate::proxy::{CallBody, Upstream};
@@ -67,7 +68,8 @@ impl<P: Platform> ClientPort<P> {
                     let account = body.account();
                     let requests =
                         GrpcRequests::new(method, body, limit, self.shared.metrics.clone());
-                    let reading = requests.with_gzip(announces_gzip(&head)).read_unary();
+                    let mut trace = RequestTrace::disabled(self);
+                    let reading = requests.with_gzip(announces_gzip(&head)).read_unary(&mut trace);
                     let (request, _request_memory) = self.receive_request(reading).await?;
                     check_read_only(&request)?;
                     let reservation = account.reserve(cost::message(request.encoded_len()))?;

@@ -183,6 +183,7 @@ impl<P: Platform> ClientPort<P> {
         metadata: &CallMetadata,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<ServerResponse, Status> {
+        trace.stamp(|record, now| record.received = Some(now));
         Ok(match self.traced_unary(request, metadata, trace).await? {
             UnaryResponse::Complete(response) => {
                 let _reservation = self.reserve_encoding(&response, metadata).await?;

@@ -30,11 +30,19 @@ use crate::platform::{ConnectInfo, Platform};
 /// Responses that are ready at the same time are sent as one batch of up to about this size.
 const MAX_BATCH_BYTES: usize = 64 * 1024;
 
+// Looking up a header by a string would parse that string for each call.
+
 /// Set by clients that want an error if there is no leader.
-const REQUIRE_LEADER_HEADER: &str = "hasleader";
+const REQUIRE_LEADER_HEADER: HeaderName = HeaderName::from_static("hasleader");
 
 /// Carries the auth token. Without this header, the token may be in `authorization`.
-const TOKEN_HEADER: &str = "token";
+const TOKEN_HEADER: HeaderName = HeaderName::from_static("token");
+
+const CLIENT_VERSION_HEADER: HeaderName = HeaderName::from_static(ClientApiVersion::HEADER);
+const ENCODING_HEADER: HeaderName = HeaderName::from_static("grpc-encoding");
+const PROXY_HEADER: HeaderName = HeaderName::from_static(forward::PROXY_HEADER);
+const STATUS_HEADER: HeaderName = HeaderName::from_static("grpc-status");
+const TIMEOUT_HEADER: HeaderName = HeaderName::from_static(timeout::HEADER);
 
 impl<P: Platform> ClientPort<P> {
     pub(in crate::client) async fn handle_grpc(
@@ -46,7 +54,7 @@ impl<P: Platform> ClientPort<P> {
         let (head, body) = call.into_parts();
         let parsed = self.parse_call(&head, &body, caller, audience).await;
         let is_health_watch = head.uri.path() == health::WATCH_PATH;
-        let version = head.headers.get(ClientApiVersion::HEADER).map(HeaderValue::as_bytes);
+        let version = head.headers.get(CLIENT_VERSION_HEADER).map(HeaderValue::as_bytes);
         let (parsed, version) = match ClientApiVersion::parse(version) {
             Ok(version) => (parsed, version),
             Err(status) => (Err(status), ClientApiVersion::default()),
@@ -105,10 +113,10 @@ impl<P: Platform> ClientPort<P> {
             health::WATCH_PATH => RpcMethod::HealthCheck,
             path => RpcMethod::of_grpc(path)?,
         };
-        let deadline = self.parse_deadline(head.headers.get(timeout::HEADER).map(header_str))?;
+        let deadline = self.parse_deadline(head.headers.get(TIMEOUT_HEADER).map(header_str))?;
         let needs_leader =
             head.headers.get(REQUIRE_LEADER_HEADER).is_some_and(|value| value == "true");
-        let is_proxied = head.headers.contains_key(forward::PROXY_HEADER);
+        let is_proxied = head.headers.contains_key(PROXY_HEADER);
         let common_name = common_name(caller).filter(|_| !is_proxied);
         let authorization = head.headers.get(AUTHORIZATION).map(header_str);
         let token = head.headers.get(TOKEN_HEADER).map(header_str);
@@ -148,7 +156,7 @@ impl<P: Platform> ClientPort<P> {
         tracker: &mut Option<CallTracker>,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<ResponseBody, Status> {
-        let (request, _request_memory) = self.receive_request(requests.read_unary()).await?;
+        let (request, _request_memory) = self.receive_request(requests.read_unary(trace)).await?;
         let record_sent = |len| {
             if let Some(tracker) = &*tracker {
                 tracker.record_sent(1, len);
@@ -214,7 +222,7 @@ pub(super) fn refusal(status: &Status) -> Response<ResponseBody> {
 }
 
 pub(super) fn announces_gzip(head: &Parts) -> bool {
-    head.headers.get("grpc-encoding").is_some_and(|name| name == gzip::ENCODING)
+    head.headers.get(ENCODING_HEADER).is_some_and(|name| name == gzip::ENCODING)
 }
 
 /// Returns the value of a header, or "" if it is not ASCII. Valid tokens are always ASCII.
@@ -228,7 +236,7 @@ fn unimplemented(message: &'static str) -> Status {
 
 fn ok_trailers() -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(1);
-    trailers.insert("grpc-status", HeaderValue::from_static("0"));
+    trailers.insert(STATUS_HEADER, HeaderValue::from_static("0"));
     trailers
 }
 

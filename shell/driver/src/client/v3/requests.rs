@@ -13,8 +13,10 @@ use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, cost};
 use tokio::sync::mpsc;
 
+use crate::client::trace::RequestTrace;
 use crate::http::RequestBody;
 use crate::metrics::NodeMetrics;
+use crate::platform::Platform;
 
 /// A request from a WebSocket, with the reservation for its memory.
 pub(super) type QueuedRequest = (RpcRequest, Reservation);
@@ -45,6 +47,8 @@ pub(super) struct GrpcRequests {
     data: Bytes,
     /// Covers `data` and the current message.
     reservation: Reservation,
+    /// The size of the last message, as it was sent.
+    message_bytes: usize,
     metrics: Arc<NodeMetrics>,
 }
 
@@ -81,7 +85,16 @@ impl GrpcRequests {
     ) -> Self {
         let reservation = body.account().charge(0);
         let reader = FrameReader::new(limit);
-        Self { method, body, reader, limit, data: Bytes::new(), reservation, metrics }
+        Self {
+            method,
+            body,
+            reader,
+            limit,
+            data: Bytes::new(),
+            reservation,
+            message_bytes: 0,
+            metrics,
+        }
     }
 
     /// Accepts compressed messages if the client has announced gzip.
@@ -93,8 +106,22 @@ impl GrpcRequests {
     }
 
     /// Reads the request of a unary call. The reservation must be held until the call completes.
-    pub(super) async fn read_unary(mut self) -> Result<(RpcRequest, Reservation), Status> {
-        let request = poll_fn(|cx| self.poll_request(cx)).await.ok_or_else(missing_request)??;
+    pub(super) async fn read_unary<P: Platform>(
+        mut self,
+        trace: &mut RequestTrace<'_, P>,
+    ) -> Result<(RpcRequest, Reservation), Status> {
+        let mut polls = 0_u64;
+        let reading = poll_fn(|cx| {
+            polls += 1;
+            self.poll_request(cx)
+        });
+        let request = reading.await.ok_or_else(missing_request)??;
+        trace.update(|record| record.request_bytes = self.message_bytes as u64);
+        // Nearly every request arrives with its headers. Reading the clock for those would be a
+        // third of the cost of tracing.
+        if polls > 1 {
+            trace.stamp(|record, now| record.received = Some(now));
+        }
         Ok((request, self.reservation))
     }
 
@@ -102,6 +129,7 @@ impl GrpcRequests {
         let Some(mut message) = ready!(self.poll_message(cx)).transpose()? else {
             return Poll::Ready(None);
         };
+        self.message_bytes = message.len();
         self.metrics.registry.grpc.record_received(self.method, message.len());
         if self.reader.is_compressed() {
             let compressed = GzipMessage::parse(&message, self.limit)?;

@@ -58,10 +58,7 @@ impl<P: Platform> ClientPort<P> {
         metadata: &CallMetadata,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<UnaryResponse, Status> {
-        trace.stamp(|record, now| {
-            record.received = Some(now);
-            record.set_request(&request);
-        });
+        trace.update(|record| record.set_request(&request));
         let method = request.method();
         let outcome = self.execute_call(request, metadata, trace).await;
         let metrics = &self.shared.metrics.registry;
