@@ -4,6 +4,7 @@
 //! bytes as they arrive. They never panic on input, and never allocate for bytes not yet received.
 
 pub mod channel;
+pub mod etcd_transfer;
 pub mod headers;
 pub mod intro;
 pub mod leases;

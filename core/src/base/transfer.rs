@@ -9,7 +9,7 @@ use core::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::id::MemberId;
+use super::id::{LogId, MemberId};
 pub use crate::compat::base::transfer::*;
 
 /// The role of a member in a transfer.
@@ -51,6 +51,20 @@ impl fmt::Display for TransferStatus {
     }
 }
 
+/// Tells the driver to send the state of one view to a follower that runs etcd.
+#[derive(Clone, Debug)]
+pub(crate) struct EtcdSnapshotOrder {
+    pub(crate) id: u64,
+    pub(crate) from: MemberId,
+    pub(crate) to: MemberId,
+    /// The leader's term.
+    pub(crate) term: u64,
+    /// The last applied entry, and the configuration as of that entry.
+    pub(crate) last: LogId,
+    pub(crate) voters: Vec<MemberId>,
+    pub(crate) learners: Vec<MemberId>,
+}
+
 /// The checkpoint transfers that a member takes part in.
 #[derive(Clone, Debug, Default)]
 pub struct Transfers {
@@ -62,6 +76,8 @@ pub struct Transfers {
     pub(crate) offered: Option<Arc<BTreeMap<String, Bytes>>>,
     /// Bytes of the entries that this member has applied since its start.
     pub(crate) applied_bytes: u64,
+    /// The transfers that begin with this view.
+    pub(crate) orders: Vec<EtcdSnapshotOrder>,
 }
 
 impl Transfers {
@@ -71,6 +87,7 @@ impl Transfers {
         outgoing: Vec::new(),
         offered: None,
         applied_bytes: 0,
+        orders: Vec::new(),
     };
 
     /// The transfer from the leader to this member. A failed one is kept until the next starts.

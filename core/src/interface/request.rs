@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::v3;
 use crate::base::id::MemberId;
 use crate::base::url::Url;
+use crate::peer::etcd_transfer::TransferRequest;
 use crate::state::v2::store::{Command, Watch};
 
 /// A request that the node itself must handle. Serializable (v3) and non-quorum (v2) reads bypass
@@ -27,6 +28,8 @@ pub enum Request {
     /// Asks a quorum to confirm that this member's member list is current. The view that is
     /// published before the response holds the confirmed list.
     Confirm,
+    /// A step of a [snapshot transfer](crate::peer::etcd_transfer) from or to etcd.
+    Transfer(Box<TransferRequest>),
 }
 
 /// A membership change.

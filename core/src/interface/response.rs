@@ -1,6 +1,7 @@
 //! The typed responses that a node returns to its driver.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 
 use super::progress::Progress;
 use super::v3;
@@ -51,6 +52,8 @@ pub enum Response {
     Confirmed(MembershipConfirmation),
     /// The request could not go through the log.
     Failed(RequestFailure),
+    /// The response to [`Request::Transfer`](super::Request::Transfer), or why the transfer ends.
+    Transfer(Result<(), String>),
 }
 
 /// Whether a quorum has confirmed that a member's member list is current.

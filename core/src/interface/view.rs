@@ -15,6 +15,7 @@ use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::ExpiryClock;
 use crate::base::transfer::Transfers;
+use crate::peer::etcd_transfer::OutgoingSnapshot;
 use crate::peer::headers::LocalMember;
 use crate::state::cluster::Cluster;
 use crate::state::cluster::boots::KnownPeer;
@@ -93,6 +94,18 @@ impl View {
     /// The checkpoint transfers from and to this member.
     pub fn transfers(&self) -> &Transfers {
         self.keys.transfers.as_deref().unwrap_or(Transfers::NONE)
+    }
+
+    /// The snapshots that the driver must now [send to etcd](crate::peer::etcd_transfer). Each is in
+    /// only one view, and has the state of that view.
+    pub fn etcd_snapshots(&self) -> impl Iterator<Item = OutgoingSnapshot> {
+        let orders = self.transfers().orders.iter();
+        let orders = orders.filter(|it| it.last.index == self.applied && !self.is_out_of_service());
+        orders.map(|order| OutgoingSnapshot {
+            order: order.clone(),
+            store: self.store.clone(),
+            database: self.database(),
+        })
     }
 
     /// The events and the background work of this member.

@@ -246,7 +246,7 @@ impl Replica {
     /// Starts the writes of all files other than the log.
     fn write_files(&mut self, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
-        self.snapshots.run(cx, &mut self.log, self.data_loss.incarnation(), fx);
+        self.snapshots.run(cx, &mut self.log, &self.peers, self.data_loss.incarnation(), fx);
         if let Some(records) = self.peers.begin_write(cx.now, &cx.state.cluster.removed) {
             self.files.track(SmallFile::Peers, crate::storage::peers::write(&records, fx.ops));
         }
@@ -320,7 +320,7 @@ impl Replica {
         }
         let cx = &self.cx;
         let mut keys = cx.state.keys.image();
-        keys.transfers = self.snapshots.transfers().map(Arc::new);
+        keys.transfers = self.snapshots.take_transfers().map(Arc::new);
         keys.activity = Some(cx.published_activity.clone());
         keys.corruption = Some(self.corruption.status());
         fx.out.push(Output::Publish(Arc::new(View {

@@ -1,9 +1,9 @@
 //! The body of `POST /raft/snapshot`: a length, the Raft message, and then an etcd 3 database.
 //!
-//! The message holds the v2 store, and the database holds etcd's v3 keyspace. Quorate sends an
-//! empty database, and cannot install a received one. If a received database has data, the snapshot
-//! would be incomplete without it. So the decoder replaces the snapshot's data with a marker that
-//! no member installs.
+//! The message holds the v2 store, and the database holds etcd's v3 keyspace. Among etcd 3.5 and
+//! 3.6, the database is [streamed](super::etcd_transfer). Otherwise Quorate sends an empty one, and
+//! discards a received one. If that has data, the snapshot would be incomplete without it. So the
+//! decoder replaces the snapshot's data with a marker that no member installs.
 
 use alloc::vec::Vec;
 
@@ -13,8 +13,9 @@ use super::message::{PeerFrame, decode_message, encode_message};
 use super::stream::FrameBuffer;
 use crate::proto::bbolt::read::Database;
 use crate::raft::{Body, Message};
+use crate::state::cluster::identity::Introduction;
 use crate::state::entry::error::WireError;
-use crate::storage::{dump, etcd, etcd_db};
+use crate::storage::{dump, etcd, etcd_db, etcd_snapshot};
 
 /// The highest `--quota-backend-bytes` that etcd recommends.
 const MAX_DATABASE_LEN: u64 = 8 << 30;
@@ -75,6 +76,22 @@ impl SnapshotDecoder {
         } else if self.database_len > MAX_DATABASE_LEN {
             self.result = Some(Err(WireError::TooLarge(self.database_len)));
         }
+    }
+
+    /// Returns the message and the start of the database, if the rest must be
+    /// [streamed](super::etcd_transfer) to the node. Call it after each [`push`](Self::push), and
+    /// drop the decoder once it returns something. `intro` is the sender's.
+    pub fn take_streamed(&mut self, intro: Introduction) -> Option<(Message, Bytes)> {
+        let Some(Ok(Message { body: Body::Snapshot(snapshot), .. })) = &self.result else {
+            return None;
+        };
+        // The sender may run Quorate: etcd's directory can be taken over during a transfer.
+        let is_streamed = intro.nonce.is_none()
+            && intro.server.is_some_and(etcd_snapshot::is_supported)
+            && snapshot.data.starts_with(b"{")
+            && self.database.len() as u64 == self.database_len;
+        let message = self.result.take_if(|_| is_streamed)?.ok()?;
+        Some((message, core::mem::take(&mut self.database).into()))
     }
 
     /// Whether decoding has already failed, so that the rest of the body need not be read.

@@ -164,13 +164,20 @@ impl Raft {
 
     /// Sends a snapshot to one of the followers that need one.
     pub(crate) fn send_snapshot_to(&mut self, id: MemberId, snapshot: Snapshot) {
+        if self.leads() {
+            self.record_snapshot_sent(id, snapshot.last.index);
+            self.send(id, Gate::HardState, Body::Snapshot(snapshot));
+        }
+    }
+
+    /// Records that the snapshot at `index` is on its way to a follower.
+    pub(crate) fn record_snapshot_sent(&mut self, id: MemberId, index: u64) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
         leader.needs_snapshot.remove(&id);
         if let Some(progress) = leader.progress.get_mut(&id) {
-            progress.state = ProgressState::Snapshot { pending: snapshot.last.index, checks: 0 };
-            progress.snapshot_index = snapshot.last.index;
+            progress.state = ProgressState::Snapshot { pending: index, checks: 0 };
+            progress.snapshot_index = index;
         }
-        self.send(id, Gate::HardState, Body::Snapshot(snapshot));
     }
 
     /// Records that a follower has installed the snapshot at `index`, and needs the entries after

@@ -39,6 +39,7 @@ pub const SEGMENT_DIR: &str = segment::DIR;
 pub fn is_immutable(path: &str) -> bool {
     path.starts_with(SEGMENT_DIR) && path.ends_with(".seg")
         || path.starts_with(snap::DIR) && path.ends_with(".snap")
+        || path == snap::SPOOL
         || etcd_files::is_read_by_takeover(path)
 }
 

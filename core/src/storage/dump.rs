@@ -41,6 +41,9 @@ const MAX_COPIED_BYTES: usize = 1 << 20;
 /// A placeholder for an etcd snapshot with v3 data. [`StateSnapshot::decode`] rejects it.
 pub(crate) const ETCD_V3: &[u8] = b"\xffetcd v3";
 
+/// A placeholder for an etcd snapshot whose database is in the [spool](super::snap::SPOOL) file.
+pub(crate) const ETCD_SPOOLED: &[u8] = b"\xffetcd spooled";
+
 /// The supported format versions.
 pub(super) const VERSIONS: RangeInclusive<u32> = 1..=3;
 

@@ -19,7 +19,7 @@ use crate::state::cluster::version::Version;
 use crate::state::v3::alarms::Alarms;
 use crate::state::v3::auth;
 use crate::state::v3::keyspace::RecordImporter;
-use crate::storage::etcd_db::LeaseRecord;
+use crate::storage::etcd_db::{DowngradeRecord, LeaseRecord};
 
 /// The latest storage version whose format this release knows.
 const LATEST_FORMAT: Version = Version::new(3, 7, 0);
@@ -53,6 +53,23 @@ impl EtcdDatabaseState {
 /// # Errors
 /// Returns a message if the database is damaged, or has the format of a later etcd than 3.7.
 pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
+    read_with(file, RecordImporter::new, |_| Ok(()))
+}
+
+/// Like [`read`], for a member that must stay equal to etcd members: see [`RecordImporter::exact`].
+/// `check_heap` gets the bytes that the keys take on the heap so far, and can end the reading.
+pub(crate) fn read_exact<E: From<String>>(
+    file: &Bytes,
+    check_heap: impl Fn(u64) -> Result<(), E>,
+) -> Result<EtcdDatabaseState, E> {
+    read_with(file, RecordImporter::exact, check_heap)
+}
+
+fn read_with<E: From<String>>(
+    file: &Bytes,
+    importer: fn(i64) -> RecordImporter,
+    check_heap: impl Fn(u64) -> Result<(), E>,
+) -> Result<EtcdDatabaseState, E> {
     check_format(file)?;
     let database = Database::open(file).map_err(|error| error.to_string())?;
     let meta = read_bucket(&database, "meta")?;
@@ -62,19 +79,19 @@ pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
     let compactions = ["finishedCompactRev", "scheduledCompactRev"].into_iter().filter_map(meta);
     let compacted = compactions.filter_map(|id| Some(number(id)?.cast_signed())).max();
 
-    let mut records = RecordImporter::new(compacted.unwrap_or(-1));
+    let mut records = importer(compacted.unwrap_or(-1));
     for pair in open_bucket(&database, "key")?.into_iter().flat_map(|bucket| bucket.pairs()) {
         let (id, record) = pair.map_err(|error| error.to_string())?;
         let (id, is_tombstone) =
-            parse_revision_key(id).ok_or("a key has an impossible revision")?;
-        // `etcdutl snapshot restore --bump-revision` marks the raised revision with an empty record,
-        // and compacts up to it. No later compaction removes that record.
+            parse_revision_key(id).ok_or_else(|| "a key has an impossible revision".to_string())?;
         if record.is_empty() && compacted.is_some_and(|compacted| id.0 <= compacted) {
+            records.add_bump(id).map_err(|error| error.to_string())?;
             continue;
         }
         let kv = KeyValue::decode(file.slice_ref(record));
         let kv = kv.map_err(|error| format!("the record of revision {}: {error}", id.0))?;
         records.add(id, is_tombstone, kv).map_err(|error| error.to_string())?;
+        check_heap(records.index_bytes())?;
     }
     for lease in read_bucket(&database, "lease")?.into_values() {
         let lease = LeaseRecord::decode(lease).map_err(|error| format!("a lease: {error}"))?;
@@ -105,6 +122,21 @@ pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
 pub(crate) fn storage_version(file: &[u8]) -> Option<Version> {
     let meta = read_bucket(&Database::open(file).ok()?, "meta").ok()?;
     Version::parse(str::from_utf8(meta.get(&b"storageVersion"[..])?).ok()?)
+}
+
+/// The cluster version. Before etcd 3.6, the v2 store has the one that counts.
+pub(crate) fn cluster_version(file: &[u8]) -> Option<String> {
+    Some(str::from_utf8(cluster_row(file, "clusterVersion")?).ok()?.into())
+}
+
+/// The version to which etcd is downgrading the cluster, if it is.
+pub(crate) fn downgrade_target(file: &[u8]) -> Option<String> {
+    let record: DowngradeRecord = serde_json::from_slice(cluster_row(file, "downgrade")?).ok()?;
+    record.enabled.then_some(record.target)
+}
+
+fn cluster_row<'a>(file: &'a [u8], key: &str) -> Option<&'a [u8]> {
+    read_bucket(&Database::open(file).ok()?, "cluster").ok()?.get(key.as_bytes()).copied()
 }
 
 /// Fails with a message if a later etcd wrote the database, whose records may mean something else.

@@ -3,8 +3,8 @@
 //! The result is a [`bbolt`](crate::proto::bbolt) file that etcd can start from or receive with a
 //! snapshot. Numbers are 8 bytes, big-endian.
 //!
-//! The later fields `term`, `confState` and `storageVersion` are left out. etcd 3.5 and 3.6 add
-//! them, and without a storage version no release refuses the file.
+//! The later fields `term`, `confState`, `downgrade` and `storageVersion` are written only for a
+//! follower. A restore adds them, and without a storage version no release refuses the file.
 //!
 //! | bucket | key | value |
 //! |---|---|---|
@@ -20,13 +20,14 @@
 //! | `meta` | `consistent_index` | the index of the last applied entry |
 //! | | `finishedCompactRev`, `scheduledCompactRev` | the revision of the last compaction |
 
-use alloc::string::ToString as _;
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use prost::Message as _;
+use serde::{Deserialize, Serialize};
 
 use crate::proto::bbolt::write::{self, BucketSource};
 use crate::state::cluster::Cluster;
@@ -73,6 +74,23 @@ impl DatabaseContents {
     /// Computes the file layout. Takes time linear in the number of keys and revisions.
     pub fn compute_layout(&self) -> DatabaseFile {
         build_file(|bucket| self.rows(bucket))
+    }
+
+    /// Computes the layout for a follower of etcd 3.5 or later. `later_rows` returns the rows that
+    /// those releases add to a small bucket.
+    pub(super) fn compute_follower_layout(
+        &self,
+        later_rows: impl Fn(&str) -> Vec<(Vec<u8>, Vec<u8>)>,
+    ) -> DatabaseFile {
+        build_file(|bucket| {
+            if bucket == "key" {
+                return BucketRows::Keys(self.keys.rows_for_watches());
+            }
+            match self.rows(bucket) {
+                BucketRows::Few(rows) => sorted_rows(rows.chain(later_rows(bucket))),
+                rows => rows,
+            }
+        })
     }
 
     fn rows(&self, bucket: &str) -> BucketRows {
@@ -213,6 +231,14 @@ pub(crate) struct LeaseRecord {
     pub(crate) ttl: i64,
     #[prost(int64, tag = "3")]
     pub(crate) remaining_ttl: i64,
+}
+
+/// The row `downgrade` of the `cluster` bucket, in JSON.
+#[derive(Serialize, Deserialize)]
+pub(super) struct DowngradeRecord {
+    #[serde(rename = "target-version")]
+    pub(super) target: String,
+    pub(super) enabled: bool,
 }
 
 impl LeaseRow {

@@ -42,6 +42,9 @@ pub use saver::{SaveEvent, SnapshotWriter};
 /// The directory of the snapshot files, relative to the data directory.
 pub const DIR: &str = "quorate/snap";
 
+/// The file that holds the database of a snapshot from etcd until it is converted.
+pub(crate) const SPOOL: &str = "quorate/snap/etcd-db.tmp";
+
 pub(crate) const MAGIC: [u8; 8] = *b"QUORSNP\n";
 const CRC_LEN: usize = 4;
 

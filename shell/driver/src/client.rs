@@ -12,7 +12,6 @@ mod keys;
 mod observe;
 mod page;
 mod pinned;
-mod read_ahead;
 mod trace;
 mod usage;
 mod v3;

@@ -34,6 +34,7 @@ pub mod peer;
 pub mod platform;
 mod proxy;
 mod published;
+mod read_ahead;
 mod readiness;
 pub mod run;
 mod shared;

@@ -7,6 +7,7 @@
 
 mod codec;
 mod dial;
+mod etcd_transfer;
 mod handle;
 mod incoming;
 mod links;

@@ -112,9 +112,11 @@ pub fn render(response: &Response, context: RenderContext) -> Rendered {
             Rendered::Whole(error.reply(context.cluster))
         }
         // A member never sends these for a key request.
-        Response::Members(_) | Response::Progress(_) | Response::Confirmed(_) | Response::V3(_) => {
-            Rendered::End
-        }
+        Response::Members(_)
+        | Response::Progress(_)
+        | Response::Confirmed(_)
+        | Response::Transfer(_)
+        | Response::V3(_) => Rendered::End,
     }
 }
 

@@ -9,10 +9,11 @@ use super::peers::connections::Connections;
 use super::small_files::{FileEvent, SmallFile};
 use super::{Replica, data_loss, promote};
 use crate::base::disk::OpResult;
-use crate::base::id::{CallId, MemberId};
+use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Now;
-use crate::interface::{Effects, Input, LinkEvent, Output, TaskResult};
+use crate::interface::{Effects, Input, LinkEvent, Output, Request, Response, TaskResult};
+use crate::peer::etcd_transfer::TransferRequest;
 use crate::raft::{Body, Message};
 use crate::state::cluster::identity::Introduction;
 use crate::storage::checkpoint::{Completion, ResultKind};
@@ -29,6 +30,9 @@ impl Replica {
             Input::Met { peer, said: intro } => self.handle_intro(peer, intro, fx),
             Input::Stranger { from, cause } => self.peers.refuse(cx, from, cause, fx),
             Input::Link { peer, event } => self.handle_link_event(peer, event),
+            Input::Client { id, request: Request::Transfer(request) } => {
+                self.handle_transfer(id, *request, fx);
+            }
             Input::Client { id, request } => self.handle_request(now, id, request),
             Input::Gone { id } => self.clients.cancel(id),
             Input::Disk(done) => self.handle_disk(&done, fx),
@@ -78,6 +82,48 @@ impl Replica {
             _ => {}
         }
         cx.raft.step(cx.now, message);
+    }
+
+    /// Handles a step of a snapshot transfer from or to etcd.
+    fn handle_transfer(
+        &mut self,
+        client: ClientId,
+        request: TransferRequest,
+        fx: &mut Effects<'_>,
+    ) {
+        let Self { cx, snapshots, .. } = self;
+        let result = match request {
+            TransferRequest::Begin { id, message, intro } => {
+                snapshots.begin_spool(cx, id, message, intro, fx)
+            }
+            TransferRequest::Chunk { id, bytes } => {
+                let Err(cause) = snapshots.spool_chunk(cx, client, id, bytes, fx) else { return };
+                Err(cause)
+            }
+            TransferRequest::End { id } => match snapshots.end_spool(cx, client, id, fx) {
+                Ok((message, intro)) => {
+                    self.handle_message(message, intro, fx);
+                    // Raft ignores an outdated snapshot, which is no error.
+                    if !self.cx.raft.is_installing() {
+                        self.snapshots.close_spool(&mut self.cx, Ok(()), fx);
+                    }
+                    return;
+                }
+                Err(cause) => Err(cause),
+            },
+            TransferRequest::Abort { id, cause } => {
+                snapshots.abort_spool(cx, id, &cause, fx);
+                Ok(())
+            }
+            TransferRequest::Progress { id, sent, total } => {
+                snapshots.etcd_uploads.handle_progress(cx, id, (sent, total), fx)
+            }
+            TransferRequest::Sent { id, result } => {
+                snapshots.etcd_uploads.handle_sent(cx, id, result, fx);
+                Ok(())
+            }
+        };
+        cx.reply(client, Response::Transfer(result));
     }
 
     /// Handles a peer's handshake, its *introduction*. Followers exchange nothing else with each

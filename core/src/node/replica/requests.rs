@@ -20,6 +20,10 @@ impl Replica {
             {
                 cx.fail(client, RequestFailure::Stopping);
             }
+            // Only a request that has waited for the boot gets here.
+            Request::Transfer(_) => {
+                cx.reply(client, Response::Transfer(Err("this member was starting".into())));
+            }
             Request::Watch(watch) => clients.watches.start(cx, client, &watch),
             Request::Progress => {
                 cx.reply(client, Response::Progress(promote::progress(cx).map(Box::new)));

@@ -2,16 +2,20 @@
 //! leader's.
 //!
 //! A small state is one file, and travels in one message. A large one is a
-//! [checkpoint](crate::storage::checkpoint), which followers [fetch](crate::peer::transfer).
+//! [checkpoint](crate::storage::checkpoint), which followers [fetch](crate::peer::transfer). While the
+//! cluster is migrating, etcd's database is [streamed](crate::peer::etcd_transfer) in both directions.
 //!
 //! One job runs at a time. Encoding and decoding run outside the event loop. A snapshot is valid
 //! for recovery only once its *mark*, a record in the WAL, is durable.
 
+mod convert;
 mod download;
+mod etcd_upload;
 mod install;
 mod pacer;
 mod retention;
 mod save;
+mod spool;
 mod upload;
 
 use alloc::boxed::Box;
@@ -22,6 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use super::context::Context;
 use super::durable_log::DurableLog;
+use super::peers::KnownPeers;
 use crate::base::disk::{DiskErrorKind, Ticket};
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
@@ -39,9 +44,12 @@ use crate::storage::checkpoint::{
 use crate::storage::dump::StateSnapshot;
 use crate::storage::snap::{SnapshotDir, SnapshotEncoder, SnapshotWriter};
 use crate::storage::wal::SnapshotMark;
+use convert::ConversionStage;
 use download::Download;
+use etcd_upload::EtcdUploads;
 use retention::LogRetention;
 use save::{SnapshotDraft, SnapshotSchedule};
+use spool::Spool;
 use upload::Uploads;
 
 /// The last entry and the content of a snapshot that must now replace the state.
@@ -67,6 +75,11 @@ pub(super) struct Snapshots {
     job: SnapshotJob,
     #[serde(skip)]
     uploads: Uploads,
+    #[serde(skip)]
+    pub(super) etcd_uploads: EtcdUploads,
+    /// The snapshot from etcd that is arriving, or being converted.
+    #[serde(skip)]
+    spool: Option<Spool>,
     /// The leader that has sent the snapshot that is being installed, and its term.
     sender: (MemberId, u64),
     /// The report of the last download, if it failed.
@@ -107,6 +120,9 @@ enum SnapshotJob {
     /// The leader's checkpoint is being fetched and loaded.
     #[serde(skip)]
     Downloading(Box<Download>),
+    /// The database of a snapshot from etcd is being read. Its checkpoint is written next.
+    #[serde(skip)]
+    Converting(ConversionStage),
 }
 
 impl Snapshots {
@@ -126,6 +142,8 @@ impl Snapshots {
             retention: LogRetention::new(due),
             job: SnapshotJob::Idle,
             uploads: Uploads::default(),
+            etcd_uploads: EtcdUploads::default(),
+            spool: None,
             sender: Default::default(),
             failed_download: None,
         }
@@ -164,7 +182,9 @@ impl Snapshots {
             SnapshotJob::Downloading(download) => download.deadline(),
             _ => None,
         };
-        [self.schedule.deadline(), self.uploads.deadline(), download].into_iter().flatten().min()
+        let spool = self.spool.as_ref().and_then(Spool::deadline);
+        let uploads = [self.uploads.deadline(), self.etcd_uploads.deadline()];
+        [self.schedule.deadline(), download, spool].into_iter().chain(uploads).flatten().min()
     }
 
     /// Whether serialization loses nothing.
@@ -176,7 +196,7 @@ impl Snapshots {
                 | SnapshotJob::Relocating(_)
                 | SnapshotJob::Downloading(_)
         );
-        !holds_data && self.uploads.is_empty()
+        !holds_data && !self.is_uploading() && self.spool.is_none()
     }
 
     /// Zeroes the dropped records. The replay of a redacted recording drops them in another order,
@@ -185,19 +205,30 @@ impl Snapshots {
         self.dropped.fill(DroppedRecord::default());
     }
 
-    /// The transfers, if there are any, for the view.
-    pub(super) fn transfers(&self) -> Option<Transfers> {
+    fn is_uploading(&self) -> bool {
+        !self.uploads.is_empty() || !self.etcd_uploads.is_empty()
+    }
+
+    /// The transfers, if there are any, for the next view.
+    pub(super) fn take_transfers(&mut self) -> Option<Transfers> {
+        let orders = self.etcd_uploads.take_orders();
         let failed = self.failed_download.as_ref();
         let incoming = match &self.job {
             SnapshotJob::Downloading(download) => Some(download.status()),
-            _ => failed.map(|report| &report.status),
+            _ => self.spool.as_ref().map(|spool| &spool.status).or(failed.map(|it| &it.status)),
         };
-        (incoming.is_some() || !self.uploads.is_empty()).then(|| Transfers {
+        (incoming.is_some() || self.is_uploading()).then(|| Transfers {
             incoming: incoming.cloned(),
             damaged: failed.and_then(|report| report.damaged.clone()),
-            outgoing: self.uploads.statuses(),
+            outgoing: self
+                .uploads
+                .statuses()
+                .into_iter()
+                .chain(self.etcd_uploads.statuses())
+                .collect(),
             offered: self.uploads.offered_files(),
             applied_bytes: self.applied_bytes,
+            orders,
         })
     }
 
@@ -227,12 +258,14 @@ impl Snapshots {
         &mut self,
         cx: &mut Context,
         log: &mut DurableLog,
+        peers: &KnownPeers,
         incarnation: Incarnation,
         fx: &mut Effects<'_>,
     ) {
         self.count_applied(cx.raft.log(), cx.raft.applied_index());
         self.schedule.tick(cx.now);
-        self.run_uploads(cx, fx);
+        self.run_uploads(cx, peers, fx);
+        self.expire_spool(cx, fx);
         self.run_download(cx, log, fx);
         if !matches!(self.job, SnapshotJob::Idle) {
             return;
@@ -252,6 +285,9 @@ impl Snapshots {
         fx: &mut Effects<'_>,
     ) -> Option<Installed> {
         self.handle_upload_completion(cx, completion, fx);
+        if let Completion::Disk(done) = completion {
+            self.handle_spooled(cx, log, done, fx);
+        }
         let mut installed = None;
         match (&self.job, completion) {
             (
@@ -264,6 +300,7 @@ impl Snapshots {
                 self.handle_segment_written(cx, log, completion, fx);
             }
             (SnapshotJob::Relocating(_), _) => self.handle_relocated(cx, log, completion, fx),
+            (SnapshotJob::Converting(_), _) => self.handle_converted(cx, log, completion, fx),
             (SnapshotJob::Downloading(_), _) => {
                 installed = self.handle_downloaded(cx, log, completion, fx);
             }

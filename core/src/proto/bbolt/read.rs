@@ -157,6 +157,13 @@ impl<'a> Database<'a> {
     }
 }
 
+/// Returns the size in bytes that the first page of a file declares. It is exact for a snapshot,
+/// whose meta pages are equal.
+pub(crate) fn declared_size(start: &[u8]) -> Option<u64> {
+    let meta = Meta::read(start.get(HEADER_LEN..)?)?;
+    meta.pages.checked_mul(meta.page_size.into())
+}
+
 /// Returns the database that the meta page at offset `at` describes, if the page is intact.
 fn read_meta(file: &[u8], at: usize) -> Option<Database<'_>> {
     let meta = Meta::read(file.get(at.checked_add(HEADER_LEN)?..)?)?;

@@ -17,6 +17,7 @@ use crate::state::v3::keyspace::segment::{self, EncodedSegment, SegmentId};
 use crate::state::v3::keyspace::{DroppedRecord, KeyRows, KeyspaceImage};
 use crate::storage::catalog::{Catalog, SegmentInfo};
 use crate::storage::dump::StateSnapshot;
+use crate::storage::etcd_snapshot::{ConversionError, ReceivedSnapshot};
 use crate::storage::snap;
 
 /// The bytes of records that one task hashes. A process that exits waits for a running task.
@@ -52,6 +53,8 @@ pub(crate) enum TaskKind {
     Load { file: Bytes, segments: BTreeMap<SegmentId, Bytes> },
     /// Continues to compute the digest of a state.
     Hash(PendingHash),
+    /// Builds the state from a snapshot of etcd.
+    Convert { snapshot: ReceivedSnapshot, database: Bytes },
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -69,6 +72,7 @@ pub(crate) enum ResultKind {
     Intact(bool),
     Loaded(Result<LoadedSnapshot, String>),
     Hashed(HashProgress),
+    Converted(Result<StateSnapshot, ConversionError>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -149,6 +153,9 @@ impl TaskKind {
                 let decoded = snap::decode(&file).map_err(|error| error.to_string());
                 ResultKind::Loaded(decoded.and_then(|(_, file)| load(&file.data, &segments)))
             }
+            Self::Convert { snapshot, database } => {
+                ResultKind::Converted(snapshot.into_state(&database))
+            }
             Self::Hash(mut pending) => {
                 let digest = pending.hasher.as_mut().and_then(|it| it.step(HASH_STEP_BYTES));
                 ResultKind::Hashed(digest.map_or(HashProgress::Paused(pending), HashProgress::Done))
@@ -165,9 +172,10 @@ impl CheckpointResult {
             ResultKind::Encoded { segment: Some(segment), .. } => {
                 segment.bytes = alloc::vec![0; segment.bytes.len()].into();
             }
-            ResultKind::Loaded(Ok(loaded)) => {
-                loaded.state = StateSnapshot::decode(&loaded.state.encode_redacted(redactor))
-                    .unwrap_or_default();
+            ResultKind::Loaded(Ok(LoadedSnapshot { state, .. }))
+            | ResultKind::Converted(Ok(state)) => {
+                *state =
+                    StateSnapshot::decode(&state.encode_redacted(redactor)).unwrap_or_default();
             }
             _ => {}
         }
@@ -185,6 +193,7 @@ impl fmt::Debug for CheckpointTask {
             TaskKind::VerifySnapshot(_) => f.write_str("VerifySnapshot"),
             TaskKind::Load { segments, .. } => write!(f, "Load({})", segments.len()),
             TaskKind::Hash(_) => f.write_str("Hash"),
+            TaskKind::Convert { database, .. } => write!(f, "Convert({})", database.len()),
         }
     }
 }
@@ -199,6 +208,7 @@ impl fmt::Debug for CheckpointResult {
             ResultKind::Intact(is_intact) => write!(f, "Intact({is_intact})"),
             ResultKind::Loaded(loaded) => write!(f, "Loaded({:?})", loaded.as_ref().map(drop)),
             ResultKind::Hashed(progress) => progress.fmt(f),
+            ResultKind::Converted(state) => write!(f, "Converted({:?})", state.as_ref().map(drop)),
         }
     }
 }

@@ -174,7 +174,10 @@ impl CheckpointWriter {
                     return;
                 }
             }
-            ResultKind::Intact(_) | ResultKind::Loaded(_) | ResultKind::Hashed(_) => return,
+            ResultKind::Intact(_)
+            | ResultKind::Loaded(_)
+            | ResultKind::Hashed(_)
+            | ResultKind::Converted(_) => return,
         }
         self.next_segment(io);
     }

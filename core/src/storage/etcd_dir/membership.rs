@@ -5,7 +5,6 @@
 //! all members, although each imported database may end at another entry. So the store is built
 //! from the membership alone, and no entry of the remaining log may write to it.
 
-use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -15,10 +14,8 @@ use crate::base::error::Refusal;
 use crate::base::id::LogId;
 use crate::raft::{ConfState, Entry, EntryKind, Snapshot};
 use crate::state::cluster::Cluster;
-use crate::state::cluster::json::{Attributes, RaftAttributes};
-use crate::state::cluster::record::{REMOVED_DIR, attributes_path, raft_attributes_path};
 use crate::state::entry::request::EntryRequest;
-use crate::state::v2::store::Store;
+use crate::storage::etcd_snapshot::store_of;
 
 /// Returns the snapshot at `index`, where the database with the members of `cluster` ends, and
 /// removes the entries up to there from the log. `marks` are the log's snapshot records.
@@ -57,23 +54,4 @@ pub(super) fn snapshot_at(
         return Err(refusals::damaged_database("db", "it lists no voting member"));
     }
     Ok(Snapshot { last, conf, data: store_of(cluster).image().encode() })
-}
-
-fn store_of(cluster: &Cluster) -> Store {
-    let members = cluster.iter().cloned().flat_map(|member| {
-        let raft = RaftAttributes { peer_urls: member.peer_urls, learner: member.learner };
-        // Written even if they are empty, so that the index does not depend on who has published.
-        let published = Attributes { name: member.name, client_urls: member.client_urls };
-        [
-            (raft_attributes_path(member.id), raft.encode()),
-            (attributes_path(member.id), published.encode()),
-        ]
-    });
-    let removed = cluster.removed.iter().map(|id| (format!("{REMOVED_DIR}/{id}"), "".into()));
-    let mut store = Store::new();
-    for (path, value) in members.chain(removed) {
-        // The paths are distinct, so no write fails.
-        let _ = store.create(&path, Some(value.as_bytes()), None);
-    }
-    store
 }

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DIR, path};
+use super::{DIR, SPOOL, path};
 use crate::base::disk::{DirEntry, DiskOps, Op};
 use crate::base::id::LogId;
 use crate::storage::wal::{MAX_MARKS, name};
@@ -67,8 +67,11 @@ impl SnapshotDir {
         ops: &mut DiskOps,
     ) -> Self {
         let files = listing.iter().filter(|entry| !entry.is_dir);
-        for entry in files.filter(|entry| name::parse(&entry.name, "tmp").is_some()) {
-            ops.push(Op::Remove { path: format!("{DIR}/{}", entry.name).into() });
+        for entry in files {
+            let path = format!("{DIR}/{}", entry.name);
+            if name::parse(&entry.name, "tmp").is_some() || path == SPOOL {
+                ops.push(Op::Remove { path: path.into() });
+            }
         }
         let mut retained = Vec::new();
         for candidate in candidates(listing) {

@@ -11,7 +11,9 @@ use crate::base::redact::Redact as _;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeRequest, WriteRequest};
 use crate::interface::{Input, Request, TaskResult};
+use crate::peer::etcd_transfer::TransferRequest;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, CheckpointOffer};
+use crate::proto::bbolt::read::declared_size;
 use crate::raft::{Body, Message};
 use crate::state::entry::redactor::Redactor;
 use crate::state::v2::store::Watch;
@@ -45,9 +47,13 @@ impl EventRef<'_> {
     }
 }
 
-/// Whether a file is a segment or a snapshot. Any large file counts, in case its magic is corrupt.
+/// Whether a file is a segment, a snapshot or etcd's database. Any large file counts, in case its
+/// magic is corrupt.
 pub(super) fn is_checkpoint(file: &[u8]) -> bool {
-    file.starts_with(segment::MAGIC) || file.starts_with(&snap::MAGIC) || file.len() > 1 << 16
+    file.starts_with(segment::MAGIC)
+        || file.starts_with(&snap::MAGIC)
+        || declared_size(file).is_some()
+        || file.len() > 1 << 16
 }
 
 /// Whether a response carries a chunk of such a file.
@@ -108,6 +114,15 @@ pub(super) fn redacted(input: &Input, redactor: &Redactor) -> Option<Input> {
         Input::Client { id, request: Request::Watch(watch) } if redactor.redacts_user_data() => {
             let watch = Watch { path: redactor.path(&watch.path).into_owned(), ..watch.clone() };
             Input::Client { id: *id, request: Request::Watch(watch) }
+        }
+        Input::Client { id, request: Request::Transfer(request) } => {
+            let mut request = request.clone();
+            match &mut *request {
+                TransferRequest::Begin { message, .. } => message.for_each_data(&mut |_| {}),
+                TransferRequest::Chunk { bytes, .. } => *bytes = zeros(bytes.len()),
+                _ => return None,
+            }
+            Input::Client { id: *id, request: Request::Transfer(request) }
         }
         Input::Client { id, request: Request::V3(request) } => {
             let NodeRequest::Write(write) = &**request else { return None };

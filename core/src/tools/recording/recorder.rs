@@ -12,8 +12,9 @@ use super::{RecordingHeader, Redactor, digest};
 use crate::base::digest::Digest;
 use crate::base::disk::{OpOutput, OpResult};
 use crate::base::time::Now;
-use crate::interface::{Input, Output, TaskResult};
+use crate::interface::{Input, Output, Request, TaskResult};
 use crate::node::MemberCopy;
+use crate::peer::etcd_transfer::TransferRequest;
 use crate::raft::{Body, Message};
 
 /// Buffers the inputs of a member, and the digest of its outputs.
@@ -97,6 +98,7 @@ impl Recorder {
 fn is_large(input: &Input) -> bool {
     match input {
         Input::Peer { message: Message { body: Body::Snapshot(_), .. }, .. } => true,
+        Input::Client { request: Request::Transfer(_), .. } => true,
         Input::Computed { result, .. } => matches!(
             result,
             TaskResult::Encoded(_)
@@ -117,6 +119,10 @@ impl RecordingChunk {
             Self::Events(events) => events.len(),
             Self::Large(input) => match &**input {
                 Input::Http { result: Ok(response), .. } => response.body.len(),
+                Input::Client { request: Request::Transfer(request), .. } => match &**request {
+                    TransferRequest::Chunk { bytes, .. } => bytes.len(),
+                    _ => 0,
+                },
                 _ => 0,
             },
             Self::Start(_) => 0,

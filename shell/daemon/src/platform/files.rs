@@ -204,12 +204,12 @@ impl FileOps for DataDir {
     }
 
     fn remove(&mut self, path: &str) -> Result<(), DiskError> {
-        // A compaction can free hundreds of segments at once. Unlinking an open file is fast, so
-        // the blocks are freed in the background, and log writes do not wait for that.
-        let is_segment =
-            path.starts_with(checkpoint::SEGMENT_DIR) && checkpoint::is_immutable(path);
+        // A compaction can free hundreds of segments at once, and etcd's database can have several
+        // GiB. Unlinking an open file is fast, so the blocks are freed in the background, and log
+        // writes do not wait for that.
+        let is_large = checkpoint::is_immutable(path) && !path.ends_with(".snap");
         let path = self.path(path);
-        let open = is_segment.then(|| File::open(&path));
+        let open = is_large.then(|| File::open(&path));
         let removed = fs::remove_file(&path);
         if let Some(file) = open {
             mmap::drop_in_background(file);

@@ -17,10 +17,10 @@ use tracing::info;
 
 use super::ClientPort;
 use super::pinned::HistoryPin;
-use super::read_ahead::ReadAhead;
 use crate::http::{BodyError, BodyStream, ServerResponse};
 use crate::metrics::NodeMetrics;
 use crate::platform::{ConnectInfo, Platform};
+use crate::read_ahead::ReadAhead;
 
 /// Maximum number of concurrent backups. Each pins the version of the keys that it started with.
 pub(super) const MAX_BACKUPS: usize = 1;

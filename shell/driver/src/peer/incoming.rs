@@ -10,6 +10,7 @@ use quorate_core::peer::headers::LocalMember;
 use quorate_core::peer::message::{PeerFrame, decode_message};
 use quorate_core::peer::snapshot::SnapshotDecoder;
 use quorate_core::raft::Message;
+use quorate_core::state::cluster::identity::Introduction;
 use quorate_core::state::cluster::version::VersionProfile;
 use tracing::info;
 
@@ -46,16 +47,18 @@ where
     }
 }
 
-/// Reads a snapshot message, and discards the etcd database that follows it. Logs the progress of a
-/// slow transfer, because a joining member can do nothing else meanwhile.
+/// Reads a snapshot message. If the database after it must be streamed to the node, also returns
+/// its start, and leaves the rest in `body`. Otherwise the database is discarded. Logs the progress
+/// of a slow transfer, because a joining member can do nothing else meanwhile.
 ///
 /// # Errors
 /// The response for a body that is truncated, too long or not a snapshot.
 pub(super) async fn read_snapshot<B>(
     local: &LocalMember<'_>,
+    intro: Introduction,
     mut body: B,
     platform: &impl Platform,
-) -> Result<Message, Reply>
+) -> Result<(Message, Option<Bytes>), Reply>
 where
     B: Body<Data = Bytes, Error = BodyError> + Unpin,
 {
@@ -69,6 +72,9 @@ where
             decoder.push(data);
             bytes += data.len() as u64;
         }
+        if let Some((message, start)) = decoder.take_streamed(intro) {
+            return Ok((message, Some(start)));
+        }
         let now = platform.mono();
         if now >= logged_at + PROGRESS_INTERVAL {
             logged_at = now;
@@ -78,5 +84,5 @@ where
             break;
         }
     }
-    decoder.finish().map_err(|error| local.not_a_snapshot(&error))
+    decoder.finish().map(|message| (message, None)).map_err(|error| local.not_a_snapshot(&error))
 }

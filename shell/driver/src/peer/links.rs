@@ -7,12 +7,14 @@ use std::sync::Arc;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, Peer};
+use quorate_core::peer::etcd_transfer::OutgoingSnapshot;
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::raft::{Body, Message};
 use tokio::sync::mpsc;
 
 use super::handle::{LinkHandle, PeerContext};
 use super::registry::{SendResult, StreamRegistry, StreamSlots};
+use super::snapshot::QueuedSnapshot;
 use super::{PIPELINE_WORKERS, PeerPort, dial, pipeline, snapshot};
 use crate::platform::Platform;
 use crate::shared::Shared;
@@ -41,7 +43,7 @@ struct UnknownPeer {
 struct Link {
     slots: Arc<StreamSlots>,
     pipeline: mpsc::Sender<Message>,
-    snapshots: mpsc::Sender<Message>,
+    snapshots: mpsc::Sender<QueuedSnapshot>,
     urls: WatchSender<Arc<[Url]>>,
 }
 
@@ -96,6 +98,13 @@ impl<P: Platform> Links<P> {
         }
     }
 
+    /// Queues a snapshot for etcd. If it is dropped instead, the node misses the reports, and retries.
+    pub(crate) fn send_to_etcd(&self, snapshot: OutgoingSnapshot) {
+        if let Some(link) = self.links.get(&snapshot.to()) {
+            let _ = link.snapshots.try_send(QueuedSnapshot::Streamed(Box::new(snapshot)));
+        }
+    }
+
     fn send_to_unknown(&mut self, message: Message) -> Result<(), LinkEvent> {
         let Self { context, registry, unknown_peers, .. } = self;
         let unknown_peer = match unknown_peers.entry(message.to) {
@@ -124,7 +133,7 @@ impl Link {
     fn send(&self, message: Message) -> Result<(), LinkEvent> {
         let message = match message.body {
             Body::Snapshot(_) => {
-                let sent = self.snapshots.try_send(message);
+                let sent = self.snapshots.try_send(QueuedSnapshot::Whole(message));
                 return sent.map_err(|_| LinkEvent::SnapshotFailed);
             }
             Body::Append { .. } => match self.slots.msgapp.send(message) {

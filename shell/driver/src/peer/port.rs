@@ -17,6 +17,7 @@ use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 use tracing::debug;
 
+use super::etcd_transfer;
 use super::handle::PeerContext;
 use super::incoming::{read_message, read_snapshot};
 use super::registry::StreamRegistry;
@@ -136,14 +137,15 @@ impl<P: Platform> PeerPort<P> {
             self.report_refused(&local, head);
             return Some(refusal);
         }
-        let body = TimeoutBody::new(body, self.context.platform.clone(), Some(BODY_TIMEOUT));
+        let intro = sender_intro(head);
+        let mut body = TimeoutBody::new(body, self.context.platform.clone(), Some(BODY_TIMEOUT));
         let read = if is_snapshot {
-            read_snapshot(&local, body, &self.context.platform).await
+            read_snapshot(&local, intro, &mut body, &self.context.platform).await
         } else {
-            read_message(&local, body).await
+            read_message(&local, &mut body).await.map(|message| (message, None))
         };
         Some(match read {
-            Ok(message) => {
+            Ok((message, database)) => {
                 let sender = local.sender(head, &message);
                 let checked_cert =
                     sender.and_then(|sender| self.check_certificate(&local, head, sender, caller));
@@ -151,7 +153,17 @@ impl<P: Platform> PeerPort<P> {
                     return Some(refusal);
                 }
                 self.remember_unknown_peer(&local, head, message.from);
-                self.deliver(&local, message, sender_intro(head), is_snapshot).await
+                let Some(start) = database else {
+                    return Some(self.deliver(&local, message, intro, is_snapshot).await);
+                };
+                if let Err(refusal) = local.check_sender(message.from) {
+                    return Some(refusal);
+                }
+                let received = etcd_transfer::receive(&self.context, message, intro, &start, body);
+                match Box::pin(received).await {
+                    Ok(()) => local.accepted(),
+                    Err(cause) => local.snapshot_not_processed(&cause),
+                }
             }
             Err(reply) => reply,
         })

@@ -5,6 +5,7 @@ use std::time::Duration;
 use hyper::{Method, StatusCode};
 use quorate_core::interface::LinkEvent;
 use quorate_core::peer::channel::{Channel, OpenStreams};
+use quorate_core::peer::etcd_transfer::OutgoingSnapshot;
 use quorate_core::peer::headers::{PIPELINE_PATH, SNAPSHOT_PATH};
 use quorate_core::peer::message::encode_message;
 use quorate_core::peer::snapshot::encode_snapshot_body;
@@ -13,6 +14,7 @@ use tokio::sync::mpsc;
 use tracing::warn;
 
 use super::codec::removal_event;
+use super::etcd_transfer;
 use super::handle::{LinkHandle, UrlPicker, build_request};
 use crate::http::{self, HttpError};
 use crate::platform::Platform;
@@ -22,13 +24,27 @@ use crate::timer::with_timeout;
 const TIMEOUT_BASE: Duration = Duration::from_secs(30);
 const MIN_BYTES_PER_SECOND: usize = 1 << 20;
 
+pub(super) enum QueuedSnapshot {
+    /// A message that holds the state, or an offer to fetch it.
+    Whole(Message),
+    /// A state with v3 data, for etcd.
+    Streamed(Box<OutgoingSnapshot>),
+}
+
 /// Sends queued snapshots one at a time, and reports each result to the node.
 pub(super) async fn run_worker<P: Platform>(
     link: LinkHandle<P>,
-    mut snapshots: mpsc::Receiver<Message>,
+    mut snapshots: mpsc::Receiver<QueuedSnapshot>,
 ) {
     let mut picker = UrlPicker::default();
-    while let Some(message) = snapshots.recv().await {
+    while let Some(queued) = snapshots.recv().await {
+        let message = match queued {
+            QueuedSnapshot::Whole(message) => message,
+            QueuedSnapshot::Streamed(snapshot) => {
+                Box::pin(etcd_transfer::send(&link, &mut picker, *snapshot)).await;
+                continue;
+            }
+        };
         let Body::Snapshot(snapshot) = &message.body else { continue };
         let bytes = snapshot.data.len();
         let seconds = u64::try_from(bytes / MIN_BYTES_PER_SECOND).unwrap_or(u64::MAX);

@@ -159,6 +159,9 @@ impl<P: Platform> Effects<P> {
             Output::Publish(view) => {
                 self.shared.metrics.capacity.record_view(now.mono, &self.shared.published);
                 self.observe_compaction(now, &view);
+                for snapshot in view.etcd_snapshots() {
+                    self.links.send_to_etcd(snapshot);
+                }
                 self.shared.published.publish(view);
             }
             Output::Note(note) => {

@@ -40,7 +40,9 @@ impl Snapshots {
         fx: &mut Effects<'_>,
     ) {
         if snapshot.data == dump::ETCD_V3 {
-            cx.exit = Some(refuse_etcd_v3(snapshot.last));
+            cx.exit = Some(refuse_etcd_v3(snapshot.last, "the etcd cluster has v3 data"));
+        } else if snapshot.data == dump::ETCD_SPOOLED {
+            self.begin_conversion(cx, snapshot.last, fx);
         } else if CheckpointOffer::is_offer(&snapshot.data) {
             self.begin_download(cx, log, snapshot, incarnation, fx);
         } else {
@@ -194,14 +196,11 @@ pub(super) fn abort_install(cx: &mut Context, cause: String, fx: &mut Effects<'_
     cx.raft.not_installed(cx.now);
 }
 
-/// The exit for a snapshot from an etcd leader with v3 data. Without that data, this member would
-/// serve an empty keyspace, and as the leader erase the data of other members.
-fn refuse_etcd_v3(last: LogId) -> Exit {
-    let refusal = Refusal::new(format!(
-        "cannot install the snapshot at index {}: the etcd cluster has v3 data",
-        last.index
-    ))
-    .hint("among members of etcd, Quorate replicates only the v2 API; nothing was installed")
-    .hint("remove this member from the cluster, and move the data with 'quorate import'");
+/// The exit for a snapshot with v3 data from an unsupported release of etcd. Without that data, this
+/// member would serve an empty keyspace, and as the leader erase the data of other members.
+pub(super) fn refuse_etcd_v3(last: LogId, cause: &str) -> Exit {
+    let refusal = Refusal::new(format!("cannot install the snapshot at index {}: {cause}", last.index))
+    .hint("Quorate replicates v3 data only among etcd 3.5 and 3.6; nothing was installed")
+    .hint("remove this member from the cluster; then upgrade etcd 3.4 to 3.5, or move the data with 'quorate import'");
     Exit::Fault(refusal)
 }

@@ -73,6 +73,7 @@ impl Snapshots {
             None => base_limit.saturating_mul(CATCH_UP_FACTOR),
         };
         let needed = [cx.raft.compaction_limit(), self.offered_index(cx)].into_iter().flatten();
+        let needed = needed.chain(self.etcd_uploads.indexes());
         let needed = needed.filter(|index| *index >= log.base().index).min();
         needed.filter(|_| log.memory() as u64 <= limit)
     }

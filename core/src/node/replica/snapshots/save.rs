@@ -72,8 +72,11 @@ pub(super) struct SnapshotDraft {
     dropped: usize,
     dropped_bytes: u64,
     /// Bytes of its file.
-    size: u64,
-    new_segments: Vec<SegmentId>,
+    pub(super) size: u64,
+    pub(super) new_segments: Vec<SegmentId>,
+    /// The state to install afterwards, if it is from etcd and not this member's own.
+    #[serde(skip)]
+    pub(super) received: Option<StateSnapshot>,
 }
 
 impl SnapshotSchedule {
@@ -147,14 +150,7 @@ impl Snapshots {
         // A large state is saved in chunks, after it was sent to the follower.
         let is_large = self.has_large_state(cx);
         let save = save && !(sends_whole && is_large);
-        self.draft = save.then(|| SnapshotDraft {
-            saved,
-            applied_bytes: self.applied_bytes,
-            dropped: self.dropped.len(),
-            dropped_bytes: self.schedule.dropped_bytes,
-            size: 0,
-            new_segments: Vec::new(),
-        });
+        self.draft = save.then(|| self.new_draft(saved));
         if sends_whole || !is_large {
             let call = fx.next_call();
             fx.out.push(Output::Compute { call, task: Task::Encode(state) });
@@ -163,6 +159,36 @@ impl Snapshots {
             self.write_segments(cx, state, fx);
         } else {
             self.write_snapshot_file(cx, state, fx);
+        }
+    }
+
+    /// Starts to save a state that was [converted](super::convert) from etcd's snapshot. Even a few
+    /// v3 records go into segments, because their values would keep etcd's database on the disk.
+    pub(super) fn save_received(
+        &mut self,
+        cx: &Context,
+        saved: SavedSnapshot,
+        state: StateSnapshot,
+        fx: &mut Effects<'_>,
+    ) {
+        self.draft = Some(SnapshotDraft { received: Some(state.clone()), ..self.new_draft(saved) });
+        let Some(keys) = state.v3.as_ref().map(|v3| v3.keys.clone()) else {
+            return self.write_snapshot_file(cx, state, fx);
+        };
+        let sizes = CheckpointLimits { segment: cx.config.bounds.segment_bytes(), rewrite: 0 };
+        let writer = CheckpointWriter::begin(keys, Catalog::default(), Vec::new(), sizes, fx);
+        self.job = SnapshotJob::WritingSegments { writer: Box::new(writer), state };
+    }
+
+    fn new_draft(&self, saved: SavedSnapshot) -> SnapshotDraft {
+        SnapshotDraft {
+            saved,
+            applied_bytes: self.applied_bytes,
+            dropped: self.dropped.len(),
+            dropped_bytes: self.schedule.dropped_bytes,
+            size: 0,
+            new_segments: Vec::new(),
+            received: None,
         }
     }
 
@@ -388,7 +414,7 @@ impl Snapshots {
                 let content = LoadedSnapshot { state, catalog: None, dropped: Vec::new(), len };
                 return Some(self.install(cx, log, &snapshot, content, fx));
             }
-            (SaveEvent::Saved(last), _) => self.commit_draft(cx, log, last, fx),
+            (SaveEvent::Saved(last), _) => return self.commit_draft(cx, log, last, fx),
             (SaveEvent::Failed(error), SnapshotJob::Saving { replaces: Some(_), .. }) => {
                 if self.handle_snapshot_error(cx, log, &error, fx) {
                     log.stall(cx, error.kind);
@@ -404,12 +430,15 @@ impl Snapshots {
     /// Makes the draft, whose file is durable, the last snapshot.
     fn commit_draft(
         &mut self,
-        cx: &Context,
+        cx: &mut Context,
         log: &mut DurableLog,
         last: LogId,
         fx: &mut Effects<'_>,
-    ) {
-        let draft = self.draft.take().expect("a file has a draft");
+    ) -> Option<Installed> {
+        let mut draft = self.draft.take().expect("a file has a draft");
+        if let Some(state) = draft.received.take() {
+            return Some(self.install_converted(cx, log, draft, state, fx));
+        }
         self.dropped = self.dropped.split_off(draft.dropped);
         if planted!(ForgetRecordsDroppedMeanwhile) {
             self.dropped.clear();
@@ -423,6 +452,7 @@ impl Snapshots {
         self.newest = Some(draft.saved);
         self.unmapped = draft.new_segments;
         self.mark_snapshot(cx, log, SnapshotMark::Saved(last), fx);
+        None
     }
 
     /// Continues to move values into the new segments.
@@ -468,6 +498,9 @@ impl Snapshots {
         error: DiskError,
         fx: &mut Effects<'_>,
     ) {
+        if self.draft.as_ref().is_some_and(|draft| draft.received.is_some()) {
+            return self.fail_spool_on_disk(cx, log, &error, fx);
+        }
         if !self.handle_snapshot_error(cx, log, &error, fx) {
             return;
         }

@@ -23,6 +23,7 @@ use crate::base::tls::TlsRole;
 use crate::base::transfer::{TransferDirection, TransferStatus};
 use crate::interface::{Effects, Output};
 use crate::node::replica::context::Context;
+use crate::node::replica::peers::KnownPeers;
 use crate::peer::stream::MAX_FRAME_LEN;
 use crate::peer::transfer::{CheckpointOffer, STATUS_PATH, TransferReport};
 use crate::raft::{ReplicationMode, Snapshot};
@@ -139,11 +140,24 @@ impl UploadTarget {
 
 impl Snapshots {
     /// Advances the transfers to the followers that need a large snapshot.
-    pub(super) fn run_uploads(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
-        if self.uploads.followers.is_empty() && !cx.raft.wants_snapshot() {
+    pub(super) fn run_uploads(
+        &mut self,
+        cx: &mut Context,
+        peers: &KnownPeers,
+        fx: &mut Effects<'_>,
+    ) {
+        let is_idle = self.uploads.followers.is_empty() && self.etcd_uploads.is_empty();
+        if is_idle && !cx.raft.wants_snapshot() {
             return;
         }
-        self.track_followers(cx);
+        // Raft asks for a snapshot only after a response, which has shown what the follower runs.
+        let needs_database =
+            |id: &MemberId| cx.state.is_migrating() && peers.runs_quorate(*id) == Some(false);
+        let (mut etcd, targets): (Vec<_>, Vec<_>) =
+            cx.raft.snapshot_targets().into_iter().partition(needs_database);
+        etcd.retain(|id| peers.is_compatible(*id));
+        self.etcd_uploads.run(cx, &etcd, fx);
+        self.track_followers(cx, targets);
         self.poll_followers(cx, fx);
         self.read_checkpoint(cx, fx);
         self.make_offers(cx, fx);
@@ -151,6 +165,10 @@ impl Snapshots {
 
     /// The followers that need a snapshot, and get the whole state in one message.
     pub(super) fn full_state_targets(&self, cx: &Context) -> Vec<MemberId> {
+        // That message has an empty database, which would erase the v3 data of an etcd member.
+        if cx.state.is_migrating() {
+            return Vec::new();
+        }
         let mut targets = cx.raft.snapshot_targets();
         targets.retain(|id| match self.uploads.followers.get(id) {
             Some(follower) => follower.stage == UploadStage::NeedsWhole,
@@ -213,9 +231,8 @@ impl Snapshots {
     }
 
     /// Adds the followers that now need a large snapshot, and removes the finished and silent ones.
-    fn track_followers(&mut self, cx: &mut Context) {
-        let targets = cx.raft.snapshot_targets();
-        let is_large = self.has_large_state(cx);
+    fn track_followers(&mut self, cx: &mut Context, targets: Vec<MemberId>) {
+        let is_large = self.has_large_state(cx) || cx.state.is_migrating();
         let timeout = cx.config.election_timeout * SILENT_TIMEOUTS;
         let uploads = &mut self.uploads;
         let before = uploads.followers.len();
@@ -285,6 +302,10 @@ impl Snapshots {
         cx.view_dirty = true;
         let report = match parse_report(id, result) {
             Ok(Some(report)) => report,
+            Ok(None) if cx.state.is_migrating() => {
+                let cause = "its release cannot take part in a migration: upgrade it";
+                return follower.fail(id, cause.into(), fx);
+            }
             Ok(None) => {
                 let keys = cx.state.keys.as_image();
                 follower.last_contact = cx.now;

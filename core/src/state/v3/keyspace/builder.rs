@@ -34,6 +34,11 @@ impl KeyspaceBuilder {
         Self { state: KeyspaceState::new() }
     }
 
+    /// See [`KeyspaceImage::index_bytes`].
+    pub(super) const fn index_bytes(&self) -> u64 {
+        self.state.size.total.saturating_sub(self.state.size.on_disk)
+    }
+
     pub(super) fn latest(&self, key: &[u8]) -> Option<&KeyRecord> {
         self.state.keys.get(key)
     }

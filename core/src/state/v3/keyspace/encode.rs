@@ -166,7 +166,7 @@ impl KeyspaceEncoder {
             }
         }
         varint(out, state.leases.live_count() as u64);
-        for lease in image.leases() {
+        for lease in state.leases.iter() {
             for field in [lease.id(), lease.granted_ttl(), image.remaining_ttl(lease)] {
                 zigzag(out, field);
             }

@@ -26,6 +26,10 @@ pub(crate) fn min_ttl(election_timeout: Duration) -> i64 {
     i64::try_from(ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0)).unwrap_or(i64::MAX)
 }
 
+/// The TTL of a placeholder for a lease that keys refer to, but that etcd's database lacks. No lease
+/// can be granted with it. Snapshots store the placeholder, and requests do not see it.
+pub(super) const MISSING_TTL: i64 = MAX_TTL + 1;
+
 /// A lease.
 #[derive(Clone)]
 pub struct Lease {
@@ -64,6 +68,10 @@ impl Lease {
     /// checkpoint.
     pub fn remaining_ttl(&self) -> i64 {
         self.remaining_ttl
+    }
+
+    const fn exists(&self) -> bool {
+        self.granted_ttl != MISSING_TTL
     }
 
     /// Returns the attached keys in order. The first call allocates copies that live as long as the
@@ -106,7 +114,7 @@ impl KeyspaceImage {
 
     /// Returns all leases, ordered by ID.
     pub fn leases(&self) -> impl Iterator<Item = &Lease> {
-        self.state().leases.iter()
+        self.state().leases.iter().filter(|lease| lease.exists())
     }
 }
 
@@ -129,7 +137,10 @@ impl Keyspace {
         if self.image.lease(id).is_some() {
             return Err(KeyspaceError::LeaseExists);
         }
-        self.image.state_mut().leases.insert(Lease::new(id, ttl, 0, Tree::new()));
+        let leases = &mut self.image.state_mut().leases;
+        // etcd attaches the keys that already refer to this ID when it next loads its database.
+        let keys = leases.get(&sort_key(id)).map_or_else(Tree::new, |missing| missing.keys.clone());
+        leases.insert(Lease::new(id, ttl, 0, keys));
         Ok(LeaseGrantResponse { id, ttl, ..LeaseGrantResponse::default() })
     }
 
@@ -180,7 +191,7 @@ impl Keyspace {
 
 impl KeyspaceState {
     pub(super) fn lease(&self, id: i64) -> Option<&Lease> {
-        self.leases.get(&sort_key(id))
+        self.leases.get(&sort_key(id)).filter(|lease| lease.exists())
     }
 
     /// Moves a key from the lease `before` to the lease of its new record. 0 means no lease.
@@ -188,13 +199,13 @@ impl KeyspaceState {
         let lease_id = record.lease();
         if before != 0
             && before != lease_id
-            && let Some(mut lease) = self.lease(before).cloned()
+            && let Some(mut lease) = self.leases.get(&sort_key(before)).cloned()
         {
             lease.keys.remove(record.key());
             self.leases.insert(lease);
         }
         if lease_id != 0
-            && let Some(mut lease) = self.lease(lease_id).cloned()
+            && let Some(mut lease) = self.leases.get(&sort_key(lease_id)).cloned()
         {
             lease.keys.insert(record.clone());
             self.leases.insert(lease);

@@ -47,8 +47,13 @@ impl KeyRecord {
         RowKey(key)
     }
 
+    /// Whether this stands for the [empty row](super::RecordImporter::add_bump) of a bump.
+    fn is_bump(&self) -> bool {
+        self.create_revision == 0 && self.key().is_empty()
+    }
+
     pub(super) fn row_value(&self) -> KeyValue {
-        if self.is_live() {
+        if self.is_live() && !self.is_bump() {
             return self.to_kv();
         }
         KeyValue { key: Bytes::copy_from_slice(self.key()), ..KeyValue::default() }
@@ -102,6 +107,20 @@ impl KeyspaceImage {
         };
         let next = state.history.position_of(state.compacted.saturating_add(1));
         KeyRows::new(self, base, next)
+    }
+
+    /// Like [`rows`](Self::rows), with the tombstones of the compacted revision. etcd needs them to
+    /// serve a watch that starts there, and leaves them out of its hash.
+    pub(crate) fn rows_for_watches(&self) -> KeyRows {
+        let state = self.state();
+        let compacted = state.compacted;
+        let last = self.changes(compacted).take_while(|change| change.revision() == compacted);
+        let tombstones = last.filter(|change| change.is_deletion()).map(KeyChange::after);
+        let mut base = if compacted > 0 { state.base_records(compacted) } else { Vec::new() };
+        base.extend(tombstones);
+        base.sort_by_key(|record| record.id());
+        let next = state.history.position_of(compacted.saturating_add(1));
+        KeyRows::new(self, base.into_iter().cloned().collect(), next)
     }
 
     /// Returns all records after `revision` that the image holds, whether compacted or not.

@@ -13,7 +13,7 @@ use super::{KeyspaceDecodeError, MAX_REVISION};
 use crate::proto::kv::KeyValue;
 use crate::state::tree::Tree;
 use crate::state::v3::keyspace::builder::{KeyspaceBuilder, RecordDraft, Revisions};
-use crate::state::v3::keyspace::lease::MAX_TTL;
+use crate::state::v3::keyspace::lease::{MAX_TTL, MISSING_TTL};
 use crate::state::v3::keyspace::record::{LONG_VALUE_LEN, Payload, RecordMeta};
 use crate::state::v3::keyspace::{KeyspaceImage, Lease};
 
@@ -47,6 +47,8 @@ pub struct RecordImporter {
     lacks_compacted: bool,
     /// The granted and remaining TTL of each lease.
     leases: BTreeMap<i64, (i64, i64)>,
+    /// See [`exact`](Self::exact).
+    is_exact: bool,
 }
 
 impl RecordImporter {
@@ -58,7 +60,29 @@ impl RecordImporter {
             last: (0, 0),
             lacks_compacted: false,
             leases: BTreeMap::new(),
+            is_exact: false,
         }
+    }
+
+    /// Creates an importer for a member that must stay equal to etcd members. It repairs nothing: a
+    /// missing lease stays missing, and the row of a [bump](Self::add_bump) is kept.
+    pub(crate) fn exact(compacted: i64) -> Self {
+        Self { is_exact: true, ..Self::new(compacted) }
+    }
+
+    /// Returns the heap that the records so far need. See [`KeyspaceImage::index_bytes`].
+    pub(crate) const fn index_bytes(&self) -> u64 {
+        self.builder.index_bytes()
+    }
+
+    /// Adds the empty row with which `etcdutl snapshot restore --bump-revision` marks the raised
+    /// revision. etcd takes it for a put of the empty key: no request can select it, no compaction
+    /// removes it, and `hash_kv` covers it.
+    pub(crate) fn add_bump(&mut self, id: (i64, i64)) -> Result<(), RecordError> {
+        if !self.is_exact {
+            return Ok(());
+        }
+        self.add(id, false, KeyValue { mod_revision: id.0, version: 1, ..KeyValue::default() })
     }
 
     /// Adds the next record. `id` is its revision and sub-revision. A tombstone uses only `kv.key`.
@@ -100,7 +124,7 @@ impl RecordImporter {
         };
         let draft = RecordDraft { meta, key: &key, value, lease };
         if revision <= self.compacted {
-            self.lacks_compacted |= !is_tombstone && revision == self.compacted;
+            self.lacks_compacted |= (self.is_exact || !is_tombstone) && revision == self.compacted;
             self.builder.add_base(draft);
             return Ok(());
         }
@@ -131,14 +155,14 @@ impl RecordImporter {
     /// # Errors
     /// The compacted revision is out of range.
     pub fn finish(self) -> Result<(KeyspaceImage, usize), RecordError> {
-        let Self { compacted, builder, last, lacks_compacted, mut leases } = self;
+        let Self { compacted, builder, last, lacks_compacted, mut leases, is_exact } = self;
         if compacted > MAX_IMPORT_REVISION {
             return Err(RecordError::Record { revision: compacted, what: IMPOSSIBLE_REVISION });
         }
         let known = leases.len();
         let mut attached = builder.keys_by_lease();
         for id in attached.keys() {
-            leases.entry(*id).or_insert((MAX_TTL, 0));
+            leases.entry(*id).or_insert((if is_exact { MISSING_TTL } else { MAX_TTL }, 0));
         }
         let missing = leases.len() - known;
         let leases = leases.into_iter().map(|(id, (granted, remaining))| {

@@ -66,7 +66,7 @@ impl KeyspaceImage {
             },
             history_revision: first.revision,
             history_sub: first.sub,
-            leases: self.leases().map(grant).collect(),
+            leases: self.state().leases.iter().map(grant).collect(),
         }
     }
 

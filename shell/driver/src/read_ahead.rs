@@ -16,23 +16,23 @@ const BATCH_CHUNKS: usize = 16;
 type BatchFuture<I> = Pin<Box<dyn Future<Output = (Vec<<I as Iterator>::Item>, Option<I>)> + Send>>;
 
 /// Polls a blocking iterator. At most two batches of its items are in memory.
-pub(super) struct ReadAhead<P, I: Iterator> {
+pub(crate) struct ReadAhead<P, I: Iterator> {
     platform: P,
     ready: vec::IntoIter<I::Item>,
     next: Option<BatchFuture<I>>,
 }
 
 impl<P: Platform, I: Iterator<Item: Send> + Send + 'static> ReadAhead<P, I> {
-    pub(super) fn new(platform: P, chunks: I) -> Self {
+    pub(crate) fn new(platform: P, chunks: I) -> Self {
         let next = Some(produce(&platform, chunks));
         Self { platform, ready: Vec::new().into_iter(), next }
     }
 
-    pub(super) const fn platform(&self) -> &P {
+    pub(crate) const fn platform(&self) -> &P {
         &self.platform
     }
 
-    pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<I::Item>> {
+    pub(crate) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<I::Item>> {
         if let Some(chunk) = self.ready.next() {
             return Poll::Ready(Some(chunk));
         }
