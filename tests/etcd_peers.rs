@@ -381,9 +381,9 @@ fn member_exits_with_a_hint_on_a_v3_write_in_a_mixed_cluster() {
         let log = cluster.process(QUORATE_MEMBER).log();
         assert_eq!(status.code(), Some(70), "{text} {log}");
         for message in [
-            "cannot apply entry",
-            "the log holds a request of the v3 API (put)",
-            "  hint: only requests of the v2 API can be applied",
+            "the log holds a request of the v3 API",
+            "it runs etcd 3.4.",
+            "Upgrade it to etcd 3.5 first",
         ] {
             assert!(log.contains(message), "{message}: {log}");
         }

@@ -3,6 +3,7 @@
 pub mod condition;
 pub(crate) mod effects;
 pub mod input;
+pub mod migration;
 pub mod output;
 pub mod progress;
 pub mod request;

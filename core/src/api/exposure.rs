@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::Route;
 use super::v2::KEYS_DIR;
 use super::v2::error::{V2Code, V2Error};
-use crate::base::http::{Reply, reply};
+use crate::base::http::{Method, Reply, reply};
 use crate::config::{Exposure, V2Keys};
 use crate::interface::View;
 use crate::interface::condition::OpenAccess;
@@ -25,7 +25,7 @@ impl Exposure {
             }
             route => return route,
         };
-        Route::Reply(reply::text(404, format!("404 page not found\nhint: {cause}\n")))
+        turned_off(cause)
     }
 
     /// Returns the permission that a v2 key request needs. If v3 auth is on and no v2 keys exist,
@@ -54,6 +54,21 @@ impl Exposure {
     fn is_v2_unprotected(&self, view: &View) -> bool {
         self.v2_keys == V2Keys::Default && view.users.enabled() && !view.auth.enabled
     }
+}
+
+/// Returns `route`, or a 404 if it uses the v2 API and the migration from etcd forbids that.
+pub fn filter_during_migration(route: Route, method: Method, view: &View) -> Route {
+    let uses_v2 = match route {
+        Route::Keys(_) => true,
+        Route::Auth(_) => method != Method::Get,
+        _ => false,
+    };
+    let cause = view.migration().and_then(|status| status.v2_refusal).filter(|_| uses_v2);
+    cause.map_or(route, turned_off)
+}
+
+fn turned_off(cause: &str) -> Route {
+    Route::Reply(reply::text(404, format!("404 page not found\nhint: {cause}\n")))
 }
 
 /// The reply to a v2 key request that [`Exposure::required_access`] restricts to root, if the

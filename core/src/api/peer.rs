@@ -2,6 +2,7 @@
 //! member's published state (its view).
 
 pub mod leases;
+pub mod promotion;
 mod transfer;
 
 use alloc::format;
@@ -40,7 +41,7 @@ pub fn quorum_check_reply(view: &View, response: &Response) -> Reply {
     reply
 }
 
-/// Serves `/members`, `/version`, `/raft/probing` and checkpoint
+/// Serves `/members`, `/version`, `/downgrade/enabled`, `/raft/probing` and checkpoint
 /// [transfers](crate::peer::transfer). Returns `None` for any other path.
 ///
 /// For a path below [`FILE_PREFIX`], a driver that requires certificates must first check the
@@ -53,7 +54,9 @@ pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
     let resource = match head.path.as_str() {
         "/raft/probing" => return Some(probing(now)),
         "/members" => members,
+        "/version" if is_etcd(head) && view.said.boots.is_none() => return Some(no_version()),
         "/version" => version,
+        "/downgrade/enabled" if view.migration().is_some() => downgrade_enabled,
         STATUS_PATH => transfer::status,
         _ => return None,
     };
@@ -133,13 +136,32 @@ pub fn members(view: &View) -> Reply {
 
 /// `GET /version`: the etcd release whose peer protocol this member speaks, and the cluster version.
 pub fn version(view: &View) -> Reply {
-    let cluster = view.cluster.version.as_deref().unwrap_or(NOT_DECIDED);
+    // The state of a joining member may show an earlier version.
+    let migrating = view.migration().map(|status| status.version.to_string());
+    let cluster = migrating.as_deref().or(view.cluster.version.as_deref()).unwrap_or(NOT_DECIDED);
     let mut body = JsonWriter::default();
     body.object(|fields| {
         fields.plain_string("etcdserver", view.personality.server);
         fields.string("etcdcluster", cluster.as_bytes());
     });
     reply::json(200, body.finish())
+}
+
+/// Whether a request comes from etcd, whose queries carry no header but Go's `User-Agent`.
+fn is_etcd(head: &RequestHead) -> bool {
+    head.header("user-agent").is_some_and(|agent| agent.starts_with("Go-http-client/"))
+}
+
+/// The reply to etcd while this member boots, and does not know the cluster version. An etcd 3.5
+/// leader would lower that version to the default one. Without a version, it changes nothing.
+fn no_version() -> Reply {
+    reply::text_error(503, "this member is still starting and has no version yet\n")
+}
+
+/// `GET /downgrade/enabled`, which a joining etcd member requests.
+fn downgrade_enabled(view: &View) -> Reply {
+    let is_enabled = view.migration().is_some_and(|status| status.is_downgrading);
+    reply::with_cluster(reply::text(200, is_enabled.to_string()), view.cluster_id)
 }
 
 /// `/raft/probing`: reports that this member is alive, and its wall-clock time.

@@ -1,9 +1,10 @@
 //! The versions that clients hear: those of the etcd release whose behavior they get.
 //!
 //! Peers hear older versions, which describe the peer protocol and the log. Those stay the same for
-//! all releases of Quorate, and for etcd 3.4.
+//! all releases of Quorate, and for etcd 3.4. During a migration, both hear the cluster's release.
 
 use crate::interface::View;
+use crate::interface::migration::MigrationStatus;
 use crate::state::cluster::version::{ETCD_RELEASE, Version, VersionProfile};
 
 /// The version of the data in the v3 API, as in `Status` and `Snapshot`.
@@ -27,6 +28,12 @@ impl ClientVersions {
         let agreed = view.cluster.version.as_deref().and_then(Version::parse);
         if view.personality == VersionProfile::V2_3 {
             return Self { server: view.personality.server, cluster: agreed, storage: None };
+        }
+        // The release whose rules apply. etcd reports a storage version only from 3.6 on.
+        if let Some(MigrationStatus { version, .. }) = view.migration() {
+            let server = VersionProfile::migrating(*version).server;
+            let storage = (*version >= STORAGE_VERSION).then_some(*version);
+            return Self { server, cluster: agreed, storage };
         }
         // While etcd may be a member, the cluster has the version of its oldest member.
         let all_run_quorate = view.cluster.nonce.is_some();

@@ -25,7 +25,7 @@ pub struct Exposure {
 }
 
 /// Whether `/v2/keys` is served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum V2Keys {
     Off,
     /// No flag is set. The keys are served unless that would expose a cluster with only v3 users.

@@ -1,12 +1,15 @@
 //! The typed client requests that a driver passes to a node.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use super::v3;
 use crate::base::id::MemberId;
+use crate::base::secret::REDACTED;
 use crate::base::url::Url;
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::state::v2::store::{Command, Watch};
@@ -63,4 +66,29 @@ pub enum MembersRequest {
         /// The learner.
         id: MemberId,
     },
+    /// Like [`Promote`](Self::Promote). While the cluster is migrating from etcd, the leader gets
+    /// the request by HTTP, and authorizes the client again.
+    PromoteWithToken {
+        /// The learner.
+        id: MemberId,
+        /// The client's token.
+        token: ClientToken,
+    },
+}
+
+/// The auth token of a v3 client. It appears neither in debug output nor in recordings.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientToken(#[serde(skip)] pub(crate) String);
+
+impl ClientToken {
+    /// Wraps a token, without the prefix `Bearer`.
+    pub const fn new(token: String) -> Self {
+        Self(token)
+    }
+}
+
+impl fmt::Debug for ClientToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(REDACTED)
+    }
 }

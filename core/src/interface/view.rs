@@ -8,6 +8,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 
 use super::IndexStamp;
+use super::migration::MigrationStatus;
 use super::v3::ApplyCounters;
 use crate::base::activity::Activity;
 use crate::base::corruption::CorruptionStatus;
@@ -116,6 +117,11 @@ impl View {
     /// The results of corruption checks.
     pub fn corruption(&self) -> &CorruptionStatus {
         self.keys.corruption.as_deref().unwrap_or(CorruptionStatus::NONE)
+    }
+
+    /// The state of the migration from etcd. `None` unless the cluster is migrating.
+    pub fn migration(&self) -> Option<&MigrationStatus> {
+        self.keys.migration.as_deref()
     }
 
     /// Whether this member serves no data, because its state differs from that of the majority.

@@ -55,6 +55,7 @@ use crate::base::time::Instant;
 use crate::config::{Config, MemberSource};
 use crate::interface::{Effects, ListenError, Output, TaskResult};
 use crate::state::cluster::identity::{Identity, Incarnation};
+use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::Completion;
 use discovering::DiscoveryDecision;
 use first_log::InitialWal;
@@ -80,6 +81,8 @@ pub(crate) struct Boot {
     /// Empty WAL segments left by an earlier start. They are removed only once this start writes
     /// something, because a refused start must change nothing.
     blank_segments: Vec<Arc<str>>,
+    /// See [`BootOutcome::join_version`].
+    join_version: Option<Version>,
     result: Option<BootResult>,
 }
 
@@ -94,6 +97,7 @@ impl Boot {
             identity: None,
             srv_refresh: None,
             blank_segments: Vec::new(),
+            join_version: None,
             result: None,
         }
     }
@@ -187,8 +191,8 @@ impl Boot {
             BootStage::CreatingLog(mut initial_wal) => {
                 if initial_wal.handle_disk(&self.config, &done, fx.ops)? {
                     fx.log(if initial_wal.joined { Note::Joined } else { Note::Formed });
-                    self.result =
-                        Some(BootResult::Member(Box::new(initial_wal.into_booted(fx.ops))));
+                    let booted = initial_wal.into_booted(self.join_version, fx.ops);
+                    self.result = Some(BootResult::Member(Box::new(booted)));
                 } else {
                     self.stage = BootStage::CreatingLog(initial_wal);
                 }
@@ -451,7 +455,10 @@ impl Boot {
             }
             BootStage::Joining(mut join) => match join.handle_response(now, call, result, fx)? {
                 None => self.stage = BootStage::Joining(join),
-                Some(joined) => self.advance(now, BootPath::Join(joined), fx)?,
+                Some(joined) => {
+                    self.join_version = join.migration_version();
+                    self.advance(now, BootPath::Join(joined), fx)?;
+                }
             },
             BootStage::RequestingMemberAdd(mut enroll) => {
                 match enroll.handle_response(call, result, fx)? {

@@ -17,6 +17,7 @@ mod expiry;
 mod inputs;
 mod leases;
 mod lifecycle;
+mod migration;
 mod peers;
 mod promote;
 mod requests;
@@ -135,7 +136,7 @@ impl Replica {
             expiry: KeyExpiry::new(now),
             space: Space::new(&config, now.mono),
             lifecycle,
-            cx: Context::new(config, owner, now, raft, state, join_members),
+            cx: Context::new(config, owner, now, raft, state, join_members, booted.join_version),
         };
         if planted!(ReadTooEarly) {
             replica.cx.ready = true;
@@ -161,7 +162,7 @@ impl Replica {
         // First, so that all later phases see the current leader.
         self.run_timers(fx);
         self.run_housekeeping(now, fx);
-        self.propose_requests(fx);
+        self.propose_requests(now, fx);
         self.apply_committed(fx);
         // Before the state is sent to a client or a peer.
         self.check_corruption(now, fx);
@@ -217,10 +218,11 @@ impl Replica {
     }
 
     /// Proposes the writes and the membership change that clients are waiting for.
-    fn propose_requests(&mut self, fx: &mut Effects<'_>) {
+    fn propose_requests(&mut self, now: Now, fx: &mut Effects<'_>) {
         let Self { cx, log, peers, clients, expiry, .. } = self;
         let stamp_ttl = |cx: &mut Context, draft| expiry.stamp_local_ttl(cx, peers, draft);
         clients.proposals.propose(cx, log, stamp_ttl, fx);
+        clients.promotions.send(cx, now, &mut clients.conf_changes, fx);
         clients.conf_changes.propose(cx, log, peers, fx);
     }
 
@@ -229,6 +231,7 @@ impl Replica {
         // the simulator can inspect them.
         self.snapshots.compact_log(&mut self.cx);
         self.apply_batch(fx);
+        migration::refuse_old_cluster(&mut self.cx);
         // The entries may reveal that this is another member's directory. In that case the member
         // must exit before it publishes a view.
         if !self.cx.ready {
@@ -250,8 +253,8 @@ impl Replica {
         if let Some(records) = self.peers.begin_write(cx.now, &cx.state.cluster.removed) {
             self.files.track(SmallFile::Peers, crate::storage::peers::write(&records, fx.ops));
         }
-        if let Some(identity) = self.data_loss.begin_write(cx.now) {
-            self.files.track(SmallFile::Identity, identity.write(fx.ops));
+        if let Some(write) = self.data_loss.begin_write(cx, fx.ops) {
+            self.files.track(SmallFile::Identity, write);
         }
         // On a full disk, the identity is written into the space of the reserve file. So the
         // reserve is created only once the identity is durable.
@@ -270,7 +273,10 @@ impl Replica {
         space.compactor.compact_if_due(cx);
         clients.finish_transfers(cx);
         space.sweep(cx, |record| self.snapshots.record_dropped(record));
-        clients.reads.serve(cx, log, may_publish, |cx, request| leases.respond(cx, request));
+        let serve_lease = |cx: &mut Context, request| leases.respond(cx, request);
+        clients.reads.serve(cx, log, may_publish, serve_lease, &mut clients.finishes);
+        clients.finishes.advance(cx);
+        clients.promotions.complete(cx);
     }
 
     /// Writes Raft's new entries to the log, and sends the messages that need not wait for a sync.
@@ -282,7 +288,8 @@ impl Replica {
             self.log.write(&batch, fx.ops);
         }
         let may_send = self.data_loss.may_send(cx);
-        for outgoing in cx.raft.take_messages() {
+        for mut outgoing in cx.raft.take_messages().collect::<Vec<_>>() {
+            migration::translate_for_etcd(cx, &mut outgoing.message);
             if may_send && self.peers.is_compatible(outgoing.message.to) {
                 self.data_loss.record_sent(&outgoing.message);
                 self.log.durability.hold(outgoing);
@@ -323,6 +330,7 @@ impl Replica {
         keys.transfers = self.snapshots.take_transfers().map(Arc::new);
         keys.activity = Some(cx.published_activity.clone());
         keys.corruption = Some(self.corruption.status());
+        keys.migration = cx.migration_status().map(Arc::new);
         fx.out.push(Output::Publish(Arc::new(View {
             member: Some(cx.owner.member),
             cluster_id: Some(cx.owner.cluster),

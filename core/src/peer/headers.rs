@@ -314,6 +314,12 @@ pub fn sender_intro(head: &RequestHead) -> Introduction {
     Introduction::read(|name| head.header(name))
 }
 
+/// Whether the body of a 403 says that the message was for another member. etcd uses that status
+/// for a removed sender too, but this only means that a new member has the address of an old one.
+pub fn is_wrong_receiver(body: &[u8]) -> bool {
+    str::from_utf8(body).is_ok_and(|body| body.contains("message to mismatch member"))
+}
+
 fn sender_id(head: &RequestHead) -> Option<MemberId> {
     header(head, SERVER_FROM).and_then(MemberId::parse_hex)
 }

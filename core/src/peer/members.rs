@@ -11,6 +11,12 @@ use alloc::vec::Vec;
 use crate::base::id::MemberId;
 use crate::state::cluster::identity::Incarnation;
 
+/// The path at which etcd's leader promotes a learner, whose ID follows as a decimal number.
+pub const PROMOTE_PREFIX: &str = "/members/promote/";
+
+/// The response of that resource if no member has the ID.
+pub(crate) const UNKNOWN_MEMBER: &str = "membership: ID not found";
+
 /// The query string that asks for a quorum to confirm the response. etcd ignores it.
 pub const CONFIRM_QUERY: &str = "quorum=true";
 

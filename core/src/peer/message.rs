@@ -34,6 +34,9 @@ mod kind {
     pub(super) const READ_INDEX_RESP: i32 = 16;
     pub(super) const PRE_VOTE: i32 = 17;
     pub(super) const PRE_VOTE_RESP: i32 = 18;
+    /// The first and the last of the local types that etcd 3.6 has added.
+    pub(super) const STORAGE_APPEND: i32 = 19;
+    pub(super) const FORGET_LEADER: i32 = 23;
 }
 
 /// The context of a vote request that is part of a leadership transfer.
@@ -152,7 +155,12 @@ fn from_raw(raw: raftpb::Message) -> Result<PeerFrame, WireError> {
     let raftpb::Message { from, to, term, .. } = raw;
     let context = raw.context.clone().unwrap_or_default();
     let body = match raw.kind {
-        kind::HUP | kind::BEAT | kind::UNREACHABLE | kind::SNAP_STATUS | kind::CHECK_QUORUM => {
+        kind::HUP
+        | kind::BEAT
+        | kind::UNREACHABLE
+        | kind::SNAP_STATUS
+        | kind::CHECK_QUORUM
+        | kind::STORAGE_APPEND..=kind::FORGET_LEADER => {
             return Ok(PeerFrame::Local);
         }
         kind::PROP => Body::Propose { entries: proposals_from_raw(raw.entries)? },

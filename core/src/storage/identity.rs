@@ -14,6 +14,9 @@ use crate::state::cluster::identity::{Identity, Incarnation};
 
 const FILE: SmallFile = SmallFile { path: IDENTITY, magic: b"QUORIDNT", version: 2 };
 
+/// The same content in a format that earlier releases refuse. They know nothing of migrations, and
+/// would write entries at which etcd exits.
+const MIGRATING_FILE: SmallFile = SmallFile { version: 3, ..FILE };
 const INCARNATION_LEN: usize = 16;
 
 impl Identity {
@@ -28,7 +31,7 @@ impl Identity {
             let incarnation = Incarnation::new(entropy);
             return Ok(Self { incarnation, boots: first(), behind: false });
         };
-        let content = FILE.decode(file)?;
+        let content = MIGRATING_FILE.decode(file)?;
         let (incarnation, rest) =
             content.split_first_chunk::<INCARNATION_LEN>().ok_or_else(|| FILE.damaged())?;
         let incarnation = Incarnation::from_bytes(*incarnation);
@@ -43,6 +46,11 @@ impl Identity {
     /// Writes the identity file.
     pub fn write(self, ops: &mut DiskOps) -> AtomicWrite {
         FILE.write(&self.content(), ops)
+    }
+
+    /// Writes the identity file of a member whose cluster is migrating from etcd.
+    pub(crate) fn write_migrating(self, ops: &mut DiskOps) -> AtomicWrite {
+        MIGRATING_FILE.write(&self.content(), ops)
     }
 
     fn content(self) -> Vec<u8> {

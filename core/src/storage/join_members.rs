@@ -2,7 +2,10 @@
 //!
 //! The member needs the list to reply to its peers until its log contains the membership. Without
 //! the file, a restart before the first entry arrives would leave it with no known peers.
+//!
+//! In a migration from etcd, the cluster version precedes the list, for the same reason.
 
+use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use super::disk_state::JOIN_MEMBERS;
@@ -10,16 +13,32 @@ use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
 use crate::base::error::Refusal;
 use crate::base::member::Member;
 use crate::state::cluster::json;
+use crate::state::cluster::version::Version;
 
 const FILE: SmallFile = SmallFile { path: JOIN_MEMBERS, magic: b"QUORTOLD", version: 1 };
 
-pub(crate) fn write(members: &[Member], ops: &mut DiskOps) -> AtomicWrite {
-    FILE.write(json::encode_members(members).as_bytes(), ops)
+pub(crate) fn write(
+    members: &[Member],
+    version: Option<Version>,
+    ops: &mut DiskOps,
+) -> AtomicWrite {
+    let version = version.map(|version| version.to_string()).unwrap_or_default();
+    FILE.write((version + &json::encode_members(members)).as_bytes(), ops)
 }
 
 /// Decodes the file. Fails if it is damaged or was written by a later release.
 pub(crate) fn decode(file: &[u8]) -> Result<Vec<Member>, Refusal> {
-    json::decode_members(FILE.decode(file)?).map_err(|_| FILE.damaged())
+    json::decode_members(split(FILE.decode(file)?).1).map_err(|_| FILE.damaged())
+}
+
+/// The cluster version in the file, if it is intact and has one.
+pub(crate) fn version(file: &[u8]) -> Option<Version> {
+    Version::parse(str::from_utf8(split(FILE.decode(file).ok()?).0).ok()?)
+}
+
+/// Splits the content into the version and the list.
+fn split(content: &[u8]) -> (&[u8], &[u8]) {
+    content.split_at(content.iter().position(|byte| *byte == b'[').unwrap_or(0))
 }
 
 #[cfg(test)]

@@ -205,7 +205,13 @@ impl<P: Platform> ClientPort<P> {
         caller: &ConnectInfo,
         body: &mut Incoming<'_>,
     ) -> Option<ServerResponse> {
-        let responding: ReplyFuture<'_> = match self.shared.exposure.filter(route(head)) {
+        let mut route = self.shared.exposure.filter(route(head));
+        if matches!(route, Route::Keys(_) | Route::Auth(_))
+            && let Some(view) = self.shared.published.view()
+        {
+            route = quorate_core::api::exposure::filter_during_migration(route, head.method, &view);
+        }
+        let responding: ReplyFuture<'_> = match route {
             Route::Keys(target) => {
                 return Some(self.handle_keys(head, caller, &target, body).await);
             }

@@ -13,6 +13,7 @@ mod incoming;
 mod links;
 mod pipeline;
 mod port;
+mod promotion;
 mod registry;
 mod snapshot;
 mod stream;

@@ -200,7 +200,9 @@ fn check_committed(
         (MembersRequest::Add { .. } | MembersRequest::AddLearner { .. }, added) => {
             added.is_some_and(|id| configs.contains(id) || configs.was_removed(id))
         }
-        (MembersRequest::Promote { id }, _) => configs.is_voter(*id) || configs.was_removed(*id),
+        (MembersRequest::Promote { id } | MembersRequest::PromoteWithToken { id, .. }, _) => {
+            configs.is_voter(*id) || configs.was_removed(*id)
+        }
         (MembersRequest::Remove { id }, _) => configs.was_removed(*id),
         (MembersRequest::Update { .. }, _) => true,
     };

@@ -8,12 +8,14 @@ use prost::Message as _;
 
 use crate::base::http::{Method, Reply, RequestHead, reply};
 pub use crate::compat::api::peer::leases::*;
-use crate::interface::Response;
 use crate::interface::v3::{NodeRequest, NodeResponse};
+use crate::interface::{Response, View};
 use crate::peer::leases::{
     KEEP_ALIVE_PATH, LeaseInternalRequest, LeaseInternalResponse, TIME_TO_LIVE_PATH,
 };
+use crate::proto::ResponseHeader;
 use crate::proto::lease::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse};
+use crate::state::v3::keyspace::Lease;
 
 /// A lease request that another member has forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,8 +58,21 @@ impl LeaseQuery {
         }))
     }
 
-    /// Renders the node's response.
+    /// Renders the node's response, without the keys of the lease.
     pub fn reply(self, response: &Response) -> Reply {
+        self.render(response, Vec::new())
+    }
+
+    /// Renders the node's response, with the keys of the lease if the request's `body` asks for
+    /// them, as etcd's followers do. `view` must be read after the node has responded.
+    pub fn reply_with_keys(self, body: &[u8], response: &Response, view: &View) -> Reply {
+        let request = LeaseInternalRequest::decode(body).ok().and_then(|outer| outer.request);
+        let lease = request.filter(|request| request.keys).and_then(|it| view.keys.lease(it.id));
+        let keys = lease.into_iter().flat_map(Lease::raw_keys).map(Bytes::copy_from_slice);
+        self.render(response, keys.collect())
+    }
+
+    fn render(self, response: &Response, keys: Vec<Bytes>) -> Reply {
         let body = match (self, response) {
             (_, Response::V3(NodeResponse::Lease(None))) => {
                 return reply::text_error(404, "lease not found\n");
@@ -67,11 +82,12 @@ impl LeaseQuery {
             }
             (Self::TimeToLive(id), Response::V3(NodeResponse::Lease(Some(lease)))) => {
                 let response = Some(LeaseTimeToLiveResponse {
-                    header: None,
+                    // An etcd follower exits if this is missing.
+                    header: Some(ResponseHeader::default()),
                     id,
                     ttl: lease.left,
                     granted_ttl: lease.granted,
-                    keys: Vec::new(),
+                    keys,
                 });
                 LeaseInternalResponse { response }.encode_to_vec()
             }

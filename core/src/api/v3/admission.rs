@@ -31,11 +31,16 @@ pub fn check_in_service(view: &View) -> Result<(), Status> {
     out_of_service(view).map_or(Ok(()), |cause| Err(Status::new(GrpcCode::Unavailable, cause)))
 }
 
+/// Whether every member can apply v3 requests: it runs Quorate, or etcd 3.5 or 3.6.
+fn supports_v3(view: &View) -> bool {
+    view.cluster.nonce.is_some() || view.migration().is_some()
+}
+
 /// Returns whether a new or restored cluster has yet to confirm that all members run Quorate. The
 /// leader confirms that by logging the cluster's nonce. Requests wait instead of being refused.
 pub fn is_v3_support_undecided(method: RpcMethod, view: &View) -> bool {
     let is_new_or_restored = view.cluster.version.is_none() || view.has_v3;
-    view.cluster.nonce.is_none() && is_new_or_restored && !is_always_served(method)
+    !supports_v3(view) && is_new_or_restored && !is_always_served(method)
 }
 
 /// Checks that this member can serve a request now. `needs_leader` means that the client prefers an
@@ -52,7 +57,7 @@ pub fn admit(
     if is_always_served(method) {
         return Ok(());
     }
-    if view.cluster.nonce.is_none() {
+    if !supports_v3(view) {
         return Err(RpcError::NotCapable);
     }
     // A backup from a learner takes no resources from the voters.

@@ -297,7 +297,7 @@ impl Continuation {
                 let reply = migration::unwrap_response(&proposal, reply)?;
                 Self(awaiting).handle_response(Response::V3(reply), context)
             }
-            (Awaiting::Promotion(id), NodeResponse::Latest) => cluster::promote(id, view),
+            (Awaiting::Promotion(id), NodeResponse::Latest) => cluster::promote(id, context),
             (Awaiting::ViewForLogin(request), NodeResponse::Latest) => {
                 auth::check_login(request, context)
             }

@@ -13,6 +13,7 @@ use crate::base::secret::Secret;
 use crate::base::time::{Duration, Now};
 pub use crate::compat::api::v3::caller::*;
 use crate::interface::View;
+use crate::interface::request::ClientToken;
 use crate::proto::log::RequestHeader;
 use crate::proto::watch::WatchCreateRequest;
 use crate::state::v2::auth::{Auth, PasswordClaim, V2Credentials, V2Identity};
@@ -48,7 +49,7 @@ pub struct Caller {
 #[derive(Clone, Debug)]
 enum CallerToken {
     Session(Secret),
-    Signed(Claims),
+    Signed(Claims, Secret),
 }
 
 /// The result of identifying a client against a view.
@@ -84,9 +85,13 @@ impl Credentials<'_> {
     /// Identifies the client. `ttl` is how long a session stays valid after its last use.
     pub fn identify(self, view: &View, now: Now, ttl: Duration) -> Identification {
         let identified = |user| {
+            let text = self.token.map(|token| Secret::new(token.into()));
             let token = match self.signed {
-                Some(claims) => Some(CallerToken::Signed(claims.clone())),
-                None => self.token.map(|token| CallerToken::Session(Secret::new(token.into()))),
+                Some(claims) => {
+                    let text = text.unwrap_or_else(|| Secret::new(String::new()));
+                    Some(CallerToken::Signed(claims.clone(), text))
+                }
+                None => text.map(CallerToken::Session),
             };
             let caller = Caller { user, v2_identity: self.v2.identity(), token, account: None };
             Identification { caller, is_early: false, renews: None }
@@ -147,6 +152,17 @@ impl Caller {
             (_, Ok(header)) => &header.username,
             (_, Err(_)) => "",
         }
+    }
+
+    /// Returns the client's token, for a request that the leader authorizes again.
+    pub(super) fn token(&self) -> Option<ClientToken> {
+        let (CallerToken::Session(text) | CallerToken::Signed(_, text)) = self.token.as_ref()?;
+        Some(ClientToken::new(text.expose().into()))
+    }
+
+    /// Checks that the client is root by the v3 users, which are all that etcd's peers know.
+    pub(crate) fn may_administer_v3(&self, view: &View) -> Result<(), AuthError> {
+        view.users.permissions_of(self.header(&view.users)?)?.may_administer()
     }
 
     pub(super) fn can_reserve(&self, bytes: usize) -> bool {
@@ -263,7 +279,7 @@ impl StreamGuard {
         let now = view.clock.read(now);
         match &self.caller.token {
             None => Ok(None),
-            Some(CallerToken::Signed(claims)) => {
+            Some(CallerToken::Signed(claims, _)) => {
                 Ok(users.identify_jwt(claims, now).map(|_| None)?)
             }
             Some(CallerToken::Session(token)) => {

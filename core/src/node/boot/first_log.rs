@@ -12,6 +12,7 @@ use crate::base::member::Member;
 use crate::config::Config;
 use crate::raft::{Entry, HardState, Log};
 use crate::state::cluster::identity::Identity;
+use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::SegmentFiles;
 use crate::storage::snap::SnapshotDir;
 use crate::storage::wal::{self, Wal};
@@ -110,7 +111,11 @@ impl InitialWal {
         fault.map_or(Ok(false), |error| Err(refusals::disk(&config.data_dir, &error)))
     }
 
-    pub(super) fn into_booted(self, ops: &mut DiskOps) -> BootOutcome {
+    pub(super) fn into_booted(
+        self,
+        join_version: Option<Version>,
+        ops: &mut DiskOps,
+    ) -> BootOutcome {
         BootOutcome {
             owner: self.owner,
             identity: self.identity,
@@ -123,6 +128,7 @@ impl InitialWal {
             snapshot: None,
             campaign: self.campaign,
             join_members: if self.joined { self.members } else { Vec::new() },
+            join_version,
         }
     }
 }

@@ -36,6 +36,7 @@ use crate::interface::Effects;
 use crate::peer::members::CONFIRM_QUERY;
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::list::InitialCluster;
+use crate::state::cluster::version::Version;
 use locator::MemberLocator;
 use response::{ClusterInfo, MembersResponse};
 use round::{JoinRound, RoundResult};
@@ -142,6 +143,12 @@ impl ClusterJoin {
             MemberLocator::Found { owner, .. } => Some(*owner),
             MemberLocator::Listed { .. } => None,
         }
+    }
+
+    /// The cluster version, if this join is a migration from etcd. Known once all checks pass.
+    pub(super) fn migration_version(&self) -> Option<Version> {
+        let JoinStep::CheckingVersion(_, versions) = &self.step else { return None };
+        versions.migration_version()
     }
 
     fn start(locator: MemberLocator, config: &Config, fx: &mut Effects<'_>) -> Self {

@@ -8,6 +8,7 @@ use crate::base::member::Member;
 use crate::raft::{ConfState, HardState, Log};
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
+use crate::state::cluster::version::Version;
 use crate::state::entry::command::ClockUpdate;
 use crate::storage::checkpoint::{self, SegmentFiles};
 use crate::storage::snap::SnapshotDir;
@@ -32,6 +33,8 @@ pub(crate) struct BootOutcome {
     /// The members that the cluster reported when this member joined; otherwise empty. Only the log
     /// defines the membership, but the log has to come from one of these members.
     pub(crate) join_members: Vec<Member>,
+    /// The cluster version at that time, if the cluster was migrating from etcd.
+    pub(crate) join_version: Option<Version>,
 }
 
 /// A snapshot that was read from disk.

@@ -18,6 +18,7 @@ use crate::base::note::Note;
 use crate::config::{Config, StorageConfig};
 use crate::raft::{Entry, EntryKind, HardState, Log, Snapshot};
 use crate::state::cluster::identity::Identity;
+use crate::state::cluster::version::Version;
 use crate::state::entry::command::ClockUpdate;
 use crate::state::v2::store::{Command, LeaderClock};
 use crate::state::v3::keyspace::segment::SegmentId;
@@ -95,6 +96,7 @@ pub(super) struct LoadedMember {
     pub(super) snapshot: Option<RestoredSnapshot>,
     /// The member list saved at the join, as long as the log is empty.
     pub(super) join_members: Vec<Member>,
+    join_version: Option<Version>,
     pub(super) notes: Vec<Note>,
 }
 
@@ -112,6 +114,7 @@ impl LoadedMember {
             snapshot: self.snapshot,
             campaign: false,
             join_members: self.join_members,
+            join_version: self.join_version,
         }
     }
 }
@@ -365,6 +368,7 @@ impl MemberLoader {
             log,
             snapshot,
             join_members,
+            join_version: self.join_file.1.as_deref().and_then(join_members::version),
             notes,
         };
         Ok(LoadResult::Member(Box::new(loaded)))

@@ -152,7 +152,7 @@ impl Boot {
             (BootPath::Join(joined), Some(identity)) => {
                 joined.check_incarnation(identity, &self.config)?;
                 self.log_first_start(joined.owner, &joined.members, fx);
-                let file = join_members::write(&joined.members, fx.ops);
+                let file = join_members::write(&joined.members, self.join_version, fx.ops);
                 BootStage::WritingJoinedMembers(file, identity, joined)
             }
             (BootPath::Discover(discovering), Some(_)) => {

@@ -4,6 +4,9 @@
 //! decides its version soon after its first election, so the queries are retried for that long. A
 //! cluster that still has no version may have lost its quorum early, and may need this member to
 //! regain it. Then the members' own versions are checked: the cluster would pick the lowest.
+//!
+//! A member that joins etcd 3.5 or 3.6 takes part in a migration. It must know that before its log
+//! shows it, because an etcd 3.5 leader lowers the cluster version to that of any member.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -30,7 +33,10 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The range of cluster versions that this binary can join.
 const MIN_VERSION: Version = VersionProfile::V2_3.min_cluster;
-const MAX_VERSION: Version = VersionProfile::V3_4.cluster;
+const MAX_VERSION: Version = VersionProfile::V3_6.cluster;
+
+/// From this version on, joining is a migration.
+const MIN_MIGRATION_VERSION: Version = VersionProfile::V3_5.cluster;
 
 /// The requests for the version, and their results so far.
 #[derive(Debug)]
@@ -38,8 +44,8 @@ pub(super) struct VersionCheck {
     urls: Vec<String>,
     calls: BTreeMap<CallId, String>,
     decided: Vec<(String, Version)>,
-    /// The server versions of the members that report no cluster version.
-    undecided: Vec<(String, Version)>,
+    /// The server versions of the members that have responded.
+    servers: Vec<(String, Version)>,
     errors: Vec<String>,
     due: Option<Instant>,
     give_up_at: Instant,
@@ -60,7 +66,7 @@ impl VersionCheck {
                 .collect(),
             calls: BTreeMap::new(),
             decided: Vec::new(),
-            undecided: Vec::new(),
+            servers: Vec::new(),
             errors: Vec::new(),
             due: Some(now),
             give_up_at: now + DECISION_TIMEOUT,
@@ -72,7 +78,7 @@ impl VersionCheck {
         if self.due.is_some_and(|due| due <= now) {
             self.due = None;
             self.errors.clear();
-            self.undecided.clear();
+            self.servers.clear();
             let request = |url: &String| Call::get(url.clone(), TlsRole::Peer, TIMEOUT);
             self.calls = self.urls.iter().map(|url| (fx.http(request(url)), url.clone())).collect();
         }
@@ -94,10 +100,6 @@ impl VersionCheck {
     ) -> Result<VersionStatus, Refusal> {
         let Some(url) = self.calls.remove(&call) else { return Ok(VersionStatus::Waiting) };
         match result.and_then(|response| parse_versions(&response)) {
-            Ok(VersionResponse { server, .. }) if server.incompatibility().is_some() => {
-                let cause = server.incompatibility().unwrap_or_default();
-                return Err(incompatible().hint(format!("{url}: {cause}")));
-            }
             // After an import from etcd 3.5, a member reports cluster version 3.5 until a leader
             // lowers it. A cluster's effective version never exceeds that of a member.
             Ok(VersionResponse { cluster: Some(version), server }) => {
@@ -105,14 +107,16 @@ impl VersionCheck {
                 if planted!(KeepImportedVersion) {
                     effective = version;
                 }
-                self.decided.push((url, effective));
+                self.decided.push((url.clone(), effective));
+                self.servers.push((url, server));
             }
-            Ok(VersionResponse { cluster: None, server }) => self.undecided.push((url, server)),
+            Ok(VersionResponse { cluster: None, server }) => self.servers.push((url, server)),
             Err(cause) => self.errors.push(format!("{url}: {cause}")),
         }
         if !self.calls.is_empty() {
             return Ok(VersionStatus::Waiting);
         }
+        self.check_servers()?;
         let is_supported = |version: Version| version >= MIN_VERSION && version <= MAX_VERSION;
         if let Some((url, version)) =
             self.decided.iter().find(|(_, version)| !is_supported(*version))
@@ -124,12 +128,12 @@ impl VersionCheck {
         }
         if now >= self.give_up_at {
             let is_too_old = |(_, server): &&(String, Version)| *server < MIN_VERSION;
-            if let Some((url, server)) = self.undecided.iter().find(is_too_old) {
+            if let Some((url, server)) = self.servers.iter().find(is_too_old) {
                 return Err(incompatible().hint(format!(
                     "{url} has no cluster version yet, and its server version is {server}"
                 )));
             }
-            if !self.undecided.is_empty() {
+            if !self.servers.is_empty() {
                 return Ok(VersionStatus::Compatible);
             }
             let causes = core::mem::take(&mut self.errors);
@@ -137,6 +141,30 @@ impl VersionCheck {
         }
         self.due = Some(now + RETRY_INTERVAL);
         Ok(VersionStatus::Waiting)
+    }
+
+    /// The cluster version, if joining this cluster is a migration.
+    ///
+    /// A young cluster may still have version 3.0, although no member is older than 3.5. It cannot
+    /// raise its version until this member responds.
+    pub(super) fn migration_version(&self) -> Option<Version> {
+        let is_recent = |(_, server): &(String, Version)| *server >= MIN_MIGRATION_VERSION;
+        let all_are_recent = self.errors.is_empty() && self.servers.iter().all(is_recent);
+        let expected =
+            (all_are_recent && !self.servers.is_empty()).then_some(MIN_MIGRATION_VERSION);
+        let agreed = self.decided.iter().map(|(_, version)| *version).max();
+        agreed.max(expected).filter(|version| *version >= MIN_MIGRATION_VERSION)
+    }
+
+    /// Refuses an etcd that is too new. A member that reports an old version may be a booting one.
+    fn check_servers(&self) -> Result<(), Refusal> {
+        let incompatibility = match self.migration_version() {
+            Some(_) => Version::migration_incompatibility,
+            None => Version::incompatibility,
+        };
+        let mut recent = self.servers.iter().filter(|(_, server)| *server >= MIN_MIGRATION_VERSION);
+        let found = recent.find_map(|(url, server)| Some((url, incompatibility(*server)?)));
+        found.map_or(Ok(()), |(url, cause)| Err(incompatible().hint(format!("{url}: {cause}"))))
     }
 }
 
@@ -197,8 +225,8 @@ mod tests {
     use crate::base::id::MemberId;
     use crate::base::url::Url;
 
-    /// The result for a cluster whose only other member always responds with `body`.
-    fn run_check(body: &'static str) -> Result<VersionStatus, Refusal> {
+    /// The migration version of a cluster whose other members always respond with `bodies`.
+    fn run_check(bodies: &[&'static str]) -> Result<Option<Version>, Refusal> {
         let member = Member {
             id: MemberId(1),
             name: String::new(),
@@ -210,43 +238,61 @@ mod tests {
         let mut calls = 0;
         let mut out = Vec::new();
         let mut now = Instant::default();
-        let mut versions = VersionCheck::new(core::iter::once(&member), now);
+        let mut versions = VersionCheck::new(bodies.iter().map(|_| &member), now);
         loop {
             versions.poll(now, &mut Effects::new(&mut ops, &mut calls, &mut out));
-            let headers = Vec::new();
-            let body = bytes::Bytes::from_static(body.as_bytes());
-            let response = CallResponse { status: 200, headers, body };
-            match versions.handle_response(now, CallId(calls), Ok(response)) {
-                Ok(VersionStatus::Waiting) => now = versions.deadline().expect("a retry is due"),
-                end => return end,
+            for (call, body) in (calls + 1 - bodies.len() as u64..).zip(bodies) {
+                let body = bytes::Bytes::from_static(body.as_bytes());
+                let response = CallResponse { status: 200, headers: Vec::new(), body };
+                if versions.handle_response(now, CallId(call), Ok(response))?
+                    == VersionStatus::Compatible
+                {
+                    return Ok(versions.migration_version());
+                }
             }
+            now = versions.deadline().expect("a retry is due");
         }
     }
 
+    const ETCD_3_5: &str = r#"{"etcdserver":"3.5.30","etcdcluster":"3.5.0"}"#;
+    const BOOTING: &str = r#"{"etcdserver":"3.4.45","etcdcluster":"not_decided"}"#;
+
     #[test]
-    fn cluster_version_3_5_is_refused_only_from_server_3_5() {
-        assert_eq!(
-            run_check(r#"{"etcdserver":"3.4.45","etcdcluster":"3.5.0"}"#),
-            Ok(VersionStatus::Compatible)
-        );
-        assert!(run_check(r#"{"etcdserver":"3.5.30","etcdcluster":"3.5.0"}"#).is_err());
+    fn joining_etcd_3_5_or_3_6_is_a_migration() {
+        let minor = |bodies: &[_]| run_check(bodies).unwrap().map(|version| version.minor);
+        assert_eq!(minor(&[ETCD_3_5]), Some(5));
+        assert_eq!(minor(&[BOOTING, ETCD_3_5]), Some(5));
+        assert_eq!(minor(&[r#"{"etcdserver":"3.6.6","etcdcluster":"3.6.0"}"#]), Some(6));
+        assert_eq!(minor(&[r#"{"etcdserver":"3.6.6","etcdcluster":"3.5.0"}"#, ETCD_3_5]), Some(5));
+        let young = r#"{"etcdserver":"3.5.30","etcdcluster":"3.0.0"}"#;
+        assert_eq!(minor(&[young]), Some(5));
+        assert_eq!(minor(&[young, r#"{"etcdserver":"3.4.23","etcdcluster":"3.0.0"}"#]), None);
+        let imported = r#"{"etcdserver":"3.4.45","etcdcluster":"3.5.0"}"#;
+        assert_eq!(minor(&[imported]), None);
+    }
+
+    #[test]
+    fn unsupported_etcd_is_refused_by_name() {
+        let hints = |bodies: &[_]| run_check(bodies).unwrap_err().hints.join("\n");
+        for cluster in [
+            r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0"}"#,
+            r#"{"etcdserver":"3.7.1","etcdcluster":"3.6.0"}"#,
+        ] {
+            let hints = hints(&[cluster]);
+            assert!(hints.contains("etcd 3.7.1") && hints.contains("quorate import"), "{hints}");
+        }
+        let beside_v2 = [
+            r#"{"etcdserver":"3.6.2","etcdcluster":"3.4.0"}"#,
+            r#"{"etcdserver":"3.4.45","etcdcluster":"3.4.0"}"#,
+        ];
+        assert!(hints(&beside_v2).contains("etcd 3.6.2"));
     }
 
     #[test]
     fn undecided_cluster_is_checked_by_server_versions() {
-        let check = |body| run_check(body).map_err(|refusal| refusal.message);
-        assert_eq!(
-            check(r#"{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}"#),
-            Ok(VersionStatus::Compatible)
-        );
-        assert_eq!(
-            check(r#"{"etcdserver":"3.4.23","etcdcluster":"not_decided"}"#),
-            Ok(VersionStatus::Compatible)
-        );
-        assert!(check(r#"{"etcdserver":"1.0.0","etcdcluster":"not_decided"}"#).is_err());
-        assert!(check(r#"{"etcdserver":"3.6.0","etcdcluster":"3.6.0"}"#).is_err());
-        assert!(check(r#"{"etcdserver":"3.4.23","etcdcluster":"new"}"#).is_err());
-        let newer = run_check(r#"{"etcdserver":"3.6.2","etcdcluster":"3.4.0"}"#).unwrap_err();
-        assert!(newer.hints.iter().any(|hint| hint.contains("etcd 3.6.2")), "{newer:?}");
+        assert_eq!(run_check(&[r#"{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}"#]), Ok(None));
+        assert_eq!(run_check(&[BOOTING]), Ok(None));
+        assert!(run_check(&[r#"{"etcdserver":"1.0.0","etcdcluster":"not_decided"}"#]).is_err());
+        assert!(run_check(&[r#"{"etcdserver":"3.4.23","etcdcluster":"new"}"#]).is_err());
     }
 }

@@ -1,6 +1,7 @@
 //! The clients that wait at this member, in one queue for each kind of request.
 
 pub(super) mod conf_changes;
+mod promotions;
 pub(super) mod proposals;
 pub(super) mod reads;
 mod watches;
@@ -12,17 +13,20 @@ use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 use super::context::Context;
+use super::migration::FinishRequests;
 use super::space::Space;
 use crate::base::id::{ClientId, MemberId};
-use crate::base::time::{Duration, ExpiryClock, Instant};
+use crate::base::time::{Duration, ExpiryClock, Instant, Now};
 use crate::config::Bounds;
+use crate::interface::request::ClientToken;
 use crate::interface::v3::{ApplyCounters, NodeError, NodeResponse, WriteRequest};
-use crate::interface::{Request, RequestFailure, Response};
+use crate::interface::{MembersRequest, Request, RequestFailure, Response};
 use crate::proto::log::{RaftRequest, RequestHeader};
 use crate::state::entry::command::ZeroFields;
 use crate::state::entry::redactor::Redactor;
 use crate::state::v2::store::{Command, Expiry, Verb};
 use conf_changes::ConfChanges;
+use promotions::Promotions;
 use proposals::{EntryDraft, PendingRequests};
 use reads::{ReadKind, ReadQueue};
 use watches::Watches;
@@ -35,6 +39,8 @@ pub(super) struct Clients {
     pub(super) proposals: PendingRequests,
     pub(super) reads: ReadQueue,
     pub(super) conf_changes: ConfChanges,
+    pub(super) promotions: Promotions,
+    pub(super) finishes: FinishRequests,
     pub(super) watches: Watches,
     /// Writes that wait for the v3 API to be enabled, with their deadlines.
     deferred: VecDeque<(Instant, ClientId, WriteRequest)>,
@@ -74,9 +80,13 @@ impl Clients {
             let result = cx.state.store.as_image().read(&command.path, command.recursive);
             return cx.reply(client, Response::Keys { result, stamp: cx.index_stamp() });
         }
-        // In a mixed cluster (one without a nonce), quorum reads go through the log, as in etcd.
-        if command.verb == Verb::Get && cx.state.cluster.nonce.is_some() {
+        // Among etcd members with only v2 data, quorum reads go through the log, as in etcd.
+        if command.verb == Verb::Get && (cx.state.cluster.nonce.is_some() || cx.is_migrating()) {
             return self.reads.add(cx.now, client, ReadKind::Key(command));
+        }
+        // The API layer refuses this too, with the cause, unless its view is stale.
+        if cx.v2_refusal().is_some() {
+            return cx.fail(client, RequestFailure::UnknownMethod);
         }
         let id = cx.next_request_id();
         let time = match command.expiry {
@@ -96,7 +106,7 @@ impl Clients {
         client: ClientId,
         write: WriteRequest,
     ) {
-        if !cx.state.allows_v3_entries {
+        if !cx.serves_v3() {
             return self.deferred.push_back((cx.now + V3_ENABLE_TIMEOUT, client, write));
         }
         let WriteRequest { proposal, user: username, auth_revision } = write;
@@ -110,13 +120,32 @@ impl Clients {
         self.proposals.add(cx, id, client, EntryDraft { data, has_ttl: false }, reused_bytes);
     }
 
+    /// Queues a membership change.
+    pub(super) fn add_change(
+        &mut self,
+        cx: &mut Context,
+        now: Now,
+        client: ClientId,
+        request: MembersRequest,
+    ) {
+        match request {
+            MembersRequest::Promote { id } if cx.is_migrating() => {
+                self.promotions.add(cx, client, id, ClientToken::default());
+            }
+            MembersRequest::PromoteWithToken { id, token } => {
+                self.promotions.add(cx, client, id, token);
+            }
+            request => self.conf_changes.add(cx, now, client, request),
+        }
+    }
+
     pub(super) fn has_deferred_writes(&self) -> bool {
         !self.deferred.is_empty()
     }
 
     /// Submits the deferred writes once the v3 API is enabled, or fails them at their deadlines.
     pub(super) fn resume_deferred(&mut self, cx: &mut Context, space: &mut Space) {
-        if cx.state.allows_v3_entries {
+        if cx.serves_v3() {
             while let Some((_, client, write)) = self.deferred.pop_front() {
                 self.add_v3(cx, space, client, write);
             }
@@ -155,8 +184,13 @@ impl Clients {
 
     /// When a proposal, a membership change or a read next times out or is retried.
     pub(super) fn deadline(&self, cx: &Context) -> Option<Instant> {
-        let queues =
-            [self.proposals.deadline(), self.conf_changes.deadline(), self.reads.deadline(cx)];
+        let queues = [
+            self.proposals.deadline(),
+            self.conf_changes.deadline(),
+            self.reads.deadline(cx),
+            self.promotions.deadline(cx),
+            self.finishes.deadline(),
+        ];
         queues.into_iter().flatten().min()
     }
 
@@ -180,6 +214,8 @@ impl Clients {
             .chain(lease_clients)
             .chain(self.deferred.drain(..).map(|(_, client, _)| client))
             .chain(self.transfers.drain(..).map(|(_, client, _)| client))
+            .chain(self.promotions.take_clients())
+            .chain(self.finishes.take_clients())
             .chain(self.conf_changes.take_clients());
         for client in waiting {
             cx.fail(client, RequestFailure::Stopping);

@@ -1,6 +1,8 @@
 //! The context that all parts of a replica borrow: Raft, the replicated state, and pending output.
 
+mod gate;
 mod leadership;
+mod migration;
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -19,9 +21,11 @@ use crate::base::member::Member;
 use crate::base::time::{Duration, Instant, Now};
 use crate::config::{BoundsReached, Config};
 use crate::interface::{Exit, IndexStamp, Output, RequestFailure, Response};
-use crate::proto::log::{Proposal, RaftRequest, RequestHeader};
+use crate::proto::log::{LeaseCheckpointRequest, Proposal, RaftRequest, RequestHeader};
+use crate::proto::maintenance::AlarmRequest;
 use crate::raft::{EntryKind, ProposeResult, Raft};
 use crate::state::cluster::Cluster;
+use crate::state::cluster::version::{Version, VersionProfile};
 use crate::state::entry::cluster::ClusterEntry;
 use crate::state::machine::State;
 use crate::state::v2::store::{Command, Store};
@@ -29,6 +33,7 @@ use crate::state::v3::auth::{Users, internal_header};
 use crate::state::v3::keyspace::Keyspace;
 use crate::storage::dump::{StateSnapshot, V3State};
 use leadership::Leadership;
+use migration::MigrationContext;
 
 /// The state that the parts of a replica share. A part that only reads it takes `&Context`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -42,6 +47,7 @@ pub(crate) struct Context {
     pub(super) leadership: Leadership,
     /// The membership that this member received when it joined.
     join_members: Arc<Cluster>,
+    migration: MigrationContext,
     /// Whether this member has applied everything that clients may have read before its restart.
     pub(crate) ready: bool,
     last_request_id: u64,
@@ -98,10 +104,12 @@ impl Context {
         raft: Raft,
         state: State,
         join_members: Cluster,
+        join_version: Option<Version>,
     ) -> Self {
         let start_millis = now.wall.unix_nanos().unsigned_abs() / 1_000_000;
         let start_millis = if planted!(ReuseRequestIds) { 0 } else { start_millis };
         Self {
+            migration: MigrationContext::new(join_version, config.exposure().v2_keys),
             config,
             owner,
             now: now.mono,
@@ -184,11 +192,35 @@ impl Context {
         self.last_request_id
     }
 
-    /// Proposes a request that no client waits for. Returns its ID, unless Raft has dropped it.
+    /// Proposes a request that no client waits for. Returns its ID, unless it was dropped.
     pub(super) fn propose(&mut self, request: impl InternalRequest) -> Option<u64> {
         let id = self.next_request_id();
-        let proposed = self.raft.propose(EntryKind::Normal, request.into_entry(id));
+        let proposed = self.propose_entry(EntryKind::Normal, request.into_entry(id))?;
         matches!(proposed, ProposeResult::Appended | ProposeResult::Forwarded).then_some(id)
+    }
+
+    /// Like [`propose`](Self::propose), for a record about the cluster, in the form that the
+    /// cluster's etcd release writes.
+    pub(super) fn propose_record(&mut self, record: ClusterEntry) -> Option<u64> {
+        if self.migration_version() >= Some(VersionProfile::V3_6.cluster) {
+            return self.propose(record);
+        }
+        self.propose(record.into_command(0)?)
+    }
+
+    /// Proposes an entry that changes nothing.
+    pub(super) fn propose_no_op(&mut self) {
+        self.propose(if self.is_migrating() {
+            // This lists the alarms.
+            Proposal::Alarm(AlarmRequest::default())
+        } else {
+            Proposal::LeaseCheckpoint(LeaseCheckpointRequest::default())
+        });
+    }
+
+    /// Whether the log may hold the v3 requests of clients.
+    pub(super) fn serves_v3(&self) -> bool {
+        self.state.allows_v3_entries || self.state.is_migrating()
     }
 
     /// The indexes in the headers of a v2 response.

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::context::{Context, Start};
 use super::small_files::free_reserved_disk_space;
-use crate::base::disk::{DiskOps, OpResult};
+use crate::base::disk::{AtomicWrite, DiskOps, OpResult};
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
@@ -45,6 +45,8 @@ pub(super) struct DataLossDetector {
     /// When to stop waiting for the other peers.
     wait_until: Instant,
     file: IdentityFile,
+    /// Whether the last write of the file marked the cluster as migrating.
+    is_marked_migrating: bool,
     /// The boot IDs on disk. Peers must not learn of a boot ID before it is durable.
     durable_boots: Option<BootHistory>,
     retry_at: Instant,
@@ -84,6 +86,7 @@ impl DataLossDetector {
             contacted: BTreeSet::new(),
             wait_until,
             file: if is_saved { IdentityFile::Saved } else { IdentityFile::Dirty },
+            is_marked_migrating: false,
             durable_boots: is_saved.then_some(identity.boots),
             retry_at: Instant::default(),
         }
@@ -239,11 +242,20 @@ impl DataLossDetector {
         self.durable_boots.is_some() && (!data_lost || matches!(self.file, IdentityFile::Saved))
     }
 
-    /// Returns the identity if the caller must write it now.
-    pub(super) fn begin_write(&mut self, now: Instant) -> Option<Identity> {
-        self.deadline().filter(|due| *due <= now)?;
+    /// Starts to write the identity, if that is due.
+    pub(super) fn begin_write(&mut self, cx: &Context, ops: &mut DiskOps) -> Option<AtomicWrite> {
+        let is_migrating = cx.is_migrating();
+        if self.is_marked_migrating != is_migrating {
+            self.set_identity(self.identity);
+        }
+        self.deadline().filter(|due| *due <= cx.now)?;
         self.file = IdentityFile::Writing(self.identity);
-        Some(self.identity)
+        self.is_marked_migrating = is_migrating;
+        Some(if is_migrating {
+            self.identity.write_migrating(ops)
+        } else {
+            self.identity.write(ops)
+        })
     }
 
     /// Handles the end of that write. Returns whether the durable boot IDs have changed.

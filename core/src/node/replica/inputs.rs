@@ -41,6 +41,7 @@ impl Replica {
                 self.snapshots.handle_report(cx, call, &result, fx);
                 self.snapshots.handle_chunk(cx, &mut self.log, call, &result, fx);
                 self.leases.handle_response(cx, call, &result);
+                self.clients.promotions.handle_response(cx, call, &result);
                 self.versions.handle_response(cx, call, result);
             }
             Input::Computed { call, result } => self.handle_task_result(call, result, fx),
@@ -55,6 +56,10 @@ impl Replica {
     fn handle_message(&mut self, mut message: Message, intro: Introduction, fx: &mut Effects<'_>) {
         let from = message.from;
         self.versions.record_peer(&mut self.cx, from, intro);
+        // etcd relays such messages under the ID of their first sender.
+        if !message.body.is_forwarded() {
+            self.cx.record_implementation(from, intro);
+        }
         match self.peers.check_message(&self.cx, &message, intro) {
             Admission::Accepted => self.check_for_data_loss(from, intro, fx),
             Admission::Deferred => return self.peers.hold(&mut self.cx, message, intro),
@@ -77,6 +82,7 @@ impl Replica {
                 }
                 self.expiry.stamp_forwarded_ttls(cx, &self.peers, entries);
                 promote::approve_forwarded(cx, entries);
+                entries.retain(|entry| cx.permits(entry.kind, &entry.data));
             }
             Body::Snapshot(_) => self.snapshots.record_sender(cx, from, message.term),
             _ => {}
@@ -134,9 +140,10 @@ impl Replica {
         if peer == cx.owner.member || cx.state.cluster.removed.contains(&peer) {
             return;
         }
+        cx.record_implementation(peer, intro);
         // The peer may have restarted. A new view gives it this member's current record of it.
         cx.view_dirty = true;
-        match self.peers.check(cx.now, peer, intro, cx.state.cluster.nonce) {
+        match self.peers.check(cx.now, peer, intro, cx.state.cluster.nonce, cx.is_migrating()) {
             Admission::Refused(cause) => self.peers.refuse(cx, peer, cause, fx),
             _ => self.check_for_data_loss(peer, intro, fx),
         }

@@ -10,6 +10,9 @@
 //!
 //! A new leader continues from the log. So no lease expires early, and time without a leader does
 //! not count against clients that could not renew.
+//!
+//! While the cluster is migrating from etcd, the leader writes no checkpoints, because a later etcd
+//! leader would not clear them. It still honors and clears those that etcd has written.
 
 mod requests;
 
@@ -26,7 +29,7 @@ use crate::interface::Effects;
 use crate::interface::v3::LeaseTtl;
 use crate::proto::lease::LeaseRevokeRequest;
 use crate::proto::log::{LeaseCheckpoint, LeaseCheckpointRequest, Proposal};
-use crate::state::v3::keyspace::{KeyspaceImage, Lease};
+use crate::state::v3::keyspace::Lease;
 use requests::LeaseRequests;
 
 /// The most leases revoked in one round, so that mass expiry does not delay other writes.
@@ -114,7 +117,7 @@ impl Leases {
         let has_renewals = self.requests.has_unlogged();
         let timers = self.timers.iter();
         let timers =
-            timers.flat_map(|timers| [timers.next_expiry(), timers.next_entry(has_renewals)]);
+            timers.flat_map(|timers| [timers.next_expiry(), timers.next_entry(cx, has_renewals)]);
         timers.chain([self.requests_deadline(cx)]).flatten().min()
     }
 
@@ -131,8 +134,7 @@ impl Leases {
             self.requeue_requests(reads);
         }
         if is_primary && self.timers.is_none() {
-            let keys = cx.state.keys.as_image();
-            self.timers = Some(LeaseTimers::resume(cx.now, term, keys, cx.config.election_timeout));
+            self.timers = Some(LeaseTimers::resume(cx));
         }
         if let Some(mut timers) = self.timers.take() {
             timers.revoke_expired(cx);
@@ -144,16 +146,18 @@ impl Leases {
 
     /// Proposes one entry with the elapsed time, the waiting renewals, and the idle leases.
     fn write_checkpoints(&mut self, cx: &mut Context, timers: &mut LeaseTimers) {
-        if timers.next_entry(self.requests.has_unlogged()).is_none_or(|at| cx.now < at) {
+        if timers.next_entry(cx, self.requests.has_unlogged()).is_none_or(|at| cx.now < at) {
             return;
         }
-        let elapsed = whole_seconds(cx.now.since(timers.logged_until));
+        let only_clears = cx.is_migrating();
+        let elapsed =
+            if only_clears { 0 } else { whole_seconds(cx.now.since(timers.logged_until)) };
         let logged_until = timers.logged_until + seconds(elapsed);
         let is_logged = if planted!(CheckpointAtHalfTtl) { false } else { elapsed > 0 };
         let mut checkpoints = Vec::from_iter(is_logged.then(|| LeaseCheckpoint::elapsed(elapsed)));
         let renewed = self.requests.renewals_to_log();
         checkpoints.extend(renewed.map(|id| LeaseCheckpoint { id, remaining_ttl: 0 }));
-        let idle = timers.by_checkpoint.iter().take_while(|(at, _)| *at <= cx.now);
+        let idle = timers.by_checkpoint.iter().take_while(|(at, _)| !only_clears && *at <= cx.now);
         let idle = idle.filter_map(|(_, id)| Some((*id, timers.by_id.get(id)?.expires)));
         let idle: Vec<(i64, Instant)> = idle.take(CHECKPOINTS_PER_ENTRY).collect();
         checkpoints.extend(idle.iter().map(|&(id, expires)| {
@@ -217,9 +221,10 @@ impl Leases {
 }
 
 impl LeaseTimers {
-    /// Creates the timers of a new leader. Clients get `grace` to find that leader.
-    fn resume(now: Instant, term: u64, keys: &KeyspaceImage, grace: Duration) -> Self {
-        let mut timers = Self { term, logged_until: now, ..Self::default() };
+    /// Creates the timers of a new leader. Clients get an election timeout to find that leader.
+    fn resume(cx: &Context) -> Self {
+        let (now, grace, keys) = (cx.now, cx.config.election_timeout, cx.state.keys.as_image());
+        let mut timers = Self { term: cx.raft.term(), logged_until: now, ..Self::default() };
         for lease in keys.leases() {
             let remaining = keys.remaining_ttl(lease);
             let granted = lease.granted_ttl();
@@ -248,8 +253,8 @@ impl LeaseTimers {
     }
 
     /// When the next checkpoint entry is due. `has_renewals` says whether renewals wait for it.
-    fn next_entry(&self, has_renewals: bool) -> Option<Instant> {
-        if self.in_flight.is_some() {
+    fn next_entry(&self, cx: &Context, has_renewals: bool) -> Option<Instant> {
+        if self.in_flight.is_some() || cx.is_migrating() && !has_renewals {
             return None;
         }
         let tick = self.logged_until + TICK_INTERVAL;

@@ -19,9 +19,8 @@ use crate::base::time::Instant;
 use crate::interface::Effects;
 use crate::raft::{Integrity, Log};
 use crate::state::cluster::json::Attributes;
-use crate::state::cluster::record::attributes_path;
+use crate::state::entry::cluster::ClusterEntry;
 use crate::state::machine::Record;
-use crate::state::v2::store::{Command, Verb};
 use root_reset::RootReset;
 use stale_flags::FlagCheck;
 use stop::StopState;
@@ -108,8 +107,8 @@ impl Lifecycle {
         }
         let urls = cx.config.advertise_client_urls.iter().map(|url| url.as_str().into());
         let attributes = Attributes { name: cx.config.name.clone(), client_urls: urls.collect() };
-        let put = Command::new(Verb::Put, attributes_path(cx.owner.member));
-        let Some(id) = cx.propose(Command { value: attributes.encode().into(), ..put }) else {
+        let Some(id) = cx.propose_record(ClusterEntry::Attributes(cx.owner.member, attributes))
+        else {
             return self.publish_due = Some(cx.now + cx.config.heartbeat_interval);
         };
         let timeout = match cx.raft.integrity() {

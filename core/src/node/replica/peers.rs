@@ -104,12 +104,13 @@ impl KnownPeers {
         from: MemberId,
         intro: Introduction,
         local_nonce: Option<Nonce>,
+        is_migrating: bool,
     ) -> Admission {
         if !self.is_loaded() {
             return Admission::Deferred;
         }
         let Some(incarnation) = intro.incarnation else {
-            return match (self.check_etcd(from, intro), local_nonce) {
+            return match (self.check_etcd(from, intro, is_migrating), local_nonce) {
                 (Admission::Accepted, Some(_)) => Admission::Refused(
                     "it does not run Quorate, but all members of this cluster do".into(),
                 ),
@@ -117,6 +118,8 @@ impl KnownPeers {
             };
         };
         self.etcd_peers.remove(&from);
+        // The member may have replaced an unsupported etcd, and kept its ID.
+        self.incompatible.remove(&from);
         if let (Some(local), Some(remote)) = (local_nonce, intro.nonce)
             && local != remote
         {
@@ -155,9 +158,14 @@ impl KnownPeers {
 
     /// Checks the version of an etcd member. The version is known before anything is sent to that
     /// member, because etcd connects to its peers before it listens.
-    fn check_etcd(&mut self, from: MemberId, intro: Introduction) -> Admission {
+    fn check_etcd(&mut self, from: MemberId, intro: Introduction, is_migrating: bool) -> Admission {
         self.etcd_peers.insert(from);
-        match intro.server.and_then(Version::incompatibility) {
+        let incompatibility = if is_migrating {
+            Version::migration_incompatibility
+        } else {
+            Version::incompatibility
+        };
+        match intro.server.and_then(incompatibility) {
             Some(cause) => {
                 self.incompatible.insert(from);
                 Admission::Refused(cause)
@@ -258,7 +266,10 @@ impl KnownPeers {
                 cx.exit_on_disk_error("writing the peers file failed", error);
             }
             (_, Ok(OpOutput::Bytes(file))) => match peers::decode(file) {
-                Ok(known) => self.known = Arc::new(known),
+                Ok(known) => {
+                    known.keys().for_each(|peer| cx.recall_quorate_peer(*peer));
+                    self.known = Arc::new(known);
+                }
                 Err(refusal) => cx.exit = Some(Exit::Refused(refusal)),
             },
             (_, Err(error)) if error.kind != DiskErrorKind::NotFound => {
@@ -298,7 +309,7 @@ impl KnownPeers {
         } else if cx.state.cluster.removed.contains(&from) {
             Admission::Refused("it was removed from the cluster".into())
         } else {
-            self.check(cx.now, from, intro, cx.state.cluster.nonce)
+            self.check(cx.now, from, intro, cx.state.cluster.nonce, cx.is_migrating())
         }
     }
 

@@ -8,6 +8,9 @@
 //! promotion that names no member, which every release rejects on apply. The leader fills in the
 //! member if the learner is ready. Either way, the client gets its response when the entry is
 //! applied.
+//!
+//! While the cluster is migrating from etcd, every promotion needs a request, and reaches the leader
+//! by HTTP (see `clients::promotions`).
 
 use bytes::Bytes;
 
@@ -33,6 +36,9 @@ pub(super) fn promotion_request(id: u64, learner: MemberId) -> ConfChange {
 
 /// Proposes to promote the first learner that is ready and needs no client request.
 pub(super) fn promote_learner(cx: &mut Context) {
+    if cx.is_migrating() {
+        return;
+    }
     let store = cx.state.store.as_image();
     let is_automatic =
         |id| if planted!(PromoteUnasked) { true } else { !needs_manual_promotion(store, id) };
@@ -41,7 +47,7 @@ pub(super) fn promote_learner(cx: &mut Context) {
         return;
     };
     let change = ConfChange { node, ..promotion_request(cx.next_request_id(), node) };
-    cx.raft.propose(EntryKind::ConfChange, change.encode());
+    cx.propose_entry(EntryKind::ConfChange, change.encode());
 }
 
 /// Encodes a change. The leader approves a promotion if the learner is ready.
@@ -84,7 +90,7 @@ pub(super) fn mark_learner(cx: &mut Context) -> bool {
         let context = add_manual_mark(encode_member(learner)).into();
         let id = cx.next_request_id();
         let change = ConfChange { id, kind: ConfChangeKind::UpdateNode, node, context };
-        cx.raft.propose(EntryKind::ConfChange, change.encode());
+        cx.propose_entry(EntryKind::ConfChange, change.encode());
     }
     true
 }
@@ -92,7 +98,7 @@ pub(super) fn mark_learner(cx: &mut Context) -> bool {
 /// Why the leader does not promote a learner yet.
 fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker> {
     // The cluster has a nonce once all members are known to run Quorate.
-    if cx.state.cluster.nonce.is_none() {
+    if cx.state.cluster.nonce.is_none() && !cx.is_migrating() {
         return Some(PromotionBlocker::Mixed);
     }
     if planted!(PromoteAtOnce) && !cx.raft.change_is_pending() {

@@ -9,6 +9,7 @@ use crate::base::time::Now;
 use crate::interface::v3::{NodeRequest, WriteRequest};
 use crate::interface::{MembershipConfirmation, Request, RequestFailure, Response};
 use crate::proto::log::Proposal;
+use crate::state::v2::store::{Command, Verb};
 
 impl Replica {
     pub(crate) fn handle_request(&mut self, now: Now, client: ClientId, request: Request) {
@@ -34,7 +35,7 @@ impl Replica {
                 cx.reply(client, Response::Confirmed(MembershipConfirmation::Mixed));
             }
             _ if self.lifecycle.stop.is_stopping() => cx.fail(client, RequestFailure::Stopping),
-            Request::Members(request) => clients.conf_changes.add(cx, now, client, request),
+            Request::Members(request) => clients.add_change(cx, now, client, request),
             _ if !clients.has_capacity(
                 &cx.config.bounds,
                 &request,
@@ -44,7 +45,14 @@ impl Replica {
                 cx.bounds_reached.requests = true;
                 cx.fail(client, RequestFailure::TooManyRequests);
             }
+            Request::Confirm if cx.is_migrating() => {
+                clients.reads.add(cx.now, client, ReadKind::Members);
+            }
             Request::Confirm => clients.proposals.add_barrier(cx, client),
+            // See `migration::finish_request`.
+            Request::Keys(Command { verb: Verb::Quorate, .. }) => {
+                clients.reads.add(cx.now, client, ReadKind::Finish);
+            }
             Request::Keys(command) if !self.space.admits_v2(cx, &command) => {
                 cx.fail(client, RequestFailure::StoreFull);
             }

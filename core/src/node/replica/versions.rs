@@ -17,9 +17,8 @@ use crate::base::tls::TlsRole;
 use crate::interface::{Effects, Output};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::identity::Introduction;
-use crate::state::cluster::record::VERSION_KEY;
 use crate::state::cluster::version::{Version, VersionProfile};
-use crate::state::v2::store::{Command, Verb};
+use crate::state::entry::cluster::ClusterEntry;
 
 /// How often the leader polls the versions of its peers.
 const POLL_INTERVAL: Duration = Duration::from_secs(4);
@@ -90,7 +89,7 @@ impl Versions {
         }
         let undecided = cx.state.cluster.version.is_none();
         self.poll_due = cx.now + if undecided { FAST_POLL_INTERVAL } else { POLL_INTERVAL };
-        let local = VersionProfile::among(self.etcd_release(cx)).server;
+        let local = self.profile(cx).server;
         self.lower_version(cx);
         self.poll = VersionPoll { lowest: Some(local), ..VersionPoll::default() };
         for member in cx.other_members() {
@@ -103,14 +102,14 @@ impl Versions {
         self.decide_version(cx);
     }
 
-    /// Lowers a cluster version that is above this member's own, as after an import from etcd 3.5.
+    /// Lowers a cluster version that is above this member's own, as after an import or a migration.
     /// The peers' versions cannot raise the minimum, so this works while some of them are down.
     fn lower_version(&self, cx: &mut Context) {
         if planted!(KeepImportedVersion) {
             return;
         }
-        let local = VersionProfile::among(self.etcd_release(cx)).cluster;
-        if cluster_version(&cx.state.cluster).is_some_and(|current| current > local) {
+        let local = self.profile(cx).cluster;
+        if !cx.is_migrating() && cx.cluster_version().is_some_and(|current| current > local) {
             propose_version(cx, local);
         }
     }
@@ -144,11 +143,12 @@ impl Versions {
         let timed_out =
             self.undecided_since.is_some_and(|since| cx.now.since(since) >= DECISION_TIMEOUT);
         let wanted = match (lowest, failed) {
-            (Some(lowest), false) => lowest.without_patch(),
+            // The migration may have finished since the poll began.
+            (Some(lowest), false) => lowest.without_patch().min(self.profile(cx).cluster),
             (_, true) if timed_out => VersionProfile::among(self.etcd_release(cx)).min_cluster,
             _ => return,
         };
-        if cluster_version(&cx.state.cluster).is_none_or(|current| current < wanted) {
+        if cx.cluster_version().is_none_or(|current| current < wanted) {
             propose_version(cx, wanted);
         }
     }
@@ -159,8 +159,7 @@ fn cluster_version(cluster: &Cluster) -> Option<Version> {
 }
 
 fn propose_version(cx: &mut Context, version: Version) {
-    let value = format!("{version}").into();
-    cx.propose(Command { value, ..Command::new(Verb::Put, VERSION_KEY) });
+    cx.propose_record(ClusterEntry::Version(format!("{version}")));
 }
 
 /// The server's version in the body of `GET /version`.

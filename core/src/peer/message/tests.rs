@@ -186,7 +186,7 @@ fn invalid_messages_are_rejected() {
         assert_eq!(decode_message(hex(&format!("08 {local:02x}"))), Ok(PeerFrame::Local));
     }
     let table = [
-        ("08 13 18 01 20 01", WireError::UnknownMessage(19)),
+        ("08 18 18 01 20 01", WireError::UnknownMessage(24)),
         ("08 ffffffffffffffffff01 18 01", WireError::UnknownMessage(-1)),
         ("08 08 10 01 20 01", WireError::NoSender),
         ("08 03 18 01", WireError::NoTerm),

@@ -109,6 +109,14 @@ impl Cluster {
         Ok(AppliedChange { raft, writes })
     }
 
+    /// Marks all learners for manual promotion. During a migration from etcd, only a client can
+    /// have added a learner, and none expects it to become a voter at the finish.
+    pub(crate) fn mark_learners(&self, store: &mut Store) {
+        for learner in self.iter().filter(|member| member.learner) {
+            update_record(learner.id, &encode_record(learner, true), store);
+        }
+    }
+
     fn check_addition(&self, member: &Member) -> Result<(), ConfChangeError> {
         if self.members.contains_key(&member.id) {
             return Err(ConfChangeError::IdExists);

@@ -29,6 +29,9 @@ pub const ETCD_RELEASE: Version = Version::new(3, 6, 14);
 /// The first etcd release without the v2 API. Its members exit when they apply a v2 write.
 const FIRST_WITHOUT_V2: Version = Version::new(3, 6, 0);
 
+/// The first etcd release with which Quorate cannot share v3 data.
+const FIRST_UNSUPPORTED: Version = Version::new(3, 7, 0);
+
 /// The version of a member that reports none.
 pub const DEFAULT_VERSION: Version = Version::new(2, 0, 0);
 
@@ -58,6 +61,20 @@ impl Version {
                 FIRST_WITHOUT_V2.major, FIRST_WITHOUT_V2.minor
             )
         })
+    }
+
+    /// Like [`incompatibility`](Self::incompatibility), for a cluster that migrates with v3 data.
+    pub fn migration_incompatibility(self) -> Option<String> {
+        let remedy = if self < VersionProfile::V3_5.cluster {
+            "Upgrade it to etcd 3.5 first, or stop the cluster and use `quorate import`"
+        } else if self >= FIRST_UNSUPPORTED {
+            "Stop the cluster and use `quorate import`"
+        } else {
+            return None;
+        };
+        Some(format!(
+            "it runs etcd {self}, but Quorate shares v3 data only with etcd 3.5 and 3.6. {remedy}"
+        ))
     }
 
     /// Sets the patch number to 0, as in a cluster version.
@@ -96,6 +113,14 @@ impl VersionProfile {
         min_cluster: Version::new(3, 0, 0),
     };
 
+    /// The profile while a cluster migrates from etcd 3.5. The patch is the one whose rules apply.
+    pub const V3_5: Self =
+        Self { server: Version::new(3, 5, 33), cluster: Version::new(3, 5, 0), ..Self::V3_4 };
+
+    /// The profile while a cluster migrates from etcd 3.6.
+    pub const V3_6: Self =
+        Self { server: Version::new(3, 6, 14), cluster: FIRST_WITHOUT_V2, ..Self::V3_4 };
+
     /// The profile among etcd 2.3 members.
     pub const V2_3: Self = Self {
         server: Version::new(2, 3, 8),
@@ -114,9 +139,15 @@ impl VersionProfile {
         }
     }
 
+    /// The profile of a migrating member among etcd of this version.
+    pub(crate) fn migrating(version: Version) -> Self {
+        if version < Self::V3_6.cluster { Self::V3_5 } else { Self::V3_6 }
+    }
+
     /// Whether a peer that reports these versions is compatible. Patch numbers are ignored.
     pub fn accepts(&self, server: Version, min_cluster: Version) -> bool {
-        server < FIRST_WITHOUT_V2
+        let is_migrating = self.cluster >= Self::V3_5.cluster;
+        server < if is_migrating { FIRST_UNSUPPORTED } else { FIRST_WITHOUT_V2 }
             && server.without_patch() >= self.min_cluster.without_patch()
             && min_cluster.without_patch() <= self.server.without_patch()
     }

@@ -56,6 +56,7 @@ impl State {
         }
         self.users.end_migration();
         Arc::make_mut(&mut self.alarms).forget_origins();
+        self.cluster.mark_learners(&mut self.store);
         self.enable_v3();
     }
 

@@ -63,6 +63,7 @@ use core::fmt;
 use crate::base::activity::Activity;
 use crate::base::corruption::CorruptionStatus;
 use crate::base::transfer::Transfers;
+use crate::state::cluster::migration::MigrationStatus;
 use crate::state::tree::Tree;
 use history::ChangeHistory;
 use record::KeyRecord;
@@ -138,6 +139,8 @@ pub struct KeyspaceImage {
     pub(crate) activity: Option<Arc<Activity>>,
     /// Likewise set only in a published `View`.
     pub(crate) corruption: Option<Arc<CorruptionStatus>>,
+    /// Likewise set only in a published `View`.
+    pub(crate) migration: Option<Arc<MigrationStatus>>,
 }
 
 #[derive(Clone)]
@@ -204,7 +207,13 @@ impl KeyspaceState {
 impl KeyspaceImage {
     fn new(state: KeyspaceState) -> Self {
         assert!(state.compacted <= state.revision, "the compacted revision is in the future");
-        Self { state: Arc::new(state), transfers: None, activity: None, corruption: None }
+        Self {
+            state: Arc::new(state),
+            transfers: None,
+            activity: None,
+            corruption: None,
+            migration: None,
+        }
     }
 
     fn state(&self) -> &KeyspaceState {

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use hyper::{Method, StatusCode};
+use hyper::body::Incoming;
+use hyper::{Method, Response, StatusCode};
 use quorate_core::interface::LinkEvent;
-use quorate_core::peer::headers::PIPELINE_PATH;
+use quorate_core::peer::headers::{PIPELINE_PATH, is_wrong_receiver};
 use quorate_core::peer::message::encode_message;
 use quorate_core::raft::{self, Message};
 use tokio::sync::{Mutex, mpsc};
@@ -18,6 +19,17 @@ use crate::timer::with_timeout;
 
 /// How much of a response body is read so that the connection can be reused.
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
+
+/// Reads the response to a posted message. Returns the event that it implies, and whether its body
+/// was read completely. Only the body tells whether a 403 means that this member was removed.
+pub(super) async fn read_outcome(response: Response<Incoming>) -> (Option<LinkEvent>, bool) {
+    let event = removal_event(&response);
+    let is_forbidden = response.status() == StatusCode::FORBIDDEN;
+    match collect_body(response.into_body(), MAX_RESPONSE_BYTES).await {
+        CollectedBody::Bytes(body) => (event.filter(|_| !is_wrong_receiver(&body)), true),
+        _ => (event.filter(|_| !is_forbidden), false),
+    }
+}
 
 /// Runs one pipeline worker. All workers of a peer share the queue.
 pub(super) async fn run_worker<P: Platform>(
@@ -68,13 +80,10 @@ async fn post<P: Platform>(
         let request = build_request(&url, Method::POST, PIPELINE_PATH, headers, body)?;
         match active.send(request).await {
             Ok(response) => {
-                let outcome = (response.status(), removal_event(&response));
-                if let CollectedBody::Bytes(_) =
-                    collect_body(response.into_body(), MAX_RESPONSE_BYTES).await
-                {
-                    *connection = Some(active);
-                }
-                return Ok(outcome);
+                let status = response.status();
+                let (event, is_complete) = read_outcome(response).await;
+                *connection = is_complete.then_some(active);
+                return Ok((status, event));
             }
             // The peer may have closed the idle connection, so retry on a new one. Duplicates are
             // harmless except for proposals, where each copy would be applied.

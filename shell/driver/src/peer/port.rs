@@ -12,6 +12,7 @@ use quorate_core::interface::{self, Input, Task, View};
 use quorate_core::peer::headers::{
     LocalMember, PIPELINE_PATH, SNAPSHOT_PATH, STREAM_PREFIX, sender_intro, sender_peer_urls,
 };
+use quorate_core::peer::members::PROMOTE_PREFIX;
 use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
@@ -20,6 +21,7 @@ use tracing::debug;
 use super::etcd_transfer;
 use super::handle::PeerContext;
 use super::incoming::{read_message, read_snapshot};
+use super::promotion;
 use super::registry::StreamRegistry;
 use super::stream::StreamBody;
 use crate::http::{
@@ -53,6 +55,9 @@ impl<P: Platform> Service for PeerPort<P> {
             }
             api::peer::HASH_PATH => Box::pin(self.handle_hash(head, body)).await,
             path if is_lease_path(path) => Box::pin(self.handle_lease(head, body)).await,
+            path if path.starts_with(PROMOTE_PREFIX) => {
+                Box::pin(promotion::handle(&self.context, head)).await
+            }
             path if path.starts_with(FILE_PREFIX) => self.handle_chunk(head, caller),
             _ => self.handle_query(head).await.ok_or_else(not_found),
         };
@@ -94,9 +99,14 @@ impl<P: Platform> PeerPort<P> {
         head: &RequestHead,
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
-        let query = LeaseQuery::read(head, &self.read_query(body).await?)?;
+        let body = self.read_query(body).await?;
+        let query = LeaseQuery::read(head, &body)?;
         let request = interface::Request::V3(Box::new(query.node_request()));
-        Ok(query.reply(&self.context.shared.node.request(None, request).await))
+        let response = self.context.shared.node.request(None, request).await;
+        Ok(match self.context.shared.published.view() {
+            Some(view) => query.reply_with_keys(&body, &response, &view),
+            None => query.reply(&response),
+        })
     }
 
     /// Computes the checksum of the v3 keyspace.
@@ -263,7 +273,7 @@ impl<P: Platform> PeerPort<P> {
 }
 
 /// Returns Go's response for an unknown path. It is also sent while this member is starting.
-fn not_found() -> Reply {
+pub(super) fn not_found() -> Reply {
     let headers = vec![("Content-Type", "text/plain; charset=utf-8".to_owned())];
     Reply { status: 404, headers, body: Bytes::from_static(b"404 page not found\n") }
 }

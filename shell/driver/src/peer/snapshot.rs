@@ -13,9 +13,9 @@ use quorate_core::raft::{Body, Message};
 use tokio::sync::mpsc;
 use tracing::warn;
 
-use super::codec::removal_event;
 use super::etcd_transfer;
 use super::handle::{LinkHandle, UrlPicker, build_request};
+use super::pipeline::read_outcome;
 use crate::http::{self, HttpError};
 use crate::platform::Platform;
 use crate::timer::with_timeout;
@@ -88,5 +88,5 @@ async fn post<P: Platform>(
     let mut connection = link.connect(&url).await?;
     let request = build_request(&url, Method::POST, path, headers, http::ClientBody::Full(body))?;
     let response = connection.send(request).await?;
-    Ok((response.status(), removal_event(&response)))
+    Ok((response.status(), read_outcome(response).await.0))
 }

@@ -24,7 +24,9 @@ pub(super) fn build(host: usize, change: &MembersRequest) -> Request<Full<Bytes>
         MembersRequest::Remove { id } => {
             (Method::DELETE, format!("/v2/members/{id}"), String::new())
         }
-        MembersRequest::AddLearner { .. } | MembersRequest::Promote { .. } => {
+        MembersRequest::AddLearner { .. }
+        | MembersRequest::Promote { .. }
+        | MembersRequest::PromoteWithToken { .. } => {
             unreachable!("this world has no clients of the v3 API")
         }
     };

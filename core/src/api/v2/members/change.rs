@@ -204,7 +204,8 @@ fn failure_reply(request: &MembersRequest, failure: &MembersFailure) -> Reply {
         MembersRequest::Add { .. } | MembersRequest::AddLearner { .. } => String::new(),
         MembersRequest::Update { id, .. }
         | MembersRequest::Remove { id }
-        | MembersRequest::Promote { id } => id.to_string(),
+        | MembersRequest::Promote { id }
+        | MembersRequest::PromoteWithToken { id, .. } => id.to_string(),
     };
     match failure {
         MembersFailure::IdExists | MembersFailure::UrlExists => {

@@ -3,7 +3,7 @@
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::{Awaiting, CallStep, Continuation, done, header};
+use super::{Awaiting, CallContext, CallStep, Continuation, done, header};
 use crate::api::v2::members::change::{check_update, parse_peer_urls};
 use crate::api::v3::{GrpcCode, RpcError, Status};
 use crate::base::id::MemberId;
@@ -14,6 +14,9 @@ use crate::proto::cluster::{
     Member, MemberAddRequest, MemberAddResponse, MemberRemoveRequest, MemberUpdateRequest,
     MembersResponse,
 };
+
+const PROMOTION_NEEDS_TOKEN: &str = "etcdserver: during a migration from etcd, a follower can \
+    forward a promotion only with a token; log in with a password, or send it to the leader";
 
 /// The membership change that a call is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,8 +39,9 @@ pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<CallStep, S
     Ok(change_step(request, MemberChange::Added))
 }
 
-/// Promotes a learner. `view` must include all acknowledged changes.
-pub(super) fn promote(id: MemberId, view: &View) -> Result<CallStep, Status> {
+/// Promotes a learner. The view must include all acknowledged changes.
+pub(super) fn promote(id: MemberId, context: CallContext<'_>) -> Result<CallStep, Status> {
+    let CallContext { view, caller, .. } = context;
     let member = view.cluster.members.get(&id).ok_or(RpcError::MemberNotFound)?;
     if !member.learner {
         return Err(RpcError::NotALearner.into());
@@ -46,7 +50,17 @@ pub(super) fn promote(id: MemberId, view: &View) -> Result<CallStep, Status> {
     if member.name.is_empty() {
         return Err(RpcError::LearnerNotReady.into());
     }
-    Ok(change_step(MembersRequest::Promote { id }, MemberChange::Promoted(id)))
+    let request = match view.migration().and_then(|_| caller.token()) {
+        Some(token) => MembersRequest::PromoteWithToken { id, token },
+        None if view.migration().is_some()
+            && view.users.enabled()
+            && view.leader != view.member =>
+        {
+            return Err(Status::new(GrpcCode::FailedPrecondition, PROMOTION_NEEDS_TOKEN));
+        }
+        None => MembersRequest::Promote { id },
+    };
+    Ok(change_step(request, MemberChange::Promoted(id)))
 }
 
 pub(super) fn update(request: &MemberUpdateRequest, view: &View) -> Result<CallStep, Status> {

@@ -64,7 +64,7 @@ fn joined_member_with_empty_log_restores_member_list() {
     let members = vec![member(1, true), member(2, false)];
     let mut disk = MockDisk::default();
     let mut ops = DiskOps::default();
-    let mut file = join_members::write(&members, &mut ops);
+    let mut file = join_members::write(&members, Some(Version::new(3, 5, 0)), &mut ops);
     run_to_idle(&mut disk, &mut ops, |done, ops| {
         file.done(done.ticket, ops);
     });
@@ -79,5 +79,6 @@ fn joined_member_with_empty_log_restores_member_list() {
         log.handle(done, ops);
     });
     let LoadResult::Member(found) = load(&config, &disk) else { panic!("the log is not blank") };
+    assert_eq!(found.join_version, Some(Version::new(3, 5, 0)));
     assert_eq!((found.hard.term, found.join_members), (3, members));
 }

@@ -73,6 +73,10 @@ impl QueuedChange {
         let is_duplicate = cluster
             .iter()
             .any(|member| member.peer_urls.iter().any(|url| added.peer_urls.contains(url)));
+        // From 3.6 on, each etcd member applies its own limit. All of them allow one learner.
+        if cx.is_migrating() {
+            return !is_duplicate && cluster.iter().any(|member| member.learner);
+        }
         let learners =
             cluster.iter().filter(|member| needs_manual_promotion(store.as_image(), member.id));
         // Each member of etcd 3.6 applies its own limit, so they could disagree on a second one.
@@ -185,7 +189,7 @@ impl ConfChanges {
         let all_run_quorate = cx.state.cluster.nonce.is_some();
         let leader_since = cx.leadership.since();
         while let Some(first) = self.next_due(cx.now, term) {
-            if first.adds_voter() {
+            if first.adds_voter() && !cx.is_migrating() {
                 if all_run_quorate {
                     first.make_learner();
                 } else if !peers.is_mixed(cx) && cx.now < first.mixed_mode_deadline(leader_since) {
@@ -209,14 +213,22 @@ impl ConfChanges {
             if transfer_if_removed(cx, &change) {
                 return;
             }
+            let refusal = match change.node {
+                promote::UNAPPROVED => Response::Members(Err(MembersFailure::NotFound)),
+                _ => Response::Failed(RequestFailure::UnknownMethod),
+            };
             let data = promote::encode_approved(cx, change);
             let proposed = match log.may_propose(cx, data.len(), fx) {
-                Ok(true) => cx.raft.propose(EntryKind::ConfChange, data),
+                Ok(true) => cx.propose_entry(EntryKind::ConfChange, data),
                 Ok(false) => return,
                 Err(failure) => {
                     self.reject_first(cx, Response::Failed(failure));
                     continue;
                 }
+            };
+            let Some(proposed) = proposed else {
+                self.reject_first(cx, refusal);
+                continue;
             };
             match proposed {
                 ProposeResult::NoLeader => return,
@@ -286,7 +298,10 @@ fn build_change(
             let context = add_manual_mark(encode_member(&member)).into();
             (ConfChange { id, kind: ConfChangeKind::AddLearner, node, context }, Some(member))
         }
-        MembersRequest::Promote { id: learner } => (promote::promotion_request(id, learner), None),
+        MembersRequest::Promote { id: learner }
+        | MembersRequest::PromoteWithToken { id: learner, .. } => {
+            (promote::promotion_request(id, learner), None)
+        }
         MembersRequest::Update { id: node, peer_urls } => {
             (change(ConfChangeKind::UpdateNode, new_member(node, peer_urls)), None)
         }

@@ -114,10 +114,11 @@ impl PendingRequests {
                 Ok(false) => return,
                 Ok(true) => {
                     let data = stamp_ttl(cx, draft.clone());
-                    match cx.raft.propose(EntryKind::Normal, data) {
-                        ProposeResult::Appended | ProposeResult::Forwarded => None,
-                        ProposeResult::NoLeader => return,
-                        ProposeResult::Full => Some(RequestFailure::TooManyRequests),
+                    match cx.propose_entry(EntryKind::Normal, data) {
+                        Some(ProposeResult::Appended | ProposeResult::Forwarded) => None,
+                        Some(ProposeResult::NoLeader) => return,
+                        Some(ProposeResult::Full) => Some(RequestFailure::TooManyRequests),
+                        None => Some(RequestFailure::UnknownMethod),
                     }
                 }
                 Err(failure) => Some(failure),

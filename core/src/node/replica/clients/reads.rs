@@ -12,10 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::id::ClientId;
 use crate::base::time::{Duration, Instant};
-use crate::interface::Response;
 use crate::interface::v3::NodeResponse;
+use crate::interface::{MembershipConfirmation, Response};
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_log::DurableLog;
+use crate::node::replica::migration::FinishRequests;
 use crate::state::entry::redactor::Redactor;
 use crate::state::v2::store::Command;
 
@@ -41,6 +42,10 @@ pub(crate) enum ReadKind {
     /// The published view, which the client's task reads by itself.
     View,
     Lease(LeaseRequest),
+    /// The member list in the published view, for a joining member.
+    Members,
+    /// The membership, which decides whether the migration from etcd can finish.
+    Finish,
 }
 
 /// A `KeepAlive` or `TimeToLive` request. The leader serves it like a linearizable read.
@@ -128,6 +133,7 @@ impl ReadQueue {
         log: &DurableLog,
         may_publish: bool,
         mut serve_lease: impl FnMut(&mut Context, LeaseRequest),
+        finishes: &mut FinishRequests,
     ) {
         if self.len() == 0 {
             return;
@@ -166,7 +172,7 @@ impl ReadQueue {
             for PendingRead { client, kind, since } in round.reads {
                 let response = match kind {
                     // The published view is stale, so the read joins the next round.
-                    ReadKind::View if !may_publish => {
+                    ReadKind::View | ReadKind::Members if !may_publish => {
                         self.unbatched.push(PendingRead { client, kind, since });
                         continue;
                     }
@@ -177,6 +183,11 @@ impl ReadQueue {
                         Response::Keys { result, stamp: cx.index_stamp() }
                     }
                     ReadKind::View => Response::V3(NodeResponse::Latest),
+                    ReadKind::Members => Response::Confirmed(MembershipConfirmation::Quorum),
+                    ReadKind::Finish => {
+                        finishes.add(client, since);
+                        continue;
+                    }
                     ReadKind::Lease(request) => {
                         serve_lease(cx, request);
                         continue;

@@ -43,7 +43,9 @@ impl RootReset {
     /// Proposes the password until both users have it, then removes the file.
     pub(crate) fn advance(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
         let Some(hash) = self.hash.as_ref().filter(|_| cx.ready) else { return };
-        let root = new_root::record(&cx.state.auth, hash);
+        // A v2 user would keep etcd 3.6 from starting, so a migrating cluster gets no new one.
+        let has_v2_users = !cx.is_migrating() || cx.state.auth.enabled;
+        let root = new_root::record(&cx.state.auth, hash).filter(|_| has_v2_users);
         let v3_root = password::reset_proposal(cx.state.users.as_image(), ROOT_NAME, hash);
         if root.is_none() && v3_root.is_none() {
             let ticket = fx.ops.ticket();

@@ -21,7 +21,7 @@ fn loaded(known: &[(u64, u8)]) -> KnownPeers {
 }
 
 fn check(known_peers: &mut KnownPeers, from: u64, intro: Introduction) -> Admission {
-    known_peers.check(NOW, MemberId(from), intro, None)
+    known_peers.check(NOW, MemberId(from), intro, None, false)
 }
 
 #[test]
@@ -109,7 +109,8 @@ fn acknowledgements_are_written_after_a_delay() {
 fn nonce_excludes_etcd_members_and_other_clusters() {
     let mut known_peers = loaded(&[(1, 1)]);
     let (local, other) = (Nonce::new(&[1; 32]), Nonce::new(&[2; 32]));
-    let mut check = |from, intro, local| known_peers.check(NOW, MemberId(from), intro, local);
+    let mut check =
+        |from, intro, local| known_peers.check(NOW, MemberId(from), intro, local, false);
     assert!(matches!(check(3, Introduction::default(), None), Admission::Accepted));
     assert!(matches!(check(3, Introduction::default(), Some(local)), Admission::Refused(_)));
     let with_nonce = |nonce| Introduction { nonce: Some(nonce), ..intro(1) };

@@ -20,7 +20,6 @@ use crate::base::time::{Duration, Instant};
 use crate::interface::{Effects, Output, Task};
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_log::DurableLog;
-use crate::proto::log::{LeaseCheckpointRequest, Proposal};
 use crate::raft::{Entry, Raft, Snapshot};
 use crate::state::v3::keyspace::DroppedRecord;
 use crate::state::v3::keyspace::segment::SegmentId;
@@ -226,7 +225,7 @@ impl Snapshots {
         // A snapshot is named after its last entry, so an idle cluster needs a no-op entry first.
         if !has_new_entries && self.schedule.propose_at.is_none() {
             self.schedule.propose_at = Some(cx.now + RETRY_INTERVAL);
-            cx.propose(Proposal::LeaseCheckpoint(LeaseCheckpointRequest::default()));
+            cx.propose_no_op();
         }
         has_new_entries
     }

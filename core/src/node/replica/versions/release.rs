@@ -7,6 +7,7 @@ use super::Versions;
 use crate::node::replica::context::Context;
 use crate::raft::EtcdRelease;
 use crate::state::cluster::Cluster;
+use crate::state::cluster::migration::Implementation;
 use crate::state::cluster::version::{Version, VersionProfile};
 
 impl Versions {
@@ -17,11 +18,29 @@ impl Versions {
 
     /// The versions that this member reports.
     pub(crate) fn profile(&self, cx: &Context) -> VersionProfile {
+        if let Some(version) = cx.migration_version() {
+            return migration_profile(cx, version);
+        }
         match (self.etcd_release(cx), agreed_release(&cx.state.cluster)) {
             (EtcdRelease::V3_4, None) => VersionProfile::UNDECIDED,
             (release, _) => VersionProfile::among(release),
         }
     }
+}
+
+/// The profile while a cluster of this `version` is migrating.
+///
+/// An etcd 3.5 leader lowers the cluster version if a member reports less. If all members report
+/// more, the version rises, and no etcd of the current version can join any more. So this member
+/// reports more only once the operator has upgraded all etcd members.
+fn migration_profile(cx: &Context, version: Version) -> VersionProfile {
+    let lowest = cx.implementations().filter_map(|(_, runs)| match runs {
+        Implementation::Quorate => None,
+        Implementation::Etcd(server) => Some(server),
+        Implementation::Unknown => Some(version),
+    });
+    let lowest = lowest.min().filter(|_| !cx.is_downgrading()).unwrap_or(version);
+    VersionProfile::migrating(version.max(lowest))
 }
 
 /// The release that the cluster has agreed on. If all members run Quorate, which the cluster nonce

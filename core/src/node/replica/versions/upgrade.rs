@@ -2,7 +2,7 @@
 //!
 //! 1. **Leaving mixed mode.** etcd knows neither the cluster nonce (a random ID of the cluster) nor
 //!    that new members start as learners. Both are used only once all members run Quorate, and etcd
-//!    is refused from then on.
+//!    is refused from then on. A migration from etcd 3.5 or 3.6 waits for the operator instead.
 //! 2. **Enabling the v3 API.** Earlier releases cannot apply v3 requests, so every member must
 //!    first have announced its support.
 
@@ -21,7 +21,7 @@ impl Versions {
     /// Proposes a nonce once the leader knows that every member runs Quorate.
     pub(crate) fn propose_nonce(&mut self, cx: &mut Context, peers: &KnownPeers) {
         let term = cx.raft.term();
-        if cx.state.cluster.nonce.is_some() || self.nonce_term == Some(term) {
+        if cx.state.cluster.nonce.is_some() || cx.is_migrating() || self.nonce_term == Some(term) {
             return;
         }
         let presume_quorate = expects_no_etcd(cx);

@@ -1,0 +1,135 @@
+//! Whether the cluster is migrating from etcd, and which servers its members run.
+
+use alloc::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Context;
+use crate::base::id::MemberId;
+use crate::config::V2Keys;
+use crate::state::cluster::identity::Introduction;
+use crate::state::cluster::migration::{Implementation, MigrationStatus};
+use crate::state::cluster::version::{DEFAULT_VERSION, Version, VersionProfile};
+
+/// The directory of the keys of v2 clients.
+const V2_KEYS_DIR: &str = "/1";
+
+/// What a member knows about a migration, apart from its replicated state.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct MigrationContext {
+    /// The cluster version when this member joined, if the cluster was migrating.
+    join_version: Option<Version>,
+    v2_keys: V2Keys,
+    implementations: BTreeMap<MemberId, Implementation>,
+}
+
+impl MigrationContext {
+    pub(super) const fn new(join_version: Option<Version>, v2_keys: V2Keys) -> Self {
+        Self { join_version, v2_keys, implementations: BTreeMap::new() }
+    }
+}
+
+impl Context {
+    /// Whether etcd 3.5 or 3.6 may be a member, now or later. A joining member knows that before
+    /// its state does.
+    pub(crate) fn is_migrating(&self) -> bool {
+        self.state.cluster.nonce.is_none()
+            && (self.state.is_migrating() || self.migration.join_version.is_some())
+    }
+
+    /// The version in the applied state.
+    pub(crate) fn cluster_version(&self) -> Option<Version> {
+        self.state.cluster.version.as_deref().and_then(Version::parse)
+    }
+
+    /// The etcd release whose rules apply, while the cluster is migrating: 3.5.0 or 3.6.0.
+    pub(crate) fn migration_version(&self) -> Option<Version> {
+        self.is_migrating().then(|| {
+            // Until this member's addition applies, the state shows the cluster's past.
+            let is_listed = self.state.cluster.members.contains_key(&self.owner.member);
+            let joined = self.migration.join_version.filter(|_| !is_listed);
+            let version = joined.or_else(|| self.cluster_version());
+            VersionProfile::migrating(version.unwrap_or(DEFAULT_VERSION)).cluster
+        })
+    }
+
+    /// Whether the cluster has v3 data, but may still have members of etcd 3.4.
+    pub(crate) fn is_migrating_before_3_5(&self) -> bool {
+        self.is_migrating()
+            && self.migration.join_version.is_none()
+            && self.cluster_version() < Some(VersionProfile::V3_5.cluster)
+    }
+
+    /// Records the server that a peer has announced. Only Quorate sends an incarnation.
+    pub(crate) fn record_implementation(&mut self, peer: MemberId, intro: Introduction) {
+        let runs = match intro.incarnation {
+            Some(_) => Implementation::Quorate,
+            None => Implementation::Etcd(intro.server.unwrap_or(DEFAULT_VERSION)),
+        };
+        let has_changed = self.migration.implementations.insert(peer, runs) != Some(runs);
+        self.view_dirty |= has_changed && self.is_migrating();
+    }
+
+    /// Records that a peer ran Quorate before this process started.
+    pub(crate) fn recall_quorate_peer(&mut self, peer: MemberId) {
+        self.migration.implementations.entry(peer).or_insert(Implementation::Quorate);
+    }
+
+    pub(crate) fn implementation(&self, member: MemberId) -> Implementation {
+        if member == self.owner.member {
+            return Implementation::Quorate;
+        }
+        self.migration.implementations.get(&member).copied().unwrap_or(Implementation::Unknown)
+    }
+
+    /// The server of each member, including this one.
+    pub(crate) fn implementations(&self) -> impl Iterator<Item = (MemberId, Implementation)> {
+        self.members().iter().map(|member| (member.id, self.implementation(member.id)))
+    }
+
+    pub(crate) fn all_run_quorate(&self) -> bool {
+        self.implementations().all(|(_, runs)| runs == Implementation::Quorate)
+    }
+
+    /// Whether a v2 entry could reach etcd 3.6, which would exit. During a rolling upgrade, such a
+    /// member runs before the cluster has its version.
+    pub(super) fn may_have_etcd_3_6(&self) -> bool {
+        let v3_6 = VersionProfile::V3_6.cluster;
+        let is_3_6 = |(_, runs)| matches!(runs, Implementation::Etcd(version) if version >= v3_6);
+        self.migration_version() >= Some(v3_6) || self.implementations().any(is_3_6)
+    }
+
+    /// Why clients cannot use the v2 API, if the migration forbids that.
+    ///
+    /// etcd 3.6 does not start on v2 data. So the first v2 key needs the operator's consent.
+    pub(crate) fn v2_refusal(&self) -> Option<&'static str> {
+        if !self.is_migrating() {
+            return None;
+        }
+        if self.may_have_etcd_3_6() {
+            return Some(
+                "the v2 API is off while this cluster migrates from etcd 3.6, which would exit at \
+                 a v2 write; use the v3 API, or finish the migration",
+            );
+        }
+        let is_in_use =
+            self.state.auth.enabled || self.state.store.as_image().has_children(V2_KEYS_DIR);
+        (!is_in_use && self.migration.v2_keys != V2Keys::On).then_some(
+            "the v2 API is off while this cluster migrates from etcd 3.5, because v2 keys would \
+             block an upgrade to etcd 3.6; set -enable-v2, or finish the migration",
+        )
+    }
+
+    /// Whether the operator has enabled etcd's downgrade of the cluster.
+    pub(crate) fn is_downgrading(&self) -> bool {
+        self.state.store.as_image().downgrade_target().is_some()
+    }
+
+    pub(crate) fn migration_status(&self) -> Option<MigrationStatus> {
+        let mut status =
+            MigrationStatus::new(self.migration_version()?, self.implementations().collect());
+        status.v2_refusal = self.v2_refusal();
+        status.is_downgrading = self.is_downgrading();
+        Some(status)
+    }
+}

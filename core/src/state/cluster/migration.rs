@@ -1,0 +1,56 @@
+//! What a member knows about the migration of its cluster from etcd.
+
+use alloc::collections::BTreeMap;
+use core::fmt;
+
+use super::version::Version;
+use crate::base::id::MemberId;
+
+/// The state of a migration, as far as one member knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MigrationStatus {
+    /// The etcd release whose rules the cluster follows: 3.5.0 or 3.6.0.
+    pub version: Version,
+    /// What each member runs, including this one.
+    pub members: BTreeMap<MemberId, Implementation>,
+    /// Why the v2 API is off. `None` if it is on.
+    pub(crate) v2_refusal: Option<&'static str>,
+    /// Whether the operator has enabled etcd's downgrade of the cluster.
+    pub(crate) is_downgrading: bool,
+}
+
+impl MigrationStatus {
+    /// The status of a cluster that follows etcd `version`, with the v2 API on.
+    pub const fn new(version: Version, members: BTreeMap<MemberId, Implementation>) -> Self {
+        Self { version, members, v2_refusal: None, is_downgrading: false }
+    }
+
+    /// The members that are not known to run Quorate. The migration cannot finish with any.
+    pub fn remaining(&self) -> impl Iterator<Item = (MemberId, Implementation)> {
+        let members = self.members.iter().map(|(id, runs)| (*id, *runs));
+        members.filter(|(_, runs)| *runs != Implementation::Quorate)
+    }
+}
+
+/// The server that a member runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub enum Implementation {
+    /// Quorate.
+    Quorate,
+    /// etcd of this version.
+    Etcd(Version),
+    /// The member has not connected since this process started, and never did as Quorate.
+    Unknown,
+}
+
+impl fmt::Display for Implementation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Quorate => f.write_str("Quorate"),
+            Self::Etcd(version) => write!(f, "etcd {version}"),
+            Self::Unknown => f.write_str("unknown"),
+        }
+    }
+}
