@@ -410,11 +410,11 @@ async fn certificate_without_allowed_name_is_rejected() {
             handshake_errors(&end(flag, other), &any, "a").await;
         assert_contains(&verifier_error, other);
         assert_contains(&presenter_error, "it does not allow the certificate sent to it");
+        assert_contains(&verifier_error, "client certificate authentication failed");
         let (presenter_error, verifier_error) =
             handshake_errors(&any, &end(flag, other), "a").await;
         assert_contains(&verifier_error, other);
         assert_contains(&presenter_error, "it does not allow the certificate sent to it");
-        assert_contains(&verifier_error, "client certificate authentication failed");
         assert_contains(&presenter_error, "remote error: tls: bad certificate");
     }
 }
