@@ -34,6 +34,20 @@ impl LocalRead {
         let result = view.store.read(&self.path, self.recursive);
         Response::Keys { result, stamp: view.stamp }
     }
+
+    /// Passes the [cost](Self::cost) to `reserve`, then executes the read. The key is looked up once.
+    ///
+    /// # Errors
+    /// That of `reserve`. No response is built then.
+    pub fn execute_reserved<E>(
+        &self,
+        view: &View,
+        limit: usize,
+        reserve: impl FnOnce(usize) -> Result<(), E>,
+    ) -> Result<Response, E> {
+        let result = view.store.read_reserved(&self.path, self.recursive, limit, reserve)?;
+        Ok(Response::Keys { result, stamp: view.stamp })
+    }
 }
 
 /// Returns whether non-quorum reads are served yet. They wait until the member is ready, so that a

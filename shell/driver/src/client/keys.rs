@@ -102,9 +102,11 @@ impl<P: Platform> ClientPort<P> {
         }
         match parsed {
             KeyAction::Read(read) => {
+                let limit = body.reservation.account().share();
                 let mut read_from = |view: &View| {
-                    reserve_listing(&read, view, body)
-                        .map(|()| (read.execute(view), view.cluster_id))
+                    read.execute_reserved(view, limit, |cost| body.reservation.grow(cost))
+                        .map(|response| (response, view.cluster_id))
+                        .map_err(|exhausted| exhausted.reply())
                 };
                 let found =
                     self.shared.published.with_view(|view| admit(view).then(|| read_from(view)));

@@ -240,22 +240,38 @@ impl StoreImage {
     /// Like [`read`](Self::read), but not counted.
     pub(crate) fn get(&self, path: &str, recursive: bool) -> Result<StoreEvent, StoreError> {
         let path = path::clean(path);
-        let node = self.lookup(&path)?;
-        let nodes = self.list(&path, node, recursive, MAX_LISTED_LEVELS);
-        let node = NodeView { nodes, ..node_view(&*path, node) };
-        Ok(StoreEvent {
-            action: Action::Get,
-            node,
-            prev: None,
-            index: self.0.index,
-            refresh: false,
-        })
+        Ok(self.read_node(&path, self.lookup(&path)?, recursive))
+    }
+
+    /// Like [`read`](Self::read), if `reserve` accepts the [cost](Self::listing_cost) first.
+    pub(crate) fn read_reserved<E>(
+        &self,
+        path: &str,
+        recursive: bool,
+        limit: usize,
+        reserve: impl FnOnce(usize) -> Result<(), E>,
+    ) -> Result<Result<StoreEvent, StoreError>, E> {
+        let path = path::clean(path);
+        let node = self.lookup(&path);
+        reserve(node.as_ref().map_or(0, |node| self.node_cost(&path, node, recursive, limit)))?;
+        let result = node.map(|node| self.read_node(&path, node, recursive));
+        self.0.reads.count(&result);
+        Ok(result)
+    }
+
+    fn read_node(&self, path: &str, node: &TreeNode, recursive: bool) -> StoreEvent {
+        let nodes = self.list(path, node, recursive, MAX_LISTED_LEVELS);
+        let node = NodeView { nodes, ..node_view(path, node) };
+        StoreEvent { action: Action::Get, node, prev: None, index: self.0.index, refresh: false }
     }
 
     /// Estimates the memory of the response to a read, in bytes. Counting stops above `limit`.
     pub(crate) fn listing_cost(&self, path: &str, recursive: bool, limit: usize) -> usize {
         let path = path::clean(path);
-        let Ok(top) = self.0.tree.lookup(&path) else { return 0 };
+        self.0.tree.lookup(&path).map_or(0, |top| self.node_cost(&path, top, recursive, limit))
+    }
+
+    fn node_cost(&self, path: &str, top: &TreeNode, recursive: bool, limit: usize) -> usize {
         let mut stack = Vec::from_iter(top.directory().map(|id| (id, path.len())));
         let mut cost = 2 * top.value().map_or(0, <[u8]>::len);
         while let Some((id, parent_len)) = stack.pop() {
