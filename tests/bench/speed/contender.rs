@@ -96,6 +96,12 @@ fn version(binary: &Path) -> Result<String, Box<dyn Error>> {
 }
 
 impl Contender {
+    /// The earlier release of Quorate that `QUORATE_EARLIER` names.
+    pub(crate) fn earlier_release() -> Option<Self> {
+        let binary = std::env::var_os("QUORATE_EARLIER")?.into();
+        Some(Self { name: "earlier".into(), binary, has_v2: true, kind: ServerKind::Quorate })
+    }
+
     /// Whether this is Quorate.
     pub(crate) fn is_quorate(&self) -> bool {
         self.kind == ServerKind::Quorate

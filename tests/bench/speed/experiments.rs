@@ -4,11 +4,11 @@ mod binary_size;
 mod failover;
 mod growth;
 mod large;
+mod paired;
 mod recording;
 mod snapshot;
 mod store;
 mod throughput;
-mod tracing;
 mod v3;
 mod watch;
 
@@ -76,8 +76,8 @@ pub(crate) fn select(
         snapshot::experiment(settings),
         binary_size::experiment(),
         recording::experiment(),
-        tracing::experiment().quorate_only(),
     ]);
+    all.extend(paired::all().into_iter().map(Experiment::quorate_only));
     all.extend(large::all(settings));
     for filter in filters {
         if !all.iter().any(|experiment| experiment.name.starts_with(filter)) {
