@@ -53,6 +53,7 @@ mod logging;
 mod malformed_requests;
 mod members;
 mod metrics;
+mod migrate_command;
 mod migration;
 mod monitoring;
 mod packaging;

@@ -15,6 +15,7 @@ pub mod exposure;
 pub mod health;
 pub mod limits;
 pub mod log_level;
+pub mod migration;
 pub mod page;
 pub mod password_queue;
 pub mod peer;

@@ -72,6 +72,16 @@ groups:
           summary: "The members of {{ $labels.job }} have different data."
           description: "Run quorate ctl status, which names the member that differs. docs/corruption.md has the remedy."
 
+      - alert: QuorateMigrationUnconfirmed
+        # Members compare at least hourly. The timestamp is 0 until the first match after a start.
+        expr: quorate_migration_remaining_members{job=~".*quorate.*"} > 0 and time() - quorate_hash_check_timestamp_seconds{job=~".*quorate.*"} > 3 * 3600
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No etcd member has confirmed the data of {{ $labels.instance }} of {{ $labels.job }} for a long time."
+          description: "Move no further member. Its log says why it cannot compare hashes, and quorate migrate check compares them now."
+
       - alert: QuorateTransferStuck
         # The second half catches a transfer that starts over again and again.
         expr: (quorate_transfer_pending{job=~".*quorate.*"} == 1 and changes(quorate_transfer_received_bytes{job=~".*quorate.*"}[5m]) == 0) or (min_over_time(quorate_transfer_pending{job=~".*quorate.*"}[1h]) == 1 and quorate_transfer_pending{job=~".*quorate.*"} offset 1h == 1)

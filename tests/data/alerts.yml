@@ -134,6 +134,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateHashMismatch"}', value: 1}
       - {expr: *firing, eval_time: 25m}
+  # Beside etcd, the hash of a matches until hour 4, and that of b always does. c has no etcd peers.
+  - interval: 5m
+    input_series:
+      - {series: 'quorate_migration_remaining_members{job="quorate", instance="a", pod="a"}', values: 2x120}
+      - {series: 'quorate_hash_check_timestamp_seconds{job="quorate", instance="a", pod="a"}', values: 0+300x48 14400x71}
+      - {series: 'quorate_migration_remaining_members{job="quorate", instance="b", pod="b"}', values: 2x120}
+      - {series: 'quorate_hash_check_timestamp_seconds{job="quorate", instance="b", pod="b"}', values: 0+300x120}
+      - {series: 'quorate_migration_remaining_members{job="quorate", instance="c", pod="c"}', values: 0x120}
+      - {series: 'quorate_hash_check_timestamp_seconds{job="quorate", instance="c", pod="c"}', values: 0x120}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 7h}
+      - expr: *firing
+        eval_time: 8h
+        exp_samples:
+          - {labels: '{alertname="QuorateMigrationUnconfirmed", pod="a"}', value: 1}
   # The transfer to a is slow but finishes. That to b stalls, and that to c keeps starting over.
   - interval: 1m
     input_series:

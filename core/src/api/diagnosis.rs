@@ -8,12 +8,14 @@
 mod checks;
 mod leadership;
 mod metrics;
+mod migration;
 mod report;
 mod responses;
 mod status;
 mod survey;
 
 pub use leadership::LeadershipPeriod;
+pub use migration::MigrationProgress;
 pub use report::{ClusterReport, Finding, MemberReport, MemberRole, Severity};
 pub use status::ClusterStatus;
 pub use survey::{STATUS_PATHS, SURVEY_PATHS, Survey};

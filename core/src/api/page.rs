@@ -84,6 +84,7 @@ pub fn page() -> Reply {
             include_str!("page/drawing.js"),
             include_str!("page/capacity.js"),
             include_str!("page/members.js"),
+            include_str!("page/migration.js"),
             include_str!("page/usage.js"),
             include_str!("page/history.js"),
             include_str!("page/status.js"),

@@ -4,6 +4,7 @@ use alloc::string::String;
 
 use super::capacity::Capacity;
 use super::corruption::{self, CorruptionReport};
+use super::migration::{self, MigrationReport};
 use super::versions::ClientVersions;
 use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
@@ -102,6 +103,9 @@ pub fn member_variables(
         }
         if let Some(report) = CorruptionReport::of(view) {
             lines.value(corruption::VARIABLE, |w| w.serialize(&report));
+        }
+        if let Some(report) = MigrationReport::of(view) {
+            lines.value(migration::VARIABLE, |w| w.serialize(&report));
         }
         if !openings.is_empty() {
             lines.value("quorate.openings", |w| w.serialize(&openings));

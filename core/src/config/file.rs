@@ -220,7 +220,7 @@ fn is_null(text: &str) -> bool {
 }
 
 /// The text of a file, in UTF-16 with a byte-order mark, or in UTF-8 with or without one.
-fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
+pub(super) fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
     let unit: fn([u8; 2]) -> u16 = match bytes {
         [0xff, 0xfe, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] => u16::from_be_bytes,

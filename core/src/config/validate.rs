@@ -107,6 +107,14 @@ impl Config {
     }
 }
 
+impl Settings {
+    /// The refusals that single flags cause, whatever the other flags are.
+    pub(crate) fn invalid_values(&self) -> Vec<Refusal> {
+        let invalid = self.iter().filter_map(|(name, given)| refusal_for(self, name, given));
+        invalid.chain(check_supported(self).err()).collect()
+    }
+}
+
 /// The size of new WAL segments. At startup, one segment and the entries of several are on the
 /// heap, so segments are smaller below 1 GiB of memory.
 fn wal_segment_bytes(memory: Option<u64>) -> u64 {

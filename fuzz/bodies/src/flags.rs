@@ -6,11 +6,13 @@ use quorate_core::config::{Config, GivenValue, MemberSource, Settings, ValueSour
 use quorate_core::node::boot::table::{BootPlan, decide};
 use quorate_core::state::cluster::list::InitialCluster;
 use quorate_core::storage::disk_state::DiskState;
+use quorate_core::tools::migrate::{Assessment, CommandOptions, EtcdSettings, Observation};
 
 use crate::assert_explained;
 use crate::memory::with_alloc_limit;
 
-/// Each line is an argument, or a variable if it looks like `ETCD_…=…`.
+/// Each line is an argument, or a variable if it looks like `ETCD_…=…`. The whole input is
+/// also read as the manifest of a pod.
 pub fn run(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
     let is_variable = |line: &&str| line.starts_with("ETCD_") && line.contains('=');
@@ -18,6 +20,12 @@ pub fn run(input: &[u8]) {
     let args: Vec<String> = args.into_iter().map(str::to_owned).collect();
     let variables = variables.iter().filter_map(|line| line.split_once('='));
     let variables: Vec<_> = variables.map(|(n, v)| (n.to_owned(), v.to_owned())).collect();
+
+    assess(&EtcdSettings::from_command_line(&args, variables.clone()));
+    match EtcdSettings::from_manifest("etcd.yaml", input) {
+        Ok(settings) => assess(&settings),
+        Err(refusal) => assert_explained(&refusal),
+    }
 
     let given = match with_alloc_limit(input.len(), || arguments::read(&args, flags::all())) {
         Err(refusal) => return assert_explained(&refusal),
@@ -41,6 +49,12 @@ pub fn run(input: &[u8]) {
         let start = decide(&DiskState::Member, &config);
         assert!(config.force_new_cluster || start == Ok(BootPlan::Restart), "{settings:?}");
     }
+}
+
+/// Judges settings as `quorate migrate check` does.
+fn assess(settings: &EtcdSettings) {
+    let found = Assessment::of(&Observation::default(), Some(settings), &CommandOptions::default());
+    assert!(found.findings.iter().all(|finding| !finding.remedy.is_empty()), "{found:?}");
 }
 
 fn assert_round_trip(given: &[(&'static str, String)]) {

@@ -50,7 +50,7 @@ fn args(new: &'static [Flag], old: &'static [Flag]) -> impl Iterator<Item = clap
     new.iter().chain(only_old).map(arg)
 }
 
-fn arg(flag: &'static Flag) -> clap::Arg {
+pub(crate) fn arg(flag: &'static Flag) -> clap::Arg {
     let mut arg = clap::Arg::new(flag.names[0]).help(flag.help.replace('`', ""));
     for name in flag.names {
         let mut chars = name.chars();

@@ -92,7 +92,7 @@ fn push_options<'a>(text: &mut String, flags: impl Iterator<Item = &'a Flag>) {
 }
 
 /// One line for each flag, in two columns.
-fn option_lines<'a>(flags: impl Iterator<Item = &'a Flag>) -> Vec<String> {
+pub(crate) fn option_lines<'a>(flags: impl Iterator<Item = &'a Flag>) -> Vec<String> {
     let rows: Vec<(String, String)> = flags.map(flag_row).collect();
     let width = rows.iter().map(|(names, _)| names.len()).max().unwrap_or_default();
     rows.iter().map(|(names, help)| format!("{names:width$}  {help}")).collect()

@@ -16,6 +16,7 @@ mod failure;
 mod health;
 mod help;
 mod keys;
+mod layout;
 mod members;
 mod net;
 mod password;
@@ -49,6 +50,7 @@ pub use complete::{command, script};
 pub use dialect::ProgramName;
 pub use help::program as help;
 pub use settings::TlsFiles;
+pub use v3::migrate::{command as migrate_command, help as migrate_help, run as migrate};
 
 /// What the client needs from the binary.
 pub trait Host {

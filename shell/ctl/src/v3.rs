@@ -15,6 +15,7 @@ mod lease;
 mod lock;
 mod lookup;
 mod members;
+pub(crate) mod migrate;
 mod process;
 mod report;
 mod settings;
@@ -67,7 +68,7 @@ pub(crate) async fn run(
     host: &impl Host,
     console: Console,
 ) -> Result<(), CliError> {
-    let printer = Printer { console, format: settings.format, hex: settings.hex };
+    let printer = printer(&settings, console);
     let name = line.name();
     match name.as_str() {
         "version" => return printer.line(version().trim_end()),
@@ -76,6 +77,27 @@ pub(crate) async fn run(
         _ => {}
     }
     check_readable(&settings.common.tls)?;
+    let (client, has_prompted) = connect(&mut settings, host, console).await?;
+    let context = Context { line, settings: &settings, environment, client, printer };
+    // A prompt has replaced the default action of Ctrl-C. Some commands handle it themselves.
+    let needs_handler = has_prompted && !matches!(&*name, "lock" | "elect" | "snapshot save");
+    tokio::select! {
+        biased;
+        result = execute(&context, &name) => result,
+        _ = ctrl_c(), if needs_handler => Err(silent(INTERRUPTED)),
+    }
+}
+
+const fn printer(settings: &V3Settings, console: Console) -> Printer {
+    Printer { console, format: settings.format, hex: settings.hex }
+}
+
+/// Completes the password and the endpoints. Returns the client, and whether it has prompted.
+async fn connect<H: Host>(
+    settings: &mut V3Settings,
+    host: &H,
+    console: Console,
+) -> Result<(Client<H::Platform>, bool), CliError> {
     let mut has_prompted = false;
     if let Some((_, password @ None)) = &mut settings.common.user {
         *password = Some(password::prompt(console, "Password: ").await?);
@@ -90,14 +112,7 @@ pub(crate) async fn run(
         }
     }
     let client = Client::new(platform, settings.common.clone(), settings.limits, console);
-    let context = Context { line, settings: &settings, environment, client, printer };
-    // A prompt has replaced the default action of Ctrl-C. Some commands handle it themselves.
-    let needs_handler = has_prompted && !matches!(&*name, "lock" | "elect" | "snapshot save");
-    tokio::select! {
-        biased;
-        result = execute(&context, &name) => result,
-        _ = ctrl_c(), if needs_handler => Err(silent(INTERRUPTED)),
-    }
+    Ok((client, has_prompted))
 }
 
 /// The platform reads these files at the first connection, whose failure would only be retried.

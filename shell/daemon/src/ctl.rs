@@ -25,13 +25,28 @@ pub(crate) fn is_called_as_etcdctl() -> bool {
 
 /// Runs the client with the arguments of this process. Keys and values need not be UTF-8.
 pub(crate) fn run(program: ProgramName) -> Result<ExitCode, Refusal> {
+    let skipped = if program == ProgramName::Etcdctl { 1 } else { 2 };
+    run_client(skipped, async |args, variables, host| {
+        quorate_ctl::run(program, args, variables, host).await
+    })
+}
+
+/// Runs `quorate migrate`, which connects as the client does.
+pub(crate) fn migrate() -> Result<ExitCode, Refusal> {
+    run_client(2, async |args, variables, host| quorate_ctl::migrate(args, variables, host).await)
+}
+
+/// Runs `client` with the arguments after the first `skipped`, and with the environment.
+fn run_client(
+    skipped: usize,
+    client: impl AsyncFnOnce(Vec<OsString>, Vec<(String, String)>, &Binary) -> u8,
+) -> Result<ExitCode, Refusal> {
     let host = Binary { runtime: runtime()? };
-    let args = std::env::args_os().skip(if program == ProgramName::Etcdctl { 1 } else { 2 });
+    let args = std::env::args_os().skip(skipped);
     let variables = std::env::vars_os().map(|(name, value)| {
         (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
     });
-    let future = quorate_ctl::run(program, args.collect(), variables.collect(), &host);
-    let status = host.runtime.block_on(future);
+    let status = host.runtime.block_on(client(args.collect(), variables.collect(), &host));
     // A password prompt may still be blocked on standard input.
     host.runtime.shutdown_background();
     Ok(ExitCode::from(status))

@@ -49,6 +49,8 @@ pub(crate) enum Command {
     PrintConfig(ConfigFormat),
     /// Run the client, which parses its own arguments.
     Ctl,
+    /// Check or finish a migration from etcd. The client parses the arguments.
+    Migrate,
     /// Run a local three-member cluster.
     Dev,
     /// Import the data directory of an etcd member.
@@ -128,6 +130,7 @@ pub(crate) fn parse(
             return help(&args[..1]);
         }
         ("ctl", _) => return Ok(CommandLine::new(Command::Ctl)),
+        ("migrate", _) => return Ok(CommandLine::new(Command::Migrate)),
         ("completions", _) => return completions(rest),
         ("man", []) => return Ok(CommandLine::print(command::man())),
         ("gateway", _) => return parse_gateway(rest, environment),
@@ -153,6 +156,7 @@ fn help(args: &[String]) -> Result<CommandLine, Refusal> {
         [] => Some(serve().render_long_help().to_string()),
         [arg, ..] if hints::is_help_flag(arg) => command::help("help"),
         [name, ..] if name == "ctl" => Some(quorate_ctl::help()),
+        [name, ..] if name == "migrate" => Some(quorate_ctl::migrate_help()),
         [name, ..] => command::help(name),
     };
     let unknown = || {

@@ -59,6 +59,7 @@ fn run() -> Result<ExitCode, Refusal> {
         Command::PrintConfig(format) => serve::print_config(&cli, *format),
         Command::Serve | Command::Join => serve::run(cli),
         Command::Ctl => ctl::run(ProgramName::QuorateCtl),
+        Command::Migrate => ctl::migrate(),
         Command::Dev => dev::run(&cli),
         Command::Import => run_command(&cli, import::run),
         Command::Backup => run_command(&cli, backup::run),

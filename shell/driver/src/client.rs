@@ -9,6 +9,7 @@ mod auth;
 mod backup;
 mod cache;
 mod keys;
+mod migration;
 mod observe;
 mod page;
 mod pinned;
@@ -28,6 +29,7 @@ use hyper::Response;
 use hyper::body::Body as _;
 use quorate_core::api::budget::BudgetExhausted;
 use quorate_core::api::limits::{head_bytes, too_many_connections};
+use quorate_core::api::migration::is_finish_request;
 use quorate_core::api::router::{self, ViewResource};
 use quorate_core::api::usage::{Activity, PrefixSize, is_requested as requests_usage};
 use quorate_core::api::v2::read::not_ready;
@@ -236,6 +238,9 @@ impl<P: Platform> ClientPort<P> {
             Route::Variables => Box::pin(self.handle_debug_vars()),
             Route::LogLevel => Box::pin(self.handle_log_level(head, caller, body)),
             Route::Reply(_) if requests_usage(head) => Box::pin(self.handle_usage(head, caller)),
+            Route::Reply(_) if is_finish_request(head) => {
+                Box::pin(self.handle_finish(head, caller, body))
+            }
             Route::Reply(reply) => return Some(reply.into()),
         };
         let (Ok(reply) | Err(reply)) = responding.await;

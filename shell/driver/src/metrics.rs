@@ -8,6 +8,7 @@ mod corruption;
 mod grpc;
 mod keys;
 mod latency;
+mod migration;
 mod process;
 mod registry;
 mod requests;

@@ -33,7 +33,7 @@ impl FindingList {
     }
 }
 
-/// Runs all checks and returns the findings, the most severe first.
+/// Runs all checks and returns the findings.
 pub(super) fn findings(
     report: &ClusterReport,
     leader: Option<&Responses>,
@@ -69,7 +69,9 @@ pub(super) fn findings(
     corruption::check(report, results, &mut found);
     check_elections(report, now_s, &mut found);
     check_topology(report, &mut found);
-    found.0.sort_by_key(|finding| finding.severity);
+    let responses = results.iter().flat_map(|result| &result.outcome);
+    let is_migrating = responses.into_iter().any(|state| state.vars.migration.is_some());
+    check_releases(report, is_migrating, &mut found);
     found.0
 }
 
@@ -113,7 +115,7 @@ fn check_elections(report: &ClusterReport, now_s: i64, found: &mut FindingList) 
     }
 }
 
-/// Checks cluster IDs, the number of voters, releases and advertised URLs.
+/// Checks cluster IDs, the number of voters, and advertised URLs.
 fn check_topology(report: &ClusterReport, found: &mut FindingList) {
     if let [one, other, ..] = report.clusters.as_slice() {
         found.warn(
@@ -128,20 +130,25 @@ fn check_topology(report: &ClusterReport, found: &mut FindingList) {
             "add a member, or remove one",
         );
     }
-    let releases = report.members.iter().map(|member| member.release.as_str());
-    let releases: BTreeSet<&str> = releases.filter(|release| !release.is_empty()).collect();
-    if releases.len() > 1 {
-        found.advise(
-            format!("the members run different releases: {}", Vec::from_iter(releases).join(", ")),
-            "finish the upgrade, one member after the other",
-        );
-    }
     for member in report.members.iter().filter(|member| member.has_responded()) {
         let silent = report.silent.iter().find(|silent| member.client_urls.contains(&silent.url));
         let Some(UnavailableUrl { url, cause }) = silent else { continue };
         found.advise(
             format!("{} advertises {url}, which does not answer here: {cause}", member.label()),
             "correct its -advertise-client-urls. Until then, use --no-sync",
+        );
+    }
+}
+
+/// During a migration, etcd runs beside Quorate on purpose.
+fn check_releases(report: &ClusterReport, is_migrating: bool, found: &mut FindingList) {
+    let releases = report.members.iter().map(|member| member.release.as_str());
+    let releases = releases.filter(|release| !(is_migrating && release.starts_with("etcd ")));
+    let releases: BTreeSet<&str> = releases.filter(|release| !release.is_empty()).collect();
+    if releases.len() > 1 {
+        found.advise(
+            format!("the members run different releases: {}", Vec::from_iter(releases).join(", ")),
+            "finish the upgrade, one member after the other",
         );
     }
 }

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use super::metrics::ScrapedMetrics;
 use crate::api::capacity::Capacity;
 use crate::api::corruption::CorruptionReport;
+use crate::api::migration::MigrationReport;
 use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
 use crate::base::id::{ClusterId, MemberId};
@@ -70,6 +71,8 @@ pub(super) struct DebugVars {
     pub(super) leader_losses: Vec<LeaderLoss>,
     #[serde(rename = "quorate.corruption")]
     pub(super) corruption: CorruptionReport,
+    #[serde(rename = "quorate.migration")]
+    pub(super) migration: Option<MigrationReport>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

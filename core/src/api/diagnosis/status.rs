@@ -7,6 +7,7 @@ use core::cmp::Reverse;
 use serde::Serialize;
 
 use super::leadership::LeadershipPeriod;
+use super::migration::MigrationProgress;
 use super::report::ClusterReport;
 use crate::api::capacity::Capacity;
 use crate::api::usage::{Activity, MAX_ROWS, SlowRequest, Usage};
@@ -30,6 +31,9 @@ pub struct ClusterStatus {
     pub usage: Option<Usage>,
     /// The IDs of the members that report their usage only to root, and so are not in `usage`.
     pub usage_withheld: Vec<String>,
+    /// The migration from etcd, while the way back is open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migration: Option<MigrationProgress>,
 }
 
 impl ClusterStatus {

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use super::checks;
 use super::leadership::{self, Witness};
+use super::migration::MigrationProgress;
 use super::report::{ClusterReport, MemberReport, MemberRole, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, FollowerStatus, ListedMember, Responses};
 use super::status::{ClusterStatus, merge_usage};
@@ -165,7 +166,10 @@ impl Survey {
         });
         let members: Vec<_> = members.collect();
         let store = fullest_store(&members);
-        let findings = checks::findings(&report, leader, store.as_ref(), &self.results, now);
+        let mut findings = checks::findings(&report, leader, store.as_ref(), &self.results, now);
+        let migration = MigrationProgress::of(&report, &members);
+        findings.extend(migration.iter().flat_map(|migration| migration.findings(&report, now)));
+        findings.sort_by_key(|finding| finding.severity);
         let capacity = store.map(|(capacity, _)| capacity);
         let witnesses = members.iter().filter_map(|(member, responses)| {
             let elections = &member.condition.as_ref()?.elections;
@@ -183,7 +187,7 @@ impl Survey {
         report.well = findings.iter().all(|finding| finding.severity == Severity::Advice);
         report.findings = findings;
         let headline = headline(&report, capacity.as_ref());
-        ClusterStatus { headline, capacity, report, leadership, usage, usage_withheld }
+        ClusterStatus { headline, capacity, report, leadership, usage, usage_withheld, migration }
     }
 }
 

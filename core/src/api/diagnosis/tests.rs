@@ -1,3 +1,4 @@
+mod migration;
 mod status;
 
 use alloc::string::{String, ToString as _};

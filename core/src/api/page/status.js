@@ -41,6 +41,7 @@ function draw(data) {
   const isAdvice = ({ severity }) => severity === "advice";
   update("findings", ...report.findings.filter((found) => !isAdvice(found)).map(finding));
   update("advice", ...report.findings.filter(isAdvice).map(finding));
+  update("move", ...migration(data));
   update("store", ...(report.capacity ? capacity(report.capacity) : []));
   update("prefixes", ...largestPrefixes(report));
   update("map", ...map(report));
@@ -60,6 +61,7 @@ function draw(data) {
     element("code", {}, "quorate ctl status"),
     " shows the same in a terminal.",
   );
+  document.getElementById("migration").hidden = !report.migration;
   document.getElementById("capacity").hidden = !report.formed || !report.capacity;
   document.getElementById("minutes").hidden = !report.formed;
   document.getElementById("busiest").hidden = !report.formed;

@@ -20,6 +20,8 @@ pub(crate) struct CommandLine {
     pub(crate) path: Vec<&'static Command>,
     /// Whether only the v2 syntax has this command, like `status` and `export`.
     pub(crate) is_v2_command: bool,
+    /// Whether the path follows `quorate`, and not `quorate ctl`.
+    is_of_binary: bool,
     pub(crate) global: ParsedArgs,
     pub(crate) flags: ParsedArgs,
     pub(crate) arguments: Vec<Bytes>,
@@ -30,7 +32,16 @@ pub(crate) struct CommandLine {
 impl CommandLine {
     /// Parses the words after the client's name.
     pub(crate) fn parse(words: &[Bytes]) -> Result<Self, CliError> {
-        let mut line = Self::default();
+        Self::default().parse_rest(words)
+    }
+
+    /// Parses the words after a command of the binary, which `group` describes.
+    pub(super) fn parse_below(group: &'static Command, words: &[Bytes]) -> Result<Self, CliError> {
+        Self { path: vec![group], is_of_binary: true, ..Self::default() }.parse_rest(words)
+    }
+
+    fn parse_rest(self, words: &[Bytes]) -> Result<Self, CliError> {
+        let mut line = self;
         let rest = line.take_path(words)?;
         let mut rest = rest.iter();
         while let Some(word) = rest.next() {
@@ -88,7 +99,8 @@ impl CommandLine {
         if let Some((_, remedy)) = UNSUPPORTED.iter().find(|(known, _)| is_top && *known == name) {
             return Err(error(FAILED, format!("{PROGRAM} does not support {name}")).hint(remedy));
         }
-        let parent = format!("{PROGRAM} {}", self.name());
+        let program = if self.is_of_binary { "quorate" } else { PROGRAM };
+        let parent = format!("{program} {}", self.name());
         let unknown =
             error(FAILED, format!("unknown command {name:?} for {:?}", parent.trim_end()));
         let closest = quorate_core::config::closest(name, commands.iter().map(|it| it.name));
@@ -144,6 +156,9 @@ impl CommandLine {
     }
 
     fn help_hint(&self) -> String {
+        if self.is_of_binary {
+            return format!("see 'quorate {} --help'", self.name());
+        }
         format!("see '{}'", format!("{PROGRAM} -3 help {}", self.name()).trim_end())
     }
 

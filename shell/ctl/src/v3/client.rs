@@ -88,6 +88,30 @@ impl<P: Platform> Client<P> {
         Self::new(self.platform.clone(), settings, self.limits, self.console)
     }
 
+    /// Creates a client for the URLs of one member. It reuses the token, because a learner serves no
+    /// login.
+    pub(super) fn for_member(&self, urls: &[String]) -> Self {
+        let settings = Settings { endpoints: urls.to_vec(), ..self.settings.clone() };
+        let client = Self::new(self.platform.clone(), settings, self.limits, self.console);
+        Self { token: self.token.clone(), ..client }
+    }
+
+    /// Extends the timeout of each call, if there is one.
+    pub(super) fn with_more_time(mut self, more: Duration) -> Self {
+        let timeout = nonzero(self.settings.total_timeout);
+        self.settings.total_timeout = timeout.map_or(Duration::ZERO, |it| it.saturating_add(more));
+        self
+    }
+
+    pub(super) const fn platform(&self) -> &P {
+        &self.platform
+    }
+
+    /// The URL in use; empty if there are no endpoints.
+    pub(super) fn endpoint(&self) -> &str {
+        self.settings.endpoints.get(self.current.get()).map_or("", String::as_str)
+    }
+
     /// Makes a call with one response.
     pub(super) async fn call<R: Message + Default>(
         &self,

@@ -425,6 +425,7 @@ fn root_command(includes: impl Fn(&Flag) -> bool) -> Command {
     let shell = Arg::new("shell").value_name("SHELL").required(true).value_parser(shells);
     command
         .subcommand(quorate_ctl::command())
+        .subcommand(quorate_ctl::migrate_command())
         .subcommands(SUBCOMMANDS.map(|subcommand| subcommand.to_clap(&includes)))
         .subcommand(base("completions").about("Print the completions for a shell.").arg(shell))
         .subcommand(base("man").about("Print the manual page."))
@@ -436,7 +437,12 @@ fn root_command(includes: impl Fn(&Flag) -> bool) -> Command {
 /// Returns the names of all subcommands.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     let with_flags = SUBCOMMANDS.map(|subcommand| subcommand.name);
-    ["ctl"].into_iter().chain(with_flags).chain(["completions", "man", "version", "help"])
+    ["ctl", "migrate"].into_iter().chain(with_flags).chain([
+        "completions",
+        "man",
+        "version",
+        "help",
+    ])
 }
 
 /// Renders the help of a subcommand, or returns `None` if the name is unknown.

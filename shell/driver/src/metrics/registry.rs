@@ -18,6 +18,7 @@ use super::corruption::CorruptionGauges;
 use super::grpc::GrpcMetrics;
 use super::keys::{MvccCounters, MvccGauges};
 use super::latency::FileKind;
+use super::migration::MigrationGauges;
 use super::process::ProcessMetrics;
 use super::server::{ServerCounters, ServerGauges};
 use super::store::StoreMetrics;
@@ -78,6 +79,7 @@ struct ScrapedMetrics {
     keys: MvccGauges,
     server: ServerGauges,
     corruption: CorruptionGauges,
+    migration: MigrationGauges,
     memory_used: IntGauge,
     memory_limit: IntGauge,
     memory_refusals: IntCounter,
@@ -275,6 +277,7 @@ impl MetricsRegistry {
         scraped.update(input, leader_changes);
         scraped.keys.update(input.view, input.quota, &self.keys);
         scraped.corruption.update(input.view);
+        scraped.migration.update(input.view);
         let gathered = self.registry.gather();
         drop(scraped);
         // Encoding names and numbers cannot fail.
@@ -318,6 +321,7 @@ impl ScrapedMetrics {
             keys: MvccGauges::new(factory),
             server: ServerGauges::new(factory),
             corruption: CorruptionGauges::new(factory),
+            migration: MigrationGauges::new(factory),
             memory_used: factory
                 .gauge("quorate_client_memory_bytes", "Memory that is reserved for clients."),
             memory_limit: factory

@@ -242,9 +242,14 @@ impl KeyRecord {
 
     /// Returns the approximate total size, in memory and on disk.
     pub(super) fn bytes(&self) -> u64 {
-        let extra = if self.extra().is_some() { mem::size_of::<RecordExtra>() } else { 0 };
-        let overhead = mem::size_of::<RecordHeader>() + extra + INDEX_OVERHEAD;
-        (self.key().len() + self.value_len() + overhead) as u64
+        (self.key().len() + self.value_len() + Self::overhead(self.extra().is_some())) as u64
+    }
+
+    /// Returns the bytes of a record besides its key and value. A lease, a long key and a long value
+    /// need the extra fields.
+    pub(super) const fn overhead(has_extra: bool) -> usize {
+        let extra = if has_extra { mem::size_of::<RecordExtra>() } else { 0 };
+        mem::size_of::<RecordHeader>() + extra + INDEX_OVERHEAD
     }
 
     pub(super) fn to_kv(&self) -> KeyValue {

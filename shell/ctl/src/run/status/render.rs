@@ -1,18 +1,18 @@
 //! Renders the report of `status` as text.
 
-mod table;
 #[cfg(test)]
 mod tests;
 mod usage;
 
 use quorate_core::api::capacity::Capacity;
 use quorate_core::api::diagnosis::{
-    ClusterReport, ClusterStatus, LeadershipPeriod, MemberReport, MemberRole,
+    ClusterReport, ClusterStatus, LeadershipPeriod, MemberReport, MemberRole, MigrationProgress,
 };
+use quorate_core::api::migration::Software;
 use quorate_core::base::time::{WallTime, rfc3339};
 use quorate_core::base::units::{format_bytes, format_seconds};
 
-use table::{one_line, table};
+use crate::layout::{self, finding, lines, table};
 
 /// An outage that ended longer ago than this is not mentioned, in seconds.
 const RECENT_OUTAGE_S: u64 = 3600;
@@ -31,16 +31,21 @@ pub(super) fn status(status: &ClusterStatus, now: WallTime) -> String {
         members(report, now) + &lines(&leaders),
     ];
     paragraphs.extend(usage::requests(status, now));
-    paragraphs.extend(report.findings.iter().map(|finding| {
-        let problem = format!("{}: {}.", finding.severity.as_str(), finding.what);
-        lines(&[problem, format!("    {}.", finding.remedy)])
-    }));
+    paragraphs.extend(status.migration.iter().map(|progress| migration(progress, now)));
+    paragraphs.extend(report.findings.iter().map(finding));
     paragraphs.retain(|paragraph| !paragraph.is_empty());
     paragraphs.join("\n")
 }
 
-fn lines(lines: &[String]) -> String {
-    lines.iter().map(|line| one_line(line) + "\n").collect()
+fn migration(progress: &MigrationProgress, now: WallTime) -> String {
+    let MigrationProgress { members, next_step, .. } = progress;
+    let moved = members.iter().filter(|member| member.software == Software::Quorate).count();
+    format!(
+        "Migration: Quorate runs on {moved} of {} members. The way back to etcd is open.\n{}{}",
+        members.len(),
+        layout::migrating_members(members, now),
+        layout::next_step(next_step)
+    )
 }
 
 fn capacity_lines(capacity: &Capacity) -> Vec<String> {

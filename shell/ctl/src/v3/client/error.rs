@@ -124,6 +124,11 @@ impl CallError {
         &self.message
     }
 
+    /// Returns the message and the hints in one line.
+    pub(in crate::v3) fn summary(&self) -> String {
+        self.hints.iter().fold(self.message.clone(), |line, hint| line + "; " + hint)
+    }
+
     /// Returns the lines that follow the message.
     pub(in crate::v3) fn hints(&self) -> String {
         self.hints.iter().map(|hint| format!("hint: {hint}\n")).collect()

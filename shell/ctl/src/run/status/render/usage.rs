@@ -5,8 +5,8 @@ use quorate_core::api::usage::{Activity, ActivityRow, SlowRequest};
 use quorate_core::base::time::{WallTime, rfc3339};
 use quorate_core::base::units::{format_bytes, format_millis, format_seconds};
 
-use super::table::table;
-use super::{lines, member_name, placeholder};
+use super::{member_name, placeholder};
+use crate::layout::{lines, table};
 
 /// The rows of each table. `--json` has more.
 const ROWS: usize = 5;
