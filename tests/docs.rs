@@ -57,7 +57,7 @@ page_tests! {
     #[ignore = "slow: runs in CI"]
     discovery_page_commands_work: "docs/discovery.md",
     #[ignore = "slow: runs in CI"]
-    migration_page_commands_work: "docs/migration.md",
+    import_page_commands_work: "docs/migration-import.md",
     #[ignore = "slow: runs in CI"]
     operations_page_commands_work: "docs/operations.md",
     #[ignore = "slow: runs in CI"]
