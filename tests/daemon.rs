@@ -34,6 +34,7 @@ mod etcd_move;
 mod etcd_peers;
 mod etcd_restores;
 mod etcd_rollback;
+mod etcd_rules;
 mod explain;
 mod fd_limits;
 mod full_disk;

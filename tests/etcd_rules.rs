@@ -1,0 +1,144 @@
+//! Among etcd 3.5 members, Quorate refuses exactly the entries that they refuse, and all members
+//! accept each other's tokens.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::support::mixed::{Kind, MixedCluster, etcd_or_skip};
+use crate::support::v3_client::{base64, number};
+
+/// Two members of etcd and one of Quorate, with auth enabled. The user `ann` may read and write the
+/// keys from `a` to `b`. Returns the slots of an etcd member and of the Quorate member too.
+fn start(test: &str, flags: &[&str]) -> Option<(MixedCluster, [usize; 2])> {
+    let mut mixed = MixedCluster::start(&etcd_or_skip(5, test)?, 2, flags);
+    mixed.enable_auth();
+    let quorate = mixed.add(Kind::Quorate);
+    mixed.call(0, "auth/role/add", &json!({"name": "r"}));
+    mixed.call(quorate, "auth/user/add", &json!({"name": "ann", "password": "ann"}));
+    mixed.call(0, "auth/user/grant", &json!({"user": "ann", "role": "r"}));
+    mixed.call(quorate, "auth/role/grant", &permission("READWRITE", "a", "b"));
+    Some((mixed, [0, quorate]))
+}
+
+fn permission(kind: &str, key: &str, end: &str) -> Value {
+    json!({"name": "r", "perm": {"permType": kind, "key": base64(key), "range_end": base64(end)}})
+}
+
+fn put(key: &str) -> Value {
+    json!({"request_put": {"key": base64(key)}})
+}
+
+fn range(key: &str, revision: u64) -> Value {
+    json!({"request_range": {"key": base64(key), "revision": revision}})
+}
+
+fn nested(operation: &Value) -> Value {
+    json!({"request_txn": {"success": [operation]}})
+}
+
+fn log_in(mixed: &mut MixedCluster, slot: usize) -> String {
+    let response =
+        mixed.call(slot, "auth/authenticate", &json!({"name": "ann", "password": "ann"}));
+    response["token"].as_str().unwrap().to_owned()
+}
+
+/// Sends a transaction with this token, without logging in again. Returns the body of the response.
+fn txn(mixed: &MixedCluster, slot: usize, token: &str, success: &[Value]) -> String {
+    let headers = BTreeMap::from([("Authorization".to_owned(), token.to_owned())]);
+    let url = format!("{}/v3/kv/txn", mixed.url(slot));
+    let body = json!({"success": success}).to_string();
+    mixed.cluster.client.request("POST", &url, &headers, Some(&body)).unwrap().body
+}
+
+#[track_caller]
+fn assert_has(body: &str, text: &str) {
+    assert!(body.contains(text), "{body}");
+}
+
+fn assert_tokens_work_everywhere(mixed: &mut MixedCluster, slots: [usize; 2]) {
+    for issuer in slots {
+        let token = log_in(mixed, issuer);
+        for slot in slots {
+            mixed.await_member(slot);
+            assert_has(&txn(mixed, slot, &token, &[put("a")]), "succeeded");
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn members_stay_equal_with_auth_compactions_and_alarms() {
+    let Some((mut mixed, slots @ [etcd, quorate])) = start("etcd's rules", &[]) else { return };
+    assert_tokens_work_everywhere(&mut mixed, slots);
+    for slot in slots {
+        mixed.call(slot, "auth/role/grant", &permission("WRITE", "a", ""));
+        mixed.call(slot, "auth/role/grant", &permission("READ", "a", ""));
+    }
+    let lease = mixed.call(etcd, "lease/grant", &json!({"TTL": 600}));
+    let revision = number(&lease["header"]["revision"]);
+    mixed.call(etcd, "kv/compaction", &json!({"revision": revision, "physical": true}));
+    mixed.assert_equal();
+
+    // All members refuse these, or none: Quorate's client gets an error, and nothing is written.
+    let token = log_in(&mut mixed, etcd);
+    let before = mixed.await_member(quorate);
+    let send = |success: &[Value]| txn(&mixed, quorate, &token, success);
+    assert_has(&send(&[put("a"), range("z", 0)]), "permission denied");
+    assert_has(&send(&[put("a"), range("a", revision - 1)]), "has been compacted");
+    assert_has(&send(&[put("a1"), range("a", revision)]), "kvs");
+    assert_eq!(mixed.await_member(etcd), before + 1);
+
+    let alarm = |action| json!({"action": action, "alarm": "NOSPACE"});
+    mixed.call(etcd, "maintenance/alarm", &alarm("ACTIVATE"));
+    assert_has(&txn(&mixed, quorate, &token, &[nested(&put("a"))]), "space exceeded");
+    // During an alarm, etcd 3.5 checks no permissions when it applies an entry.
+    let forbidden = json!({"request_delete_range": {"key": base64("a"), "range_end": base64("z")}});
+    let forbidden = [forbidden];
+    assert_has(&txn(&mixed, quorate, &token, &forbidden), "permission denied");
+    txn(&mixed, etcd, &token, &forbidden);
+    mixed.call(quorate, "maintenance/alarm", &alarm("DEACTIVATE"));
+    mixed.assert_equal();
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn simple_token_expires_at_a_member_that_does_not_see_it_in_use() {
+    let flags = ["--auth-token-ttl=3"];
+    let Some((mut mixed, [etcd, quorate])) = start("tokens among etcd", &flags) else { return };
+    let is_valid = |mixed: &MixedCluster, token: &str| {
+        !txn(mixed, quorate, token, &[range("a", 0)]).contains("invalid auth token")
+    };
+    // `used` is the older token, so it outlives `idle` only by its renewals. Checking `idle` would
+    // renew it, so that is done once. A stalled machine may miss a renewal, and then starts over.
+    let has_outlived = (0..5).any(|_| {
+        let [used, idle] = [log_in(&mut mixed, etcd), log_in(&mut mixed, etcd)];
+        mixed.await_member(quorate);
+        let expiry = Instant::now() + Duration::from_secs(4);
+        mixed.wait_for("the TTL has passed", |mixed| {
+            is_valid(mixed, &used);
+            (Instant::now() >= expiry).then_some(()).ok_or_else(String::new)
+        });
+        is_valid(&mixed, &used) && !is_valid(&mixed, &idle)
+    });
+    assert!(has_outlived);
+    mixed.assert_equal();
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn jwts_work_at_all_members() {
+    let keys = tempfile::tempdir().unwrap();
+    let secret = keys.path().join("secret");
+    fs::write(&secret, "s".repeat(64)).unwrap();
+    let flag = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", secret.display());
+    let Some((mut mixed, slots)) = start("JWTs among etcd", &[&flag]) else { return };
+    assert_tokens_work_everywhere(&mut mixed, slots);
+    // etcd refuses a JWT of an earlier auth revision, but not the entry that Quorate makes of it.
+    let token = log_in(&mut mixed, slots[0]);
+    mixed.call(slots[0], "auth/role/add", &json!({"name": "other"}));
+    assert_has(&txn(&mixed, slots[1], &token, &[put("a")]), "succeeded");
+    mixed.assert_equal();
+}
