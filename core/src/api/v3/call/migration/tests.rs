@@ -1,5 +1,6 @@
 //! Tests calls against a member whose view lags, and whose writes race with those of other clients.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::*;
@@ -13,6 +14,8 @@ use crate::proto::auth::{RoleAddRequest, RoleRevokePermissionRequest};
 use crate::proto::cluster::MemberUpdateRequest;
 use crate::proto::kv::CompactionRequest;
 use crate::proto::lease::LeaseGrantRequest;
+use crate::state::cluster::migration::MigrationStatus;
+use crate::state::cluster::version::Version;
 use crate::state::machine::fixture::*;
 use crate::state::machine::{Applied, Rejection, V3Change};
 
@@ -41,6 +44,9 @@ impl TestServer {
         self.view.alarms = state.alarms.clone();
         self.view.applied = self.state.index;
         self.view.has_v3 = true;
+        let status = || MigrationStatus::new(Version::new(3, 5, 0), BTreeMap::new()).into();
+        self.view.keys.migration = state.is_migrating().then(status);
+        self.view = fixture::with_cluster(&self.view, |it| it.nonce = state.cluster.nonce);
     }
 
     fn call(&mut self, user: &str, request: RpcRequest) -> Result<RpcResponse, Status> {
@@ -141,6 +147,7 @@ fn client_gets_the_same_response_as_after_the_migration() {
     corrupt.must(raise(AlarmType::Corrupt));
     // During the alarm, Quorate's rules refuse the racing entries.
     let cases = races.map(|racing| (migrating(), racing)).into_iter().chain([(corrupt, None)]);
+    let mut succeeded = 0;
     for (state, racing) in cases {
         for (request, user) in requests.iter().flat_map(|it| [(it, "ann"), (it, "root")]) {
             let [during, after] = [state.clone(), state.clone().finished()].map(|state| {
@@ -148,8 +155,10 @@ fn client_gets_the_same_response_as_after_the_migration() {
                 (server.call(user, request.clone()), server.state.revision())
             });
             assert_eq!(during, after, "{user}: {request:?} after {racing:?}");
+            succeeded += usize::from(during.0.is_ok());
         }
     }
+    assert!(succeeded > 2 * requests.len(), "only {succeeded} calls have succeeded");
 }
 
 #[test]
