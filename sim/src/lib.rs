@@ -1,9 +1,10 @@
 //! Deterministic simulation of Quorate clusters.
 //!
 //! `docs/testing.md` has the commands. This page lists what the simulator models and what it omits.
-//! There are two *worlds*: [`lockstep`] drives the core alone, and `world` also runs the driver.
+//! There are three *worlds*: [`lockstep`] drives the core alone, `world` also runs the driver, and
+//! `migration` runs the core among models of etcd members.
 //!
-//! # In both worlds
+//! # In `lockstep` and `world`
 //! - **Network**: delay, loss, partitions, one-way cuts, isolated members.
 //! - **Disks**: data is durable after a sync of its file, names after a sync of their directory. A
 //!   power loss keeps any subset of the rest and may tear one write; a kill keeps all writes. Bits
@@ -23,13 +24,21 @@
 //!   service also restarts, compacts its history, lets logins expire, and has a dead endpoint.
 //! - **Operators**: wrong member lists and tokens; wiped, swapped and restored data directories; a
 //!   second process with a member's flags; conflicting membership changes.
-//! - **Clients**: they lose responses, time out, and continue at another member. Only `lockstep`
-//!   has v3 clients.
+//! - **Clients**: they lose responses, time out, and continue at another member. `world` has
+//!   no v3 clients.
 //!
 //! `lockstep` also duplicates and reorders messages, but never duplicates proposals or snapshots:
 //! peers use TCP, which duplicates nothing, and Raft could not detect the copy. `world` models TCP
 //! as programs see it: retransmission timeouts, resets, half-closed connections, partial reads and
 //! writes.
+//!
+//! # In `migration`
+//! - **etcd 3.5 and 3.6**: their entries, apply rules, leases, tokens, peer routes, corruption
+//!   checks, snapshots and data directories. `src/etcd.rs` lists where the model differs from etcd.
+//! - **An operator** who adds, promotes and removes members of both kinds, starts Quorate on etcd's
+//!   directory, moves the leader, and finishes the migration.
+//! - **v3 clients** at both kinds: transactions, leases, compactions, logins, users and alarms.
+//! - The faults of the network, of processes and of clocks, and power losses.
 //!
 //! # Runs without a verdict
 //! - `stranded`: only members that have left knew of the last removal, so no quorum remains. etcd
@@ -40,6 +49,8 @@
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs.
 //! - In `world`: several threads; TLS for clients; v3 clients.
+//! - In `migration`: failing, full or damaged disks; lost data; TLS, JWTs, watches and v2 clients;
+//!   etcd's own Raft, its lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.
 //! - Members that lose their data before the cluster has formed, or before the log has their name;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum
 //!   is left without them.
@@ -56,11 +67,13 @@ mod clock;
 mod convergence;
 pub mod digests;
 pub mod disk;
+mod etcd;
 pub mod external;
 mod hosts;
 pub mod lockstep;
 pub mod machine;
 mod members;
+mod migration;
 mod network;
 pub mod options;
 pub mod oracle;

@@ -23,4 +23,6 @@ mod tests;
 #[cfg(test)]
 mod toy;
 
+pub(crate) use node::to_response;
+pub(crate) use queue::EventQueue;
 pub use world::World;

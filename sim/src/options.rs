@@ -4,6 +4,7 @@
 //! Each run enables a random subset of the faults at random rates (swarm testing): if everything
 //! failed at once, the faults would mask each other.
 
+mod migration;
 mod themes;
 mod v3;
 
@@ -274,6 +275,21 @@ options! {
     divergence,
     /// Whether that member is the leader.
     leader_diverges,
+    /// The minor release of the etcd members: 5 or 6. This option and the next ones apply only in
+    /// `migration`.
+    etcd_minor,
+    /// Members of etcd that the operator replaces with Quorate.
+    moved_in,
+    /// Members of Quorate that the operator then replaces with etcd.
+    moved_back,
+    /// Whether the operator then replaces all members of etcd, and finishes the migration.
+    finishes,
+    /// Of three moves to Quorate, how many take over etcd's directory instead of adding a member.
+    takeovers,
+    /// When v3 auth is enabled: 1 at once, 2 once a Quorate member has joined; 0 for never.
+    auth,
+    /// Whether a client raises alarms.
+    alarms,
 }
 
 impl Options {

@@ -20,6 +20,7 @@ pub mod leader_completeness;
 pub mod linearizability;
 pub mod log_matching;
 pub mod membership;
+pub(crate) mod migration;
 pub mod monotonic;
 mod old_copies;
 pub mod plain_reads;

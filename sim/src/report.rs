@@ -1,4 +1,4 @@
-//! The result of a run, in either world.
+//! The result of a run, in any world.
 
 use std::any::Any;
 

@@ -30,6 +30,10 @@ pub enum RngStream {
     Discovery = 12,
     /// The options of corruption checks.
     Corruption = 16,
+    /// The options of the `migration` world.
+    Migration = 17,
+    /// The route of the operator in that world.
+    Operator = 18,
 }
 
 /// The random streams that a world draws from during a run.

@@ -258,7 +258,65 @@ counters! {
     leases_renewed,
     /// Leases that expired.
     leases_expired,
+    /// Quorate members that were added to a cluster of etcd.
+    quorate_joined,
+    /// Directories of etcd that Quorate took over.
+    takeovers,
+    /// Steps of the operator after which all members ran Quorate.
+    all_moved,
+    /// Members of etcd that were added to a mixed cluster.
+    etcd_returned,
+    /// Members of etcd that were added after all members ran Quorate.
+    etcd_returned_to_none,
+    /// Migrations that the operator finished.
+    migrations_finished,
+    /// Requests to finish a migration that were refused.
+    finishes_refused,
+    /// Elections that etcd won in a mixed cluster.
+    etcd_led_quorate,
+    /// Elections that Quorate won in a mixed cluster.
+    quorate_led_etcd,
+    /// Snapshots from etcd that Quorate installed.
+    snapshots_from_etcd,
+    /// Snapshots from Quorate that etcd installed.
+    snapshots_to_etcd,
+    /// Renewals and TTL queries of leases that an etcd leader served for Quorate.
+    leases_served_by_etcd,
+    /// Renewals and TTL queries of leases that a Quorate leader served for etcd.
+    leases_served_by_quorate,
+    /// Promotions that a Quorate leader made for a follower of etcd.
+    promotions_for_etcd,
+    /// Hashes that Quorate gave to the corruption checks of etcd.
+    hashes_for_etcd,
+    /// Writes that Quorate accepted with a token that etcd had issued.
+    tokens_from_etcd,
+    /// Writes that etcd accepted with a token that Quorate had issued.
+    tokens_from_quorate,
+    /// Alarms that were raised during a migration.
+    alarms_raised,
 }
+
+/// The counters that only the `migration` world increases.
+pub const MIGRATION_COUNTERS: &[&str] = &[
+    "quorate_joined",
+    "takeovers",
+    "all_moved",
+    "etcd_returned",
+    "etcd_returned_to_none",
+    "migrations_finished",
+    "finishes_refused",
+    "etcd_led_quorate",
+    "quorate_led_etcd",
+    "snapshots_from_etcd",
+    "snapshots_to_etcd",
+    "leases_served_by_etcd",
+    "leases_served_by_quorate",
+    "promotions_for_etcd",
+    "hashes_for_etcd",
+    "tokens_from_etcd",
+    "tokens_from_quorate",
+    "alarms_raised",
+];
 
 /// The counters that only v3 clients increase.
 pub const V3_COUNTERS: [&str; 10] = [

@@ -18,6 +18,8 @@ pub enum WorldKind {
     /// The core and the production driver, on simulated machines.
     #[cfg(feature = "world")]
     Shell,
+    /// The core among models of etcd members, in a discrete-event simulation.
+    Migration,
 }
 
 impl WorldKind {
@@ -26,6 +28,7 @@ impl WorldKind {
         Self::Lockstep,
         #[cfg(feature = "world")]
         Self::Shell,
+        Self::Migration,
     ];
 
     /// The name in commands and files.
@@ -34,6 +37,7 @@ impl WorldKind {
             Self::Lockstep => "lockstep",
             #[cfg(feature = "world")]
             Self::Shell => "world",
+            Self::Migration => "migration",
         }
     }
 
@@ -55,6 +59,7 @@ impl WorldKind {
             Self::Lockstep => Options::draw(seed),
             #[cfg(feature = "world")]
             Self::Shell => Options::draw(seed).for_world(),
+            Self::Migration => Options::draw_migration(seed),
         }
     }
 
@@ -79,6 +84,7 @@ impl WorldKind {
             Self::Lockstep => runner::run::<Node>(scenario, record),
             #[cfg(feature = "world")]
             Self::Shell => crate::world::run(scenario, record),
+            Self::Migration => crate::migration::run(scenario, record),
         }
     }
 }

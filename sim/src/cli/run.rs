@@ -30,7 +30,7 @@ pub(crate) struct Run {
     /// file.
     #[arg(long, default_value = "0", value_parser = parse_first)]
     first: FirstSeed,
-    /// The world to run in: lockstep, world, or both, one after the other.
+    /// The world to run in: lockstep, world, migration, or all, one after the other.
     #[arg(long, default_value = "lockstep", value_parser = parse_worlds)]
     world: Worlds,
     /// Number of threads. Default: one for each core.
@@ -57,8 +57,11 @@ fn parse_first(text: &str) -> Result<FirstSeed, String> {
 }
 
 fn parse_worlds(text: &str) -> Result<Worlds, String> {
-    let worlds =
-        if text == "both" { WorldKind::ALL.to_vec() } else { vec![WorldKind::parse(text)?] };
+    let worlds = match text {
+        "all" => WorldKind::ALL.to_vec(),
+        "both" => WorldKind::ALL.iter().copied().filter(|it| *it != WorldKind::Migration).collect(),
+        name => vec![WorldKind::parse(name)?],
+    };
     Ok(Worlds(worlds))
 }
 

@@ -70,6 +70,7 @@ pub(super) enum DirChange {
     Dir(Arc<str>),
     Link(Arc<str>, Inode),
     Rename(Arc<str>, Arc<str>, Inode),
+    RenameDir(Arc<str>, Arc<str>),
     Unlink(Arc<str>),
 }
 
@@ -78,7 +79,7 @@ impl DirChange {
     fn dir(&self) -> &str {
         match self {
             Self::Dir(path) | Self::Link(path, _) | Self::Unlink(path) => parent(path),
-            Self::Rename(_, to, _) => parent(to),
+            Self::Rename(_, to, _) | Self::RenameDir(_, to) => parent(to),
         }
     }
 }
@@ -90,6 +91,21 @@ pub(super) fn error(kind: DiskErrorKind, message: impl Into<String>) -> DiskErro
 /// The directory that holds `path`; the data directory itself is the empty path.
 pub(super) fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(dir, _)| dir)
+}
+
+/// Gives a directory and everything in it the path `to`.
+fn move_dir(
+    dirs: &mut BTreeSet<Arc<str>>,
+    names: &mut BTreeMap<Arc<str>, Inode>,
+    from: &str,
+    to: &str,
+) {
+    let moved = |path: Arc<str>| match path.strip_prefix(from) {
+        Some(rest) if rest.is_empty() || rest.starts_with('/') => format!("{to}{rest}").into(),
+        _ => path,
+    };
+    *dirs = std::mem::take(dirs).into_iter().map(moved).collect();
+    *names = std::mem::take(names).into_iter().map(|(path, inode)| (moved(path), inode)).collect();
 }
 
 impl FileSystem {
@@ -347,11 +363,16 @@ impl FileSystem {
         error(DiskErrorKind::Other, format!("sync directory: {IO_ERROR}"))
     }
 
-    /// Renames a file, replacing the target.
+    /// Renames a file, replacing the target, or a directory without unsynced changes.
     ///
     /// # Errors
     /// The file does not exist.
     pub fn rename(&mut self, from: &str, to: Arc<str>) -> Result<(), DiskError> {
+        if self.dirs.contains(from) {
+            move_dir(&mut self.dirs, &mut self.names, from, &to);
+            self.pending.push(DirChange::RenameDir(Arc::from(from), to));
+            return Ok(());
+        }
         let Some(inode) = self.names.remove(from) else {
             return Err(error(DiskErrorKind::NotFound, "rename: no such file"));
         };
@@ -392,6 +413,9 @@ impl FileSystem {
                     self.durable_names.remove(&from);
                 }
                 self.durable_names.insert(to, inode);
+            }
+            DirChange::RenameDir(from, to) => {
+                move_dir(&mut self.durable_dirs, &mut self.durable_names, &from, &to);
             }
             DirChange::Unlink(path) => {
                 self.durable_names.remove(&path);

@@ -26,7 +26,7 @@ fn log(node: &Node) -> Option<&Log> {
 }
 
 /// Converts a reply to the form in which the caller receives it.
-pub(super) fn to_response(reply: Reply) -> CallResponse {
+pub(crate) fn to_response(reply: Reply) -> CallResponse {
     let headers = reply.headers.into_iter();
     let headers = headers.map(|(name, value)| (name.to_ascii_lowercase(), value));
     CallResponse { status: reply.status, headers: headers.collect(), body: reply.body }

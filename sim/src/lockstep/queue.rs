@@ -1,4 +1,4 @@
-//! The event queue of the `lockstep` world.
+//! The event queue of the worlds `lockstep` and `migration`.
 //!
 //! The heap holds only times and slots. The events stay in a slab, because moving them within the
 //! heap would cost more than handling them.
@@ -11,7 +11,7 @@ const SLOT_BITS: u32 = 24;
 
 /// Events, ordered by time and then by creation.
 #[derive(Debug)]
-pub(super) struct EventQueue<E> {
+pub(crate) struct EventQueue<E> {
     /// The time, the number of the event, and its slot, combined into one number for fast
     /// comparison.
     heap: BinaryHeap<Reverse<u128>>,
@@ -21,11 +21,11 @@ pub(super) struct EventQueue<E> {
 }
 
 impl<E> EventQueue<E> {
-    pub(super) const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Self { heap: BinaryHeap::new(), slab: Vec::new(), free: Vec::new(), next_seq: 0 }
     }
 
-    pub(super) fn push(&mut self, time: u64, event: E) {
+    pub(crate) fn push(&mut self, time: u64, event: E) {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slab.push(None);
             self.slab.len() as u32 - 1
@@ -37,7 +37,7 @@ impl<E> EventQueue<E> {
         self.heap.push(Reverse(when | u128::from(slot)));
     }
 
-    pub(super) fn pop(&mut self) -> Option<(u64, E)> {
+    pub(crate) fn pop(&mut self) -> Option<(u64, E)> {
         let Reverse(key) = self.heap.pop()?;
         let slot = key as u32 % (1 << SLOT_BITS);
         self.free.push(slot);

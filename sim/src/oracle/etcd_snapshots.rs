@@ -1,7 +1,7 @@
 //! A member never installs a snapshot from an etcd leader that has v3 data. It cannot take over
 //! etcd's database, so it would silently drop the v3 keys.
 //!
-//! The simulator has no etcd members. So when a snapshot reaches a member, a copy of that member
+//! No world has members of etcd 3.4. So when a snapshot reaches a member, a copy of that member
 //! gets the snapshot as etcd would send it. The run itself is not affected.
 
 use quorate_core::base::time::Now;

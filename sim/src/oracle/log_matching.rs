@@ -62,7 +62,12 @@ impl LogMatching {
         }
     }
 
-    fn on_append(&mut self, node: usize, prev: LogId, entries: &[Entry]) -> Result<(), Violation> {
+    pub(super) fn on_append(
+        &mut self,
+        node: usize,
+        prev: LogId,
+        entries: &[Entry],
+    ) -> Result<(), Violation> {
         let mut before = prev;
         for entry in entries {
             if entry.index != before.index + 1 || entry.term < before.term {

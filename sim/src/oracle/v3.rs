@@ -5,7 +5,7 @@
 mod changes;
 mod keyspace_equality;
 mod lease_expiry;
-mod leases;
+pub(super) mod leases;
 mod renewals;
 mod watches;
 

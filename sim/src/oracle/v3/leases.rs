@@ -21,7 +21,7 @@ const SHORT_TTL: i64 = 10;
 
 /// The leases of a run.
 #[derive(Debug, Default)]
-pub(super) struct LeaseOracle {
+pub(in crate::oracle) struct LeaseOracle {
     /// How far monotonic clocks may drift, in parts per million.
     drift_ppm: u64,
     leases: BTreeMap<i64, Lease>,
@@ -44,15 +44,15 @@ struct Lease {
 }
 
 impl LeaseOracle {
-    pub(super) const fn set_drift(&mut self, ppm: u64) {
+    pub(in crate::oracle) const fn set_drift(&mut self, ppm: u64) {
         self.drift_ppm = ppm;
     }
 
-    pub(super) const fn expired(&self) -> u64 {
+    pub(in crate::oracle) const fn expired(&self) -> u64 {
         self.expired
     }
 
-    pub(super) fn on_request(&mut self, op: &V3Op) {
+    pub(in crate::oracle) fn on_request(&mut self, op: &V3Op) {
         if let V3Op::Write(Proposal::LeaseRevoke(request)) = op {
             self.leases.entry(request.id).or_default().revoked = true;
         }
@@ -62,7 +62,7 @@ impl LeaseOracle {
     ///
     /// # Errors
     /// If a lease has expired too early, or is reported to have.
-    pub(super) fn on_response(
+    pub(in crate::oracle) fn on_response(
         &mut self,
         op: &V3Op,
         called: u64,
@@ -126,7 +126,7 @@ impl LeaseOracle {
     ///
     /// # Errors
     /// If a lease has expired too early.
-    pub(super) fn on_apply(
+    pub(in crate::oracle) fn on_apply(
         &mut self,
         index: u64,
         now: u64,

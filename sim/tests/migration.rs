@@ -1,0 +1,68 @@
+//! Swarm testing of migrations: random runs in which members of etcd and Quorate replace each other.
+//! None may have a violation. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
+
+use sim::report::Report;
+use sim::rng::parse_seed;
+use sim::runner::{FailedRun, run_checked};
+use sim::scenario::Scenario;
+use sim::stats::MIGRATION_COUNTERS;
+use sim::worlds::WorldKind;
+
+const WORLD: WorldKind = WorldKind::Migration;
+
+const RUNS: u64 = 200;
+/// The quick test runs a prefix of the seeds that CI runs.
+const FEW_RUNS: u64 = 8;
+
+/// The counters that this world shares with the others.
+const COMMON_COUNTERS: [&str; 11] = [
+    "kills",
+    "power_losses",
+    "pauses",
+    "partitions",
+    "lost",
+    "http_failed",
+    "written_v3",
+    "read_v3",
+    "compactions",
+    "leases_renewed",
+    "leases_expired",
+];
+
+fn scenario(seed: u64) -> Scenario {
+    WORLD.scenario_from_environment(seed).expect("SIM_… variables are numbers")
+}
+
+fn run_swarm(runs: u64) -> Vec<Report> {
+    let reports = run_checked(WORLD, runs, &scenario).unwrap_or_else(|failure| panic!("{failure}"));
+    assert_eq!(reports.len() as u64, runs);
+    reports
+}
+
+#[test]
+fn small_swarm_finds_no_violation() {
+    if let Ok(text) = std::env::var("SIM_SEED") {
+        let report = WORLD.run(&scenario(parse_seed(&text).expect("SIM_SEED is a seed")), false);
+        assert!(report.violation.is_none(), "{}", FailedRun(WORLD, report));
+        return println!("{}\ndigest {:016x}", report.stats, report.digest);
+    }
+    let reports = run_swarm(FEW_RUNS);
+    assert_eq!(reports[0], WORLD.run(&reports[0].scenario, false), "a seed repeats its run");
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn swarm_finds_no_violation_and_reaches_each_phase_with_each_release() {
+    let reports = run_swarm(RUNS);
+    let mut too_rare = Vec::new();
+    for minor in [5, 6] {
+        let runs = || reports.iter().filter(|report| report.scenario.options.etcd_minor == minor);
+        for name in MIGRATION_COUNTERS.iter().chain(&COMMON_COUNTERS) {
+            let has = |report: &&Report| report.stats.values().any(|it| it.0 == *name && it.1 > 0);
+            let seen = runs().filter(has).count() as u64;
+            println!("3.{minor}: {name} in {seen} of {} runs", runs().count());
+            too_rare.extend((seen < RUNS / 20).then_some((minor, name, seen)));
+        }
+    }
+    assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
+}
