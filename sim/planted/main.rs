@@ -7,7 +7,9 @@ use std::process::ExitCode;
 use clap::Parser;
 use sim::runner::find_failure;
 use sim::worlds::WorldKind;
-use sim_planted::planted::{BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, search_bug};
+use sim_planted::planted::{
+    BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, search_bug, seeds_by_world,
+};
 
 /// Looks for each planted bug with ordinary random runs, from ten unrelated bases, and prints how
 /// many seeds it took: the median, and the most in brackets. Then runs as many seeds of each base
@@ -48,13 +50,14 @@ fn main() -> ExitCode {
         searches.push(search);
     }
     println!("\n{}\n\n{}", summary::by_oracle(&searches), summary::one_line(&searches));
-    let max_seeds = searches.iter().map(|search| search.seeds().1).max().unwrap_or(0);
-    for base in bases {
-        if let Some(failure) = find_failure(WorldKind::Lockstep, *base, max_seeds, jobs) {
+    for (name, seeds) in seeds_by_world(&searches) {
+        let world = WorldKind::parse(name).expect("both builds have the same worlds");
+        if let Some(failure) = bases.iter().find_map(|base| find_failure(world, *base, seeds, jobs))
+        {
             eprintln!("sim-planted: a run without planted bugs fails\n{failure}");
             return ExitCode::FAILURE;
         }
+        println!("without planted bugs, {seeds} seeds of each base cause no violation in {name}");
     }
-    println!("without planted bugs, {max_seeds} seeds of each base cause no violation");
     if searches.iter().all(BugSearch::succeeded) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -3,18 +3,17 @@
 //! Each bug is enabled alone. From several unrelated base seeds, ordinary runs follow until an
 //! oracle fires. The result is the number of seeds that this takes.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::panic;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 
-use quorate_core::Node;
 pub use quorate_core::planted::Bug;
 use quorate_core::planted::choose;
 
-use crate::runner::run;
-use crate::scenario::Scenario;
+use crate::worlds::WorldKind;
 
 /// The base seeds of the searches: the first digits of π.
 pub const BASE_SEEDS: [u64; 10] = [
@@ -32,6 +31,33 @@ pub const BASE_SEEDS: [u64; 10] = [
 
 /// The maximum number of seeds tried from each starting seed.
 pub const SEED_BUDGET: u64 = 300;
+
+/// The bugs that show only among members of etcd.
+const MIGRATION_BUGS: [Bug; 8] = [
+    Bug::LogSessionsAmongEtcd,
+    Bug::CheckpointAmongEtcd,
+    Bug::ApplyOwnRules,
+    Bug::KeepShortTtl,
+    Bug::FinishUnasked,
+    Bug::ReportLatestVersion,
+    Bug::SendEmptyDatabase,
+    Bug::OmitLeaseHeader,
+];
+
+/// The world whose runs must find a bug.
+fn world_of(bug: Bug) -> WorldKind {
+    if MIGRATION_BUGS.contains(&bug) { WorldKind::Migration } else { WorldKind::Lockstep }
+}
+
+/// The number of seeds that each searched world has run from one base, by the world's name.
+pub fn seeds_by_world(searches: &[BugSearch]) -> BTreeMap<&'static str, u64> {
+    let mut worlds = BTreeMap::new();
+    for search in searches {
+        let seeds = worlds.entry(world_of(search.bug).name()).or_default();
+        *seeds = search.seeds().1.max(*seeds);
+    }
+    worlds
+}
 
 /// The result of a search from one base.
 #[derive(Clone, Debug)]
@@ -71,7 +97,7 @@ pub fn search_bug(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearc
                 while let at = next.fetch_add(1, Ordering::Relaxed)
                     && let Some(base) = bases.get(at)
                 {
-                    let detection = search_from(*base, budget);
+                    let detection = search_from(world_of(bug), *base, budget);
                     detections.lock().expect("no holder of this lock panics")[at] = Some(detection);
                 }
             });
@@ -83,11 +109,11 @@ pub fn search_bug(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearc
     BugSearch { bug, detections: detections.into_iter().flatten().collect() }
 }
 
-fn search_from(base: u64, budget: u64) -> Detection {
+fn search_from(world: WorldKind, base: u64, budget: u64) -> Detection {
     let mut detection = Detection { oracle: None, seeds: 0, simulated_ms: 0 };
     while detection.oracle.is_none() && detection.seeds < budget {
         let seed = base.wrapping_add(detection.seeds);
-        let report = run::<Node>(&Scenario::draw(seed), false);
+        let report = world.run(&world.scenario(seed), false);
         detection.seeds += 1;
         detection.simulated_ms += report.stats.simulated_ms;
         detection.oracle = report.violation.map(|(_, violation)| violation.oracle);

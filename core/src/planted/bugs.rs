@@ -280,6 +280,22 @@ bugs! {
     OutvoteWithoutMajority,
     /// A member that is out of service serves again after a restart.
     ForgetQuarantine,
+    /// A migrating member renews logins by an entry that etcd does not know.
+    LogSessionsAmongEtcd,
+    /// A leader writes lease checkpoints while the cluster is migrating.
+    CheckpointAmongEtcd,
+    /// A migrating member applies entries by Quorate's rules, not by etcd's.
+    ApplyOwnRules,
+    /// A migrating member keeps a lease's TTL that etcd raises.
+    KeepShortTtl,
+    /// A migration finishes by itself once all members run Quorate.
+    FinishUnasked,
+    /// A migrating member reports etcd 3.6 in a cluster of 3.5.
+    ReportLatestVersion,
+    /// A leader sends etcd a snapshot whose database has no keys.
+    SendEmptyDatabase,
+    /// A leader's response to a forwarded TTL query has no header.
+    OmitLeaseHeader,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug::ALL`].

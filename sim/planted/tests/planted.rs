@@ -9,7 +9,9 @@ use std::path::Path;
 
 use sim::runner::find_failure;
 use sim::worlds::WorldKind;
-use sim_planted::planted::{BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, search_bug};
+use sim_planted::planted::{
+    BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, search_bug, seeds_by_world,
+};
 
 /// How many of the base seeds are tried here, to save time.
 const BASE_COUNT: usize = 3;
@@ -48,9 +50,9 @@ fn swarm_finds_every_planted_bug_and_nothing_else() {
     let silent: Vec<&String> = oracles.iter().filter(|o| !fired.contains(o.as_str())).collect();
     assert!(silent.is_empty(), "no planted bug is found by {silent:?}");
 
-    let seeds = searches.iter().map(|search| search.seeds().1).max().unwrap_or(0);
-    for base in bases {
-        let failure = find_failure(WorldKind::Lockstep, *base, seeds, jobs);
+    for (name, seeds) in seeds_by_world(&searches) {
+        let world = WorldKind::parse(name).expect("both builds have the same worlds");
+        let failure = bases.iter().find_map(|base| find_failure(world, *base, seeds, jobs));
         if let Some(failure) = failure {
             panic!("the core fails without planted bugs: {failure}");
         }
@@ -61,7 +63,7 @@ fn swarm_finds_every_planted_bug_and_nothing_else() {
 fn oracle_names() -> BTreeSet<String> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src");
     let mut names: BTreeSet<String> = BUILT_IN_ORACLES.iter().map(ToString::to_string).collect();
-    for folder in ["oracle", "oracle/v3", "workload", "workload/v3"] {
+    for folder in ["oracle", "oracle/migration", "oracle/v3", "workload", "workload/v3"] {
         for file in fs::read_dir(source.join(folder)).expect("the sources are there") {
             let text = fs::read_to_string(file.expect("a file").path()).unwrap_or_default();
             let name = text.lines().find_map(|line| line.strip_prefix("const NAME: &str = "));

@@ -83,7 +83,11 @@ impl LeaseQuery {
             (Self::TimeToLive(id), Response::V3(NodeResponse::Lease(Some(lease)))) => {
                 let response = Some(LeaseTimeToLiveResponse {
                     // An etcd follower exits if this is missing.
-                    header: Some(ResponseHeader::default()),
+                    header: if planted!(OmitLeaseHeader) {
+                        None
+                    } else {
+                        Some(ResponseHeader::default())
+                    },
                     id,
                     ttl: lease.left,
                     granted_ttl: lease.granted,

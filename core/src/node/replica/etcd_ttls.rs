@@ -17,6 +17,7 @@ pub(super) fn complete(cx: &mut Context, clock: &ExpiryClock, change: &V3Change)
         return;
     }
     match change {
+        V3Change::LeaseGrant { .. } if planted!(KeepShortTtl) => {}
         // An etcd member proposes the TTL as its client has sent it.
         V3Change::LeaseGrant { lease, .. } => {
             cx.state.keys.raise_ttl(*lease, min_ttl(cx.config.election_timeout));

@@ -149,7 +149,7 @@ impl Leases {
         if timers.next_entry(cx, self.requests.has_unlogged()).is_none_or(|at| cx.now < at) {
             return;
         }
-        let only_clears = cx.is_migrating();
+        let only_clears = only_clears(cx);
         let elapsed =
             if only_clears { 0 } else { whole_seconds(cx.now.since(timers.logged_until)) };
         let logged_until = timers.logged_until + seconds(elapsed);
@@ -254,7 +254,7 @@ impl LeaseTimers {
 
     /// When the next checkpoint entry is due. `has_renewals` says whether renewals wait for it.
     fn next_entry(&self, cx: &Context, has_renewals: bool) -> Option<Instant> {
-        if self.in_flight.is_some() || cx.is_migrating() && !has_renewals {
+        if self.in_flight.is_some() || only_clears(cx) && !has_renewals {
             return None;
         }
         let tick = self.logged_until + TICK_INTERVAL;
@@ -292,6 +292,11 @@ impl LeaseTimers {
             self.next_round = now + ROUND_INTERVAL;
         }
     }
+}
+
+/// Whether the leader writes no checkpoints, except to clear those of etcd.
+fn only_clears(cx: &Context) -> bool {
+    if planted!(CheckpointAmongEtcd) { false } else { cx.is_migrating() }
 }
 
 fn seconds(seconds: i64) -> Duration {

@@ -59,7 +59,7 @@ impl Replica {
             Request::Keys(command) => clients.add_v2(cx, client, command, &self.expiry.clock),
             Request::V3(request) => match *request {
                 NodeRequest::Write(WriteRequest { proposal: Proposal::Sessions(used), .. })
-                    if cx.state.is_migrating() =>
+                    if cx.state.is_migrating() && !planted!(LogSessionsAmongEtcd) =>
                 {
                     let response = etcd_ttls::renew_sessions(cx, &self.expiry.clock, used);
                     cx.reply(client, Response::V3(response));

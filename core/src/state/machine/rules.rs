@@ -35,6 +35,9 @@ pub(crate) enum Rules {
 
 impl Rules {
     pub(super) fn of(state: &State) -> Self {
+        if planted!(ApplyOwnRules) {
+            return Self::Quorate;
+        }
         if state.is_migrating() { Self::Etcd } else { Self::Quorate }
     }
 

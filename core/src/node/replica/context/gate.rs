@@ -41,7 +41,8 @@ impl Context {
         match EntryRequest::decode(data) {
             Ok(EntryRequest::V2(command)) => self.is_safe_command(&command),
             Ok(EntryRequest::V3(request)) => match request.proposal {
-                Some(Proposal::Sessions(_)) => false,
+                Some(Proposal::Sessions(_)) => planted!(LogSessionsAmongEtcd),
+                Some(Proposal::LeaseCheckpoint(_)) if planted!(CheckpointAmongEtcd) => true,
                 // An etcd leader does not clear a checkpoint by default, so the lease would expire
                 // in spite of renewals.
                 Some(Proposal::LeaseCheckpoint(request)) => {
