@@ -157,6 +157,16 @@ impl Config {
         wal::salt(&self.entropy)
     }
 
+    /// `-migrate-from-etcd`
+    pub(crate) fn migrates_from_etcd(&self) -> bool {
+        self.first_start.is_on("migrate-from-etcd")
+    }
+
+    /// Whether the path of `-wal-dir` leads through a directory with this name.
+    pub(crate) fn has_wal_dir_below(&self, name: &str) -> bool {
+        self.storage.wal_dir.iter().flat_map(|dir| dir.split('/')).any(|part| part == name)
+    }
+
     /// `-max-learners`: how many members may wait for a client to promote them.
     pub(crate) fn max_learners(&self) -> usize {
         self.first_start.count("max-learners")

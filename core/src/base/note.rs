@@ -27,11 +27,12 @@ pub enum Note {
         /// Whether the data directory held a member already.
         restart: bool,
     },
-    /// The data directory is fresh from `etcdutl snapshot restore`, and becomes that of a member.
+    /// The data directory becomes that of a member: it is fresh from `etcdutl snapshot restore`, or
+    /// etcd has run on it and `-migrate-from-etcd` is set.
     TakingOver {
         /// This member.
         member: MemberId,
-        /// The restored cluster.
+        /// Its cluster.
         cluster: ClusterId,
         /// Its members.
         members: Vec<Member>,

@@ -7,6 +7,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
 use super::refusals::{check_conflict, check_value, flag_error};
 use super::settings::display_name;
 use super::{Config, GivenValue, ProxyMode, Scope, Settings, discovery_v3, flags, grammar};
@@ -168,6 +170,26 @@ impl Config {
         }
         self.first_start = self.first_start.flag("initial-cluster-state", "existing");
         self.replaces = replaces;
+        Ok(self)
+    }
+
+    /// Makes a [joining](Self::joining) member log in at its endpoints as `NAME:PASSWORD`.
+    ///
+    /// # Errors
+    /// The password is missing, or an endpoint cannot have a user.
+    pub fn joining_as(mut self, user: &str) -> Result<Self, Refusal> {
+        let (name, password) = user
+            .split_once(':')
+            .ok_or_else(|| flag_error("-user has no password").hint("give it as NAME:PASSWORD"))?;
+        let [name, password] = [name, password].map(|it| utf8_percent_encode(it, NON_ALPHANUMERIC));
+        for endpoint in &mut self.endpoints {
+            let plain = endpoint.without_userinfo();
+            let url = Url::parse(&plain.replacen("://", &format!("://{name}:{password}@"), 1));
+            *endpoint = url.ok().filter(|_| endpoint.socket_path().is_none()).ok_or_else(|| {
+                flag_error(&format!("-user cannot be used with {plain}"))
+                    .hint("give an http or https URL in -endpoints")
+            })?;
+        }
         Ok(self)
     }
 

@@ -29,6 +29,8 @@ pub struct Settings {
     pub(super) etcd_dir: Option<String>,
     memory: Option<u64>,
     pub(super) disk: Option<u64>,
+    #[serde(skip)]
+    free_disk: Option<u64>,
     pub(super) literal_dir: Option<String>,
     #[serde(skip)]
     provenance: Option<Provenance>,
@@ -69,6 +71,7 @@ impl Settings {
             literal_dir: None,
             memory: None,
             disk: None,
+            free_disk: None,
             provenance: None,
         }
     }
@@ -185,6 +188,16 @@ impl Settings {
     /// follows it. Call this only if the process can map files of any size.
     pub fn disk_found(&mut self, bytes: u64) {
         self.disk = Some(bytes);
+    }
+
+    /// Records how many bytes this process may still write to the file system with the data
+    /// directory. `-migrate-from-etcd` refuses to begin if they are too few.
+    pub const fn free_disk_found(&mut self, bytes: u64) {
+        self.free_disk = Some(bytes);
+    }
+
+    pub(crate) const fn free_disk(&self) -> Option<u64> {
+        self.free_disk
     }
 
     /// Records which software created the data directory. A first start persists this.

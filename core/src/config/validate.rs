@@ -93,7 +93,7 @@ impl Config {
             wal_segment_bytes: wal_segment_bytes(settings.memory()),
             // The flags that are parsed later: at bootstrap, by `Exposure` or by `Resources`.
             first_start: settings.only(|flag| {
-                ["name", "peer-addr", "max-learners"].contains(&flag)
+                ["name", "peer-addr", "max-learners", "migrate-from-etcd"].contains(&flag)
                     || super::peer_links::FLAGS.contains(&flag)
                     || exposure::FLAGS.contains(&flag)
                     || super::network::FLAGS.contains(&flag)

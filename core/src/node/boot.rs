@@ -12,8 +12,7 @@
 //! Nothing is created or changed before the member list is valid and the ports are bound, so a
 //! wrong flag leaves no trace. Until then, a member that uses a discovery service only queries it.
 //! The member registers after its identity is written. The registrations then form the member list.
-//! A directory that is fresh from `etcdutl snapshot restore` is taken over after the lock, and the
-//! member then restarts from it.
+//! A directory of etcd is read first, and taken over after the lock. The member then restarts from it.
 
 mod discovering;
 mod enroll;
@@ -66,6 +65,7 @@ use restore::{LoadResult, MemberLoader};
 use srv::SrvRefresh;
 use stage::{BootPath, BootStage};
 use table::BootPlan;
+use takeover::SourceProgress;
 
 /// The state machine of a booting node. If a handler returns a [`Refusal`], the node exits.
 #[derive(Debug)]
@@ -122,6 +122,7 @@ impl Boot {
                 }
                 fx.log_all(forming.report(now));
             }
+            BootStage::RequestingMemberAdd(enroll) => enroll.wake(now, fx),
             BootStage::Joining(join) => join.wake(now, fx),
             BootStage::Discovering(discovering) => discovering.wake(now, fx),
             BootStage::SearchingSrv(srv, _) => srv.wake(now, fx),
@@ -216,8 +217,19 @@ impl Boot {
                 let discovering = discovering.handle_disk(&self.config, now, done, fx)?;
                 self.stage = BootStage::Discovering(discovering);
             }
+            BootStage::ReadingEtcd(reader) => {
+                match reader.handle_disk(&self.config, done, fx.ops)? {
+                    SourceProgress::Reading(reader) => self.stage = BootStage::ReadingEtcd(reader),
+                    SourceProgress::Declined(disk) => {
+                        self.decide(now, ProbeResult::Dir(disk), fx)?
+                    }
+                    SourceProgress::Done(plan) => {
+                        self.advance(now, BootPath::TakeOver(plan), fx)?
+                    }
+                }
+            }
             BootStage::TakingOver(takeover) => {
-                match takeover.handle_disk(&self.config, &done, fx)? {
+                match takeover.handle_disk(&self.config, &done, fx.ops)? {
                     Some(takeover) => self.stage = BootStage::TakingOver(takeover),
                     None => self.advance(now, BootPath::Restart, fx)?,
                 }
@@ -336,15 +348,21 @@ impl Boot {
         path: BootPath,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
-        let ProbeResult::Dir(disk) = &found else { return self.decide(now, found, fx) };
-        // Consult the boot decision table again. `BootPlan::First` means a first start.
-        let is_unchanged = match (table::decide(disk, &self.config)?, &path) {
-            (BootPlan::First(_), BootPath::Form(_) | BootPath::Join(_) | BootPath::Discover(_))
-            | (BootPlan::Proxy, BootPath::Proxy(_)) => true,
-            (BootPlan::First(bootstrap), BootPath::Proxy(_)) => {
-                matches!(bootstrap.members, MemberSource::Discovery(_))
-            }
-            _ => false,
+        let is_unchanged = match (&found, &path) {
+            (ProbeResult::Etcd(source), BootPath::TakeOver(plan)) => *source == plan.source,
+            (ProbeResult::Etcd(_), _) => false,
+            // Consult the boot decision table again. `BootPlan::First` means a first start.
+            (ProbeResult::Dir(disk), _) => match (table::decide(disk, &self.config)?, &path) {
+                (
+                    BootPlan::First(_),
+                    BootPath::Form(_) | BootPath::Join(_) | BootPath::Discover(_),
+                )
+                | (BootPlan::Proxy, BootPath::Proxy(_)) => true,
+                (BootPlan::First(bootstrap), BootPath::Proxy(_)) => {
+                    matches!(bootstrap.members, MemberSource::Discovery(_))
+                }
+                _ => false,
+            },
         };
         if is_unchanged {
             return self.advance(now, path, fx);
@@ -461,7 +479,7 @@ impl Boot {
                 }
             },
             BootStage::RequestingMemberAdd(mut enroll) => {
-                match enroll.handle_response(call, result, fx)? {
+                match enroll.handle_response(now, call, result, fx)? {
                     None => self.stage = BootStage::RequestingMemberAdd(enroll),
                     Some(list) => self.stage = self.join(list, &self.config.name, fx)?,
                 }

@@ -23,6 +23,9 @@ pub const TXN: &str = "/etcdserverpb.KV/Txn";
 pub const WATCH: &str = "/etcdserverpb.Watch/Watch";
 /// The path of `Auth.Authenticate`.
 pub const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
+pub(crate) const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";
+pub(crate) const MEMBER_ADD: &str = "/etcdserverpb.Cluster/MemberAdd";
+pub(crate) const MEMBER_REMOVE: &str = "/etcdserverpb.Cluster/MemberRemove";
 
 const CONTENT_TYPE: &str = "application/grpc";
 
@@ -59,9 +62,10 @@ impl GrpcCall {
     pub fn from_call(call: &Call) -> Option<Self> {
         let header = |name| call.headers.iter().find(|(n, _)| n == name).map(|(_, value)| value);
         header("content-type").filter(|value| *value == CONTENT_TYPE)?;
-        let (server, method) = [RANGE, TXN, WATCH, AUTHENTICATE]
-            .into_iter()
-            .find_map(|method| Some((call.url.strip_suffix(method)?, method)))?;
+        let (server, method) =
+            [RANGE, TXN, WATCH, AUTHENTICATE, MEMBER_LIST, MEMBER_ADD, MEMBER_REMOVE]
+                .into_iter()
+                .find_map(|method| Some((call.url.strip_suffix(method)?, method)))?;
         let millis = header("grpc-timeout")?.strip_suffix('m')?.parse().ok()?;
         let timeout = Duration::from_millis(millis);
         Some(Self {
@@ -85,9 +89,9 @@ impl GrpcCall {
         Call { method: Method::Post, headers, body: self.message, ..call }
     }
 
-    /// Whether the call changes keys.
+    /// Whether the call changes keys or members.
     pub(crate) fn is_write(&self) -> bool {
-        self.method == TXN
+        [TXN, MEMBER_ADD, MEMBER_REMOVE].contains(&self.method)
     }
 
     /// Whether the driver must keep its side of the call open after the request.

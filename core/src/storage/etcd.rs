@@ -1,5 +1,7 @@
 //! Reads the v3 state and the members from etcd's bbolt database, for imports and restores.
 
+mod header;
+
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -20,6 +22,7 @@ use crate::state::v3::alarms::Alarms;
 use crate::state::v3::auth;
 use crate::state::v3::keyspace::RecordImporter;
 use crate::storage::etcd_db::{DowngradeRecord, LeaseRecord};
+pub(crate) use header::DatabaseHeader;
 
 /// The latest storage version whose format this release knows.
 const LATEST_FORMAT: Version = Version::new(3, 7, 0);

@@ -20,8 +20,8 @@ const IMPORTED: &str = "member.imported";
 
 /// The first segment of etcd's log. No segment of Quorate has this name: its indexes begin at 1.
 pub(crate) const FIRST_SEGMENT: &str = "0000000000000000-0000000000000000.wal";
-/// The name of [`FIRST_SEGMENT`] after a takeover, if it is in `-wal-dir`.
-pub(crate) const IMPORTED_SEGMENT: &str = "0000000000000000-0000000000000000.wal.imported";
+/// What a takeover appends to the names of etcd's segments, if they are in `-wal-dir`.
+pub(crate) const IMPORTED_SUFFIX: &str = ".imported";
 
 /// etcd 0.4 has all of these.
 const FILES_OF_0_4: [&str; 3] = ["conf", "log", "snapshot"];
@@ -60,8 +60,7 @@ pub(crate) fn find(root: &[DirEntry], own_wal: &[DirEntry], listings: &Listings)
     let holds = |dir: &str, is_etcd_file: &dyn Fn(&str) -> bool| {
         listings.get(dir).is_none_or(|files| files.iter().any(|file| is_etcd_file(&file.name)))
     };
-    let is_segment =
-        |name: &str| name == FIRST_SEGMENT || name.ends_with(".wal") && !has(own_wal, name);
+    let is_segment = |name: &str| name == FIRST_SEGMENT || is_segment(name) && !has(own_wal, name);
     let is_snapshot = |name: &str| name == "db" || name.ends_with(".snap");
     let is_etcd_data = |name: &&str| match *name {
         MEMBER => holds(&snap_dir(name), &is_snapshot) || holds(&wal_dir(name), &is_segment),
@@ -83,7 +82,12 @@ pub(crate) fn imported_name(root: &[DirEntry]) -> String {
 
 /// Whether `path` is one of the large files that a takeover reads.
 pub(crate) fn is_read_by_takeover(path: &str) -> bool {
-    ["/snap/db", FIRST_SEGMENT, IMPORTED_SEGMENT].iter().any(|name| path.ends_with(name))
+    ["/snap/db", ".snap.db", FIRST_SEGMENT, IMPORTED_SUFFIX].iter().any(|name| path.ends_with(name))
+}
+
+/// Whether this is the name of a segment, of etcd's log or of Quorate's.
+pub(crate) fn is_segment(name: &str) -> bool {
+    name.ends_with(".wal")
 }
 
 /// Whether a listing has an entry with this name.

@@ -67,7 +67,11 @@ pub(crate) fn config(cli: &CommandLine) -> Result<Config, Refusal> {
     match cli.command {
         Command::Join => {
             let endpoints = cli.subcommand_flag("endpoints").unwrap_or_default();
-            config.joining(endpoints, cli.is_subcommand_flag_set("replace"))
+            let config = config.joining(endpoints, cli.is_subcommand_flag_set("replace"))?;
+            match cli.subcommand_flag("user").filter(|user| !user.is_empty()) {
+                Some(user) => config.joining_as(user),
+                None => Ok(config),
+            }
         }
         _ => Ok(config),
     }
@@ -98,10 +102,14 @@ pub(crate) fn probe_host(settings: &mut Settings) {
     if let Some(bytes) = memory::limit() {
         settings.memory_found(bytes);
     }
-    if !memory::is_address_space_limited()
-        && let Ok(disk) = statvfs(nearest_dir(Path::new(&settings.data_dir())))
-    {
-        settings.disk_found(disk.f_blocks.saturating_mul(disk.f_frsize));
+    if let Ok(disk) = statvfs(nearest_dir(Path::new(&settings.data_dir()))) {
+        // Some file systems report no size at all.
+        if disk.f_blocks > 0 {
+            settings.free_disk_found(disk.f_bavail.saturating_mul(disk.f_frsize));
+        }
+        if !memory::is_address_space_limited() {
+            settings.disk_found(disk.f_blocks.saturating_mul(disk.f_frsize));
+        }
     }
     detect_data_dir_origin(settings);
     // etcd's default data directory for this member name.

@@ -76,8 +76,9 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         Note::TakingOver { members, revision, kept_as, .. } => info!(
             revision,
             members = members.len(),
-            "taking over a restored snapshot of etcd at revision {revision}: etcd's files are kept \
-             as {kept_as} in the data directory, and can be deleted once this member serves"
+            "taking over etcd's data at revision {revision}: etcd's files are kept as {kept_as} in \
+             the data directory, and as *.imported in any -wal-dir. Never start etcd on them; they \
+             can be deleted once this member serves"
         ),
         Note::PlainPeers { url } => warn!(
             "the peer port {url} has no TLS: anybody who can connect can act as a member; see \

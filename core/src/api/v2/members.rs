@@ -18,7 +18,10 @@ pub(crate) fn list(view: &View) -> Reply {
     body.object(|fields| {
         fields.value("members", |w| w.array(view.cluster.members.values(), write_member));
     });
-    reply::with_cluster(reply::json(200, body.finish_line()), view.cluster_id)
+    let mut reply = reply::with_cluster(reply::json(200, body.finish_line()), view.cluster_id);
+    // `quorate join` then adds a learner through the v3 API.
+    reply.headers.extend(view.store.is_migrating().then(|| ("X-Quorate-Migrating", "true".into())));
+    reply
 }
 
 /// `GET /v2/members/leader`

@@ -12,6 +12,11 @@ pub const STORAGE: &[Flag] = &[
         "Path to a separate directory for the log, such as one on another disk (default: inside \
          the data directory).",
     ),
+    Flag::switch(
+        "migrate-from-etcd",
+        "Take over the data directory of a stopped member of etcd 3.5 or 3.6, and take its place in \
+         the running cluster. Later starts ignore this flag.",
+    ),
     Flag::count(
         "snapshot-count",
         "10000",

@@ -9,28 +9,34 @@
 //! because it has forgotten its votes and acknowledgements. So it is removed, and this process is
 //! added as a new member. A removal is permanent, so the start first checks that the old member is
 //! not still running on another directory.
+//!
+//! Among etcd 3.5 or 3.6, this member adds itself as a learner. The replica promotes it later.
+
+mod api;
 
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-use serde::Deserialize;
-
 use crate::base::error::Refusal;
-use crate::base::http::{Call, CallResponse, Method};
+use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::secret::redact;
-use crate::base::server_url::ServerUrl;
-use crate::base::time::Duration;
+use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::interface::Effects;
 use crate::state::cluster::list::InitialCluster;
+use crate::state::cluster::version::Version;
+use api::{Failure, ListedMember, MembersApi, Rejection};
 
-/// The request timeout: the time to commit a membership change, plus a margin.
-const TIMEOUT: Duration = Duration::from_secs(15);
+const ETCD_3_5: Version = Version::new(3, 5, 0);
+const ETCD_3_6: Version = Version::new(3, 6, 0);
+
+/// The pause before a change is repeated in the v3 API. etcd refuses changes until all its voters
+/// have been connected for five seconds.
+const V3_RETRY_DELAY: Duration = Duration::from_secs(4);
 
 /// The timeout of the check whether the member to be replaced is still running.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -47,6 +53,9 @@ pub(super) struct Enrollment {
     endpoint: Url,
     /// The client URLs to try if `endpoint` fails.
     fallbacks: VecDeque<Url>,
+    /// The version of `endpoint`, without the patch, and its API.
+    version: Option<Version>,
+    api: MembersApi,
     errors: Vec<String>,
     attempts: u32,
     call: CallId,
@@ -57,6 +66,10 @@ pub(super) struct Enrollment {
 
 #[derive(Debug)]
 enum EnrollStep {
+    AskingVersion,
+    LoggingIn,
+    /// Lists the members again at this time.
+    Pausing(Instant),
     Listing,
     /// Checks at its peer URL whether the member to be replaced is still running.
     Probing(ListedMember),
@@ -65,18 +78,8 @@ enum EnrollStep {
     Adding(Vec<ListedMember>),
 }
 
-/// A member as `/v2/members` lists it.
-#[derive(Clone, Debug, Deserialize)]
-struct ListedMember {
-    id: String,
-    #[serde(default)]
-    name: String,
-    #[serde(rename = "peerURLs", default)]
-    peer_urls: Vec<String>,
-}
-
 impl Enrollment {
-    /// Requests the member list from the first of `endpoints`. `name` and `urls` are the name and
+    /// Sends the first request to the first of `endpoints`. `name` and `urls` are the name and
     /// the peer URLs of this member.
     ///
     /// # Errors
@@ -93,14 +96,26 @@ impl Enrollment {
         Ok(Self {
             name: name.into(),
             urls,
-            call: fx.http(members_request(&endpoint, "")),
+            call: fx.http(api::get(&endpoint, "/version")),
             endpoint,
             fallbacks,
+            version: None,
+            api: MembersApi::V2,
             errors: Vec::new(),
             attempts: 0,
             replaces,
-            step: EnrollStep::Listing,
+            step: EnrollStep::AskingVersion,
         })
+    }
+
+    pub(super) const fn deadline(&self) -> Option<Instant> {
+        if let EnrollStep::Pausing(until) = self.step { Some(until) } else { None }
+    }
+
+    pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
+        if self.deadline().is_some_and(|until| until <= now) {
+            self.list_members(fx);
+        }
     }
 
     /// Handles the result of an HTTP call. Returns the full member list once this member is added.
@@ -109,6 +124,7 @@ impl Enrollment {
     /// This member cannot be added.
     pub(super) fn handle_response(
         &mut self,
+        now: Instant,
         call: CallId,
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
@@ -117,58 +133,115 @@ impl Enrollment {
             return Ok(None);
         }
         match core::mem::replace(&mut self.step, EnrollStep::Listing) {
-            EnrollStep::Listing => match result.and_then(|response| parse_members(&response)) {
-                Ok(members) => return self.handle_list(members, fx),
+            EnrollStep::AskingVersion => match result {
+                Ok(response) => self.handle_version(api::server_version(&response), fx)?,
                 Err(cause) => self.try_next_endpoint(&cause, fx)?,
+            },
+            EnrollStep::LoggingIn => match self.api.handle_login(result) {
+                Ok(()) => self.call = fx.http(self.api.list(&self.endpoint)),
+                Err(failure) => self.handle_read_failure("log in", failure, fx)?,
+            },
+            EnrollStep::Listing if result.as_ref().is_ok_and(|it| self.needs_v3(it)) => {
+                self.api = MembersApi::V3(None);
+                self.list_members(fx);
+            }
+            EnrollStep::Listing => match self.api.members(result) {
+                Ok(members) => return self.handle_list(members, fx),
+                Err(failure) => self.handle_read_failure("list the members", failure, fx)?,
             },
             // Any response to the probe means that the old member is running.
             EnrollStep::Probing(old) if result.is_ok() => return Err(still_running(&old)),
             EnrollStep::Probing(old) => self.remove(old, fx),
-            EnrollStep::Removing(old) => match result {
-                Ok(response) if [204, 404, 410].contains(&response.status) => {
+            EnrollStep::Removing(old) => match self.api.body(result, 204) {
+                Ok(_) | Err(Failure::Rejected(Rejection::NotFound, _)) => {
                     self.attempts = 0;
                     self.list_members(fx);
                 }
-                Ok(response) if is_rejection(&response) => {
-                    let action = format!("remove member {}", old.id);
-                    return Err(self.request_refusal(&action, &response));
+                Err(failure) => {
+                    self.retry(now, &format!("remove member {}", old.id), failure, fx)?
                 }
-                unclear => self.retry(unclear, fx)?,
             },
-            EnrollStep::Adding(members) => match result {
-                Ok(response) if response.status == 201 => {
-                    return self.initial_cluster(&members).map(Some);
-                }
-                Ok(response)
-                    if is_rejection(&response) || response.header("x-quorate-cause").is_some() =>
-                {
-                    return Err(self.request_refusal("add this member", &response));
-                }
-                unclear => self.retry(unclear, fx)?,
+            EnrollStep::Adding(members) => match self.api.body(result, 201) {
+                Ok(_) => return self.initial_cluster(&members).map(Some),
+                Err(failure) => self.retry(now, "add this member", failure, fx)?,
             },
+            pausing @ EnrollStep::Pausing(_) => self.step = pausing,
         }
         Ok(None)
     }
 
+    fn handle_version(
+        &mut self,
+        version: Option<Version>,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Refusal> {
+        self.version = version.map(Version::without_patch);
+        if let Some(version) = version.filter(|version| version.without_patch() > ETCD_3_6) {
+            let endpoint = self.endpoint.without_userinfo();
+            return Err(Refusal::new(format!(
+                "{endpoint} runs etcd {version}, but Quorate runs only beside releases up to 3.6"
+            ))
+            .hint("nothing was changed; stop all members, and move each with 'quorate import'"));
+        }
+        // etcd 3.5 may serve the v2 API too, which would add a voter.
+        self.api =
+            if self.version == Some(ETCD_3_5) { MembersApi::V3(None) } else { MembersApi::V2 };
+        self.list_members(fx);
+        Ok(())
+    }
+
+    /// Whether a v2 list comes from etcd 3.6 or a migrating member. Both report version 3.6, like
+    /// any other member of Quorate.
+    fn needs_v3(&self, list: &CallResponse) -> bool {
+        let lacks_v2 = list.status == 404 && self.version == Some(ETCD_3_6);
+        matches!(self.api, MembersApi::V2)
+            && (lacks_v2 || list.header("x-quorate-migrating").is_some())
+    }
+
     fn list_members(&mut self, fx: &mut Effects<'_>) {
-        self.call = fx.http(members_request(&self.endpoint, ""));
+        let (step, request) = match self.api.login(&self.endpoint) {
+            Some(login) => (EnrollStep::LoggingIn, login),
+            None => (EnrollStep::Listing, self.api.list(&self.endpoint)),
+        };
+        (self.step, self.call) = (step, fx.http(request));
+    }
+
+    fn handle_read_failure(
+        &mut self,
+        action: &str,
+        failure: Failure,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Refusal> {
+        match (failure, &self.api) {
+            (Failure::Rejected(kind @ Rejection::Unauthorized, cause), MembersApi::V3(_)) => {
+                Err(self.request_refusal(action, kind, &cause))
+            }
+            (Failure::Rejected(_, cause), _) => {
+                self.try_next_endpoint(&format!("it answered with {cause}"), fx)
+            }
+            (Failure::Unclear(cause), _) => self.try_next_endpoint(&cause, fx),
+        }
     }
 
     /// Lists the members again, because a change without a clear outcome may still take effect.
     fn retry(
         &mut self,
-        result: Result<CallResponse, String>,
+        now: Instant,
+        action: &str,
+        failure: Failure,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
-        if self.attempts < MAX_ATTEMPTS {
-            self.list_members(fx);
-            return Ok(());
+        match (failure, &self.api) {
+            (Failure::Rejected(kind, cause), _) => {
+                return Err(self.request_refusal(action, kind, &cause));
+            }
+            (Failure::Unclear(cause), _) if self.attempts >= MAX_ATTEMPTS => {
+                self.try_next_endpoint(&cause, fx)?
+            }
+            (_, MembersApi::V2) => self.list_members(fx),
+            (_, MembersApi::V3(_)) => self.step = EnrollStep::Pausing(now + V3_RETRY_DELAY),
         }
-        let cause = match result {
-            Ok(response) => format!("it answered with {}", response.summary()),
-            Err(cause) => cause,
-        };
-        self.try_next_endpoint(&cause, fx)
+        Ok(())
     }
 
     fn try_next_endpoint(&mut self, cause: &str, fx: &mut Effects<'_>) -> Result<(), Refusal> {
@@ -176,7 +249,8 @@ impl Enrollment {
         self.endpoint =
             self.fallbacks.pop_front().ok_or_else(|| no_usable_endpoint(&self.errors))?;
         self.attempts = 0;
-        self.list_members(fx);
+        self.step = EnrollStep::AskingVersion;
+        self.call = fx.http(api::get(&self.endpoint, "/version"));
         Ok(())
     }
 
@@ -207,21 +281,14 @@ impl Enrollment {
                 .hint("give this member another -name"));
         }
         self.attempts += 1;
-        let urls: Vec<String> =
-            self.urls.iter().map(|url| format!("\"{}\"", url.as_str())).collect();
-        let body = Bytes::from(format!("{{\"peerURLs\":[{}]}}", urls.join(",")));
-        let mut request =
-            Call { method: Method::Post, body, ..members_request(&self.endpoint, "") };
-        request.headers.push(("Content-Type".into(), "application/json".into()));
-        self.call = fx.http(request);
+        self.call = fx.http(self.api.add(&self.endpoint, &self.urls));
         self.step = EnrollStep::Adding(members);
         Ok(None)
     }
 
     fn remove(&mut self, old: ListedMember, fx: &mut Effects<'_>) {
         self.attempts += 1;
-        let request = members_request(&self.endpoint, &format!("/{}", old.id));
-        self.call = fx.http(Call { method: Method::Delete, ..request });
+        self.call = fx.http(self.api.remove(&self.endpoint, &old.id));
         self.step = EnrollStep::Removing(old);
     }
 
@@ -243,6 +310,10 @@ impl Enrollment {
 
     fn already_started(&self, local: &ListedMember) -> Refusal {
         let ListedMember { id, name, peer_urls } = local;
+        let removal = match self.api {
+            MembersApi::V2 => format!("DELETE /v2/members/{id}"),
+            MembersApi::V3(_) => format!("etcdctl member remove {id}"),
+        };
         Refusal::new(format!("member {id} has already been bootstrapped"))
             .hint(format!(
                 "{} lists it as {name} at {}",
@@ -251,63 +322,31 @@ impl Enrollment {
             ))
             .hint("if its data is in another directory, start it with that -data-dir")
             .hint(format!(
-                "if its data is lost, add -replace, or remove the member first: DELETE \
-                 /v2/members/{id}"
+                "if its data is lost, add -replace, or remove the member first: {removal}"
             ))
     }
 
-    fn request_refusal(&self, action: &str, response: &CallResponse) -> Refusal {
-        let cause = match response.header("x-quorate-cause") {
-            Some(cause) => cause.into(),
-            None => response.summary(),
-        };
+    fn request_refusal(&self, action: &str, rejection: Rejection, cause: &str) -> Refusal {
         let refusal = Refusal::new(format!(
             "{} refused to {action}: {cause}",
             self.endpoint.without_userinfo()
         ));
-        match response.status {
-            401 | 403 => refusal.hint(
-                "only root may change the member list: put its name and password into each URL of \
-                 -endpoints, before the host",
-            ),
-            409 => refusal.hint(format!(
-                "another member already has one of {}; /v2/members shows which one",
+        match rejection {
+            Rejection::Unauthorized => refusal
+                .hint(
+                    "only root may change the member list: put its name and password into each URL \
+                     of -endpoints, before the host, or into -user",
+                )
+                .hint("with client certificates, give root's in -client-cert-file and -client-key-file"),
+            Rejection::UrlTaken => refusal.hint(format!(
+                "another member already has one of {}; the member list shows which one",
                 self.urls.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
             )),
-            _ => refusal.hint("nothing was changed; fix the cause and start this member again"),
+            Rejection::NotFound | Rejection::Other => {
+                refusal.hint("nothing was changed; fix the cause and start this member again")
+            }
         }
     }
-}
-
-/// Builds a GET request for `/v2/members{path}`, with the credentials in the endpoint's URL.
-fn members_request(endpoint: &Url, path: &str) -> Call {
-    let url = endpoint.join("/v2/members") + path;
-    let mut call = Call::get(url, TlsRole::Client, TIMEOUT);
-    let credentials =
-        ServerUrl::parse(endpoint.as_str()).ok().and_then(|(address, _)| address.credentials);
-    call.headers.extend(credentials.map(|value| ("Authorization".into(), value)));
-    call
-}
-
-fn parse_members(response: &CallResponse) -> Result<Vec<ListedMember>, String> {
-    #[derive(Deserialize)]
-    struct Body {
-        members: Vec<ListedMember>,
-    }
-    if response.status != 200 {
-        return Err(format!("it answered with {}", response.summary()));
-    }
-    let body: Body = serde_json::from_slice(&response.body)
-        .map_err(|error| format!("its answer is not a list of members: {error}"))?;
-    if body.members.is_empty() {
-        return Err("it has no members yet".into());
-    }
-    Ok(body.members)
-}
-
-/// Whether the cluster has definitely rejected the request. After a 408, the outcome is unknown.
-fn is_rejection(response: &CallResponse) -> bool {
-    (400..500).contains(&response.status) && response.status != 408
 }
 
 fn still_running(old: &ListedMember) -> Refusal {

@@ -1,12 +1,13 @@
 //! Classifies the contents of a data directory without changing it.
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::takeover::{RestoreCandidate, TakeoverPlan};
+use bytes::Bytes;
+
+use super::takeover::EtcdSource;
 use super::{list_dir, optional_file, read_file, refusals};
 use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
@@ -20,25 +21,17 @@ use crate::storage::wal::location;
 pub(super) enum ProbeResult {
     /// The boot table decides.
     Dir(DiskState),
-    /// A restore of etcd, which becomes a member before the boot table decides.
-    Takeover(Box<TakeoverPlan>),
+    /// Files of etcd, which may become a member before the boot table decides.
+    Etcd(EtcdSource),
 }
 
-/// Gathers what the boot decision needs: listings first, then at most two files.
+/// Gathers what the boot decision needs: listings first, then at most one file.
 #[derive(Debug, Default)]
 pub(super) struct DirProbe {
     pending: BTreeMap<Ticket, Arc<str>>,
     listings: Listings,
-    read: Option<(Ticket, ProbeRead)>,
-}
-
-/// A file that is read only if the directory has no log of Quorate.
-#[derive(Debug)]
-enum ProbeRead {
-    /// The location of the log. If that file exists, the log is missing.
-    WalLocation(DiskState),
-    /// etcd's log, which shows whether etcd has run.
-    EtcdLog(Box<RestoreCandidate>, DiskState),
+    /// The read of the log's location, if the directory has no log that a member has used.
+    location: Option<(Ticket, DiskState)>,
 }
 
 impl DirProbe {
@@ -71,15 +64,10 @@ impl DirProbe {
         done: OpResult,
         ops: &mut DiskOps,
     ) -> Result<Option<ProbeResult>, Refusal> {
-        if let Some((_, read)) = self.read.take_if(|(ticket, _)| *ticket == done.ticket) {
-            return match (read, optional_file(config, done.result)?) {
-                (ProbeRead::WalLocation(_), Some(file)) => Err(self.missing_wal(config, &file)),
-                (ProbeRead::WalLocation(state), None) => Ok(self.check_for_restore(state, ops)),
-                (ProbeRead::EtcdLog(candidate, state), file) => {
-                    let plan = file.and_then(|file| candidate.into_plan(&file));
-                    Ok(Some(plan.map_or(ProbeResult::Dir(state), ProbeResult::Takeover)))
-                }
-            };
+        if let Some((_, state)) = self.location.take_if(|(ticket, _)| *ticket == done.ticket) {
+            return self
+                .handle_location(config, state, optional_file(config, done.result)?)
+                .map(Some);
         }
         let path = self.pending.remove(&done.ticket);
         let entries = match done.result {
@@ -121,29 +109,48 @@ impl DirProbe {
             return Err(refusal(&config.data_dir, wal_dir));
         }
         let (state, etcd) = disk_state::classify_listings(&self.listings);
-        let is_resuming = etcd == [IMPORTING];
-        match state {
-            DiskState::Member if is_resuming => {
-                let plan = TakeoverPlan::finishing(self.listing(""));
-                Ok(Some(ProbeResult::Takeover(Box::new(plan))))
-            }
+        let has = |name: &str| etcd.iter().any(|entry| entry == name);
+        let state = match state {
+            // No member has run on the log of an interrupted takeover.
+            DiskState::Member if has(IMPORTING) && !has(MEMBER) => DiskState::Etcd(etcd),
             DiskState::Member | DiskState::Proxy if !etcd.is_empty() => {
-                Err(refusals::etcd_beside_own_data(config, &state, &etcd))
+                return Err(refusals::etcd_beside_own_data(config, &state, &etcd));
             }
-            DiskState::Etcd(_) if !is_resuming && etcd.iter().any(|name| name == IMPORTING) => {
-                Err(refusals::second_restore(&config.data_dir))
+            DiskState::Etcd(_) if has(IMPORTING) && has(MEMBER) => {
+                return Err(refusals::second_restore(&config.data_dir));
             }
-            DiskState::Etcd(_) if self.has_two_logs() => Err(refusals::stale_wal_dir(config)),
-            // A takeover records the location before it writes the log.
-            DiskState::Empty | DiskState::Etcd(_)
-                if !is_resuming && etcd_files::has(self.listing(""), ROOT) =>
-            {
-                let ticket = read_file(location::LOCATION_FILE.into(), ops);
-                self.read = Some((ticket, ProbeRead::WalLocation(state)));
-                Ok(None)
+            DiskState::Etcd(_) if self.has_two_logs() => {
+                return Err(refusals::stale_wal_dir(config));
             }
-            state => Ok(self.check_for_restore(state, ops)),
+            state => state,
+        };
+        let has_no_log = matches!(state, DiskState::Empty | DiskState::Etcd(_));
+        if has_no_log && etcd_files::has(self.listing(""), ROOT) {
+            self.location = Some((read_file(location::LOCATION_FILE.into(), ops), state));
+            return Ok(None);
         }
+        self.handle_location(config, state, None).map(Some)
+    }
+
+    /// Finishes the probe. `file` records the location of the log, if it is in `-wal-dir`.
+    fn handle_location(
+        &self,
+        config: &Config,
+        state: DiskState,
+        file: Option<Bytes>,
+    ) -> Result<ProbeResult, Refusal> {
+        let etcd = if let DiskState::Etcd(entries) = &state { entries.as_slice() } else { &[] };
+        let is_resuming = etcd.iter().any(|entry| entry == IMPORTING);
+        let wal_dir = &config.storage.wal_dir;
+        // A takeover records the location after it has renamed etcd's segments, and before it writes
+        // its own.
+        let owns_wal = match file {
+            None => wal_dir.is_none(),
+            Some(file) if is_resuming && location::decode(&file).ok() == *wal_dir => true,
+            Some(file) => return Err(self.missing_wal(config, &file)),
+        };
+        let source = EtcdSource::find(config, etcd, &self.listings, owns_wal)?;
+        Ok(source.map_or(ProbeResult::Dir(state), ProbeResult::Etcd))
     }
 
     /// Whether etcd's log is in `member`, and the log of an earlier member is still in `-wal-dir`.
@@ -154,18 +161,6 @@ impl DirProbe {
             is_segment && !etcd_files::has(inner, &file.name)
         };
         etcd_files::has(inner, FIRST_SEGMENT) && self.listing(WAL).iter().any(is_other)
-    }
-
-    /// Returns the result, unless etcd's log must be read to tell whether it is a fresh restore.
-    fn check_for_restore(&mut self, state: DiskState, ops: &mut DiskOps) -> Option<ProbeResult> {
-        let candidate = match &state {
-            DiskState::Etcd(entries) => RestoreCandidate::find(entries, &self.listings),
-            _ => None,
-        };
-        let Some(candidate) = candidate else { return Some(ProbeResult::Dir(state)) };
-        let ticket = read_file(candidate.log_path(), ops);
-        self.read = Some((ticket, ProbeRead::EtcdLog(Box::new(candidate), state)));
-        None
     }
 
     /// The refusal if there is no log, although `file` records where it was.

@@ -6,12 +6,13 @@ use alloc::string::String;
 use crate::base::disk::{DiskError, DiskErrorKind};
 use crate::base::error::Refusal;
 use crate::base::id::{LogOwner, MemberId};
+use crate::base::units::format_bytes;
 use crate::config::Config;
 use crate::interface::ListenError;
 use crate::state::cluster::Cluster;
 use crate::storage::disk_state::{self, DiskState, PROXY, ROOT};
 use crate::storage::etcd::LATER_FORMAT_HINT;
-use crate::storage::etcd_files::{IMPORTING, MEMBER};
+use crate::storage::etcd_files::{IMPORTED_SUFFIX, IMPORTING, MEMBER};
 
 /// `-force-new-cluster` is set, but this member is not in the `cluster` that its log describes.
 pub(super) fn not_a_member(local: MemberId, cluster: &Cluster, dir: &str) -> Refusal {
@@ -116,7 +117,7 @@ pub(super) fn use_etcd_data_hint(dir: &str) -> String {
 /// etcd's data was put into a directory whose takeover had been interrupted.
 pub(super) fn second_restore(dir: &str) -> Refusal {
     Refusal::new(format!("the data directory {dir} has both {MEMBER} and {IMPORTING}"))
-        .hint(format!("{IMPORTING} is an earlier restore of etcd, whose takeover was interrupted"))
+        .hint(format!("{IMPORTING} is earlier data of etcd, whose takeover was interrupted"))
         .hint("move the one that is not wanted away; nothing was changed")
 }
 
@@ -127,6 +128,37 @@ pub(super) fn unusable_restore(dir: &str, cause: Refusal) -> Refusal {
     Refusal::new(format!("cannot take over the restored data in {dir}: {}", cause.message))
         .hint(remedy.unwrap_or_else(restore_again))
         .hint("etcd's files were not changed")
+}
+
+/// etcd has locked the database that a migration would read.
+pub(super) fn etcd_is_running(dir: &str, error: &DiskError) -> Refusal {
+    Refusal::new(format!("-migrate-from-etcd: etcd is still running on {dir}"))
+        .hint(error.message.clone())
+        .hint("stop etcd, and keep its service from starting it again; nothing was changed")
+}
+
+/// A migration needs more bytes than the disk has `free`.
+pub(super) fn too_little_disk(dir: &str, needed: u64, free: u64) -> Refusal {
+    let [needed, free] = [needed, free].map(format_bytes);
+    Refusal::new(format!(
+        "-migrate-from-etcd: too little disk space in {dir}: {needed} are needed beside etcd's \
+         files, but {free} are free"
+    ))
+    .hint("nothing was changed; free space and start again, or start etcd again")
+    .hint("'etcdctl compact' and 'etcdctl defrag' shrink etcd's files")
+}
+
+/// `-wal-dir` has segments that an earlier takeover has renamed.
+pub(super) fn earlier_takeover(config: &Config) -> Refusal {
+    let wal_dir = config.storage.wal_dir.as_deref().unwrap_or_default();
+    Refusal::new(format!("-wal-dir {wal_dir} has files of an earlier takeover"))
+        .hint(format!("delete {wal_dir}/*{IMPORTED_SUFFIX}; nothing was changed"))
+}
+
+/// etcd has a log in its data directory, and another in `-wal-dir`.
+pub(super) fn two_etcd_logs(config: &Config) -> Refusal {
+    Refusal::new(stale_wal_dir(config).message)
+        .hint("move away the one that etcd did not use last; nothing was changed")
 }
 
 /// A takeover could not write Quorate's files.

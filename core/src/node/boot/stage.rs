@@ -14,7 +14,7 @@ use super::new_cluster::{ClusterParams, NewCluster};
 use super::probe::DirProbe;
 use super::restore::MemberLoader;
 use super::srv::SrvSearch;
-use super::takeover::{Takeover, TakeoverPlan};
+use super::takeover::{SourceReader, Takeover, TakeoverPlan};
 use crate::base::disk::{AtomicWrite, Ticket};
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
@@ -28,6 +28,8 @@ pub(super) enum BootStage {
     /// Before the first wake.
     Idle,
     Probing(DirProbe),
+    /// Reads the files that etcd has left in the data directory.
+    ReadingEtcd(Box<SourceReader>),
     /// Looks up the member list in DNS.
     SearchingSrv(Box<SrvSearch>, ClusterParams),
     /// Checks the initial cluster against the advertised peer URLs, resolving host names.
@@ -42,7 +44,7 @@ pub(super) enum BootStage {
     Listening(BootPath),
     Locking(Ticket, BootPath),
     Reprobing(DirProbe, BootPath),
-    /// Imports a directory that is fresh from a restore by etcd's tools.
+    /// Replaces etcd's files by those of a Quorate member.
     TakingOver(Takeover),
     /// Reads the identity file. At a first start, only an earlier attempt can have left one.
     ReadingIdentity(Ticket, BootPath),
@@ -66,7 +68,7 @@ pub(super) enum BootStage {
 pub(super) enum BootPath {
     /// Restart from the WAL.
     Restart,
-    /// Take over a restore by etcd's tools, then restart.
+    /// Take over etcd's files, then restart.
     TakeOver(Box<TakeoverPlan>),
     /// Form a new cluster of these members.
     Form(NewCluster),
@@ -91,6 +93,7 @@ impl BootStage {
         match self {
             Self::Idle => Some(Instant::default()),
             Self::Forming(_, forming) => forming.deadline(),
+            Self::RequestingMemberAdd(enroll) => enroll.deadline(),
             Self::Joining(join) => join.deadline(),
             Self::Discovering(discovering) => discovering.deadline(),
             Self::SearchingSrv(srv, _) => srv.deadline(),

@@ -17,7 +17,7 @@ use super::restore::{LoadedMember, MemberLoader};
 use super::srv::{SrvList, SrvRefresh, SrvSearch};
 use super::stage::{BootPath, BootStage};
 use super::table::{self, BootPlan};
-use super::takeover::Takeover;
+use super::takeover::{SourceReader, Takeover};
 use super::{Boot, BootResult, read_file};
 use crate::base::disk::{DiskOps, Op};
 use crate::base::error::Refusal;
@@ -45,7 +45,11 @@ impl Boot {
     ) -> Result<(), Refusal> {
         let disk = match found {
             ProbeResult::Dir(disk) => disk,
-            ProbeResult::Takeover(plan) => return self.advance(now, BootPath::TakeOver(plan), fx),
+            ProbeResult::Etcd(source) => {
+                self.stage =
+                    BootStage::ReadingEtcd(SourceReader::begin(&self.config, source, fx.ops));
+                return Ok(());
+            }
         };
         match table::decide(&disk, &self.config)? {
             BootPlan::Restart => self.advance(now, BootPath::Restart, fx),
@@ -141,7 +145,7 @@ impl Boot {
                 self.result = Some(BootResult::Proxy(members));
                 BootStage::Finished
             }
-            (BootPath::TakeOver(plan), _) => BootStage::TakingOver(Takeover::begin(*plan, fx.ops)),
+            (BootPath::TakeOver(plan), _) => BootStage::TakingOver(Takeover::begin(plan, fx)),
             (path, None) => {
                 BootStage::ReadingIdentity(read_file(disk_state::IDENTITY.into(), fx.ops), path)
             }

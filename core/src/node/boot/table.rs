@@ -35,7 +35,7 @@ pub enum DirKind {
     Member,
     /// A proxy of Quorate.
     Proxy,
-    /// Data of etcd, unless it is fresh from a restore: a start first makes that a [`Self::Member`].
+    /// Data of etcd that the start cannot take over. Any other first becomes a [`Self::Member`].
     Etcd,
     /// Only files of other programs, which are left alone.
     Foreign,
@@ -203,6 +203,10 @@ fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
                      etcd, then run as the user of this process: {}",
                     import_command(dir, config.storage.wal_dir.as_deref())
                 ))
+                .hint(
+                    "to replace one member of etcd 3.5 or 3.6 while the others keep running, stop \
+                     it, and start with its flags and -migrate-from-etcd",
+                )
                 .hint("to start without it, use another -data-dir (or ETCD_DATA_DIR)")
         }
         (_, disk) => {

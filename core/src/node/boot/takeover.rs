@@ -1,159 +1,92 @@
-//! Takes over a data directory that is fresh from `etcdutl snapshot restore`.
+//! Takes over etcd's data directory in place: one that is fresh from `etcdutl snapshot restore`, or
+//! with `-migrate-from-etcd` that of a member whose cluster keeps running.
 //!
-//! No member has run on such a directory, so a start can import it in place. It first reads all of
-//! etcd's data, which changes nothing. Each later step is durable before the next one begins:
+//! A start first reads all of etcd's data, which changes nothing. Each later step is durable before
+//! the next one begins:
 //!
-//! | step | a start that finds this |
-//! |---|---|
-//! | 1. rename `member` to `member.importing` | reads from there, and continues with step 2 |
-//! | 2. rename etcd's segment, if it is in `-wal-dir` | the same |
-//! | 3. write Quorate's files; the log appears last, atomically | with a log, continues with step 4 |
-//! | 4. rename `member.importing` to `member.imported` | is an ordinary restart |
+//! 1. For a migration, write the *guard*, a file called `proxy`.
+//! 2. Rename `member` to `member.importing`.
+//! 3. For a migration, rename the guard to `member`. Rename etcd's segments, if they are in
+//!    `-wal-dir`, and remove those of an interrupted takeover.
+//! 4. Write Quorate's files.
+//! 5. Rename `member.importing` to `member.imported`.
 //!
-//! Step 1 distinguishes an interrupted takeover from a restore that was copied beside a member's
-//! data. Step 4 ensures that a member which loses its log never falls back to the restored data.
+//! The member runs only after step 5. So a start that finds `member.importing` can begin again, and
+//! a member that loses its log never falls back to etcd's data.
+//!
+//! etcd exits if either name of the guard is a file. Without the guard, it would find no data, and
+//! could form a new cluster.
 
+mod source;
 #[cfg(test)]
 mod tests;
 
 use alloc::boxed::Box;
 use alloc::format;
-use alloc::string::String;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{list_dir, read_file, refusals};
-use crate::base::disk::{DirEntry, DiskOps, Op, OpOutput, OpResult, Ticket};
+use super::{list_dir, refusals};
+use crate::base::disk::{AtomicWrite, DirEntry, DiskOps, Op, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::config::Config;
 use crate::interface::Effects;
 use crate::state::cluster::Cluster;
-use crate::storage::directory::{DataDirContent, DataDirWriter};
-use crate::storage::disk_state::{PEERS, ROOT, SNAP, WAL};
-use crate::storage::dump::StateSnapshot;
-use crate::storage::etcd_dir::{DATABASE_FILE, EtcdDirReader};
-use crate::storage::etcd_files::{
-    self, FIRST_SEGMENT, IMPORTED_SEGMENT, IMPORTING, Listings, MEMBER, has,
-};
+use crate::storage::directory::DataDirWriter;
+use crate::storage::disk_state::{PEERS, SNAP, WAL};
+use crate::storage::etcd_files::{self, IMPORTED_SUFFIX, IMPORTING, MEMBER};
 use crate::storage::provenance::Provenance;
 use crate::storage::sync_dir;
+pub(super) use source::{EtcdSource, SourceProgress, SourceReader, TakeoverPlan};
 
-/// A directory with the files of a restore. Its log shows whether etcd has run on it since.
-#[derive(Debug)]
-pub(super) struct RestoreCandidate {
-    /// [`MEMBER`] or [`IMPORTING`].
-    dir: &'static str,
-    log_path: Arc<str>,
-    imported_name: String,
-}
+/// The first name of the guard. To etcd, it is the directory of a v2 proxy.
+const GUARD: &str = "proxy";
 
-impl RestoreCandidate {
-    /// Looks for a database and a log of one segment. `entries` hold all of etcd's data.
-    pub(super) fn find(entries: &[String], listings: &Listings) -> Option<Self> {
-        let dir = [MEMBER, IMPORTING].into_iter().find(|dir| entries.iter().any(|it| it == dir))?;
-        let listing = |path: &str| listings.get(path).map_or(&[][..], Vec::as_slice);
-        let inner_wal = etcd_files::wal_dir(dir);
-        let has_later_segment = [&*inner_wal, WAL]
-            .into_iter()
-            .flat_map(listing)
-            .any(|file| file.name.ends_with(".wal") && file.name != FIRST_SEGMENT);
-        if has_later_segment || !has(listing(&etcd_files::snap_dir(dir)), DATABASE_FILE) {
-            return None;
-        }
-        let renamed = (dir == IMPORTING).then_some((WAL, IMPORTED_SEGMENT));
-        let places = [(&*inner_wal, FIRST_SEGMENT), (WAL, FIRST_SEGMENT)];
-        let (wal, name) =
-            places.into_iter().chain(renamed).find(|(wal, name)| has(listing(wal), name))?;
-        let imported_name = etcd_files::imported_name(listing(""));
-        Some(Self { dir, log_path: format!("{wal}/{name}").into(), imported_name })
-    }
-
-    pub(super) fn log_path(&self) -> Arc<str> {
-        self.log_path.clone()
-    }
-
-    /// Returns the plan if `log` is that of a fresh restore. `quorate import` explains any other.
-    pub(super) fn into_plan(self, log: &Bytes) -> Option<Box<TakeoverPlan>> {
-        let listing = |name: &str| [DirEntry { name: name.into(), is_dir: false, len: 0 }];
-        let mut reader =
-            EtcdDirReader::new(&listing(FIRST_SEGMENT), &listing(DATABASE_FILE)).ok()?;
-        reader.feed(log).ok()?;
-        let Self { dir, imported_name, .. } = self;
-        let is_fresh = reader.is_fresh_from_restore();
-        is_fresh.then(|| Box::new(TakeoverPlan { source: Some((dir, reader)), imported_name }))
-    }
-}
-
-/// What a takeover has to do.
-#[derive(Debug)]
-pub(super) struct TakeoverPlan {
-    /// etcd's directory, and a reader that lacks only the database. `None` if only step 4 is left.
-    source: Option<(&'static str, EtcdDirReader)>,
-    imported_name: String,
-}
-
-impl TakeoverPlan {
-    /// The plan if an earlier start has written the log. `root` lists the data directory.
-    pub(super) fn finishing(root: &[DirEntry]) -> Self {
-        Self { source: None, imported_name: etcd_files::imported_name(root) }
-    }
-}
+const GUARD_TEXT: &str = "Quorate has taken over this member of etcd (-migrate-from-etcd).\n\
+    This file keeps etcd from starting here, where it would forget its votes or form a new cluster.\n\
+    To go back to etcd, remove this member from the cluster, and add a new one.\n";
 
 /// A takeover in progress, in a locked data directory.
 #[derive(Debug)]
 pub(super) struct Takeover {
     step: Step,
-    imported_name: String,
+    plan: Box<TakeoverPlan>,
 }
 
 #[derive(Debug)]
 enum Step {
-    ReadingDatabase(Ticket, &'static str, Box<EtcdDirReader>),
-    RenamingMember(Ticket, Box<RestoredData>),
+    WritingGuard(AtomicWrite),
+    RenamingMember(Ticket),
     /// `-wal-dir` may have been below `member`, so its earlier listing is outdated.
-    ListingWal(Ticket, Box<RestoredData>),
+    ListingWal(Ticket),
     Writing(Box<DataDirWriter>),
-    /// The start that wrote the log may have been killed before it synced these directories.
-    Syncing(Ticket),
     Finishing(Ticket),
 }
 
-/// The new content of the directory. Long values borrow from etcd's database.
-#[derive(Debug)]
-struct RestoredData {
-    content: DataDirContent,
-    state: Option<StateSnapshot>,
-}
-
 impl Takeover {
-    pub(super) fn begin(plan: TakeoverPlan, ops: &mut DiskOps) -> Self {
-        let step = match plan.source {
-            Some((dir, reader)) => {
-                let path = format!("{}/{DATABASE_FILE}", etcd_files::snap_dir(dir));
-                Step::ReadingDatabase(read_file(path.into(), ops), dir, Box::new(reader))
-            }
-            None => {
-                sync_dir(WAL, ops);
-                Step::Syncing(sync_dir(ROOT, ops))
-            }
+    pub(super) fn begin(plan: Box<TakeoverPlan>, fx: &mut Effects<'_>) -> Self {
+        fx.log(plan.note());
+        let step = if plan.is_migration {
+            let text = Bytes::from_static(GUARD_TEXT.as_bytes());
+            Step::WritingGuard(AtomicWrite::begin(GUARD, text, fx.ops))
+        } else {
+            plan.rename_member(fx.ops)
         };
-        Self { step, imported_name: plan.imported_name }
+        Self { step, plan }
     }
 
     /// Handles the result of a disk operation. Returns `None` once the directory holds a member.
     ///
     /// # Errors
-    /// etcd's database is unusable, or the disk failed. The next start continues the takeover.
+    /// The disk failed. The next start begins again.
     pub(super) fn handle_disk(
         self,
         config: &Config,
         done: &OpResult,
-        fx: &mut Effects<'_>,
+        ops: &mut DiskOps,
     ) -> Result<Option<Self>, Refusal> {
-        let Self { step, imported_name } = self;
+        let Self { step, mut plan } = self;
         let dir = &config.data_dir;
         let output = match (&step, &done.result) {
             // The writer tolerates some errors.
@@ -161,49 +94,39 @@ impl Takeover {
             (_, result) => result.as_ref().map_err(|error| refusals::disk(dir, error))?,
         };
         let step = match (step, output) {
-            (Step::ReadingDatabase(ticket, from, reader), OpOutput::Bytes(database))
-                if ticket == done.ticket =>
-            {
-                let data = RestoredData::read(*reader, database)
-                    .map_err(|cause| refusals::unusable_restore(dir, cause))?;
-                fx.log(data.note(&imported_name));
-                if from != IMPORTING {
-                    fx.ops.push(Op::Rename { from: from.into(), to: IMPORTING.into() });
+            (Step::WritingGuard(mut file), _) => match file.done(done.ticket, ops) {
+                true => plan.rename_member(ops),
+                false => Step::WritingGuard(file),
+            },
+            (Step::RenamingMember(ticket), _) if ticket == done.ticket => {
+                // Otherwise Quorate's log needs that name, and the guard keeps its first.
+                if plan.is_migration && !config.has_wal_dir_below(MEMBER) {
+                    ops.push(Op::Rename { from: GUARD.into(), to: MEMBER.into() });
+                    sync_dir("", ops);
                 }
-                Step::RenamingMember(sync_dir("", fx.ops), Box::new(data))
+                Step::ListingWal(list_dir(WAL, ops).0)
             }
-            (Step::RenamingMember(ticket, data), _) if ticket == done.ticket => {
-                Step::ListingWal(list_dir(WAL, fx.ops).0, data)
+            (Step::ListingWal(ticket), OpOutput::Entries(wal)) if ticket == done.ticket => {
+                Step::Writing(Box::new(plan.write(config, wal, ops)))
             }
-            (Step::ListingWal(ticket, data), OpOutput::Entries(wal)) if ticket == done.ticket => {
-                Step::Writing(Box::new(data.write(config, wal, fx.ops)))
-            }
-            (Step::Writing(mut writer), _) => match writer.handle(done, fx.ops) {
+            (Step::Writing(mut writer), _) => match writer.handle(done, ops) {
                 Ok(false) => Step::Writing(writer),
-                Ok(true) => finish(&imported_name, fx.ops),
+                Ok(true) => {
+                    let to = plan.source.imported_name.as_str().into();
+                    ops.push(Op::Rename { from: IMPORTING.into(), to });
+                    Step::Finishing(sync_dir("", ops))
+                }
                 Err(cause) => return Err(refusals::interrupted_takeover(dir, cause)),
             },
-            (Step::Syncing(ticket), _) if ticket == done.ticket => finish(&imported_name, fx.ops),
             (Step::Finishing(ticket), _) if ticket == done.ticket => return Ok(None),
             (step, _) => step,
         };
-        Ok(Some(Self { step, imported_name }))
+        Ok(Some(Self { step, plan }))
     }
 }
 
-fn finish(imported_name: &str, ops: &mut DiskOps) -> Step {
-    ops.push(Op::Rename { from: IMPORTING.into(), to: imported_name.into() });
-    Step::Finishing(sync_dir("", ops))
-}
-
-impl RestoredData {
-    fn read(mut reader: EtcdDirReader, database: &Bytes) -> Result<Self, Refusal> {
-        reader.feed(database)?;
-        let (member, state) = reader.finish_with_state()?;
-        Ok(Self { content: member.into(), state })
-    }
-
-    fn note(&self, imported_name: &str) -> Note {
+impl TakeoverPlan {
+    fn note(&self) -> Note {
         let cluster = self.state.as_ref().map(|state| Cluster::from_image(&state.store));
         let v3 = self.state.as_ref().and_then(|state| state.v3.as_ref());
         Note::TakingOver {
@@ -211,23 +134,37 @@ impl RestoredData {
             cluster: self.content.owner.cluster,
             members: cluster.unwrap_or_default().members.into_values().collect(),
             revision: v3.map_or(1, |v3| v3.keys.revision()),
-            kept_as: imported_name.into(),
+            kept_as: self.source.imported_name.clone(),
         }
     }
 
-    /// Starts steps 2 and 3. `wal` lists the directory of Quorate's log.
-    fn write(self, config: &Config, wal: &[DirEntry], ops: &mut DiskOps) -> DataDirWriter {
-        ops.extend([SNAP, WAL].map(|path| Op::MakeDir { path: path.into() }));
+    fn rename_member(&self, ops: &mut DiskOps) -> Step {
+        if self.source.dir != IMPORTING {
+            ops.push(Op::Rename { from: self.source.dir.into(), to: IMPORTING.into() });
+        }
+        Step::RenamingMember(sync_dir("", ops))
+    }
+
+    /// Clears the directory of Quorate's log, which `wal` lists, and starts writing.
+    fn write(&mut self, config: &Config, wal: &[DirEntry], ops: &mut DiskOps) -> DataDirWriter {
+        ops.push(Op::MakeDir { path: WAL.into() });
+        for file in wal.iter().filter(|file| etcd_files::is_segment(&file.name)) {
+            let path = format!("{WAL}/{}", file.name);
+            ops.push(match self.source.owns_wal {
+                true => Op::Remove { path: path.into() },
+                false => {
+                    Op::Rename { to: format!("{path}{IMPORTED_SUFFIX}").into(), from: path.into() }
+                }
+            });
+        }
+        ops.push(Op::MakeDir { path: SNAP.into() });
         // A member that lost its log may have left this. The restored peers have new directories.
         ops.push(Op::Remove { path: PEERS.into() });
-        if has(wal, FIRST_SEGMENT) {
-            let [from, to] = [FIRST_SEGMENT, IMPORTED_SEGMENT].map(|name| format!("{WAL}/{name}"));
-            ops.push(Op::Rename { from: from.into(), to: to.into() });
-        }
         let ticket = sync_dir(WAL, ops);
-        DataDirWriter::begin_after(ticket, self.content, config.entropy, config.wal_segment_bytes)
+        let content = self.content.clone();
+        DataDirWriter::begin_after(ticket, content, config.entropy, config.wal_segment_bytes)
             .with_log_in(config.storage.wal_dir.as_deref())
             .with_provenance(Provenance::Etcd3)
-            .with_state(self.state)
+            .with_state(self.state.take())
     }
 }

@@ -10,7 +10,8 @@ use prost::Message as _;
 
 use super::crc32c::update_crc;
 use super::frames::{FrameResult, Record, is_torn, next_frame};
-use super::refusals;
+use super::translate::translate;
+use super::{refusals, v3};
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
 use crate::raft::{Entry, HardState};
@@ -70,6 +71,8 @@ pub(super) struct EtcdLog {
     /// Consecutive entries, without those that were overwritten.
     pub(super) entries: Vec<Entry>,
     pub(super) torn_tail: Option<EtcdTornTail>,
+    /// The v3 requests up to this index are kept as empty entries.
+    pub(super) applied: u64,
     crc: Option<u32>,
 }
 
@@ -170,9 +173,14 @@ impl EtcdLog {
 
     /// Appends an entry, or overwrites the log from its index on. After a snapshot from the leader
     /// there may be a gap, which invalidates the entries before it.
-    fn append_entry(&mut self, entry: Entry) -> Result<(), String> {
+    fn append_entry(&mut self, mut entry: Entry) -> Result<(), String> {
         if entry.index == 0 || entry.term == 0 {
             return Err("an entry has index 0 or term 0".into());
+        }
+        if entry.index <= self.applied {
+            translate(core::slice::from_mut(&mut entry));
+            // A slice would keep its whole segment in memory.
+            entry.data = if v3::is_v3(&entry) { Bytes::new() } else { entry.data.to_vec().into() };
         }
         let first = self.entries.first().map_or(entry.index, |first| first.index);
         let keep = entry.index.checked_sub(first).and_then(|keep| usize::try_from(keep).ok());

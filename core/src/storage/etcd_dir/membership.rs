@@ -21,7 +21,7 @@ use crate::storage::etcd_snapshot::store_of;
 /// removes the entries up to there from the log. `marks` are the log's snapshot records.
 ///
 /// # Errors
-/// The log does not continue the database, or it has a membership change that the database lacks.
+/// The log does not continue the database.
 pub(super) fn snapshot_at(
     index: u64,
     cluster: &Cluster,
@@ -36,15 +36,6 @@ pub(super) fn snapshot_at(
     };
     // A snapshot from the leader may have replaced uncommitted entries of an earlier term.
     entries.retain(|entry| entry.index > last.index && entry.term >= last.term);
-    for entry in entries {
-        if entry.kind == EntryKind::ConfChange {
-            return Err(refusals::pending_membership_change(entry.index, index));
-        }
-        // Each start publishes the member's attributes again, and the leader decides the version.
-        if matches!(EntryRequest::decode(&entry.data), Ok(EntryRequest::V2(_))) {
-            entry.data = Bytes::new();
-        }
-    }
     let ids = |learner| {
         let members = cluster.iter().filter(move |member| member.learner == learner);
         members.map(|member| member.id).collect()
@@ -54,4 +45,21 @@ pub(super) fn snapshot_at(
         return Err(refusals::damaged_database("db", "it lists no voting member"));
     }
     Ok(Snapshot { last, conf, data: store_of(cluster).image().encode() })
+}
+
+/// Ensures that no entry after the database's last, at `index`, writes to the v2 store.
+///
+/// # Errors
+/// The log has a membership change that the database lacks.
+pub(super) fn clear_v2_writes(index: u64, entries: &mut [Entry]) -> Result<(), Refusal> {
+    for entry in entries {
+        if entry.kind == EntryKind::ConfChange {
+            return Err(refusals::pending_membership_change(entry.index, index));
+        }
+        // Each start publishes the member's attributes again, and the leader decides the version.
+        if matches!(EntryRequest::decode(&entry.data), Ok(EntryRequest::V2(_))) {
+            entry.data = Bytes::new();
+        }
+    }
+    Ok(())
 }

@@ -1,5 +1,7 @@
 //! Reads an etcd data directory: picks the files to read, and combines them into one member.
 
+mod migration;
+
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -13,6 +15,7 @@ use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
 use crate::base::id::{LogId, MemberId};
 use crate::raft::{Entry, EntryKind, Snapshot};
+use crate::state::cluster::Cluster;
 use crate::state::cluster::version::Version;
 use crate::state::entry::conf_change::ConfChange;
 use crate::state::entry::request::EntryRequest;
@@ -73,6 +76,8 @@ pub struct EtcdDirReader {
     unreadable: Vec<String>,
     databases: Vec<EtcdFile>,
     database: Option<Database>,
+    /// Set for a migration: the bytes that the keys may take on the heap.
+    heap_limit: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -83,9 +88,12 @@ struct Database {
 }
 
 impl Database {
-    fn read(name: String, file: &Bytes) -> Result<Self, Refusal> {
+    fn read(name: String, file: &Bytes, heap_limit: Option<u64>) -> Result<Self, Refusal> {
         etcd::check_format(file).map_err(|cause| refusals::later_format(&name, &cause))?;
-        let state = etcd::read(file).map_err(|cause| refusals::damaged_database(&name, &cause))?;
+        let state = match heap_limit {
+            Some(limit) => migration::read_database(&name, file, limit)?,
+            None => etcd::read(file).map_err(|cause| refusals::damaged_database(&name, &cause))?,
+        };
         Ok(Self { name, file: file.clone(), state })
     }
 
@@ -93,11 +101,9 @@ impl Database {
         etcd::storage_version(&self.file).is_some_and(|version| version >= FIRST_WITHOUT_V2)
     }
 
-    /// The snapshot with the members of this database. See [`membership::snapshot_at`].
-    fn snapshot(&self, marks: &[LogId], entries: &mut Vec<Entry>) -> Result<Snapshot, Refusal> {
-        let cluster = etcd::read_members(&self.file);
-        let cluster = cluster.map_err(|cause| refusals::damaged_database(&self.name, &cause))?;
-        membership::snapshot_at(self.state.index, &cluster, marks, entries)
+    fn members(&self) -> Result<Cluster, Refusal> {
+        etcd::read_members(&self.file)
+            .map_err(|cause| refusals::damaged_database(&self.name, &cause))
     }
 }
 
@@ -138,6 +144,7 @@ impl EtcdDirReader {
             unreadable: Vec::new(),
             databases: databases.collect(),
             database: None,
+            heap_limit: None,
         })
     }
 
@@ -199,7 +206,8 @@ impl EtcdDirReader {
         if self.next_snapshot().is_none() {
             if let Some(position) = self.next_database() {
                 let file = self.databases.remove(position);
-                self.database = Some(Database::read(file.name, bytes)?);
+                let heap_limit = self.heap_limit.filter(|_| !self.is_fresh_from_restore());
+                self.database = Some(Database::read(file.name, bytes, heap_limit)?);
             }
             return Ok(());
         }
@@ -258,7 +266,10 @@ impl EtcdDirReader {
                 owner.cluster = restored::cluster_id(owner.cluster, &database.state.v3);
             }
             Some(database) if is_v3_only => {
-                base = snapshot.insert(database.snapshot(&marks, &mut entries)?).last;
+                let (index, cluster) = (database.state.index, database.members()?);
+                let built = membership::snapshot_at(index, &cluster, &marks, &mut entries)?;
+                membership::clear_v2_writes(index, &mut entries)?;
+                base = snapshot.insert(built).last;
             }
             None if is_v3_only => return Err(refusals::no_database()),
             _ => {}
@@ -284,7 +295,10 @@ impl EtcdDirReader {
         };
         database.v3.users = database.v3.users.with_normalized_roles();
         let (merged, state, summary) =
-            v3::merge_snapshot(owner.cluster, snapshot.as_ref(), &mut entries, database)?;
+            v3::merge_snapshot(snapshot.as_ref(), &mut entries, database)?;
+        for entry in &mut entries {
+            v3::hash_password(owner.cluster, entry);
+        }
         // Everything in the database was committed, even if the WAL does not say so yet.
         hard_state.commit = hard_state.commit.max(merged.last.index);
         let snapshot = Some(merged);

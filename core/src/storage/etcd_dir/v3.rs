@@ -64,7 +64,6 @@ pub(super) fn has_v2_keys(before: Option<&Snapshot>, entries: &[Entry]) -> bool 
 /// # Errors
 /// The database is inconsistent with the log.
 pub(super) fn merge_snapshot(
-    cluster: ClusterId,
     before: Option<&Snapshot>,
     entries: &mut Vec<Entry>,
     database: EtcdDatabaseState,
@@ -92,9 +91,6 @@ pub(super) fn merge_snapshot(
         V2Replay::new(before).map_err(|cause| refusals::unsupported_entry(base.index, &cause))?;
     for entry in entries.drain(..rest) {
         state.apply(&entry);
-    }
-    for entry in entries {
-        hash_password(cluster, entry);
     }
     let snapshot = Snapshot { last, conf: (&state.conf).into(), data: Bytes::new() };
     Ok((snapshot, StateSnapshot { store: state.store.image(), v3: Some(database.v3) }, data))

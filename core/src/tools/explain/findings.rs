@@ -205,8 +205,9 @@ impl Findings {
                 self.observed.takes_over = true;
                 self.decision = Some(StartDecision::Restart);
                 self.reason = format!(
-                    "its data directory is fresh from a restore of etcd, at revision {revision}. \
-                     etcd's files would be kept as {kept_as}"
+                    "its data directory is fresh from a restore of etcd, or is taken over by \
+                     -migrate-from-etcd, at revision {revision}. etcd's files would be kept as \
+                     {kept_as}"
                 );
             }
             Note::Formed => self.observed.formed = true,

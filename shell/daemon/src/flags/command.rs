@@ -238,7 +238,7 @@ const JOIN_EXCLUDED_FLAGS: [&str; 17] = [
     "print-config",
 ];
 
-static JOIN_FLAGS: [Flag; 2] = [
+static JOIN_FLAGS: [Flag; 3] = [
     Flag::new(
         "endpoints",
         "URLS",
@@ -246,6 +246,13 @@ static JOIN_FLAGS: [Flag; 2] = [
         "",
         "List of client URLs of members of the cluster, http://[USER:PASSWORD@]HOST:PORT, separated \
          by commas. One that answers is enough.",
+    ),
+    Flag::new(
+        "user",
+        "NAME:PASSWORD",
+        Grammar::Text,
+        "",
+        "User with the role root, if the cluster has auth enabled.",
     ),
     Flag::new(
         "replace",

@@ -13,7 +13,6 @@ use quorate_core::Config;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
 use quorate_core::storage::disk_state::{LOCK, LOG_LOCK};
 use quorate_core::storage::{checkpoint, wal};
-use quorate_core::tools::import::LAYOUTS;
 use quorate_shell::FileOps;
 use rustix::fs::{
     Access, FallocateFlags, IFlags, access, fallocate, ioctl_getflags, ioctl_setflags,
@@ -97,7 +96,6 @@ impl FileOps for DataDir {
     type File = File;
 
     fn lock(&mut self) -> Result<(), DiskError> {
-        check_etcd_lock(&self.root)?;
         if self.is_dry_run {
             check_lock(&self.root, LOCK)?;
             return self.wal_dir.iter().try_for_each(|log| check_lock(log, LOG_LOCK));
@@ -146,9 +144,18 @@ impl FileOps for DataDir {
 
     fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {
         let is_immutable = checkpoint::is_immutable(path);
+        let is_etcd_database = path.ends_with("/snap/db");
         let path = self.path(path);
-        let read = if is_immutable { read_mapped(&path) } else { fs::read(&path).map(Bytes::from) };
-        read.map_err(|error| disk_error("read", &path, &error))
+        let to_error = |error| disk_error("read", &path, &error);
+        if !is_immutable {
+            return fs::read(&path).map(Bytes::from).map_err(to_error);
+        }
+        let file = File::open(&path).map_err(to_error)?;
+        // The lock lasts as long as the mapping, so etcd cannot start on data that is taken over.
+        if is_etcd_database && matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
+            return Err(locked_error(&path));
+        }
+        read_mapped(&file, &path).map_err(to_error)
     }
 
     fn create(&mut self, path: &str) -> Result<File, DiskError> {
@@ -233,8 +240,8 @@ impl FileOps for DataDir {
     }
 }
 
-fn read_mapped(path: &Path) -> io::Result<Bytes> {
-    match mmap::map(&File::open(path)?) {
+fn read_mapped(file: &File, path: &Path) -> io::Result<Bytes> {
+    match mmap::map(file) {
         // A few file systems cannot map files. Their values stay on the heap.
         Err(error) if Errno::from_io_error(&error) == Some(Errno::NODEV) => {
             fs::read(path).map(Bytes::from)
@@ -289,15 +296,6 @@ fn check_lock(dir: &Path, name: &str) -> Result<(), DiskError> {
     let locks = Locks::current().map(|locks| locks.0).unwrap_or_default();
     let held = |lock: &procfs::Lock| lock.lock_type == LockType::FLock && lock.inode == file.ino();
     if locks.iter().any(held) { Err(locked_error(&path)) } else { Ok(()) }
-}
-
-/// Fails while etcd or its restore has the database open, so that no start takes it over then.
-fn check_etcd_lock(root: &Path) -> Result<(), DiskError> {
-    let path = root.join(LAYOUTS[0].snap).join("db");
-    match File::open(&path).map(|database| database.try_lock_shared()) {
-        Ok(Err(TryLockError::WouldBlock)) => Err(locked_error(&path)),
-        _ => Ok(()),
-    }
 }
 
 /// Checks that `dir` could be created: its nearest existing ancestor must be writable.

@@ -1,8 +1,14 @@
 //! Tests `quorate join` against scripted responses of the members API.
 
+use bytes::Bytes;
+use prost::Message as _;
+
 use super::*;
 use crate::base::disk::DiskOps;
 use crate::interface::Output;
+use crate::proto::auth::{AuthenticateRequest, AuthenticateResponse};
+use crate::proto::call::{self, GrpcCall, GrpcFailure};
+use crate::proto::cluster::{Member, MemberAddRequest, MembersResponse};
 
 const MEMBERS: &str = r#"{"members":[{"id":"a","name":"infra0","peerURLs":["http://h0:2380"],
     "clientURLs":["http://h0:2379"]}]}"#;
@@ -12,6 +18,8 @@ struct Harness {
     enroll: Enrollment,
     out: Vec<Output>,
     calls: u64,
+    /// The version that each endpoint reports.
+    version: &'static str,
 }
 
 impl Harness {
@@ -20,6 +28,10 @@ impl Harness {
     }
 
     fn begin(endpoints: &str, replaces: bool) -> Self {
+        expect_pending(Self::asking_version(endpoints, replaces, "3.4.23").report_version())
+    }
+
+    fn asking_version(endpoints: &str, replaces: bool, version: &'static str) -> Self {
         let mut ops = DiskOps::default();
         let mut calls = 0;
         let mut out = Vec::new();
@@ -27,7 +39,31 @@ impl Harness {
         let urls = Url::parse_list("http://h1:2380").unwrap();
         let endpoints = Url::parse_list(endpoints).unwrap();
         let enroll = Enrollment::begin("infra1", urls, endpoints, replaces, &mut fx).unwrap();
-        Self { enroll, out, calls }
+        Self { enroll, out, calls, version }
+    }
+
+    fn report_version(self) -> Result<Result<Self, String>, Refusal> {
+        if !matches!(self.enroll.step, EnrollStep::AskingVersion) {
+            return Ok(Ok(self));
+        }
+        let body = format!(r#"{{"etcdserver":"{}"}}"#, self.version);
+        self.respond(200, &body)
+    }
+
+    /// The last request, which must be a gRPC call of `method`.
+    fn last_rpc(&mut self, method: &str) -> GrpcCall {
+        let Some(Output::Http { request, .. }) = self.out.pop() else { panic!("no request") };
+        let rpc = GrpcCall::from_call(&request).unwrap();
+        assert_eq!((&*rpc.server, rpc.method), ("http://h0:2379", method));
+        rpc
+    }
+
+    fn respond_rpc(
+        self,
+        result: Result<Vec<u8>, (u32, &str)>,
+    ) -> Result<Result<Self, String>, Refusal> {
+        let result = result.map(Bytes::from).map_err(|(code, text)| GrpcFailure::new(code, text));
+        self.handle(Ok(call::encode_result(result)))
     }
 
     /// The method and URL of the last request.
@@ -38,19 +74,25 @@ impl Harness {
 
     /// Responds to the pending request; status 0 is a connection error. The inner `Err` is the
     /// final member list.
-    fn respond(mut self, status: u16, body: &str) -> Result<Result<Self, String>, Refusal> {
-        let headers = Vec::new();
+    fn respond(self, status: u16, body: &str) -> Result<Result<Self, String>, Refusal> {
         let body = Bytes::copy_from_slice(body.as_bytes());
+        self.handle(match status {
+            0 => Err("connection refused".into()),
+            _ => Ok(CallResponse { status, headers: Vec::new(), body }),
+        })
+    }
+
+    fn handle(
+        mut self,
+        result: Result<CallResponse, String>,
+    ) -> Result<Result<Self, String>, Refusal> {
         let mut ops = DiskOps::default();
-        let call = self.enroll.call;
         let mut fx = Effects::new(&mut ops, &mut self.calls, &mut self.out);
-        let result = if status == 0 {
-            Err("connection refused".into())
-        } else {
-            Ok(CallResponse { status, headers, body })
-        };
-        match self.enroll.handle_response(call, result, &mut fx)? {
-            None => Ok(Ok(self)),
+        match self.enroll.handle_response(Instant::default(), self.enroll.call, result, &mut fx)? {
+            None => {
+                self.enroll.wake(self.enroll.deadline().unwrap_or_default(), &mut fx);
+                self.report_version()
+            }
             Some(list) => Ok(Err(format!("{list}"))),
         }
     }
@@ -168,4 +210,49 @@ fn replace_fails_if_removal_is_refused_or_keeps_failing() {
         );
     }
     assert!(harness.respond(500, "no leader").is_err());
+}
+
+fn v3_members() -> Vec<u8> {
+    let peer_ur_ls = ["http://h0:2380".into()].into();
+    let member = Member { id: 0xa, name: "infra0".into(), peer_ur_ls, ..Member::default() };
+    MembersResponse { header: None, members: [member].into() }.encode_to_vec()
+}
+
+#[test]
+fn member_adds_itself_to_etcd_3_5_as_a_learner_after_a_login() {
+    let start = Harness::asking_version("http://root:p%3A%40@h0:2379", false, "3.5.30");
+    let mut harness = expect_pending(start.report_version());
+    for result in [Err((14, "etcdserver: unhealthy cluster")), Ok(Vec::new())] {
+        let login =
+            AuthenticateRequest::decode(harness.last_rpc(call::AUTHENTICATE).message).unwrap();
+        assert_eq!((&*login.name, &*login.password), ("root", "p:@"));
+        let token = AuthenticateResponse { token: "t.1".into(), ..AuthenticateResponse::default() };
+        harness = expect_pending(harness.respond_rpc(Ok(token.encode_to_vec())));
+        harness.last_rpc(call::MEMBER_LIST);
+        harness = expect_pending(harness.respond_rpc(Ok(v3_members())));
+        let add = harness.last_rpc(call::MEMBER_ADD);
+        assert_eq!(add.token.as_deref(), Some("t.1"));
+        assert!(MemberAddRequest::decode(add.message).unwrap().is_learner);
+        match harness.respond_rpc(result).unwrap() {
+            Ok(pending) => harness = pending,
+            Err(list) => return assert_eq!(list, "a=http://h0:2380,infra1=http://h1:2380"),
+        }
+    }
+    panic!("the member was not added");
+}
+
+#[test]
+fn v3_api_is_used_with_etcd_3_6_and_a_migrating_member_but_not_with_3_7() {
+    let start =
+        |version| Harness::asking_version("http://h0:2379", false, version).report_version();
+    let headers = [("x-quorate-migrating".into(), "true".into())].into();
+    let migrating = CallResponse { status: 200, headers, body: MEMBERS.into() };
+    expect_pending(expect_pending(start("3.6.6")).handle(Ok(migrating)))
+        .last_rpc(call::MEMBER_LIST);
+    let mut harness = expect_pending(expect_pending(start("3.6.6")).respond(404, ""));
+    harness.last_rpc(call::MEMBER_LIST);
+    let refusal = harness.respond_rpc(Err((3, "etcdserver: user name is empty"))).err().unwrap();
+    assert!(refusal.hints[0].contains("-user"), "{refusal:?}");
+    let refusal = start("3.7.1").err().unwrap();
+    assert!(refusal.message.contains("runs etcd 3.7.1"), "{refusal:?}");
 }

@@ -1,6 +1,8 @@
-//! Tests the takeover of a directory that etcdutl 3.5.30 restored, with a crash at every step.
+//! Tests takeovers of directories that etcd or its restore wrote, with a crash at every step.
 
 use alloc::collections::VecDeque;
+use alloc::string::String;
+use alloc::vec::Vec;
 
 use super::*;
 use crate::base::disk::mock::{MockDisk, TestRng};
@@ -8,6 +10,10 @@ use crate::base::time::{Instant, Now, WallTime};
 use crate::config::Settings;
 use crate::interface::{Exit, Input, Output};
 use crate::node::Node;
+use crate::raft::Entry;
+use crate::storage::disk_state::ROOT;
+use crate::storage::etcd_dir::{DATABASE_FILE, EtcdDirReader, EtcdSubdir};
+use crate::storage::etcd_files::FIRST_SEGMENT;
 use crate::storage::wal::MIN_SEGMENT_BYTES;
 
 /// One of three members, restored with `--bump-revision 1000`.
@@ -38,7 +44,16 @@ fn restored(wal_dir: &str) -> MockDisk {
 
 /// Boots a node. Returns `None` if it needs more than `max_ops` disk operations.
 fn boot(disk: &mut MockDisk, wal_dir: &str, max_ops: usize) -> Option<Result<Node, Refusal>> {
-    let mut config = Config::validate(Settings::new(), [7; 32]).unwrap();
+    boot_with(Settings::new(), disk, wal_dir, max_ops)
+}
+
+fn boot_with(
+    settings: Settings,
+    disk: &mut MockDisk,
+    wal_dir: &str,
+    max_ops: usize,
+) -> Option<Result<Node, Refusal>> {
+    let mut config = Config::validate(settings, [7; 32]).unwrap();
     config.wal_segment_bytes = MIN_SEGMENT_BYTES;
     config.storage.wal_dir = (wal_dir == WAL).then(|| "/log".into());
     let now = Now { mono: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(1) };
@@ -83,7 +98,7 @@ fn assert_taken_over(disk: &mut MockDisk, wal_dir: &str) {
     assert_eq!(root_names(disk), ["member.imported", ROOT]);
     assert_eq!(Provenance::of(&disk.list(ROOT)), Provenance::Etcd3);
     let log = match wal_dir {
-        WAL => format!("{WAL}/{IMPORTED_SEGMENT}"),
+        WAL => format!("{WAL}/{FIRST_SEGMENT}{IMPORTED_SUFFIX}"),
         _ => format!("member.imported/wal/{FIRST_SEGMENT}"),
     };
     assert!(disk.read("member.imported/snap/db") == DATABASE && disk.read(&log) == LOG);
@@ -155,4 +170,135 @@ fn directory_that_is_not_a_complete_restore_is_refused_unchanged() {
         assert!(refusal.message.contains(message) && refusal.hints.len() > 1, "{refusal:?}");
         assert_eq!(root_names(&disk), before, "{message}");
     }
+}
+
+/// The files of a member that was killed: its log, and the content of `member/snap`.
+struct Killed(&'static [u8], &'static [(&'static str, &'static [u8])]);
+
+const KILLED_3_5: Killed = Killed(
+    USED_LOG,
+    &[(DATABASE_FILE, include_bytes!("../../../../tests/data/etcd-3.5.30/killed/db"))],
+);
+const KILLED_3_6: Killed = Killed(
+    include_bytes!(
+        "../../../../tests/data/etcd-3.6.6/killed/0000000000000000-0000000000000000.wal"
+    ),
+    &[
+        (DATABASE_FILE, include_bytes!("../../../../tests/data/etcd-3.6.6/killed/db")),
+        (
+            "0000000000000002-0000000000000011.snap",
+            include_bytes!(
+                "../../../../tests/data/etcd-3.6.6/killed/0000000000000002-0000000000000011.snap"
+            ),
+        ),
+    ],
+);
+
+impl Killed {
+    fn disk(&self, wal_dir: &str) -> MockDisk {
+        let mut disk = MockDisk::default();
+        disk.add_durable(&format!("{wal_dir}/{FIRST_SEGMENT}"), self.0);
+        for (name, content) in self.1 {
+            disk.add_durable(&format!("member/snap/{name}"), content);
+        }
+        disk
+    }
+
+    /// Checks that a start has the identity, the vote and the log that an import finds.
+    fn assert_migrated(&self, disk: &mut MockDisk, wal_dir: &str) {
+        let original = self.disk(WAL);
+        let mut reader =
+            EtcdDirReader::new(&original.list(WAL), &original.list("member/snap")).unwrap();
+        while let Some(file) = reader.next_file() {
+            let dir = if file.folder == EtcdSubdir::Wal { WAL } else { "member/snap" };
+            reader.feed(&original.read(&format!("{dir}/{}", file.name))).unwrap();
+        }
+        let imported = reader.finish().unwrap();
+        assert!(!imported.entries.is_empty(), "the log continues after the database");
+
+        let node = boot_with(migrating(), disk, wal_dir, usize::MAX).unwrap().unwrap();
+        let member = node.inspect().unwrap();
+        assert!(member.store.is_migrating() && member.cluster.version.is_some());
+        assert!(member.cluster.members.contains_key(&imported.owner.member));
+        assert!(member.raft.term() >= imported.hard_state.term);
+        for entry in &imported.entries {
+            assert_eq!(member.raft.log().get(entry.index).map(Entry::id), Some(entry.id()));
+        }
+        assert_eq!(root_names(disk), [MEMBER, "member.imported", ROOT]);
+        assert_eq!(disk.read(MEMBER), GUARD_TEXT);
+    }
+}
+
+fn migrating() -> Settings {
+    Settings::new().flag("migrate-from-etcd", "true")
+}
+
+#[test]
+fn migration_survives_crashes_at_every_step_and_never_lets_etcd_start_empty() {
+    let mut rng = TestRng(1);
+    for (killed, wal_dir) in [(KILLED_3_5, WAL), (KILLED_3_5, WAL_DIRS[0]), (KILLED_3_6, WAL)] {
+        let boot = |disk: &mut MockDisk, ops| boot_with(migrating(), disk, wal_dir, ops);
+        let total = (1..).find(|ops| boot(&mut killed.disk(wal_dir), *ops).is_some()).unwrap();
+        for (first, round) in (0..total).flat_map(|ops| [(ops, 0), (ops, 1)]) {
+            let mut disk = killed.disk(wal_dir);
+            for (ops, loses_power) in [(first, round > 0), (rng.below(total), true)] {
+                let refusal = boot(&mut disk, ops).and_then(Result::err);
+                assert_eq!(refusal, None, "{wal_dir}, after {first} operations");
+                if loses_power {
+                    disk.lose_power(&mut rng);
+                }
+                let root = disk.list("");
+                assert!(
+                    etcd_files::has(&root, MEMBER) || etcd_files::has(&root, GUARD),
+                    "{root:?}"
+                );
+            }
+            killed.assert_migrated(&mut disk, wal_dir);
+        }
+    }
+}
+
+#[test]
+fn refused_migration_changes_nothing() {
+    let with_version = |version: &[u8]| {
+        let mut database = KILLED_3_5.1[0].1.to_vec();
+        let key = b"clusterVersion";
+        for at in 0..database.len() {
+            if database[at..].starts_with(key) {
+                database[at + key.len()..][..version.len()].copy_from_slice(version);
+            }
+        }
+        let mut disk = KILLED_3_5.disk(WAL_DIRS[0]);
+        disk.add_durable("member/snap/db", &database);
+        disk
+    };
+    let with_file = |path: &str| {
+        let mut disk = KILLED_3_5.disk(WAL_DIRS[0]);
+        disk.add_durable(path, USED_LOG);
+        disk
+    };
+    let segment = format!("{WAL}/{FIRST_SEGMENT}");
+    let mut full = migrating();
+    full.free_disk_found(10);
+    for (mut disk, settings, message) in [
+        (with_version(b"3.4"), migrating(), "version 3.4.0 and v3 data"),
+        (with_version(b"3.7"), migrating(), "version 3.7.0"),
+        (with_version(b"3.5"), full, "too little disk space"),
+        (with_version(b"3.5"), Settings::new(), "was written by etcd"),
+        (with_file(&segment), migrating(), "there are two logs"),
+        (with_file(&format!("{segment}{IMPORTED_SUFFIX}")), migrating(), "an earlier takeover"),
+    ] {
+        let before = (root_names(&disk), disk.list(WAL));
+        let refusal = boot_with(settings, &mut disk, WAL, usize::MAX).unwrap().unwrap_err();
+        assert!(refusal.message.contains(message) && !refusal.hints.is_empty(), "{refusal:?}");
+        assert_eq!((root_names(&disk), disk.list(WAL)), before, "{message}");
+    }
+}
+
+#[test]
+fn restore_is_not_migrating_despite_the_flag() {
+    let mut disk = restored(WAL);
+    let node = boot_with(migrating(), &mut disk, WAL, usize::MAX).unwrap().unwrap();
+    assert!(!node.inspect().unwrap().store.is_migrating());
+    assert_taken_over(&mut disk, WAL);
 }

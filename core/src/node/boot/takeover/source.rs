@@ -1,0 +1,235 @@
+//! Finds etcd's files in a data directory, and reads them. That changes nothing.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
+use crate::base::error::Refusal;
+use crate::config::{Config, store_memory_limit};
+use crate::node::boot::{read_file, refusals};
+use crate::storage::directory::DataDirContent;
+use crate::storage::disk_state::{DiskState, WAL};
+use crate::storage::dump::StateSnapshot;
+use crate::storage::etcd_dir::{DATABASE_FILE, EtcdDirReader, EtcdSubdir};
+use crate::storage::etcd_files::{
+    self, FIRST_SEGMENT, IMPORTED_SUFFIX, IMPORTING, Listings, MEMBER, has,
+};
+
+/// The copies of the data that a migration needs space for: the snapshot that it writes, and the
+/// segments of the first checkpoint.
+const DATA_COPIES: u64 = 2;
+
+/// The WAL segments that a member needs space for: the current one, and the spare.
+const WAL_SEGMENTS: u64 = 2;
+
+/// The files of a member of etcd 3.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct EtcdSource {
+    /// [`MEMBER`] or [`IMPORTING`].
+    pub(super) dir: &'static str,
+    /// The directory of etcd's log.
+    wal_dir: String,
+    /// Its segments. An interrupted takeover may have renamed some.
+    segments: Vec<DirEntry>,
+    /// The snapshots and the database.
+    snap: Vec<DirEntry>,
+    /// Whether any segment in [`WAL`] is left from an interrupted takeover, and so is not etcd's.
+    pub(super) owns_wal: bool,
+    pub(super) imported_name: String,
+    /// The entries of the data directory that are etcd's.
+    entries: Vec<String>,
+}
+
+impl EtcdSource {
+    /// Returns the files that a start may be able to take over. `entries` hold all of etcd's data.
+    ///
+    /// # Errors
+    /// It is not clear which files are the log of the member that is to be migrated.
+    pub(crate) fn find(
+        config: &Config,
+        entries: &[String],
+        listings: &Listings,
+        owns_wal: bool,
+    ) -> Result<Option<Self>, Refusal> {
+        let is_listed = |dir: &&str| entries.iter().any(|entry| entry == dir);
+        let Some(dir) = [MEMBER, IMPORTING].into_iter().find(is_listed) else { return Ok(None) };
+        let listing = |path: &str| listings.get(path).map_or(&[][..], Vec::as_slice);
+        let files = |path: &str, is_wanted: &dyn Fn(&str) -> bool| -> Vec<DirEntry> {
+            listing(path).iter().filter(|file| is_wanted(&file.name)).cloned().collect()
+        };
+        let inner_dir = etcd_files::wal_dir(dir);
+        let inner = files(&inner_dir, &etcd_files::is_segment);
+        let outer = files(WAL, &|name| match name.strip_suffix(IMPORTED_SUFFIX) {
+            Some(name) => dir == IMPORTING && etcd_files::is_segment(name),
+            None => !owns_wal && etcd_files::is_segment(name),
+        });
+        if dir == MEMBER && config.migrates_from_etcd() {
+            if listing(WAL).iter().any(|file| file.name.ends_with(IMPORTED_SUFFIX)) {
+                return Err(refusals::earlier_takeover(config));
+            }
+            if !inner.is_empty() && !outer.is_empty() && !config.has_wal_dir_below(MEMBER) {
+                return Err(refusals::two_etcd_logs(config));
+            }
+        }
+        let (wal_dir, segments) =
+            if inner.is_empty() { (WAL.into(), outer) } else { (inner_dir, inner) };
+        let source = Self {
+            dir,
+            wal_dir,
+            segments,
+            snap: listing(&etcd_files::snap_dir(dir)).into(),
+            owns_wal,
+            imported_name: etcd_files::imported_name(listing("")),
+            entries: entries.into(),
+        };
+        let may_be_restore = matches!(&*source.segments, [only] if only.name == FIRST_SEGMENT);
+        let is_candidate = has(&source.snap, DATABASE_FILE)
+            && !source.segments.is_empty()
+            && (may_be_restore || source.may_migrate(config));
+        Ok(is_candidate.then_some(source))
+    }
+
+    /// Only the flag can have begun a takeover of anything but a restore, so it need not be repeated.
+    fn may_migrate(&self, config: &Config) -> bool {
+        self.dir == IMPORTING || config.migrates_from_etcd()
+    }
+
+    fn path(&self, folder: EtcdSubdir, name: &str) -> String {
+        match folder {
+            EtcdSubdir::Wal if has(&self.segments, name) => format!("{}/{name}", self.wal_dir),
+            EtcdSubdir::Wal => format!("{}/{name}{IMPORTED_SUFFIX}", self.wal_dir),
+            EtcdSubdir::Snap => format!("{}/{name}", etcd_files::snap_dir(self.dir)),
+        }
+    }
+}
+
+/// The new content of a directory. Long values borrow from etcd's database.
+#[derive(Debug)]
+pub(crate) struct TakeoverPlan {
+    pub(crate) source: EtcdSource,
+    pub(super) content: DataDirContent,
+    pub(super) state: Option<StateSnapshot>,
+    /// Whether the member has run in a cluster, as opposed to being fresh from a restore.
+    pub(super) is_migration: bool,
+    /// The daemon keeps etcd from opening its database while this exists.
+    _database: Option<Bytes>,
+}
+
+/// Reads an [`EtcdSource`], one file at a time.
+#[derive(Debug)]
+pub(crate) struct SourceReader {
+    source: EtcdSource,
+    /// An error only matters if this start migrates.
+    reader: Result<EtcdDirReader, Refusal>,
+    database: Option<Bytes>,
+    /// The read in flight, and whether it is that of the database.
+    pending: (Ticket, bool),
+}
+
+/// The state of a [`SourceReader`] after a file.
+pub(crate) enum SourceProgress {
+    Reading(Box<SourceReader>),
+    /// etcd has run on the directory, and this start does not migrate it.
+    Declined(DiskState),
+    Done(Box<TakeoverPlan>),
+}
+
+impl SourceReader {
+    pub(crate) fn begin(config: &Config, source: EtcdSource, ops: &mut DiskOps) -> Box<Self> {
+        let original = |file: &DirEntry| {
+            let name = file.name.strip_suffix(IMPORTED_SUFFIX).unwrap_or(&file.name).into();
+            DirEntry { name, ..*file }
+        };
+        let segments: Vec<DirEntry> = source.segments.iter().map(original).collect();
+        let reader = EtcdDirReader::new(&segments, &source.snap);
+        // The database comes first, because reading it fails while etcd runs.
+        let reads_database = source.may_migrate(config);
+        let path = match reads_database {
+            true => source.path(EtcdSubdir::Snap, DATABASE_FILE),
+            false => source.path(EtcdSubdir::Wal, FIRST_SEGMENT),
+        };
+        let pending = (read_file(path.into(), ops), reads_database);
+        Box::new(Self { source, reader, database: None, pending })
+    }
+
+    /// Handles the result of a disk operation.
+    ///
+    /// # Errors
+    /// etcd still runs, its files are unusable, or Quorate cannot take its place.
+    pub(crate) fn handle_disk(
+        self: Box<Self>,
+        config: &Config,
+        done: OpResult,
+        ops: &mut DiskOps,
+    ) -> Result<SourceProgress, Refusal> {
+        let (ticket, is_database) = self.pending;
+        let may_migrate = self.source.may_migrate(config);
+        let file = match done.result {
+            Ok(OpOutput::Bytes(file)) if done.ticket == ticket => file,
+            Ok(_) => return Ok(SourceProgress::Reading(self)),
+            Err(error) if error.kind == DiskErrorKind::Locked && may_migrate => {
+                return Err(refusals::etcd_is_running(&config.data_dir, &error));
+            }
+            Err(error) => return Err(refusals::disk(&config.data_dir, &error)),
+        };
+        let Self { source, reader, mut database, .. } = *self;
+        let mut reader = reader?;
+        if is_database {
+            reader.begin_migration(&file, config.first_start.memory().map(store_memory_limit));
+            database = Some(file);
+        } else {
+            let fed = reader.feed(&file);
+            if !may_migrate && !reader.is_fresh_from_restore() {
+                return Ok(SourceProgress::Declined(DiskState::Etcd(source.entries)));
+            }
+            fed?;
+        }
+        let is_migration = !reader.is_fresh_from_restore();
+        let explain = |cause| match is_migration {
+            true => cause,
+            false => refusals::unusable_restore(&config.data_dir, cause),
+        };
+        while let Some(next) = reader.next_file() {
+            let is_database = next.name == DATABASE_FILE;
+            match database.as_ref().filter(|_| is_database) {
+                Some(database) => reader.feed(database).map_err(explain)?,
+                None => {
+                    let ticket = read_file(source.path(next.folder, &next.name).into(), ops);
+                    let (reader, pending) = (Ok(reader), (ticket, is_database));
+                    let reading = Self { source, reader, database, pending };
+                    return Ok(SourceProgress::Reading(Box::new(reading)));
+                }
+            }
+        }
+        let read =
+            if is_migration { reader.finish_migration() } else { reader.finish_with_state() };
+        let (member, state) = read.map_err(explain)?;
+        let content = member.into();
+        let plan = TakeoverPlan { source, content, state, is_migration, _database: database };
+        plan.check_space(config)?;
+        Ok(SourceProgress::Done(Box::new(plan)))
+    }
+}
+
+impl TakeoverPlan {
+    /// Refuses a migration that would fill the disk, while etcd can still be started again.
+    fn check_space(&self, config: &Config) -> Result<(), Refusal> {
+        let keys = self.state.as_ref().and_then(|state| state.v3.as_ref()).map(|v3| &v3.keys);
+        let entries: usize = self.content.entries.iter().map(|entry| entry.data.len()).sum();
+        let log = match config.storage.wal_dir {
+            Some(_) => 0,
+            None => entries as u64 + WAL_SEGMENTS * config.wal_segment_bytes,
+        };
+        let needed = keys.map_or(0, |keys| keys.bytes()) * DATA_COPIES + log;
+        match config.first_start.free_disk() {
+            Some(free) if free < needed && self.is_migration && self.source.dir == MEMBER => {
+                Err(refusals::too_little_disk(&config.data_dir, needed, free))
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Reads the directory of one member that moves to Quorate while the others keep running etcd.
+//!
+//! Unlike an import, this changes no entry after the database's last one. The other members have
+//! the same entries, and this member may have to send them.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{Database, EtcdDirReader, check_entry};
+use crate::base::error::Refusal;
+use crate::base::id::LogId;
+use crate::base::units::format_bytes;
+use crate::raft::Snapshot;
+use crate::state::cluster::record::VERSION_KEY;
+use crate::state::cluster::version::Version;
+use crate::state::v2::store::{Command, Store, Verb};
+use crate::storage::dump::StateSnapshot;
+use crate::storage::etcd::{self, DatabaseHeader, EtcdDatabaseState};
+use crate::storage::etcd_dir::log::EtcdLog;
+use crate::storage::etcd_dir::translate::translate;
+use crate::storage::etcd_dir::{ImportedMember, membership, refusals, v3};
+
+/// The cluster versions with which Quorate shares v3 data.
+const OLDEST_VERSION: Version = Version::new(3, 5, 0);
+const NEWEST_VERSION: Version = Version::new(3, 6, 0);
+
+/// The version of a new cluster until all its members have started.
+const PROVISIONAL_VERSION: Version = Version::new(3, 0, 0);
+
+const IMPORT_HINT: &str = "or stop all members, and move each with 'quorate import'";
+
+impl EtcdDirReader {
+    /// Prepares for [`finish_migration`](Self::finish_migration), before any file is fed. The reader
+    /// then drops the v3 requests that `database` reflects, so that a large log takes little memory.
+    pub(crate) fn begin_migration(&mut self, database: &[u8], heap_limit: Option<u64>) {
+        self.log.applied = DatabaseHeader::read(database).map_or(0, |header| header.index);
+        self.heap_limit = Some(heap_limit.unwrap_or(u64::MAX));
+    }
+
+    /// Returns the member with a [migrating](Store::begin_migration) state. A member of etcd 3.4 or
+    /// earlier without v3 data is returned as by [`finish_with_state`](Self::finish_with_state).
+    ///
+    /// # Errors
+    /// Quorate cannot be a member of this cluster, or the files are inconsistent.
+    pub(crate) fn finish_migration(
+        mut self,
+    ) -> Result<(ImportedMember, Option<StateSnapshot>), Refusal> {
+        let database = self.database.as_ref().ok_or_else(refusals::no_database)?;
+        let header = DatabaseHeader::read(&database.file)
+            .map_err(|cause| refusals::damaged_database(&database.name, &cause))?;
+        let version = check_cluster(&header)?;
+        if version < OLDEST_VERSION {
+            let (member, state) = self.finish_with_state()?;
+            return if state.is_some() { Err(too_old(version)) } else { Ok((member, None)) };
+        }
+        let database = self.database.take().ok_or_else(refusals::no_database)?;
+        let base = self.base_snapshot(&database, &header)?;
+        let EtcdLog { owner, mut hard_state, mut entries, torn_tail: cut, .. } = self.log;
+        let owner = owner.ok_or_else(refusals::no_owner)?;
+        let base_index = base.as_ref().map_or(0, |base| base.last.index);
+        entries.retain(|entry| entry.index > base_index);
+        if let Some(first) = entries.first().filter(|first| first.index != base_index + 1) {
+            return Err(refusals::missing_entries(base_index, first.index, &self.unreadable));
+        }
+        let last = entries.last().map_or(base_index, |entry| entry.index);
+        if hard_state.commit > last {
+            return Err(refusals::truncated_log(hard_state.commit, last));
+        }
+        let applied = entries.partition_point(|entry| entry.index <= header.index);
+        translate(&mut entries[..applied]);
+        entries[..applied].iter().try_for_each(|entry| check_entry(entry, true))?;
+        let (snapshot, mut state, summary) =
+            v3::merge_snapshot(base.as_ref(), &mut entries, database.state)?;
+        let mut store = Store::from_image(state.store);
+        if store.as_image().file(VERSION_KEY).is_none() {
+            let value = Bytes::from(format!("{version}"));
+            store.apply(&Command { value, ..Command::new(Verb::Put, VERSION_KEY) });
+        }
+        store.begin_migration();
+        state.store = store.image();
+        // Everything in the database was committed, even if the WAL does not say so yet.
+        hard_state.commit = hard_state.commit.max(snapshot.last.index);
+        let (snapshot, v3) = (Some(snapshot), Some(summary));
+        Ok((ImportedMember { owner, hard_state, snapshot, entries, cut, v3 }, Some(state)))
+    }
+
+    /// The snapshot with the members, from which the log is replayed up to the database's end.
+    fn base_snapshot(
+        &mut self,
+        database: &Database,
+        header: &DatabaseHeader,
+    ) -> Result<Option<Snapshot>, Refusal> {
+        if !database.is_from_3_6() {
+            return Ok(self.snapshot.take());
+        }
+        let cluster = database.members()?;
+        let marks: Vec<LogId> = self.log.committed_snapshots().collect();
+        let snapshot =
+            membership::snapshot_at(header.index, &cluster, &marks, &mut self.log.entries)?;
+        // Before 3.6.12, updating a learner makes it a voter in its record, but not in Raft.
+        match header.learners.iter().find(|id| snapshot.conf.voters.contains(id)) {
+            Some(id) => Err(Refusal::new(format!(
+                "etcd's database lists member {id} both as a voter and as a learner"
+            ))
+            .hint("start etcd again, and stop it with SIGTERM; nothing was changed")
+            .hint("if that does not help, remove that member from the cluster and add it again")),
+            None => Ok(Some(snapshot)),
+        }
+    }
+}
+
+/// Reads the keys exactly as the other members have them.
+pub(super) fn read_database(
+    name: &str,
+    file: &Bytes,
+    heap_limit: u64,
+) -> Result<EtcdDatabaseState, Refusal> {
+    // The error is a message about damage, or `None` for the limit.
+    let check_heap = |bytes| if bytes > heap_limit { Err(None) } else { Ok(()) };
+    etcd::read_exact(file, check_heap).map_err(|cause: Option<String>| match cause {
+        Some(cause) => refusals::damaged_database(name, &cause),
+        None => Refusal::new(format!(
+            "-migrate-from-etcd: the keys need more than the {} of memory that the store may take",
+            format_bytes(heap_limit)
+        ))
+        .hint(
+            "nothing was changed; give this process more memory, or start etcd again and compact",
+        ),
+    })
+}
+
+/// Returns the cluster version, unless it rules out a migration.
+fn check_cluster(header: &DatabaseHeader) -> Result<Version, Refusal> {
+    let refusal = |message: String, remedy: &str| {
+        Refusal::new(format!("-migrate-from-etcd: {message}"))
+            .hint(format!("nothing was changed; start etcd again, and {remedy}"))
+    };
+    if let Some(target) = &header.downgrade_target {
+        return Err(refusal(
+            format!("a downgrade of the cluster to etcd {target} is in progress"),
+            "complete the downgrade, or end it with 'etcdctl downgrade cancel'",
+        ));
+    }
+    match header.cluster_version.filter(|version| *version != PROVISIONAL_VERSION) {
+        None => Err(refusal(
+            "this member of etcd has not learned the version of its cluster yet".into(),
+            "stop it once it is healthy",
+        )),
+        Some(version) if version.without_patch() > NEWEST_VERSION => Err(refusal(
+            format!(
+                "the cluster has version {version}, but Quorate runs only beside etcd 3.5 and 3.6"
+            ),
+            "downgrade the cluster to 3.6",
+        )
+        .hint(IMPORT_HINT)),
+        Some(version) => Ok(version),
+    }
+}
+
+fn too_old(version: Version) -> Refusal {
+    Refusal::new(format!(
+        "-migrate-from-etcd: the cluster has version {version} and v3 data, which Quorate shares \
+         only with etcd 3.5 and 3.6"
+    ))
+    .hint("nothing was changed; start etcd again, and upgrade all members to 3.5 first")
+    .hint(IMPORT_HINT)
+}
