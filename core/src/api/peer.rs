@@ -1,14 +1,13 @@
 //! The peer port's HTTP resources, which members query outside of Raft. Most need only this
 //! member's published state (its view).
 
+mod hash;
 pub mod leases;
 pub mod promotion;
 mod transfer;
 
-use alloc::format;
 use alloc::string::ToString as _;
 
-use super::v3;
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::json::JsonWriter;
 use crate::base::member::Member;
@@ -16,10 +15,11 @@ use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
 pub use crate::compat::api::peer::*;
 use crate::interface::response::failure_message;
-use crate::interface::{MembershipConfirmation, Response, TaskResult, View};
+use crate::interface::{MembershipConfirmation, Response, View};
 use crate::peer::members as headers;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
 use crate::state::cluster::version::NOT_DECIDED;
+pub use hash::{HASH_PATH, HashQuery, hash_reply, parse_hash_request};
 
 /// Returns whether a request asks for a member list that a quorum confirms, and the cluster has
 /// formed. If so, the driver has the node contact a quorum, then sends [`quorum_check_reply`].
@@ -64,43 +64,6 @@ pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
         return Some(reply::method_not_allowed(&[Method::Get]));
     }
     Some(resource(view))
-}
-
-/// The path of the checksum of the v3 keyspace, by which members compare their keys.
-pub const HASH_PATH: &str = "/members/hashkv";
-
-/// Parses a checksum request, and returns the revision up to which to hash.
-///
-/// # Errors
-/// The reply to a malformed request.
-pub fn parse_hash_request(head: &RequestHead, body: &[u8]) -> Result<i64, Reply> {
-    if head.method != Method::Get {
-        return Err(reply::method_not_allowed(&[Method::Get]));
-    }
-    match v3::RpcRequest::from_json(v3::RpcMethod::HashKv, body) {
-        Ok(v3::RpcRequest::HashKv(request)) => Ok(request.revision),
-        _ => Err(reply::text_error(400, "error unmarshalling request\n")),
-    }
-}
-
-/// The reply with the checksum of the keys in `view`.
-pub fn hash_reply(view: &View, hashed: &TaskResult) -> Reply {
-    let hash = match hashed {
-        TaskResult::HashedKeys(Ok(hash)) => hash,
-        TaskResult::HashedKeys(Err(error)) => return reply::text(400, format!("{error}\n")),
-        _ => return reply::text_error(500, "the server has computed something else\n"),
-    };
-    let mut body = JsonWriter::default();
-    body.object(|fields| {
-        fields.value("header", |writer| {
-            writer.object(|fields| fields.int("revision", view.keys.revision()));
-        });
-        fields.uint("hash", hash.hash.into());
-        if hash.compacted != 0 {
-            fields.int("compact_revision", hash.compacted);
-        }
-    });
-    reply::with_cluster(reply::json(200, body.finish()), view.cluster_id)
 }
 
 /// `GET /members`: all members, sorted by ID. Unlike in the client API, IDs are decimal numbers.

@@ -88,11 +88,30 @@ pub struct CorruptionStatus {
     /// When this member's digest last matched that of its peers. `None` if it has not since the
     /// process started.
     pub matched_at: Option<WallTime>,
+    /// In a migrating cluster, the revision up to which this member's keys are known to equal those
+    /// of its peers. `None` before the first match, and while any peer differs.
+    pub confirmed_revision: Option<i64>,
+}
+
+/// A comparison in a migrating cluster in which this member's `hash_kv` equaled a peer's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HashMatch {
+    /// When the comparison ended.
+    pub at: WallTime,
+    /// The peer. It runs etcd, unless no voter does.
+    pub member: MemberId,
+    /// The last revision that the hashes cover.
+    pub revision: i64,
 }
 
 impl CorruptionStatus {
-    pub(crate) const NONE: &Self =
-        &Self { out_of_service: None, mismatches: Vec::new(), matched_at: None };
+    pub(crate) const NONE: &Self = &Self {
+        out_of_service: None,
+        mismatches: Vec::new(),
+        matched_at: None,
+        confirmed_revision: None,
+    };
 
     /// Whether the member knows of a mismatch that is not resolved.
     pub const fn has_mismatch(&self) -> bool {
@@ -142,4 +161,32 @@ pub enum CheckEvent {
     },
     /// The last mismatch that this member knew of is resolved.
     Resolved,
+    /// In a migrating cluster, this member's `hash_kv` equals a peer's.
+    HashMatched {
+        /// The peer and the revision.
+        matched: HashMatch,
+        /// Whether it is the first match since this member has loaded its state.
+        is_first: bool,
+    },
+    /// In a migrating cluster, this member's `hash_kv` differs from that of some peers.
+    HashDiffers {
+        /// The last revision that the hashes cover.
+        revision: i64,
+        /// The peers with another hash.
+        members: Vec<MemberId>,
+        /// A peer with the same hash as this member, if there is one.
+        equal: Option<MemberId>,
+    },
+    /// In a migrating cluster, several comparisons in a row have got no hash from any peer.
+    NotCompared {
+        /// Why each peer gave none in the last one.
+        causes: Vec<(MemberId, String)>,
+    },
+    /// This member is a learner in a migrating cluster, and its `hash_kv` has matched.
+    Promotable {
+        /// This member.
+        member: MemberId,
+        /// Whether it proposes its promotion. Otherwise the operator promotes it.
+        is_automatic: bool,
+    },
 }

@@ -241,7 +241,7 @@ impl Replica {
 
     /// Advances the corruption checks. A member that goes out of service fails all its clients.
     fn check_corruption(&mut self, now: Now, fx: &mut Effects<'_>) {
-        if self.corruption.advance(&mut self.cx, now.wall, &mut self.files, fx) {
+        if self.corruption.advance(&mut self.cx, now, &mut self.files, fx) {
             self.clients.reject_all(&mut self.cx, self.leases.take_clients());
         }
     }
@@ -330,7 +330,7 @@ impl Replica {
         keys.transfers = self.snapshots.take_transfers().map(Arc::new);
         keys.activity = Some(cx.published_activity.clone());
         keys.corruption = Some(self.corruption.status());
-        keys.migration = cx.migration_status().map(Arc::new);
+        keys.migration = cx.migration_status(self.corruption.comparison.last_match()).map(Arc::new);
         fx.out.push(Output::Publish(Arc::new(View {
             member: Some(cx.owner.member),
             cluster_id: Some(cx.owner.cluster),

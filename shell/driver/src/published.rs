@@ -11,12 +11,16 @@ use quorate_core::api::v3::admission::is_v3_support_undecided;
 use quorate_core::api::v3::caller::AuthVersion;
 use quorate_core::api::v3::compaction_hashes::CompactionHashes;
 use quorate_core::interface::{Routes, Task, TaskResult, View};
+use tokio::sync::Semaphore;
 
 use crate::platform::Platform;
 use crate::sync::lock;
 use crate::timer::with_timeout;
 use crate::watch_channel::{WatchSender, watch_channel};
 pub(crate) use listeners::{KeyListener, KeyListeners};
+
+/// Each hash takes a thread, and reads all values.
+const MAX_PEER_HASHES: usize = 2;
 
 /// Shares the latest view with the connection tasks, and lets them wait for changes.
 #[derive(Debug)]
@@ -27,6 +31,8 @@ pub(crate) struct PublishedView {
     /// The tasks that wait for changes of v3 keys.
     pub(crate) listeners: KeyListeners,
     pub(crate) hashes: Mutex<CompactionHashes>,
+    /// Limits the hashes that are computed for peers at a time.
+    pub(crate) peer_hashes: Semaphore,
 }
 
 /// The properties of a member that tasks wait for.
@@ -49,6 +55,7 @@ impl PublishedView {
             state: watch_channel(MemberState::default()).0,
             listeners: KeyListeners::default(),
             hashes: Mutex::default(),
+            peer_hashes: Semaphore::new(MAX_PEER_HASHES),
         }
     }
 

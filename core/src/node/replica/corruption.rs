@@ -11,8 +11,12 @@
 //!
 //! Only a reported digest counts. A member that is down, lags, has checks turned off or runs an
 //! earlier release reports none, and is neither accused nor part of a majority.
+//!
+//! A migrating cluster has no such entries. Its members compare etcd's hash instead ([`comparison`]).
 
+mod comparison;
 mod hashing;
+mod promotion;
 mod quarantine;
 mod schedule;
 mod verdicts;
@@ -26,16 +30,18 @@ use serde::{Deserialize, Serialize};
 
 use super::context::{Context, Start};
 use super::small_files::SmallFiles;
-use crate::base::corruption::{CheckEvent, CorruptionStatus, Verdict};
+use crate::base::corruption::{CheckEvent, CorruptionStatus, StateParts, Verdict};
 use crate::base::disk::OpResult;
 use crate::base::id::{CallId, MemberId};
 use crate::base::note::Note;
-use crate::base::time::{Instant, WallTime};
+use crate::base::time::{Instant, Now, WallTime};
 use crate::config::{Config, CorruptionChecks};
 use crate::interface::Effects;
 use crate::state::entry::check::CheckEntry;
 use crate::storage::checkpoint::HashProgress;
+use comparison::{HashComparison, Inputs, Outcome};
 use hashing::Hashing;
+use promotion::SelfPromotion;
 use quarantine::Quarantine;
 pub(super) use schedule::CheckSchedule;
 use verdicts::Verdicts;
@@ -47,6 +53,8 @@ pub(super) struct CorruptionDetector {
     pub(super) schedule: CheckSchedule,
     hashing: Hashing,
     verdicts: Verdicts,
+    pub(super) comparison: HashComparison,
+    promotion: SelfPromotion,
     quarantine: Quarantine,
     status: Arc<CorruptionStatus>,
 }
@@ -60,6 +68,8 @@ impl CorruptionDetector {
             schedule: CheckSchedule::new(checks, now),
             hashing: Hashing::default(),
             verdicts: Verdicts::default(),
+            comparison: HashComparison::new(checks.interval),
+            promotion: SelfPromotion::new(config),
             // Without checks, nothing could end a quarantine. So turning them off overrides it.
             quarantine: Quarantine::new(is_enabled && start == Start::Restart),
             status: Arc::default(),
@@ -86,7 +96,13 @@ impl CorruptionDetector {
     }
 
     pub(super) fn deadline(&self, cx: &Context) -> Option<Instant> {
-        let timers = [self.next_check(cx), self.hashing.deadline(cx), self.quarantine.deadline()];
+        let timers = [
+            self.next_check(cx),
+            self.hashing.deadline(cx),
+            self.quarantine.deadline(),
+            self.comparison.deadline().filter(|_| self.may_compare(cx)),
+            self.promotion.deadline(),
+        ];
         timers.into_iter().flatten().min()
     }
 
@@ -134,14 +150,17 @@ impl CorruptionDetector {
     pub(super) fn advance(
         &mut self,
         cx: &mut Context,
-        wall: WallTime,
+        now: Now,
         files: &mut SmallFiles,
         fx: &mut Effects<'_>,
     ) -> bool {
+        let was_out = self.status.out_of_service.is_some();
+        self.compare_hashes(cx, now, fx);
+        let has_matched = self.may_compare(cx) && self.status.confirmed_revision.is_some();
+        self.promotion.advance(cx, has_matched, fx);
         if !self.is_enabled {
             return false;
         }
-        let was_out = self.status.out_of_service.is_some();
         let mut matched_at = self.status.matched_at;
         // Before that, the membership may be too old to count a majority.
         let changed = if cx.ready && self.is_loaded() {
@@ -152,7 +171,7 @@ impl CorruptionDetector {
         if let Some(changed) = &changed {
             log_peers(cx, changed, fx);
             if self.judge_self(cx, changed, fx) {
-                matched_at = Some(wall);
+                matched_at = Some(now.wall);
             }
         }
         // An operator has removed all other voters, and so has chosen this member's data.
@@ -170,6 +189,51 @@ impl CorruptionDetector {
             self.schedule.retry_at(cx.now + hashing::retry_delay(cx, is_proposed));
         }
         self.is_out_of_service() && !was_out
+    }
+
+    fn may_compare(&self, cx: &Context) -> bool {
+        cx.state.is_migrating() && cx.ready && self.is_loaded() && !cx.raft.is_installing()
+    }
+
+    /// Advances the comparison of a migrating cluster, and acts on its outcome. It runs even with
+    /// checks turned off, because a promotion waits for it, but then ends no service.
+    fn compare_hashes(&mut self, cx: &mut Context, now: Now, fx: &mut Effects<'_>) {
+        let outcome = if self.may_compare(cx) {
+            let inputs = Inputs {
+                now,
+                owner: cx.owner,
+                cluster: &cx.state.cluster,
+                keys: cx.state.keys.as_image(),
+                applied: cx.raft.applied_index(),
+                leader: cx.raft.leader(),
+                implementation: &|peer| cx.implementation(peer),
+            };
+            self.comparison.advance(&inputs, fx)
+        } else {
+            let has_finished = !cx.state.is_migrating() && self.comparison.finish();
+            (self.comparison.restart() || has_finished).then_some(Outcome::Undecided)
+        };
+        let mut matched_at = self.status.matched_at;
+        match outcome {
+            None => return,
+            Some(Outcome::Matched) => {
+                matched_at = Some(now.wall);
+                if self.is_out_of_service() {
+                    self.quarantine.end();
+                    log(CheckEvent::BackInService { reason: "its hash matches again" }, fx);
+                }
+            }
+            Some(Outcome::Diverged { revision, from_etcd })
+                if self.is_enabled && !self.is_out_of_service() =>
+            {
+                let reference = if from_etcd { "etcd" } else { "the majority" };
+                self.quarantine.begin(format!(
+                    "its keys differ from those of {reference} at revision {revision}"
+                ));
+            }
+            Some(_) => {}
+        }
+        self.update_status(cx, matched_at, fx);
     }
 
     /// When this member begins the next check, if it is the one to do so.
@@ -218,10 +282,15 @@ impl CorruptionDetector {
         matched_at: Option<WallTime>,
         fx: &mut Effects<'_>,
     ) {
+        let parts = StateParts { keys: true, ..StateParts::default() };
+        let differing = self.comparison.differing().iter();
+        let differing =
+            differing.map(|(&id, &index)| (id, Verdict { index, parts, has_majority: false }));
         let status = CorruptionStatus {
             out_of_service: self.quarantine.cause().map(Into::into),
-            mismatches: self.verdicts.mismatches().collect(),
+            mismatches: self.verdicts.mismatches().chain(differing).collect(),
             matched_at,
+            confirmed_revision: self.comparison.confirmed_revision(),
         };
         if let Some(cause) = &status.out_of_service
             && status.out_of_service != self.status.out_of_service

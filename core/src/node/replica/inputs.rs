@@ -42,6 +42,7 @@ impl Replica {
                 self.snapshots.handle_chunk(cx, &mut self.log, call, &result, fx);
                 self.leases.handle_response(cx, call, &result);
                 self.clients.promotions.handle_response(cx, call, &result);
+                self.corruption.comparison.handle_response(cx.now, call, &result);
                 self.versions.handle_response(cx, call, result);
             }
             Input::Computed { call, result } => self.handle_task_result(call, result, fx),
@@ -245,10 +246,13 @@ impl Replica {
                 }
                 outcome => self.advance_snapshots(Completion::Work(call, &outcome), fx),
             },
+            TaskResult::HashedKeys(Ok(hash)) => {
+                self.corruption.comparison.handle_local_hash(call, hash.hash);
+            }
             // Only the driver's client tasks request these.
             TaskResult::Hashed(_)
             | TaskResult::Verified(_)
-            | TaskResult::HashedKeys(_)
+            | TaskResult::HashedKeys(Err(_))
             | TaskResult::LaidOut(_) => {}
         }
     }

@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use core::fmt;
 
 use super::version::Version;
+use crate::base::corruption::HashMatch;
 use crate::base::id::MemberId;
 
 /// The state of a migration, as far as one member knows.
@@ -14,6 +15,9 @@ pub struct MigrationStatus {
     pub version: Version,
     /// What each member runs, including this one.
     pub members: BTreeMap<MemberId, Implementation>,
+    /// The last comparison in which this member's `hash_kv` matched a peer's. `None` if none has
+    /// since this process started.
+    pub last_match: Option<HashMatch>,
     /// Why the v2 API is off. `None` if it is on.
     pub(crate) v2_refusal: Option<&'static str>,
     /// Whether the operator has enabled etcd's downgrade of the cluster.
@@ -23,7 +27,7 @@ pub struct MigrationStatus {
 impl MigrationStatus {
     /// The status of a cluster that follows etcd `version`, with the v2 API on.
     pub const fn new(version: Version, members: BTreeMap<MemberId, Implementation>) -> Self {
-        Self { version, members, v2_refusal: None, is_downgrading: false }
+        Self { version, members, last_match: None, v2_refusal: None, is_downgrading: false }
     }
 
     /// The members that are not known to run Quorate. The migration cannot finish with any.

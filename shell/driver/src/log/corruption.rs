@@ -35,6 +35,45 @@ pub(super) fn log(event: &CheckEvent, names: MemberNames<'_>) {
             info!("corruption check: this member is back in service, because {reason}");
         }
         CheckEvent::Resolved => info!("corruption check: the mismatch is resolved"),
+        CheckEvent::HashMatched { matched, is_first } => {
+            let (revision, peer) = (matched.revision, names.label(matched.member));
+            let line = format!("the hashes of this member and {peer} match at revision {revision}");
+            if *is_first {
+                info!("corruption check: {line}");
+            } else {
+                debug!("corruption check: {line}");
+            }
+        }
+        CheckEvent::HashDiffers { revision, members, equal } => {
+            let members: Vec<String> = members.iter().map(|member| names.label(*member)).collect();
+            let members = members.join(", ");
+            match equal.map(|member| names.label(member)) {
+                Some(equal) => error!(
+                    "corruption check: the other members differ among themselves at revision \
+                     {revision}: this member has the hash of {equal}, but not that of {members}. It \
+                     stays in service; see docs/corruption.md"
+                ),
+                None => error!(
+                    "corruption check: the hash of this member differs from that of {members} at \
+                     revision {revision}; see docs/corruption.md"
+                ),
+            }
+        }
+        CheckEvent::NotCompared { causes } => {
+            let cause =
+                |(member, cause): &(_, String)| format!("{}: {cause:?}", names.label(*member));
+            warn!(
+                "corruption check: this member cannot compare its hash, and keeps trying: {}",
+                causes.iter().map(cause).collect::<Vec<_>>().join("; ")
+            );
+        }
+        CheckEvent::Promotable { is_automatic: true, .. } => {
+            info!("this learner's hash has matched, so it asks for its promotion");
+        }
+        CheckEvent::Promotable { member, .. } => info!(
+            "this learner's hash has matched, so it can become a voter: run 'etcdctl member promote \
+             {member}'"
+        ),
         _ => info!("corruption check: {event:?}"),
     }
 }

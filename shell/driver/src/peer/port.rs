@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_core::api::peer::HashQuery;
 use quorate_core::api::peer::leases::{LeaseQuery, is_lease_path};
 use quorate_core::api::{self, limits};
 use quorate_core::base::http::{Reply, RequestHead};
@@ -115,11 +116,12 @@ impl<P: Platform> PeerPort<P> {
         head: &RequestHead,
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
-        let revision = api::peer::parse_hash_request(head, &self.read_query(body).await?)?;
-        let view = self.context.shared.published.view().ok_or_else(not_found)?;
-        let task = Task::HashKeys { keys: view.keys.clone(), revision };
-        let hashed = self.context.shared.published.compute(&self.context.platform, task).await;
-        Ok(api::peer::hash_reply(&view, &hashed))
+        let body = self.read_query(body).await?;
+        let published = &self.context.shared.published;
+        let view = published.view().ok_or_else(not_found)?;
+        let query = HashQuery::read(head, &body, &view)?;
+        let _permit = published.peer_hashes.try_acquire().map_err(|_| HashQuery::busy_reply())?;
+        Ok(query.reply(&view, &published.compute(&self.context.platform, query.task(&view)).await))
     }
 
     /// Waits until this member's ID is known. Returns `None` if the peer disconnects first.

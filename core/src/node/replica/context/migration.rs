@@ -5,6 +5,7 @@ use alloc::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::Context;
+use crate::base::corruption::HashMatch;
 use crate::base::id::MemberId;
 use crate::config::V2Keys;
 use crate::state::cluster::identity::Introduction;
@@ -125,11 +126,15 @@ impl Context {
         self.state.store.as_image().downgrade_target().is_some()
     }
 
-    pub(crate) fn migration_status(&self) -> Option<MigrationStatus> {
+    pub(crate) fn migration_status(
+        &self,
+        last_match: Option<HashMatch>,
+    ) -> Option<MigrationStatus> {
         let mut status =
             MigrationStatus::new(self.migration_version()?, self.implementations().collect());
         status.v2_refusal = self.v2_refusal();
         status.is_downgrading = self.is_downgrading();
+        status.last_match = last_match;
         Some(status)
     }
 }

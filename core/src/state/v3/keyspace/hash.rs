@@ -55,6 +55,14 @@ impl KeyspaceImage {
         }
         Ok(KvHash { hash: digest.finalize(), revision, compacted: state.compacted })
     }
+
+    /// Whether every etcd with the same history has the same hash at `revision`. If no key exists at
+    /// that revision, etcd's hash depends on which compacted records are still in its file.
+    pub(crate) fn has_reliable_hash(&self, revision: i64) -> bool {
+        let state = self.state();
+        state.compacted <= 0
+            || revision >= state.compacted && state.count(KeySpan::ALL, revision) > 0
+    }
 }
 
 impl KeyspaceState {
