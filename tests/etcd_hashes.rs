@@ -1,0 +1,145 @@
+//! Tests that a member among etcd votes only after its hash has matched, and that a member whose
+//! keys differ stops only itself.
+
+use std::fs;
+
+use serde_json::json;
+
+use crate::support::certificates::TestCa;
+use crate::support::cluster::Cluster;
+use crate::support::mixed::{Kind, MixedCluster, etcd_or_skip};
+use crate::support::v3_client::base64;
+
+/// All three corruption checks of etcd. Without a snapshot, 3.5 asks no peer at its start.
+const ALL_CHECKS: [&str; 5] = [
+    "--experimental-initial-corrupt-check=true",
+    "--experimental-corrupt-check-time=500ms",
+    "--experimental-compact-hash-check-enabled=true",
+    "--experimental-compact-hash-check-time=500ms",
+    "--snapshot-count=3",
+];
+
+const VALUE: &str = "a value that is easy to find";
+
+fn put(mixed: &mut MixedCluster, key: &str) -> serde_json::Value {
+    let request = json!({"key": base64(key), "value": base64(VALUE)});
+    mixed.call(0, "kv/put", &request)["header"]["revision"].clone()
+}
+
+/// Waits until a member's log has `text` once more than it has now, or at all.
+fn await_log(mixed: &mut MixedCluster, slot: usize, text: &str, is_new: bool) {
+    let file = mixed.cluster.process(slot).log_file();
+    let count = || fs::read_to_string(&file).unwrap_or_default().matches(text).count();
+    let before = if is_new { count() } else { 0 };
+    mixed.wait_for(text, |_| (count() > before).then_some(()).ok_or_else(|| "not logged".into()));
+}
+
+/// The status and the body of `/members/hashkv`.
+fn peer_hash(mixed: &MixedCluster, slot: usize) -> (u16, String) {
+    let url = format!("{}/members/hashkv", mixed.cluster.peer_url(slot));
+    let response = mixed.cluster.client.get_with_body(&url, "{}");
+    response.map_or_else(|error| (0, error.to_string()), |it| (it.status, it.body))
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn all_checks_of_etcd_pass_beside_quorate() {
+    for etcd in [5, 6].into_iter().filter_map(|minor| etcd_or_skip(minor, "etcd's checks")) {
+        let mut mixed = MixedCluster::start(&etcd, 3, &ALL_CHECKS);
+        put(&mut mixed, "a");
+        mixed.take_over(2);
+        mixed.await_all();
+        mixed.move_leader(0);
+        // The second compaction is to the revision that deletes the last key.
+        for is_last_key_deleted in [false, true, false] {
+            let mut revision = put(&mut mixed, "a");
+            if is_last_key_deleted {
+                let deleted = mixed.call(0, "kv/deleterange", &json!({"key": base64("a")}));
+                revision = deleted["header"]["revision"].clone();
+            }
+            mixed.call(0, "kv/compaction", &json!({"revision": revision, "physical": true}));
+            for _ in 0..2 {
+                await_log(&mut mixed, 0, "finished compaction hash check", true);
+            }
+        }
+        put(&mut mixed, "b");
+        mixed.wait_for("Quorate responds as etcd does", |mixed| {
+            let [etcd, quorate] = [0, 2].map(|slot| peer_hash(mixed, slot));
+            (etcd == quorate && etcd.0 == 200).then_some(()).ok_or(format!("{etcd:?} {quorate:?}"))
+        });
+        await_log(&mut mixed, 0, r#""number-of-peers-checked":2"#, true);
+        mixed.cluster.terminate(1);
+        mixed.restart(1);
+        mixed.await_all();
+        mixed.assert_equal();
+    }
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn member_with_other_keys_stops_only_itself() {
+    for etcd in [5, 6].into_iter().filter_map(|minor| etcd_or_skip(minor, "a wrong hash")) {
+        let mut mixed = MixedCluster::start(&etcd, 3, &ALL_CHECKS);
+        put(&mut mixed, "a");
+        mixed.await_all();
+        mixed.move_leader(0);
+        mixed.cluster.terminate(2);
+        let path = mixed.cluster.data_dir(2).join("member/snap/db");
+        let mut database = fs::read(&path).expect("etcd has a database");
+        for at in 0..database.len() {
+            if database[at..].starts_with(VALUE.as_bytes()) {
+                database[at] = b'A';
+            }
+        }
+        fs::write(&path, database).expect("the database is written");
+        mixed.take_over(2);
+
+        await_log(&mut mixed, 2, "this member is out of service: its keys differ", false);
+        let read = mixed.try_call(2, "kv/range", &json!({"key": base64("a")}));
+        assert!(read.as_ref().is_err_and(|error| error.contains("out of service")), "{read:?}");
+        assert_eq!(peer_hash(&mixed, 2).0, 503);
+        for _ in 0..2 {
+            await_log(&mut mixed, 0, "finished peer corruption check", true);
+        }
+        // This member passes its initial check, and Quorate still votes meanwhile.
+        mixed.cluster.terminate(1);
+        put(&mut mixed, "b");
+        mixed.restart(1);
+        mixed.await_member(1);
+        mixed.cluster.kill(2);
+        mixed.assert_equal();
+    }
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn joining_member_is_promoted_after_its_hash_has_matched() {
+    for etcd in [5, 6].into_iter().filter_map(|minor| etcd_or_skip(minor, "joining etcd")) {
+        let ca = TestCa::new("all");
+        let mut mixed = MixedCluster::start_on(Cluster::new(2).with_tls_by(&ca, ""), &etcd);
+        put(&mut mixed, "a");
+        mixed.enable_auth();
+        ca.issue_for_user("root").write(mixed.cluster.dir(), "root");
+        let file = |name: &str| mixed.cluster.dir().join(name).display().to_string();
+        let [certificate, key] = ["root.pem", "root.key"].map(file);
+        for login in [
+            &["-user", "root:root"][..],
+            &["-client-cert-file", &certificate, "-client-key-file", &key],
+        ] {
+            let slot = mixed.join(login);
+            let log = mixed.cluster.process(slot).log();
+            let [matched, promoted] =
+                ["match at revision", "asks for its promotion"].map(|it| log.rfind(it));
+            assert!(matched.is_some() && matched < promoted, "{log}");
+            assert!(!log.contains("root:root"), "{log}");
+            mixed.assert_equal();
+            mixed.remove(slot);
+        }
+
+        let slot = mixed.add_learner(Kind::Quorate);
+        await_log(&mut mixed, slot, "run 'etcdctl member promote", false);
+        let status = mixed.call(0, "cluster/member/list", &json!({}));
+        assert!(status.to_string().contains(r#""isLearner":true"#), "{status}");
+        mixed.promote(slot);
+    }
+}
