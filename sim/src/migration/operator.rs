@@ -50,6 +50,14 @@ pub(super) enum Step {
     Finish,
 }
 
+/// The state of the last request to finish the migration.
+#[derive(Clone, Copy, Debug)]
+enum Finishing {
+    Unasked,
+    Waiting(Process),
+    Answered,
+}
+
 pub(super) struct Operator {
     pub(super) route: VecDeque<Step>,
     /// When the current step began.
@@ -61,6 +69,7 @@ pub(super) struct Operator {
     /// The serial number of the next member.
     serial: usize,
     next_request_at: u64,
+    finishing: Finishing,
     rng: SimRng,
 }
 
@@ -69,7 +78,16 @@ impl Operator {
         let mut rng = SimRng::new(seed, RngStream::Operator);
         let route = plan_route(options, &mut rng).into();
         let serial = options.members as usize;
-        Self { route, since: 0, choice: 0, subject: None, serial, next_request_at: 0, rng }
+        Self {
+            route,
+            since: 0,
+            choice: 0,
+            subject: None,
+            serial,
+            next_request_at: 0,
+            finishing: Finishing::Unasked,
+            rng,
+        }
     }
 }
 
@@ -94,11 +112,11 @@ fn plan_route(options: &Options, rng: &mut SimRng) -> Vec<Step> {
         }
     }
     if options.finishes > 0 {
-        // A request that is delayed until the last etcd member has left may succeed. From this step
-        // on, no etcd member returns.
         let last_removal =
             route.iter().rposition(|step| matches!(step, Step::Remove(Etcd) | Step::TakeOver));
-        route.insert(last_removal.unwrap_or(route.len()), Step::FinishTooEarly);
+        if let Some(at) = last_removal {
+            route.insert(at, Step::FinishTooEarly);
+        }
         route.extend([Step::Finish, Step::Wait(3000)]);
     }
     route
@@ -151,12 +169,17 @@ impl World {
             Step::Lead(implementation) => self.move_leader(implementation),
             Step::Wait(millis) => self.has_waited(millis),
             Step::FinishTooEarly => {
-                self.request_finish();
-                true
+                // If the last etcd member left before the response, the request could succeed.
+                match self.operator.finishing {
+                    Finishing::Unasked => !self.request_finish(),
+                    Finishing::Waiting(process) => self.live(process).is_none(),
+                    Finishing::Answered => true,
+                }
             }
             Step::Finish => {
                 let is_finished = self.oracles.is_finished();
                 if !is_finished && self.may_request() {
+                    self.oracles.on_finish_request();
                     self.request_finish();
                 }
                 is_finished
@@ -241,14 +264,17 @@ impl World {
         false
     }
 
-    fn request_finish(&mut self) {
-        if let Some(host) = self.endpoint(&self.hosts_with(Quorate)) {
-            self.oracles.on_finish_request();
-            self.ask_node(self.process_on(host), finish_request(), Pending::Finish);
-        }
+    /// Returns whether a running Quorate member has got the request.
+    fn request_finish(&mut self) -> bool {
+        let Some(host) = self.endpoint(&self.hosts_with(Quorate)) else { return false };
+        let process = self.process_on(host);
+        self.operator.finishing = Finishing::Waiting(process);
+        self.ask_node(process, finish_request(), Pending::Finish);
+        self.live(process).is_some()
     }
 
     pub(super) fn handle_finish_response(&mut self, process: Process, response: &Response) {
+        self.operator.finishing = Finishing::Answered;
         let Some(view) = self.hosts[process.host].view() else { return };
         let result = finish_result(response, view);
         self.stats.finishes_refused +=

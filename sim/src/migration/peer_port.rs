@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorate_core::api::peer::leases::{LeaseQuery, is_lease_path};
 use quorate_core::api::peer::promotion::PromotionQuery;
-use quorate_core::api::peer::{self, HASH_PATH};
+use quorate_core::api::peer::{self, HASH_PATH, HashQuery};
 use quorate_core::base::http::{Call, CallResponse, Reply, RequestHead};
 use quorate_core::base::id::{CallId, ClientId};
 use quorate_core::interface::v3::NodeRequest;
@@ -131,10 +131,8 @@ impl World {
         let wall = host.clock.now(self.time).wall;
         let first_step = |view: &View| match head.path.as_str() {
             HASH_PATH => {
-                let revision = peer::parse_hash_request(&head, &body)?;
-                let task =
-                    quorate_core::interface::Task::HashKeys { keys: view.keys.clone(), revision };
-                Ok(RouteStep::Reply(peer::hash_reply(view, &task.run())))
+                let query = HashQuery::read(&head, &body, view)?;
+                Ok(RouteStep::Reply(query.reply(view, &query.task(view).run())))
             }
             path if is_lease_path(path) => {
                 let query = LeaseQuery::read(&head, &body)?;

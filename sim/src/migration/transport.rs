@@ -191,8 +191,9 @@ impl World {
     pub(super) fn deliver(&mut self, packet: Packet) {
         let Packet { from, sent, intro, .. } = packet;
         let Message { from: sender, to: receiver, .. } = packet.envelope.message;
+        let is_from_etcd = intro.incarnation.is_none();
         let accepts_version = |host: &usize| {
-            let versions = self.hosts[*host].view().zip(intro.server);
+            let versions = self.hosts[*host].view().zip(intro.server.filter(|_| is_from_etcd));
             versions.is_none_or(|(view, it)| view.personality.accepts(it, MIN_CLUSTER_VERSION))
         };
         let Some(to) = self.reachable_host(from.host, receiver).filter(accepts_version) else {
