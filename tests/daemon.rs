@@ -36,6 +36,7 @@ mod etcd_peers;
 mod etcd_restores;
 mod etcd_rollback;
 mod etcd_rules;
+mod etcd_snapshots;
 mod etcd_takeover;
 mod explain;
 mod fd_limits;

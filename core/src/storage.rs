@@ -9,7 +9,8 @@ pub mod etcd;
 pub mod etcd_db;
 pub(crate) mod etcd_dir;
 pub(crate) mod etcd_files;
-pub(crate) mod etcd_snapshot;
+#[doc(hidden)]
+pub mod etcd_snapshot;
 pub mod identity;
 pub(crate) mod join_members;
 pub(crate) mod peers;

@@ -54,6 +54,8 @@ pub(crate) struct MixedCluster {
     pub(crate) root: V3Client,
     /// The limit of each wait. Raise it for a large store.
     pub(crate) timeout: Duration,
+    /// Additional flags for the members that are added from now on.
+    pub(crate) joining_flags: Vec<String>,
     etcd: PathBuf,
     members: BTreeMap<usize, Member>,
 }
@@ -73,6 +75,7 @@ impl MixedCluster {
             root: V3Client::new(cluster.client.clone(), "root"),
             cluster: cluster.with_flags(&["--bcrypt-cost=4"]),
             timeout: WAIT_TIMEOUT,
+            joining_flags: Vec::new(),
             etcd: etcd.to_owned(),
             members: slots.iter().map(member).collect(),
         };
@@ -343,7 +346,8 @@ impl MixedCluster {
         let list = self.cluster.peer_list(&[self.slots(), vec![slot]].concat());
         let flags =
             [format!("--initial-cluster={list}"), "--initial-cluster-state=existing".into()];
-        self.members.insert(slot, Member { kind, flags: flags.into() });
+        self.members
+            .insert(slot, Member { kind, flags: [&flags[..], &self.joining_flags].concat() });
         self.restart(slot);
         slot
     }

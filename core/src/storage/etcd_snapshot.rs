@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::dump::StateSnapshot;
+use super::dump::{StateSnapshot, V3State};
 use super::etcd;
 use super::etcd_db::{DatabaseContents, DatabaseFile, DowngradeRecord};
 use crate::base::id::MemberId;
@@ -128,6 +128,18 @@ impl ReceivedSnapshot {
     }
 }
 
+/// Converts a database of etcd 3.6, and writes it again for a follower. Only for the fuzzer.
+pub fn relay(database: &Bytes) -> Option<(StateSnapshot, Bytes)> {
+    let (dump, quota, heap_limit) = Default::default();
+    let snapshot = ReceivedSnapshot { index: u64::MAX, dump, sender: V3_6, quota, heap_limit };
+    let state = snapshot.into_state(database).ok()?;
+    let V3State { keys, users, alarms } = state.v3.clone()?;
+    let cluster = Cluster::from_image(&state.store).into();
+    let contents = DatabaseContents { keys, users, alarms: alarms.into(), cluster, index: 1 };
+    let file = compute_layout(&contents, 1, &ConfState::default(), state.store.downgrade_target());
+    Some((state, file.write().collect::<Vec<_>>().concat().into()))
+}
+
 /// Encodes the dump for a follower that runs etcd.
 pub(crate) fn encode_dump(store: StoreImage, cluster: &Cluster) -> Bytes {
     let has_v2_api = version_of(cluster) < Some(V3_6);
@@ -200,3 +212,6 @@ pub(crate) fn store_of(cluster: &Cluster) -> Store {
     }
     store
 }
+
+#[cfg(test)]
+mod tests;

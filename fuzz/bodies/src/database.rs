@@ -1,4 +1,4 @@
-//! Fuzzes the reader of etcd's bbolt database, which imports and restores use.
+//! Fuzzes the reader of etcd's bbolt database, which imports, restores and snapshots from etcd use.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,8 +8,8 @@ use quorate_core::proto::bbolt::page::{HEADER_LEN, Meta};
 use quorate_core::proto::bbolt::write::{BucketRow, BucketSource, FileLayout};
 use quorate_core::state::v2::store::Store;
 use quorate_core::storage::dump::{StateSnapshot, V3State};
-use quorate_core::storage::etcd;
 use quorate_core::storage::etcd_db::DatabaseContents;
+use quorate_core::storage::{etcd, etcd_snapshot};
 use quorate_core::tools::backup::SnapshotStatus;
 
 use crate::memory::with_alloc_limit;
@@ -37,6 +37,7 @@ fn check_file(file: &[u8]) {
         assert!(status.size <= file.len() as u64, "{status:?}");
     }
     let file = Bytes::copy_from_slice(file);
+    check_snapshot(&file);
     let found = match with_alloc_limit(file.len(), || etcd::read(&file)) {
         Ok(found) => found,
         Err(cause) => return assert!(!cause.is_empty()),
@@ -49,6 +50,19 @@ fn check_file(file: &[u8]) {
     let reparsed = etcd::read(&written.concat().into()).expect("an exported file is readable");
     assert_eq!(reparsed.index, found.index);
     assert_eq!(encode_state(reparsed.v3), encode_state(found.v3));
+}
+
+/// Asserts that a state from an etcd leader has the same hash after it is sent to an etcd follower.
+fn check_snapshot(file: &Bytes) {
+    let Some((received, sent)) = etcd_snapshot::relay(file) else { return };
+    StateSnapshot::decode(&received.encode()).expect("an encoded snapshot decodes");
+    let hash = |state: StateSnapshot| state.v3.map(|v3| v3.keys.hash_kv(0));
+    // Without a cluster version, a state whose only data was compacted away counts as v2 only.
+    if let Some((again, _)) = etcd_snapshot::relay(&sent) {
+        assert_eq!(hash(again), hash(received));
+    } else {
+        assert!(!etcd::read(&sent).expect("a sent file is readable").has_v3_data());
+    }
 }
 
 fn encode_state(v3: V3State) -> Bytes {

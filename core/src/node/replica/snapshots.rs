@@ -352,3 +352,6 @@ impl Snapshots {
         log.remove_before(keep_from.unwrap_or(0) + 1, fx.ops);
     }
 }
+
+#[cfg(test)]
+mod tests;

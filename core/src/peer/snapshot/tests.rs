@@ -6,6 +6,8 @@ use super::*;
 use crate::base::id::{LogId, MemberId};
 use crate::peer::message::tests::{any_message, first_append};
 use crate::raft::{ConfState, Snapshot};
+use crate::state::cluster::identity::Nonce;
+use crate::state::cluster::version::Version;
 
 fn snapshot() -> Message {
     Message {
@@ -52,6 +54,23 @@ fn snapshot_is_marked_when_the_database_has_v3_data() {
             assert!(dump::StateSnapshot::decode(&snapshot.data).is_err());
         }
     }
+}
+
+#[test]
+fn database_is_streamed_only_from_etcd_3_5_and_3_6() {
+    let body = encode_snapshot_body(&snapshot());
+    let take = |intro| {
+        let mut decoder = SnapshotDecoder::new();
+        decoder.push(&body[..end_of_message(&body) - 1]);
+        assert_eq!(decoder.take_streamed(intro), None);
+        decoder.push(&body[end_of_message(&body) - 1..]);
+        decoder.take_streamed(intro)
+    };
+    let from =
+        |minor| Introduction { server: Some(Version::new(3, minor, 9)), ..Default::default() };
+    let streamed = Some((snapshot(), body.slice(end_of_message(&body)..)));
+    assert_eq!([4, 5, 6, 7].map(from).map(take), [None, streamed.clone(), streamed, None]);
+    assert_eq!(take(Introduction { nonce: Some(Nonce::new(&[1; 32])), ..from(5) }), None);
 }
 
 #[test]

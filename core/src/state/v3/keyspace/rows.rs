@@ -49,7 +49,7 @@ impl KeyRecord {
 
     /// Whether this stands for the [empty row](super::RecordImporter::add_bump) of a bump.
     fn is_bump(&self) -> bool {
-        self.create_revision == 0 && self.key().is_empty()
+        self.create_revision == 0 && self.key().is_empty() && self.value_len() == 0
     }
 
     pub(super) fn row_value(&self) -> KeyValue {

@@ -82,7 +82,7 @@ impl RecordImporter {
         if !self.is_exact {
             return Ok(());
         }
-        self.add(id, false, KeyValue { mod_revision: id.0, version: 1, ..KeyValue::default() })
+        self.add_row(id, false, KeyValue { mod_revision: id.0, version: 1, ..KeyValue::default() })
     }
 
     /// Adds the next record. `id` is its revision and sub-revision. A tombstone uses only `kv.key`.
@@ -90,6 +90,19 @@ impl RecordImporter {
     /// # Errors
     /// The record is invalid, or contradicts an earlier one.
     pub fn add(
+        &mut self,
+        id: (i64, i64),
+        is_tombstone: bool,
+        kv: KeyValue,
+    ) -> Result<(), RecordError> {
+        // Only a bump is stored like that.
+        if !is_tombstone && kv.key.is_empty() && kv.create_revision == 0 {
+            return Err(RecordError::Record { revision: id.0, what: "contradicts its place" });
+        }
+        self.add_row(id, is_tombstone, kv)
+    }
+
+    fn add_row(
         &mut self,
         id: (i64, i64),
         is_tombstone: bool,
