@@ -59,6 +59,7 @@ mod members;
 mod metrics;
 mod migrate_command;
 mod migration;
+mod migration_peers;
 mod monitoring;
 mod packaging;
 mod planted;

@@ -77,6 +77,15 @@ mod tests {
     }
 
     #[test]
+    fn earlier_releases_refuse_identity_of_migrating_member() {
+        let identity = Identity::next(None, &[1; 32]).unwrap();
+        let file = MIGRATING_FILE.encode(&identity.content());
+        assert!(FILE.decode(&file).unwrap_err().message.contains("has format 3"));
+        let next = Identity::next(Some(&file), &[2; 32]).unwrap();
+        assert_eq!(next.incarnation, identity.incarnation);
+    }
+
+    #[test]
     fn version_1_is_read() {
         let old = SmallFile { version: 1, ..FILE };
         let identity = Identity::next(Some(&old.encode(&[7; 16])), &[1; 32]).unwrap();

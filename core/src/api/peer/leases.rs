@@ -126,6 +126,7 @@ mod tests {
         let decoded =
             LeaseInternalResponse::decode(query.reply(&alive).body).unwrap().response.unwrap();
         assert_eq!((decoded.id, decoded.ttl, decoded.granted_ttl), (7, 20, 60));
+        assert!(decoded.header.is_some(), "an etcd follower exits without it");
 
         assert_eq!(query.reply(&Response::V3(NodeResponse::Lease(None))).status, 404);
         let refused = Response::V3(NodeResponse::Refused(NodeError::NotLeader));

@@ -10,10 +10,22 @@ use crate::base::time::WallTime;
 use crate::base::url::Url;
 use crate::interface::{MembershipConfirmation, RequestFailure, Response, View};
 use crate::peer::members::CONFIRM_QUERY;
+use crate::state::cluster::boots::BootHistory;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 
 fn send(method: Method, path: &str, view: &View) -> Option<Reply> {
     handle(&head(method, path), view, WallTime::from_unix_nanos(1_700_000_000_120_000_000))
+}
+
+#[test]
+fn booting_member_tells_etcd_no_version() {
+    let mut from_etcd = head(Method::Get, "/version");
+    from_etcd.headers.push(("user-agent".into(), "Go-http-client/1.1".into()));
+    let status =
+        |view: &View| handle(&from_etcd, view, WallTime::from_unix_nanos(0)).unwrap().status;
+    assert_eq!(status(&View::new([])), 503);
+    let said = Introduction { boots: Some(BootHistory::first(&[1; 32])), ..Default::default() };
+    assert_eq!(status(&View { said, ..view() }), 200);
 }
 
 #[test]

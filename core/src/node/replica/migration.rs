@@ -92,3 +92,6 @@ pub(super) fn translate_for_etcd(cx: &Context, message: &mut Message) {
         message.body = Body::Appended { index: index.min(cx.raft.commit()) };
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -11,7 +11,7 @@ use hyper::body::Body;
 use hyper::{Method, StatusCode};
 use quorate_core::interface::{Request, Response};
 use quorate_core::peer::etcd_transfer::{OutgoingSnapshot, SnapshotBody, TransferRequest};
-use quorate_core::peer::headers::SNAPSHOT_PATH;
+use quorate_core::peer::headers::{SNAPSHOT_PATH, is_wrong_receiver};
 use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 
@@ -157,14 +157,15 @@ async fn post<P: Platform>(
     if status == StatusCode::NO_CONTENT {
         return Ok(());
     }
-    if let Some(event) = removal_event(&response) {
-        link.report(event);
-    }
+    let event = removal_event(&response);
     let reading = collect_body(response.into_body(), MAX_ERROR_BYTES);
     let text = match with_timeout(platform, STALL_TIMEOUT, reading).await {
         Some(CollectedBody::Bytes(text) | CollectedBody::TooLong(text)) => text,
         Some(CollectedBody::Failed(_)) | None => Bytes::new(),
     };
+    if let Some(event) = event.filter(|_| !text.is_empty() && !is_wrong_receiver(&text)) {
+        link.report(event);
+    }
     let text = String::from_utf8_lossy(&text);
     Err(format!("the follower responds with status {status}: {:?}", text.trim_end()))
 }
