@@ -23,7 +23,7 @@ use crate::v3_differential::release::Release;
 use crate::v3_differential::requests::{USERS, V3Request, b64, sequences};
 use crate::v3_differential::runner;
 
-const CLIENTS: u64 = 3;
+const CLIENTS: u64 = 6;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the clients run before and after a fault. A fault lasts up to twice as long.

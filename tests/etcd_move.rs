@@ -59,6 +59,8 @@ fn move_and_return(minor: u16, security: Security) {
         .with_flags(&["--quota-backend-bytes=8000000000"]);
     if security == Security::TlsAndAuth {
         cluster = cluster.with_tls_by(&ca, "");
+        // etcd wants a peer's certificate to name the address that its connections come from.
+        ca.issue(&[cluster.host(), "127.0.0.1"]).write(cluster.dir(), "member");
     }
     // The plain move replays etcd's log in its first join, unless the store is large.
     if security == Security::TlsAndAuth || megabytes > 0 {
