@@ -146,7 +146,7 @@ fn private_entries_stay_out_of_the_log_until_the_finish() {
     assert_eq!(commit(&mut cx).len(), 1, "garbage collection needs an entry");
 
     assert_eq!(finish(&mut cx), Some(Response::Confirmed(MembershipConfirmation::Quorum)));
-    assert!(cx.state.allows_v3_entries && cx.migration_status().is_none());
+    assert!(cx.state.allows_v3_entries && cx.migration_status(None).is_none());
     assert!(private_entries().iter().all(|data| cx.permits(EntryKind::Normal, data)));
     assert_eq!(reported(&cx), "3.4.45");
 }
@@ -168,7 +168,7 @@ fn finish_is_refused_while_a_member_may_run_etcd() {
         let mut cx = leader("3.5.0", &[QUORATE, runs]);
         assert_eq!(finish(&mut cx), Some(Response::Confirmed(MembershipConfirmation::Mixed)));
         assert!(!cx.permits(EntryKind::Normal, &nonce), "a follower may have forwarded it");
-        let remaining = Vec::from_iter(cx.migration_status().unwrap().remaining());
+        let remaining = Vec::from_iter(cx.migration_status(None).unwrap().remaining());
         assert!(matches!(remaining[..], [(MemberId(3), _)]), "{remaining:?}");
     }
     let mut cx = leader("3.5.0", &[QUORATE]);
