@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::id::MemberId;
+use crate::base::time::rfc3339::Rfc3339;
 use crate::interface::migration::{FinishError, Implementation, finish_request, finish_result};
 use crate::interface::{Request, Response, View};
 pub(crate) use steps::Stage;
@@ -60,7 +61,12 @@ impl MigrationReport {
             let name = view.cluster.display_name(id);
             KnownMember { id: id.to_string(), name, software, version }
         };
-        Some(Self { members: status.members.iter().map(describe).collect(), hash_match: None })
+        let hash_match = status.last_match.map(|last| ReportedMatch {
+            at: Rfc3339(last.at.unix_nanos()).to_string(),
+            revision: last.revision,
+            peer: last.member.to_string(),
+        });
+        Some(Self { members: status.members.iter().map(describe).collect(), hash_match })
     }
 
     /// What the member with this ID runs, and its version, according to its peers.

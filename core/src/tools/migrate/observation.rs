@@ -1,5 +1,6 @@
 //! What the members of a running cluster have responded to the queries of the check.
 
+use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
@@ -60,6 +61,8 @@ pub struct ObservedMember {
     is_quorate_grpc_port: bool,
     compact_revision: Option<i64>,
     pub(super) has_v2_keys: bool,
+    /// Whether it reports the cluster version of etcd 2.3 or 3.4.
+    pub(super) is_mixed_v2: bool,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -75,7 +78,7 @@ struct DebugVars {
 
 impl ObservedMember {
     /// The paths to request from a member's client URL.
-    pub const HTTP_PATHS: [&str; 3] = ["/debug/vars", "/metrics", "/v2/keys/"];
+    pub const HTTP_PATHS: [&str; 4] = ["/debug/vars", "/metrics", "/v2/keys/", "/version"];
 
     /// A member with its status, and without other responses.
     pub fn new(listed: Member, status: Result<StatusResponse, String>) -> Self {
@@ -87,6 +90,7 @@ impl ObservedMember {
             is_quorate_grpc_port: false,
             compact_revision: None,
             has_v2_keys: false,
+            is_mixed_v2: false,
         }
     }
 
@@ -103,6 +107,10 @@ impl ObservedMember {
                 self.compact_revision = value.map(|value| value as i64);
             }
             ("/v2/keys/", 200) => self.has_v2_keys = text.contains("\"nodes\":[{"),
+            ("/version", 200) => {
+                let has_version = |version| text.contains(&format!("\"etcdcluster\":\"{version}"));
+                self.is_mixed_v2 = has_version("2.3") || has_version("3.4");
+            }
             _ => {}
         }
     }

@@ -16,6 +16,7 @@ use crate::state::cluster::version::Version;
 
 /// The flag with which Quorate starts on the data directory of an etcd member.
 const IN_PLACE_FLAG: &str = "--migrate-from-etcd";
+const KUBEADM_MANIFEST_FLAG: &str = " --manifest=/etc/kubernetes/manifests/etcd.yaml";
 
 /// Whether a cluster can move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -94,6 +95,11 @@ impl Route {
             Some(version) => Self::Unsupported(version),
             None if runs(Software::Etcd) || !runs(Software::Quorate) => Self::Live,
             None if observation.members.iter().any(may_migrate) => Self::Unfinished,
+            None if runs(Software::Unknown)
+                && observation.members.iter().any(|it| it.is_mixed_v2) =>
+            {
+                Self::V2Only
+            }
             None => Self::Finished,
         }
     }
@@ -162,7 +168,7 @@ impl Plan<'_> {
         Some(match (route, obstacle, stage) {
             (Route::Finished, ..) => return None,
             (Route::Unsupported(_), Some(obstacle), _) => NextStep::new(
-                format!("{}, on each machine", obstacle.remedy),
+                format!("{}. To import, run this on each machine", obstacle.remedy),
                 "quorate import -from ETCD_DATA_DIR -data-dir NEW_DATA_DIR",
             ),
             (_, Some(_), _) => NextStep::new(
@@ -190,10 +196,15 @@ impl Plan<'_> {
             Some(member) => member == name,
             None => self.members.len() == 1,
         };
-        let Some(settings) = self.settings.iter().find(is_own) else {
+        // The kubelet would restart an etcd that the operator stops by hand.
+        let own = self.settings.iter().find(is_own);
+        let Some(settings) = own.filter(|it| it.pod.is_some() || !it.is_of_kubeadm()) else {
+            let flags = words(&self.options.connection_flags);
+            let is_kubeadm = self.settings.iter().any(EtcdSettings::is_of_kubeadm);
+            let manifest = if is_kubeadm { KUBEADM_MANIFEST_FLAG } else { "" };
             return NextStep::new(
                 format!("run this check on the machine of {name}, with its settings"),
-                format!("quorate migrate check{}", words(&self.options.connection_flags)),
+                format!("quorate migrate check{flags}{manifest}"),
             );
         };
         let has_file = settings.flags.iter().any(|flag| flag.starts_with("--config-file="));

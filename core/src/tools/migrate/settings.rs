@@ -132,6 +132,11 @@ impl EtcdSettings {
         self.reporter.as_deref().or_else(|| self.values.text("name"))
     }
 
+    /// Whether kubeadm has written these settings, judging by where it keeps the CA.
+    pub(super) fn is_of_kubeadm(&self) -> bool {
+        self.values.text("trusted-ca-file") == Some("/etc/kubernetes/pki/etcd/ca.crt")
+    }
+
     fn is_default(&self, flag: &str) -> bool {
         self.values.effective(flag).1 == Origin::Default
     }
@@ -160,7 +165,7 @@ pub(super) fn differences(all: &[EtcdSettings], observation: &Observation) -> Ve
         ),
         (
             observation.has_auth,
-            "a member that has restarted may not know a client's token: the client logs in again",
+            "finishing the migration invalidates simple auth tokens: clients log in again",
         ),
         (true, "space is reclaimed without defragmentation, and NOSPACE clears by itself"),
         (

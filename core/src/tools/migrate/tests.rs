@@ -104,6 +104,23 @@ fn verdict_follows_the_move() {
 }
 
 #[test]
+fn silent_member_of_a_cluster_with_v2_data_may_run_etcd() {
+    for (version, verdict) in [("3.4.0", Readiness::Blocked), ("3.6.0", Readiness::Finished)] {
+        let mut observation = cluster(&["finished", "3.4.23"]);
+        observation.members[0].record("/version", &ok(&json!({"etcdcluster": version})));
+        observation.members[1].status = Err("refused".into());
+        assert_eq!(assess(&observation).verdict, verdict);
+    }
+}
+
+#[test]
+fn member_of_kubeadm_is_not_started_by_hand() {
+    let settings = flags("--name=m1 --trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt");
+    let assessment = assess_with(&cluster(&["3.5.33"]), Some(&settings));
+    assert!(command(&assessment).ends_with("--manifest=/etc/kubernetes/manifests/etcd.yaml"));
+}
+
+#[test]
 fn unsupported_releases_can_only_be_imported() {
     for versions in [["3.4.23", "3.4.23"], ["3.5.30", "3.4.45"], ["3.6.6", "3.7.1"]] {
         let assessment = assess(&cluster(&versions));

@@ -26,6 +26,7 @@ const CONSEQUENCES: &str = "\
 This closes the way back to etcd, and cannot be undone:
   - The cluster refuses etcd members from now on. A return needs a snapshot, and downtime.
   - Quorate writes its own log entries: for corruption checks, lease checkpoints and logins.
+  - Simple auth tokens become invalid, so clients log in again.
 ";
 
 /// The part of `/debug/vars` that tells what a member runs.
