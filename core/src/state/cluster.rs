@@ -2,6 +2,7 @@
 
 pub mod boots;
 pub mod change;
+pub(crate) mod entry;
 pub mod identity;
 pub mod json;
 pub(crate) mod learner;

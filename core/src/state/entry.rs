@@ -2,7 +2,6 @@
 
 #[doc(hidden)]
 pub mod check;
-pub(crate) mod cluster;
 pub mod command;
 pub mod conf_change;
 pub mod error;

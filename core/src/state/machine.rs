@@ -16,9 +16,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::cluster::Cluster;
 use super::cluster::change::{AppliedChange, ConfChangeError};
+use super::cluster::entry::ClusterEntry;
 use super::cluster::record::WriteEffect;
 use super::entry::check::CheckEntry;
-use super::entry::cluster::ClusterEntry;
 use super::entry::command::{ClockUpdate, CommandError};
 use super::entry::conf_change::ConfChange;
 use super::entry::error::WireError;

@@ -25,8 +25,8 @@ use crate::proto::log::{LeaseCheckpointRequest, Proposal, RaftRequest, RequestHe
 use crate::proto::maintenance::AlarmRequest;
 use crate::raft::{EntryKind, ProposeResult, Raft};
 use crate::state::cluster::Cluster;
+use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::version::{Version, VersionProfile};
-use crate::state::entry::cluster::ClusterEntry;
 use crate::state::machine::State;
 use crate::state::v2::store::{Command, Store};
 use crate::state::v3::auth::{Users, internal_header};

@@ -16,9 +16,9 @@ use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::interface::{Effects, Output};
 use crate::state::cluster::Cluster;
+use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::identity::Introduction;
 use crate::state::cluster::version::{Version, VersionProfile};
-use crate::state::entry::cluster::ClusterEntry;
 
 /// How often the leader polls the versions of its peers.
 const POLL_INTERVAL: Duration = Duration::from_secs(4);

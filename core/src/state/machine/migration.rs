@@ -8,8 +8,8 @@ use alloc::sync::Arc;
 use super::{Applied, State};
 use crate::proto::log::Proposal;
 use crate::proto::maintenance::AlarmAction;
+use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::version::Version;
-use crate::state::entry::cluster::ClusterEntry;
 
 /// The lowest cluster version that begins a migration.
 const FIRST_MIGRATING_VERSION: Version = Version::new(3, 5, 0);

@@ -3,9 +3,9 @@
 use alloc::string::ToString as _;
 
 use crate::raft::{Entry, EntryKind};
+use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::record::VERSION_KEY;
 use crate::state::cluster::version::VersionProfile;
-use crate::state::entry::cluster::ClusterEntry;
 use crate::state::machine::begins_migration;
 use crate::state::v2::store::Command;
 
@@ -33,5 +33,24 @@ pub(super) fn lower_versions(entries: &mut [Entry]) {
             let value = VersionProfile::V3_4.cluster.to_string().into();
             entry.data = Command { value, ..command }.encode();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::machine::fixture::TestState;
+    use crate::state::v2::store::Verb;
+
+    #[test]
+    fn imported_log_of_3_5_begins_no_migration() {
+        let data =
+            Command { value: "3.5.0".into(), ..Command::new(Verb::Put, VERSION_KEY) }.encode();
+        let mut entries = [Entry { term: 1, index: 1, kind: EntryKind::Normal, data }];
+        lower_versions(&mut entries);
+        let mut imported = TestState::empty();
+        imported.apply_data(entries[0].data.clone(), false);
+        assert_eq!(imported.state.cluster.version.as_deref(), Some("3.4.0"));
+        assert!(!imported.state.is_migrating());
     }
 }

@@ -16,10 +16,12 @@ use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, LogId, MemberId};
 use crate::base::time::WallTime;
 use crate::config::{Config, Settings};
+use crate::proto::auth::RoleRequest;
 use crate::proto::kv::PutRequest;
 use crate::state::cluster::Cluster;
 use crate::state::cluster::list::InitialCluster;
 use crate::state::entry::conf_change::ConfChange;
+use crate::state::machine::fixture::{READ, READWRITE, TestState, WRITE, permit};
 use crate::state::v2::store::{Store, StoreImage, Ttl};
 use crate::state::v3::keyspace::Keyspace;
 use crate::storage::dump::StateSnapshot;
@@ -198,6 +200,20 @@ fn restore_keeps_keys_and_replaces_membership() {
         assert_eq!(node(&image), node(store.as_image()), "{namespace}");
     }
     assert!(image.index() == store_index && store_index > header.store_index, "the index grows");
+}
+
+#[test]
+fn restored_cluster_is_not_migrating() {
+    let mut migrating = TestState::with_version("3.5.0").with_auth();
+    migrating.must(permit(READ, "a", ""));
+    migrating.must(permit(WRITE, "a", ""));
+    let backup = StateSnapshot::of(&migrating.state);
+    let restored = restore(&header(backup.store.index()), &backup.encode(), &config("a", &[]));
+    let state = StateSnapshot::decode(&restored.unwrap().content.snapshot.unwrap().data).unwrap();
+    assert!(!state.store.is_migrating());
+    let role = state.v3.unwrap().users.role(&RoleRequest { role: "r".into() }).unwrap();
+    let types: Vec<_> = role.perm.iter().map(|permission| permission.perm_type).collect();
+    assert_eq!(types, [READWRITE; 2], "the permissions for `a` alone are merged");
 }
 
 #[test]

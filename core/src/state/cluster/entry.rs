@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use prost::Message as _;
 
+use super::json::Attributes;
+use super::record::{VERSION_KEY, attributes_path};
 use crate::base::id::MemberId;
 use crate::proto::log::RequestHeader;
-use crate::state::cluster::json::Attributes;
-use crate::state::cluster::record::{VERSION_KEY, attributes_path};
 use crate::state::v2::store::{Command, Verb};
 
 /// An entry that etcd 3.4 does not know.
