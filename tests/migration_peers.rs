@@ -39,7 +39,11 @@ fn put(mixed: &mut MixedCluster, slot: usize, key: &str) {
 
 fn finish(mixed: &MixedCluster, slot: usize) -> Result<(), String> {
     let url = mixed.cluster.url(slot, "/quorate/migration/finish");
-    let response = mixed.cluster.client.post(&url, "").map_err(|error| error.to_string())?;
+    let response = mixed
+        .cluster
+        .client
+        .post_json(&url, r#"{"confirm":true}"#)
+        .map_err(|error| error.to_string())?;
     if response.status == 200 { Ok(()) } else { Err(response.body) }
 }
 
