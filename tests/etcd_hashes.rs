@@ -50,11 +50,11 @@ fn all_checks_of_etcd_pass_beside_quorate() {
         mixed.take_over(2);
         mixed.await_all();
         mixed.move_leader(0);
-        // The second compaction is to the revision that deletes the last key.
-        for is_last_key_deleted in [false, true, false] {
-            let mut revision = put(&mut mixed, "a");
-            if is_last_key_deleted {
-                let deleted = mixed.call(0, "kv/deleterange", &json!({"key": base64("a")}));
+        // A key must remain: without any, etcd's periodic check can fail among etcd alone.
+        for is_deletion in [false, true] {
+            let mut revision = put(&mut mixed, "gone");
+            if is_deletion {
+                let deleted = mixed.call(0, "kv/deleterange", &json!({"key": base64("gone")}));
                 revision = deleted["header"]["revision"].clone();
             }
             mixed.call(0, "kv/compaction", &json!({"revision": revision, "physical": true}));
@@ -116,7 +116,10 @@ fn member_with_other_keys_stops_only_itself() {
 fn joining_member_is_promoted_after_its_hash_has_matched() {
     for etcd in [5, 6].into_iter().filter_map(|minor| etcd_or_skip(minor, "joining etcd")) {
         let ca = TestCa::new("all");
-        let mut mixed = MixedCluster::start_on(Cluster::new(2).with_tls_by(&ca, ""), &etcd);
+        let cluster = Cluster::new(2).with_tls_by(&ca, "");
+        // etcd checks the address that a peer connects from.
+        ca.issue(&[cluster.host(), "127.0.0.1"]).write(cluster.dir(), "member");
+        let mut mixed = MixedCluster::start_on(cluster, &etcd);
         put(&mut mixed, "a");
         mixed.enable_auth();
         ca.issue_for_user("root").write(mixed.cluster.dir(), "root");
@@ -142,4 +145,29 @@ fn joining_member_is_promoted_after_its_hash_has_matched() {
         assert!(status.to_string().contains(r#""isLearner":true"#), "{status}");
         mixed.promote(slot);
     }
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn quorate_leader_promotes_no_learner_whose_hash_has_not_matched() {
+    let Some(etcd) = etcd_or_skip(5, "a learner without a match") else { return };
+    let mut mixed = MixedCluster::start(&etcd, 3, &[]);
+    put(&mut mixed, "a");
+    for slot in [0, 1] {
+        mixed.take_over(slot);
+        mixed.await_all();
+    }
+    mixed.cluster.kill(2);
+    let slot = mixed.add_learner(Kind::Quorate);
+    await_log(&mut mixed, slot, "cannot compare its hash", false);
+    let request = json!({"ID": mixed.id(slot)});
+    let refused = mixed.try_call(0, "cluster/member/promote", &request);
+    assert!(refused.as_ref().is_err_and(|error| error.contains("in sync")), "{refused:?}");
+    mixed.restart(2);
+    mixed.promote(slot);
+
+    // With no etcd left, Quorate members compare with each other.
+    mixed.remove(2);
+    mixed.join(&[]);
+    mixed.assert_equal();
 }

@@ -88,7 +88,14 @@ fn running_etcd_and_a_downgrade_are_refused_without_a_change() {
     let message = format!("{FLAG}: etcd is still running on {}", data.display());
     migrate(&mixed.cluster).assert_refused(1, &message);
 
-    mixed.call(0, "maintenance/downgrade", &json!({"action": "ENABLE", "version": "3.4"}));
+    // etcd may time out although it has enabled the downgrade.
+    let enable = json!({"action": "ENABLE", "version": "3.4"});
+    mixed.wait_for("a downgrade is enabled", |mixed| {
+        match mixed.try_call(0, "maintenance/downgrade", &enable) {
+            Err(error) if error.contains("downgrade job in progress") => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
     mixed.cluster.terminate(0);
     let before = dir_contents(&data);
     let message = format!("{FLAG}: a downgrade of the cluster to etcd 3.4.0 is in progress");

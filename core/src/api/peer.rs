@@ -16,6 +16,7 @@ use crate::base::time::rfc3339::Rfc3339;
 pub use crate::compat::api::peer::*;
 use crate::interface::response::failure_message;
 use crate::interface::{MembershipConfirmation, Response, View};
+use crate::peer::hash::HASH_MATCHED_HEADER;
 use crate::peer::members as headers;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
 use crate::state::cluster::version::NOT_DECIDED;
@@ -107,7 +108,10 @@ pub fn version(view: &View) -> Reply {
         fields.plain_string("etcdserver", view.personality.server);
         fields.string("etcdcluster", cluster.as_bytes());
     });
-    reply::json(200, body.finish())
+    let mut reply = reply::json(200, body.finish());
+    let confirmed = view.corruption().confirmed_revision;
+    reply.headers.extend(confirmed.map(|revision| (HASH_MATCHED_HEADER, revision.to_string())));
+    reply
 }
 
 /// Whether a request comes from etcd, whose queries carry no header but Go's `User-Agent`.

@@ -18,6 +18,9 @@ pub(crate) const PATH: &str = "/members/hashkv";
 /// that have all restarted would wait for each other.
 pub(crate) const UNCONFIRMED_HEADER: &str = "x-quorate-unconfirmed";
 
+/// In the response to `GET /version`, tells the leader that a comparison has confirmed the member.
+pub(crate) const HASH_MATCHED_HEADER: &str = "x-quorate-hash-matched";
+
 /// A request for the hash of the keys up to a revision.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HashRequest {

@@ -110,6 +110,9 @@ fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker>
     }
     let max_lag = cx.config.bounds.raft.learner_lag;
     match cx.raft.follower_status(learner.id).map(|status| status.lag_beyond(max_lag)) {
+        Some(None) if cx.awaits_hash_match(learner) => {
+            Some(PromotionBlocker::Lags(LagReason::Unmatched))
+        }
         Some(None) if cx.raft.change_is_pending() => Some(PromotionBlocker::AnotherChange),
         Some(lag) => lag.map(PromotionBlocker::Lags),
         None => Some(PromotionBlocker::Lags(LagReason::Silent)),

@@ -3,7 +3,7 @@
 mod release;
 mod upgrade;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 
@@ -15,6 +15,7 @@ use crate::base::id::{CallId, MemberId};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::interface::{Effects, Output};
+use crate::peer::hash::HASH_MATCHED_HEADER;
 use crate::state::cluster::Cluster;
 use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::identity::Introduction;
@@ -51,7 +52,7 @@ pub(super) struct Versions {
 /// One round of `GET /version` requests to all peers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct VersionPoll {
-    calls: BTreeSet<CallId>,
+    calls: BTreeMap<CallId, MemberId>,
     lowest: Option<Version>,
     failed: bool,
 }
@@ -89,6 +90,9 @@ impl Versions {
         }
         let undecided = cx.state.cluster.version.is_none();
         self.poll_due = cx.now + if undecided { FAST_POLL_INTERVAL } else { POLL_INTERVAL };
+        if cx.other_members().any(|member| cx.awaits_hash_match(member)) {
+            self.poll_due = self.poll_due.min(cx.now + VERSION_TIMEOUT);
+        }
         let local = self.profile(cx).server;
         self.lower_version(cx);
         self.poll = VersionPoll { lowest: Some(local), ..VersionPoll::default() };
@@ -96,7 +100,7 @@ impl Versions {
             let Some(url) = member.peer_urls.first() else { continue };
             let call = fx.next_call();
             let request = Call::get(format!("{url}/version"), TlsRole::Peer, VERSION_TIMEOUT);
-            self.poll.calls.insert(call);
+            self.poll.calls.insert(call, member.id);
             fx.out.push(Output::Http { call, request });
         }
         self.decide_version(cx);
@@ -120,10 +124,11 @@ impl Versions {
         call: CallId,
         result: Result<CallResponse, String>,
     ) {
-        if !self.poll.calls.remove(&call) {
-            return;
-        }
+        let Some(peer) = self.poll.calls.remove(&call) else { return };
         let response = result.ok().filter(|response| response.status == 200);
+        let confirmation =
+            response.as_ref().and_then(|response| response.header(HASH_MATCHED_HEADER));
+        cx.record_confirmation(peer, confirmation.is_some());
         match response.and_then(|response| parse_version(&response.body)) {
             Some(version) => {
                 let lowest = self.poll.lowest.map_or(version, |lowest| lowest.min(version));

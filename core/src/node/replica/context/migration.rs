@@ -1,12 +1,13 @@
 //! Whether the cluster is migrating from etcd, and which servers its members run.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::Context;
 use crate::base::corruption::HashMatch;
 use crate::base::id::MemberId;
+use crate::base::member::Member;
 use crate::config::V2Keys;
 use crate::state::cluster::identity::Introduction;
 use crate::state::cluster::migration::{Implementation, MigrationStatus};
@@ -22,11 +23,13 @@ pub(super) struct MigrationContext {
     join_version: Option<Version>,
     v2_keys: V2Keys,
     implementations: BTreeMap<MemberId, Implementation>,
+    /// The peers whose hash had matched when this member last polled them as the leader.
+    confirmed: BTreeSet<MemberId>,
 }
 
 impl MigrationContext {
     pub(super) const fn new(join_version: Option<Version>, v2_keys: V2Keys) -> Self {
-        Self { join_version, v2_keys, implementations: BTreeMap::new() }
+        Self { join_version, v2_keys, implementations: BTreeMap::new(), confirmed: BTreeSet::new() }
     }
 }
 
@@ -81,6 +84,22 @@ impl Context {
             return Implementation::Quorate;
         }
         self.migration.implementations.get(&member).copied().unwrap_or(Implementation::Unknown)
+    }
+
+    pub(crate) fn record_confirmation(&mut self, peer: MemberId, is_confirmed: bool) {
+        if is_confirmed {
+            self.migration.confirmed.insert(peer);
+        } else {
+            self.migration.confirmed.remove(&peer);
+        }
+    }
+
+    /// Whether a peer is a Quorate learner that must not vote yet, because its hash has not matched.
+    pub(crate) fn awaits_hash_match(&self, peer: &Member) -> bool {
+        self.is_migrating()
+            && peer.learner
+            && self.implementation(peer.id) == Implementation::Quorate
+            && !self.migration.confirmed.contains(&peer.id)
     }
 
     /// The server of each member, including this one.
