@@ -53,6 +53,8 @@ fn send_in_all_directions(minor: u16) {
         let installed =
             if kind == Kind::Etcd { "applied snapshot" } else { "installed a snapshot" };
         assert!(log.contains(installed), "{log}");
+        // For the compacted revision itself, etcd reports the hash from before the compaction.
+        mixed.call(leader, "kv/put", &json!({"key": base64("after")}));
         mixed.assert_equal();
         if kind == Kind::Quorate {
             let files = snapshot_files(&mixed, follower);

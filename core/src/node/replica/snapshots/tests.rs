@@ -244,8 +244,9 @@ fn leader_keeps_its_log_through_a_long_transfer() {
     assert!(member.view.applied > index + 90 && member.raft().log().base().index <= index);
     member.request(TransferRequest::Sent { id, result: Ok(()) }).unwrap();
     member.deliver(member.view.term, Body::Appended { index });
-    let Body::Append { prev, entries, .. } = &member.sent.last().unwrap().body else { panic!() };
-    assert!(prev.index == index && !entries.is_empty());
+    assert!(member.sent.iter().any(|sent| {
+        matches!(&sent.body, Body::Append { prev, entries, .. } if prev.index == index && entries.len() > 90)
+    }));
     assert!(member.snapshots.is_empty() && !has_sent_snapshot_message(&member));
     assert_eq!(member.view.transfers().outgoing(member.peer()), None);
 }

@@ -95,13 +95,19 @@ impl Member {
             exit: None,
         };
         member.settle();
+        // A new member listens for unlisted peers before it forms a cluster.
+        if !member.node.has_started() {
+            member.pass(Duration::from_millis(500));
+        }
         assert!(member.node.has_started(), "{:?}", member.exit);
         member
     }
 
     /// Runs until the member waits for its peer or for the clock.
     pub(super) fn settle(&mut self) {
-        loop {
+        // One wake can leave work for the next without any output.
+        let mut idle_wakes = 0;
+        while idle_wakes < 2 {
             let mut outputs = Vec::new();
             for input in mem::take(&mut self.inputs).into_iter().chain([Input::Wake]) {
                 self.node.handle(self.now, input, &mut outputs);
@@ -112,9 +118,7 @@ impl Member {
                 self.disk_budget -= 1;
                 self.inputs.extend(self.disk.step(false).into_iter().map(Input::Disk));
             }
-            if is_idle && self.inputs.is_empty() {
-                return;
-            }
+            idle_wakes = if is_idle && self.inputs.is_empty() { idle_wakes + 1 } else { 0 };
         }
     }
 
