@@ -80,7 +80,7 @@ fn cluster_without_a_migration_is_finished_and_a_stopped_one_is_an_error() {
 
 #[test]
 #[ignore = "slow: runs in CI"]
-fn estimate_is_close_to_the_size_after_the_move_and_a_downgrade_blocks_it() {
+fn estimate_is_close_to_the_size_after_the_move() {
     let Some(etcd) = etcd_or_skip(5, "the size that migrate check estimates") else { return };
     let mut mixed = MixedCluster::start(&etcd, 1, &[]);
     for number in 0..400 {
@@ -92,9 +92,6 @@ fn estimate_is_close_to_the_size_after_the_move_and_a_downgrade_blocks_it() {
     let url = mixed.url(0);
     mixed.call(0, "maintenance/defragment", &json!({}));
     let estimated = check_json(&url)["sizing"].clone();
-    mixed.call(0, "maintenance/downgrade", &json!({"action": "ENABLE", "version": "3.4"}));
-    await_output(&url, &["migrate", "check"], 3, &["error: a downgrade of etcd is in progress"]);
-    mixed.call(0, "maintenance/downgrade", &json!({"action": "CANCEL"}));
     await_output(&url, &["migrate", "finish", "--yes"], 3, &["etcd still runs on infra0"]);
 
     mixed.take_over(0);
@@ -106,6 +103,20 @@ fn estimate_is_close_to_the_size_after_the_move_and_a_downgrade_blocks_it() {
         let ratio = estimated.zip(measured).map_or(0.0, |(one, other)| one / other);
         assert!((0.95..most).contains(&ratio), "{size}: {estimated:?} against {measured:?}");
     }
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn downgrade_of_etcd_3_5_blocks_the_move() {
+    let Some(etcd) = etcd_or_skip(5, "migrate check during a downgrade") else { return };
+    let mixed = MixedCluster::start(&etcd, 1, &[]);
+    // etcd 3.5 may report an error, although it has enabled the downgrade.
+    let enable = json!({"action": "ENABLE", "version": "3.4"});
+    wait_for("the downgrade has begun", || {
+        let result = mixed.try_call(0, "maintenance/downgrade", &enable);
+        result.err().filter(|error| error.contains("in progress"))
+    });
+    await_output(&mixed.url(0), &["migrate", "check"], 3, &["error: a downgrade of etcd is in"]);
 }
 
 #[test]

@@ -124,7 +124,7 @@ impl<'a> Stage<'a> {
 
     /// Describes the step. `flags` connect a client to the cluster, and begin with a blank.
     pub(crate) fn next_step(self, flags: &str) -> NextStep {
-        let status = format!("quorate ctl{flags} status");
+        let status = format!("quorate ctl -3{flags} status");
         match self {
             Self::Restart(MigratingMember { name, .. }) => {
                 NextStep::new(format!("bring {name} back before you change another member"), status)

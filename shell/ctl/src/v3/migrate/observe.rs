@@ -38,6 +38,7 @@ pub(super) async fn cluster<P: Platform>(
     let statuses = observation.members.iter().flat_map(|member| &member.status);
     let size = statuses.map(|status| status.db_size.unsigned_abs()).max().unwrap_or(0);
     let scan_time = Duration::from_secs(size / SLOWEST_SCAN);
+    let compares_hashes = compares_hashes && observation.members.len() > 1;
     observation.hashed_revision = observation.common_revision().filter(|_| compares_hashes);
     let voters = observation.members.iter_mut().zip(clients);
     let voters = voters.filter(|(member, _)| member.status.is_ok() && !member.listed.is_learner);
