@@ -39,7 +39,7 @@ pub(crate) use users::{AuthStore, fake_hash};
 pub(crate) struct Fatal(pub(crate) String);
 
 impl Fatal {
-    fn new(cause: impl ToString) -> Self {
+    fn new(cause: impl std::fmt::Display) -> Self {
         Self(cause.to_string())
     }
 }

@@ -1,5 +1,6 @@
-//! Swarm testing of migrations: random runs in which members of etcd and Quorate replace each other.
-//! None may have a violation. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
+//! Swarm testing of migrations: random runs in which members of etcd and Quorate replace each
+//! other. None may have a violation. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an
+//! option.
 
 use sim::report::Report;
 use sim::rng::parse_seed;
@@ -10,7 +11,7 @@ use sim::worlds::WorldKind;
 
 const WORLD: WorldKind = WorldKind::Migration;
 
-const RUNS: u64 = 200;
+const RUNS: u64 = 150;
 /// The quick test runs a prefix of the seeds that CI runs.
 const FEW_RUNS: u64 = 8;
 

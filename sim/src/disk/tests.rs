@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_core::base::disk::{DiskErrorKind, FileId, Op, OpOutput, Ticket};
 
-use super::Disk;
+use super::{Disk, FileSystem};
 use crate::rng::{RngStream, SimRng};
 
 const F: FileId = FileId(1);
@@ -217,4 +217,24 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn renamed_directory_is_durable_after_a_sync_of_its_parent() {
+    let mut files = FileSystem::default();
+    files.make_dir("old/inner");
+    for path in ["old/inner/file", "older"] {
+        files.create(path).expect("a new file");
+    }
+    for dir in ["", "old", "old/inner"] {
+        files.sync_dir(dir);
+    }
+    assert_eq!(files.rename("old", "new".into()), Ok(()));
+    let found = |files: &FileSystem| {
+        ["old/inner/file", "new/inner/file", "older"].map(|path| files.peek(path).is_some())
+    };
+    assert_eq!(found(&files), [false, true, true]);
+    assert_eq!(found(&files.durable_copy()), [true, false, true]);
+    files.sync_dir("");
+    assert_eq!(found(&files.durable_copy()), [false, true, true]);
 }

@@ -57,6 +57,8 @@ pub(super) struct Installation {
     pub(super) member: Member,
     /// The other members of `--initial-cluster`.
     pub(super) peers: Vec<Member>,
+    /// Whether Quorate starts with `-migrate-from-etcd`.
+    pub(super) takes_over: bool,
 }
 
 pub(super) enum Server {
@@ -174,7 +176,12 @@ impl World {
             let peers = listed.iter().filter(|peer| peer.id != member.id).cloned().collect();
             self.install(
                 host,
-                Installation { implementation: Implementation::Etcd, member, peers },
+                Installation {
+                    implementation: Implementation::Etcd,
+                    member,
+                    peers,
+                    takes_over: false,
+                },
             );
             self.hosts[host].etcd_storage = Some(EtcdStorage::new(self.new_etcd_state(), &listed));
         }
@@ -216,7 +223,11 @@ impl World {
         }
         self.install(
             number,
-            Installation { implementation: Implementation::Quorate, ..installation },
+            Installation {
+                implementation: Implementation::Quorate,
+                takes_over: true,
+                ..installation
+            },
         );
     }
 
@@ -281,9 +292,9 @@ impl World {
         }
     }
 
-    /// The flags that `etcdctl member add` prints. They are harmless for a takeover, and the reverse.
+    /// The flags that `etcdctl member add` prints. A takeover keeps those of etcd.
     fn quorate_config(&mut self, host: usize, installation: &Installation) -> Config {
-        let Installation { member, peers, .. } = installation;
+        let Installation { member, peers, takes_over, .. } = installation;
         let item = |member: &Member| format!("{}={}", member.name, member.peer_urls[0]);
         let list = peers.iter().chain([member]).map(item).collect::<Vec<_>>().join(",");
         let first_start = FirstStart::Join { list, auto: false };
@@ -294,7 +305,7 @@ impl World {
         config.first_start = config
             .first_start
             .flag("initial-advertise-peer-urls", url)
-            .flag("migrate-from-etcd", "true");
+            .flag("migrate-from-etcd", takes_over.to_string());
         // Short enough that sessions need renewals.
         config.v3.session_ttl = Duration::from_secs(20);
         config

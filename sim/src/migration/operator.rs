@@ -209,7 +209,10 @@ impl World {
         }
         self.operator.serial += 1;
         self.operator.subject = Some(id);
-        self.install(host, Installation { implementation, member: Member { id, ..new }, peers });
+        self.install(
+            host,
+            Installation { implementation, member: Member { id, ..new }, peers, takes_over: false },
+        );
         true
     }
 

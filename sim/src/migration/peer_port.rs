@@ -1,4 +1,4 @@
-//! Carries the HTTP calls between members, and serves a Quorate node's peer port as the driver does.
+//! Carries the HTTP calls between members, and serves a node's peer port as the driver does.
 
 use bytes::Bytes;
 use quorate_core::api::peer::leases::{LeaseQuery, is_lease_path};

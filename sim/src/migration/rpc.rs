@@ -105,12 +105,16 @@ impl World {
     ) {
         let now = self.hosts[process.host].clock.now(self.time);
         let Some(server) = self.quorate(process) else { return };
-        let (Some(view), settings) = (server.view.clone(), &server.settings.clone()) else {
-            return;
-        };
+        let Some(view) = server.view.clone() else { return };
+        let settings = server.settings;
         // `chance` is for new lease IDs, but the clients choose those.
-        let context =
-            CallContext { view: &view, settings, needs_leader: false, chance: 0, caller: &caller };
+        let context = CallContext {
+            view: &view,
+            settings: &settings,
+            needs_leader: false,
+            chance: 0,
+            caller: &caller,
+        };
         let mut step = first(context);
         let (request, next) = loop {
             step = match step {

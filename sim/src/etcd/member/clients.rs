@@ -90,7 +90,7 @@ impl EtcdMember {
                 self.respond(requester, Ok(HeaderResponse::default().into()));
             }
             logged => {
-                let request = self.to_logged(logged)?;
+                let request = self.prepare_entry(logged)?;
                 let id = self.propose(user, request);
                 self.proposals.insert(id, requester);
             }
@@ -111,7 +111,7 @@ impl EtcdMember {
     }
 
     /// Even reads of users, roles and alarms go through the log. Rights are checked only at apply.
-    fn to_logged(&mut self, request: RpcRequest) -> Result<LoggedRequest, Status> {
+    fn prepare_entry(&mut self, request: RpcRequest) -> Result<LoggedRequest, Status> {
         Ok(LoggedRequest::V3(match request {
             RpcRequest::AuthStatus(_) => return Ok(LoggedRequest::AuthStatus),
             RpcRequest::Put(request) => Proposal::Put(request),
@@ -155,7 +155,7 @@ impl EtcdMember {
             return Err(Status::new(GrpcCode::InvalidArgument, "authentication failed"));
         }
         let number = self.next_id();
-        let letters = (0..16).map(|digit| char::from(b'a' + (number >> (4 * digit) & 15) as u8));
+        let letters = (0..16).map(|digit| char::from(b'a' + ((number >> (4 * digit)) & 15) as u8));
         let simple_token = letters.collect();
         Ok(LoginRequest { name: request.name, simple_token, ..LoginRequest::default() })
     }

@@ -78,3 +78,39 @@ impl Acknowledged {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::proto::ResponseHeader;
+    use quorate_core::proto::kv::{PutRequest, PutResponse, RangeResponse};
+
+    use super::*;
+
+    #[test]
+    fn read_that_misses_an_acknowledged_write_is_detected() {
+        let header = |revision| Some(ResponseHeader { revision, ..ResponseHeader::default() });
+        let put = PutRequest { key: "w/0".into(), value: "new".into(), ..PutRequest::default() };
+        let written = PutResponse { header: header(5), prev_kv: None }.into();
+        let (put, mut acknowledged) = (RpcRequest::Put(put), Acknowledged::default());
+        assert_eq!(acknowledged.on_response(&put, &Acknowledged::default(), &written), Ok(()));
+        let earlier = acknowledged.clone();
+        assert!(
+            acknowledged.on_response(&put, &earlier, &written).is_err(),
+            "a revision is reused"
+        );
+        for (revision, mod_revision, value, is_ok) in [
+            (5, 5, "new", true),
+            (6, 6, "newer", true),
+            (5, 4, "old", false),
+            (5, 5, "old", false),
+            (4, 5, "new", false),
+        ] {
+            let (key, value) = ("w/0".into(), value.into());
+            let kvs = vec![KeyValue { key, value, mod_revision, ..KeyValue::default() }];
+            let read = RangeResponse { header: header(revision), kvs, ..RangeResponse::default() };
+            let request = RpcRequest::Range(RangeRequest::default());
+            let verdict = acknowledged.on_response(&request, &earlier, &read.into());
+            assert_eq!(verdict.is_ok(), is_ok, "{verdict:?}");
+        }
+    }
+}

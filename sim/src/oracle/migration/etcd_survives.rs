@@ -1,5 +1,5 @@
-//! The `etcd_survives` oracle: no committed entry, message, snapshot or HTTP response makes a member
-//! of etcd panic, exit or raise the alarm `CORRUPT`.
+//! The `etcd_survives` oracle: no committed entry, message, snapshot or HTTP response makes a
+//! member of etcd panic, exit or raise the alarm `CORRUPT`.
 
 use crate::etcd::Fatal;
 use crate::oracle::Violation;
