@@ -14,6 +14,8 @@ use crate::support::v3_client::{base64, number};
 /// keys from `a` to `b`. Returns the slots of an etcd member and of the Quorate member too.
 fn start(test: &str, flags: &[&str]) -> Option<(MixedCluster, [usize; 2])> {
     let mut mixed = MixedCluster::start(&etcd_or_skip(5, test)?, 2, flags);
+    // Before 3.5.28, a follower forwards a promotion without the token.
+    mixed.move_leader(0);
     mixed.enable_auth();
     let quorate = mixed.add(Kind::Quorate);
     mixed.call(0, "auth/role/add", &json!({"name": "r"}));
