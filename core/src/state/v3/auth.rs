@@ -19,6 +19,7 @@ mod digest;
 mod encode;
 mod error;
 mod etcd;
+mod inverted_range;
 pub mod jwt;
 pub mod password;
 mod permissions;

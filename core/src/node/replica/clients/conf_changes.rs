@@ -79,9 +79,7 @@ impl QueuedChange {
         }
         let learners =
             cluster.iter().filter(|member| needs_manual_promotion(store.as_image(), member.id));
-        // Each member of etcd 3.6 applies its own limit, so they could disagree on a second one.
-        let is_second = cx.state.is_migrating() && cluster.iter().any(|member| member.learner);
-        !is_duplicate && (is_second || learners.count() >= cx.config.max_learners())
+        !is_duplicate && learners.count() >= cx.config.max_learners()
     }
 
     fn is_retryable(&self) -> bool {

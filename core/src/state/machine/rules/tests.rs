@@ -57,6 +57,15 @@ fn compactions_grants_and_alarms_need_no_user() {
 }
 
 #[test]
+fn inverted_range_can_refuse_a_transaction() {
+    let mut state = with_auth();
+    state.must(permit(READWRITE, "c", "d"));
+    let inverted = Operation::DeleteRange(delete("c", "a"));
+    let write = Proposal::Txn(txn([inverted, Operation::Put(put("a"))]));
+    assert_eq!(verdicts(&state, &state.user("ann"), &write), [false, true]);
+}
+
+#[test]
 fn old_auth_revision_refuses_keys_but_not_administration() {
     let mut state = with_auth();
     let [ann, root] = ["ann", "root"].map(|name| state.user(name));

@@ -26,7 +26,7 @@ impl UsersImage {
         if !self.enabled() {
             return Ok(());
         }
-        let permissions = self.permissions_by_name(&caller.username);
+        let permissions = self.permissions_in_etcd(&caller.username);
         // Any change of a user or role invalidates the requests for keys that are on their way.
         let for_keys = || match &permissions {
             Ok(_) if caller.auth_revision < self.revision() => Err(AuthError::OldAuthRevision),

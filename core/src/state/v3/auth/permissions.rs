@@ -5,7 +5,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::role::{KeyAccess, KeyRange, RangeEnd, RoleEntry};
-use super::{AuthError, ROOT, UserEntry, UsersImage};
+use super::{AuthError, ROOT, UserEntry, UsersImage, inverted_range};
 use crate::proto::kv::{DeleteRangeRequest, Operation, PutRequest, TxnRequest};
 use crate::proto::log::{Proposal, RequestHeader};
 use crate::proto::maintenance::AlarmAction;
@@ -21,8 +21,8 @@ enum PermissionScope<'a> {
     All,
     /// Auth is enabled only for the v2 API. Its roles allow or deny all v3 keys alike.
     ByV2 { read: bool, write: bool },
-    /// The user's roles decide.
-    Limited { name: &'a str, user: Option<&'a UserEntry>, roles: Vec<&'a RoleEntry> },
+    /// The user's roles decide. `as_etcd` matters only for [inverted ranges](inverted_range).
+    Limited { name: &'a str, user: Option<&'a UserEntry>, roles: Vec<&'a RoleEntry>, as_etcd: bool },
 }
 
 impl UsersImage {
@@ -43,21 +43,23 @@ impl UsersImage {
         if user.is_some_and(|user| caller.auth_revision < user.password_revision) {
             return Err(AuthError::OldAuthRevision);
         }
-        self.permissions_of_user(&caller.username, user)
+        self.permissions_of_user(&caller.username, user, false)
     }
 
-    /// Returns a user's permissions while auth is enabled, whatever the age of the credentials.
-    pub(super) fn permissions_by_name<'a>(
+    /// Returns a user's permissions by etcd's rules, whatever the age of the credentials. Auth must
+    /// be enabled.
+    pub(super) fn permissions_in_etcd<'a>(
         &'a self,
         name: &'a str,
     ) -> Result<UserPermissions<'a>, AuthError> {
-        self.permissions_of_user(name, self.state().users.get(name))
+        self.permissions_of_user(name, self.state().users.get(name), true)
     }
 
     fn permissions_of_user<'a>(
         &'a self,
         name: &'a str,
         user: Option<&'a UserEntry>,
+        as_etcd: bool,
     ) -> Result<UserPermissions<'a>, AuthError> {
         if name.is_empty() {
             return Err(AuthError::EmptyUserName);
@@ -67,7 +69,7 @@ impl UsersImage {
         }
         let roles = user.into_iter().flat_map(|user| &user.roles);
         let roles = roles.filter_map(|role| self.state().roles.get(role)).collect();
-        Ok(UserPermissions(PermissionScope::Limited { name, user, roles }))
+        Ok(UserPermissions(PermissionScope::Limited { name, user, roles, as_etcd }))
     }
 
     /// Checks that `caller` may make a proposal. `keys_of` returns the keys of a lease.
@@ -345,6 +347,13 @@ impl UserPermissions<'_> {
             Ok(roles) => roles,
             Err(allowed) => return allowed,
         };
+        if matches!(self.0, PermissionScope::Limited { as_etcd: true, .. })
+            && inverted_range::is_inverted(key, range_end)
+        {
+            let permissions = roles.iter().flat_map(|role| role.permissions());
+            let permissions = permissions.filter(|permission| access.is_granted_by(permission));
+            return inverted_range::is_permitted(permissions, key, range_end);
+        }
         let range_to = RangeEnd::from_range_end(range_end);
         let mut from = key;
         while let Some(range) = furthest_range(roles, access, from) {

@@ -21,6 +21,17 @@ pub(super) enum KeyAccess {
     Write,
 }
 
+impl KeyAccess {
+    pub(super) const fn is_granted_by(self, permission: &Permission) -> bool {
+        let own = match self {
+            Self::Read => PermissionType::Read,
+            Self::Write => PermissionType::Write,
+        };
+        permission.perm_type == own as i32
+            || permission.perm_type == PermissionType::Readwrite as i32
+    }
+}
+
 impl RoleEntry {
     /// Creates a role. If several permissions have the same range, the first one wins.
     pub(super) fn new(mut permissions: Vec<Permission>) -> Self {
@@ -32,16 +43,10 @@ impl RoleEntry {
     /// Creates a role that keeps the order and the duplicates of permissions with the same key.
     pub(super) fn in_etcd_order(mut permissions: Vec<Permission>) -> Self {
         permissions.sort_by(|one, other| one.key.cmp(&other.key));
-        let merged = |access: PermissionType| {
-            let both = PermissionType::Readwrite;
-            let allows = |allowed: i32| allowed == access as i32 || allowed == both as i32;
-            RangeSet::merged(permissions.iter().filter(|permission| allows(permission.perm_type)))
+        let merged = |access: KeyAccess| {
+            RangeSet::merged(permissions.iter().filter(|it| access.is_granted_by(it)))
         };
-        Self {
-            read: merged(PermissionType::Read),
-            write: merged(PermissionType::Write),
-            permissions,
-        }
+        Self { read: merged(KeyAccess::Read), write: merged(KeyAccess::Write), permissions }
     }
 
     pub(super) fn permissions(&self) -> &[Permission] {
@@ -122,7 +127,7 @@ impl<T: AsRef<[u8]>> RangeEnd<T> {
         }
     }
 
-    fn is_after(&self, key: &[u8]) -> bool {
+    pub(super) fn is_after(&self, key: &[u8]) -> bool {
         match self {
             Self::Before(end) => key < end.as_ref(),
             Self::Unbounded => true,
