@@ -73,6 +73,8 @@ fn soak(minor: u16) {
     for user in USERS {
         mixed.call(0, "auth/user/add", &json!({"name": user, "password": user}));
     }
+    // Without any key, etcd's periodic check raises false alarms even among its own members.
+    mixed.call(0, "kv/put", &json!({"key": b64(b"0kept")}));
     mixed.take_over(2);
     mixed.await_all();
     let client = V3Client::new(Client::with_timeout(REQUEST_TIMEOUT), "root");
