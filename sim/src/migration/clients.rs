@@ -147,7 +147,13 @@ impl World {
             Ok(response) => self.handle_success(number, &call, response),
             Err(status) => {
                 self.stats.refused_v3 += 1;
-                self.clients[number].needs_login = status.code == GrpcCode::Unauthenticated
+                // Each command of the operator logs in. A forwarded promotion needs that, because
+                // a leader that has installed a snapshot lacks the older tokens.
+                let starts_again = number == OPERATOR
+                    && self.oracles.latest().auth_enabled
+                    && !matches!(call.request, RpcRequest::Authenticate(_));
+                self.clients[number].needs_login = starts_again
+                    || status.code == GrpcCode::Unauthenticated
                     || status.message.contains("user name is empty");
             }
         }
