@@ -69,7 +69,7 @@ impl Assessment {
         let mut differences = Vec::new();
         if route.has_etcd() {
             findings.extend(checks::settings(&settings, sizing.as_ref()));
-            differences = settings::differences(&settings, observation);
+            differences = settings::differences(&settings, observation.has_auth);
         }
         findings.sort_by_key(|finding| finding.severity);
         let obstacle = findings.first().filter(|finding| finding.severity == Severity::Error);

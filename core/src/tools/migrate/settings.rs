@@ -4,7 +4,6 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::observation::Observation;
 use crate::base::error::Refusal;
 use crate::config::arguments::{self, Arguments};
 use crate::config::{Config, Container, GivenValue, Origin, Settings, ValueSource, flags};
@@ -143,7 +142,7 @@ impl EtcdSettings {
 }
 
 /// Lists what will behave differently, each point once.
-pub(super) fn differences(all: &[EtcdSettings], observation: &Observation) -> Vec<String> {
+pub(super) fn differences(all: &[EtcdSettings], has_auth: bool) -> Vec<String> {
     let mut lines = Vec::new();
     for settings in all {
         lines.extend(settings.notices.iter().cloned());
@@ -163,10 +162,7 @@ pub(super) fn differences(all: &[EtcdSettings], observation: &Observation) -> Ve
             is_default("enable-v2") && is_default("v2-deprecation"),
             "the v2 API comes on once the migration is finished: -enable-v2=false keeps it off",
         ),
-        (
-            observation.has_auth,
-            "finishing the migration invalidates simple auth tokens: clients log in again",
-        ),
+        (has_auth, "finishing the migration invalidates simple auth tokens: clients log in again"),
         (true, "space is reclaimed without defragmentation, and NOSPACE clears by itself"),
         (
             true,
