@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::response::failure_message;
 use super::{MembershipConfirmation, Request, RequestFailure, Response, View};
-pub use crate::state::cluster::migration::{Implementation, MigrationStatus};
+pub use crate::base::migration::{Implementation, MigrationStatus};
 use crate::state::cluster::record::NONCE_PATH;
 use crate::state::v2::store::{Command, Verb};
 

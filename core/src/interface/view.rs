@@ -8,12 +8,12 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 
 use super::IndexStamp;
-use super::migration::MigrationStatus;
 use super::v3::ApplyCounters;
 use crate::base::activity::Activity;
 use crate::base::corruption::CorruptionStatus;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
+use crate::base::migration::MigrationStatus;
 use crate::base::time::ExpiryClock;
 use crate::base::transfer::Transfers;
 use crate::peer::etcd_transfer::OutgoingSnapshot;

@@ -7,7 +7,6 @@ pub mod identity;
 pub mod json;
 pub(crate) mod learner;
 pub mod list;
-pub(crate) mod migration;
 mod random_id;
 pub mod record;
 pub mod strict;

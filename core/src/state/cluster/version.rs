@@ -1,23 +1,10 @@
-//! etcd version numbers, and the versions that a member reports as its own.
+//! The etcd versions that Quorate supports, and the versions that a member reports as its own.
 
 use alloc::format;
 use alloc::string::String;
-use core::fmt;
 
-use serde::{Deserialize, Serialize};
-
+pub use crate::base::version::Version;
 use crate::raft::EtcdRelease;
-
-/// `major.minor.patch`
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Version {
-    /// Changes when releases become incompatible.
-    pub major: u16,
-    /// Changes with new features.
-    pub minor: u16,
-    /// Changes with fixes.
-    pub patch: u16,
-}
 
 /// What members report as the cluster's version before one is decided.
 pub const NOT_DECIDED: &str = "not_decided";
@@ -36,22 +23,6 @@ const FIRST_UNSUPPORTED: Version = Version::new(3, 7, 0);
 pub const DEFAULT_VERSION: Version = Version::new(2, 0, 0);
 
 impl Version {
-    /// The version `major.minor.patch`.
-    pub const fn new(major: u16, minor: u16, patch: u16) -> Self {
-        Self { major, minor, patch }
-    }
-
-    /// Parses `a.b.c`, ignoring any suffix after `-` or `+`.
-    pub fn parse(text: &str) -> Option<Self> {
-        let numbers = text.split(['-', '+']).next()?;
-        let mut numbers = numbers.split('.').map(|number| {
-            let digits = number.bytes().all(|byte| byte.is_ascii_digit());
-            if digits { number.parse().ok() } else { None }
-        });
-        let version = Self::new(numbers.next()??, numbers.next()??, numbers.next()??);
-        numbers.next().is_none().then_some(version)
-    }
-
     /// Explains why etcd of this version cannot share a cluster with Quorate; `None` if it can.
     pub fn incompatibility(self) -> Option<String> {
         (self >= FIRST_WITHOUT_V2).then(|| {
@@ -75,18 +46,6 @@ impl Version {
         Some(format!(
             "it runs etcd {self}, but Quorate shares v3 data only with etcd 3.5 and 3.6. {remedy}"
         ))
-    }
-
-    /// Sets the patch number to 0, as in a cluster version.
-    #[must_use]
-    pub const fn without_patch(self) -> Self {
-        Self::new(self.major, self.minor, 0)
-    }
-}
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.major, self.minor, self.patch)
     }
 }
 

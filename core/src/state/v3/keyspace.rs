@@ -63,8 +63,8 @@ use core::fmt;
 
 use crate::base::activity::Activity;
 use crate::base::corruption::CorruptionStatus;
+use crate::base::migration::MigrationStatus;
 use crate::base::transfer::Transfers;
-use crate::state::cluster::migration::MigrationStatus;
 use crate::state::tree::Tree;
 use history::ChangeHistory;
 use record::KeyRecord;

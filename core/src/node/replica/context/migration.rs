@@ -8,9 +8,9 @@ use super::Context;
 use crate::base::corruption::HashMatch;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
+use crate::base::migration::{Implementation, MigrationStatus};
 use crate::config::V2Keys;
 use crate::state::cluster::identity::Introduction;
-use crate::state::cluster::migration::{Implementation, MigrationStatus};
 use crate::state::cluster::version::{DEFAULT_VERSION, Version, VersionProfile};
 
 /// The directory of the keys of v2 clients.

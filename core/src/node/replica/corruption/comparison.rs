@@ -17,11 +17,11 @@ use crate::base::corruption::{CheckEvent, HashMatch};
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::member::Member;
+use crate::base::migration::Implementation;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now};
 use crate::interface::Effects;
 use crate::state::cluster::Cluster;
-use crate::state::cluster::migration::Implementation;
 use crate::state::v3::keyspace::KeyspaceImage;
 use round::{References, Round};
 

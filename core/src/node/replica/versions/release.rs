@@ -4,10 +4,10 @@
 //! decides or, until there is one, the versions of the peers.
 
 use super::Versions;
+use crate::base::migration::Implementation;
 use crate::node::replica::context::Context;
 use crate::raft::EtcdRelease;
 use crate::state::cluster::Cluster;
-use crate::state::cluster::migration::Implementation;
 use crate::state::cluster::version::{Version, VersionProfile};
 
 impl Versions {
