@@ -39,7 +39,7 @@ const FULL_COMPARISON_INTERVAL: u64 = 64;
 pub(crate) struct MigrationOracles {
     /// The committed entries, from index 1 on.
     log: Vec<Entry>,
-    /// The state of the reference at each index up to the finish, from 0 on.
+    /// The state of the reference at each index before the finish, from 0 on.
     reference: Vec<EtcdState>,
     progress: Vec<Progress>,
     /// The state at the highest index that any member has applied.
@@ -165,8 +165,8 @@ impl MigrationOracles {
         self.way_back.on_commit(node, entry, state.cluster())?;
         if !self.is_finished() {
             state.apply(entry).map_err(|it| etcd_survives::violation(node, &it).at(entry.index))?;
+            self.reference.push(state);
         }
-        self.reference.push(state);
         Ok(())
     }
 
