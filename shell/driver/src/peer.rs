@@ -15,6 +15,7 @@ mod pipeline;
 mod port;
 mod promotion;
 mod registry;
+mod replies;
 mod snapshot;
 mod stream;
 

@@ -24,6 +24,7 @@ use super::handle::PeerContext;
 use super::incoming::{read_message, read_snapshot};
 use super::promotion;
 use super::registry::StreamRegistry;
+use super::replies::not_found;
 use super::stream::StreamBody;
 use crate::http::{
     CollectedBody, Incoming, ServerRequest, ServerResponse, Service, TimeoutBody, collect_body,
@@ -272,10 +273,4 @@ impl<P: Platform> PeerPort<P> {
         let body = StreamBody::new(self.context.clone(), request.from, request.kind, messages);
         Some(ServerResponse::long_poll(local.stream_opened(request.from), body))
     }
-}
-
-/// Returns Go's response for an unknown path. It is also sent while this member is starting.
-pub(super) fn not_found() -> Reply {
-    let headers = vec![("Content-Type", "text/plain; charset=utf-8".to_owned())];
-    Reply { status: 404, headers, body: Bytes::from_static(b"404 page not found\n") }
 }

@@ -8,7 +8,7 @@ use quorate_core::interface::{Request, Response};
 use quorate_core::state::v3::auth::jwt::UnverifiedJwt;
 
 use super::handle::PeerContext;
-use super::port::not_found;
+use super::replies::not_found;
 use crate::platform::Platform;
 use crate::shared::Shared;
 
