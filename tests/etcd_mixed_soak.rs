@@ -207,7 +207,8 @@ impl RandomClient {
         let has = |text| request.body.contains(text);
         let is_limited = ["u1", "u2"].contains(&request.user);
         let has_unsafe_read = has("request_range") && (is_limited || has("\"revision\""));
-        let is_unchecked = is_limited && !self.release.authorizes_all_requests();
+        let is_unchecked =
+            (is_limited || has("request_txn")) && !self.release.authorizes_all_requests();
         request.may_crash_etcd() || request.path == "kv/txn" && (has_unsafe_read || is_unchecked)
     }
 }
