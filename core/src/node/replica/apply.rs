@@ -166,7 +166,10 @@ impl Replica {
                 counters.revocations += 1;
                 WriteOutcome::Done
             }
-            V3Change::Alarm(alarms) => WriteOutcome::Alarm(alarms),
+            V3Change::Alarm(alarms) => {
+                self.leases.handle_alarms(&mut self.cx, &alarms);
+                WriteOutcome::Alarm(alarms)
+            }
             V3Change::Authenticate(response) => WriteOutcome::Authenticate(response),
             V3Change::Done => WriteOutcome::Done,
         })

@@ -29,6 +29,7 @@ use crate::interface::Effects;
 use crate::interface::v3::LeaseTtl;
 use crate::proto::lease::LeaseRevokeRequest;
 use crate::proto::log::{LeaseCheckpoint, LeaseCheckpointRequest, Proposal};
+use crate::proto::maintenance::{AlarmMember, AlarmType};
 use crate::state::v3::keyspace::Lease;
 use requests::LeaseRequests;
 
@@ -182,6 +183,21 @@ impl Leases {
     pub(super) fn start_timer(&mut self, cx: &Context, id: i64) {
         if let Some(lease) = cx.state.keys.as_image().lease(id) {
             self.renew(cx.now, id, seconds(lease.granted_ttl()));
+        }
+    }
+
+    /// Revokes the expired leases again once the alarm `CORRUPT` is disarmed. It has refused their
+    /// revocations, and they have no timer any more. `affected` is the result of an alarm request.
+    pub(super) fn handle_alarms(&self, cx: &mut Context, affected: &[AlarmMember]) {
+        let is_disarmed = affected.iter().any(|alarm| alarm.alarm() == AlarmType::Corrupt)
+            && !cx.state.alarms.has(AlarmType::Corrupt);
+        let Some(timers) = self.timers.as_ref().filter(|_| is_disarmed && self.is_primary(cx))
+        else {
+            return;
+        };
+        let keys = cx.state.keys.image();
+        for id in keys.leases().map(Lease::id).filter(|id| !timers.by_id.contains_key(id)) {
+            cx.propose(Proposal::LeaseRevoke(LeaseRevokeRequest { id }));
         }
     }
 
