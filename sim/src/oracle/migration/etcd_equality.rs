@@ -94,11 +94,13 @@ pub(super) fn compare(
     in_full: bool,
 ) -> Result<(), Violation> {
     let mut difference = differs(&state.summary(), &expected.summary());
+    // Until it is ready, a joining member lists the members that its peers have told it.
+    let is_starting = matches!(state, Observed::Quorate(view) if !view.ready);
     if in_full {
         difference = difference
             .or_else(|| differs(&state.keys().hash_kv(0), &expected.keys().hash_kv(0)))
             .or_else(|| differs(&state.auth(), &expected.auth()))
-            .or_else(|| differs(&state.cluster(), &expected.cluster()));
+            .or_else(|| differs(&state.cluster(), &expected.cluster()).filter(|_| !is_starting));
     }
     difference
         .map_or(Ok(()), |detail| Err(Violation::safety(NAME, node, detail).at(state.applied())))
