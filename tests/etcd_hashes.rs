@@ -65,7 +65,9 @@ fn all_checks_of_etcd_pass_beside_quorate() {
         put(&mut mixed, "b");
         mixed.wait_for("Quorate responds as etcd does", |mixed| {
             let [etcd, quorate] = [0, 2].map(|slot| peer_hash(mixed, slot));
-            (etcd == quorate && etcd.0 == 200).then_some(()).ok_or(format!("{etcd:?} {quorate:?}"))
+            (etcd == quorate && etcd.0 == 200)
+                .then_some(())
+                .ok_or_else(|| format!("{etcd:?} {quorate:?}"))
         });
         await_log(&mut mixed, 0, r#""number-of-peers-checked":2"#, true);
         mixed.cluster.terminate(1);

@@ -44,7 +44,7 @@ fn nested(operation: &Value) -> Value {
 fn log_in(mixed: &mut MixedCluster, slot: usize) -> String {
     let response =
         mixed.call(slot, "auth/authenticate", &json!({"name": "ann", "password": "ann"}));
-    response["token"].as_str().unwrap().to_owned()
+    response["token"].as_str().expect("a token").to_owned()
 }
 
 /// Sends a transaction with this token, without logging in again. Returns the body of the response.
@@ -52,7 +52,7 @@ fn txn(mixed: &MixedCluster, slot: usize, token: &str, success: &[Value]) -> Str
     let headers = BTreeMap::from([("Authorization".to_owned(), token.to_owned())]);
     let url = format!("{}/v3/kv/txn", mixed.url(slot));
     let body = json!({"success": success}).to_string();
-    mixed.cluster.client.request("POST", &url, &headers, Some(&body)).unwrap().body
+    mixed.cluster.client.request("POST", &url, &headers, Some(&body)).expect("a response").body
 }
 
 #[track_caller]

@@ -221,10 +221,10 @@ impl Boot {
                 match reader.handle_disk(&self.config, done, fx.ops)? {
                     SourceProgress::Reading(reader) => self.stage = BootStage::ReadingEtcd(reader),
                     SourceProgress::Declined(disk) => {
-                        self.decide(now, ProbeResult::Dir(disk), fx)?
+                        self.decide(now, ProbeResult::Dir(disk), fx)?;
                     }
                     SourceProgress::Done(plan) => {
-                        self.advance(now, BootPath::TakeOver(plan), fx)?
+                        self.advance(now, BootPath::TakeOver(plan), fx)?;
                     }
                 }
             }

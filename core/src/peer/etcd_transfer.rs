@@ -30,6 +30,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// [response](crate::interface::Response::Transfer) ends the transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
+#[allow(clippy::large_enum_variant, reason = "`Request::Transfer` boxes the whole request")]
 pub enum TransferRequest {
     /// A snapshot begins to arrive. It replaces one that is still arriving.
     Begin {

@@ -73,7 +73,7 @@ impl EtcdState {
     pub(super) fn snapshot(&self, conf: ConfState) -> Snapshot {
         let data = match self.release {
             Release::V3_5 => self.membership.store.as_image().encode(),
-            Release::V3_6 => Membership::new(self.cluster().clone()).store.as_image().encode(),
+            Release::V3_6 => Membership::new(&self.cluster().clone()).store.as_image().encode(),
         };
         Snapshot { last: self.applied, conf, data }
     }
@@ -210,7 +210,7 @@ impl EtcdState {
         }
         let version = buckets["cluster"].get(&b"clusterVersion"[..]);
         cluster.version = version.map(|version| String::from_utf8_lossy(version).into_owned());
-        Ok(Membership::new(cluster))
+        Ok(Membership::new(&cluster))
     }
 }
 

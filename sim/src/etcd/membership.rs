@@ -26,7 +26,7 @@ pub(crate) struct Membership {
 
 impl Membership {
     /// Builds a new v2 store for these members, as etcd 3.6 does for each snapshot.
-    pub(super) fn new(cluster: Cluster) -> Self {
+    pub(super) fn new(cluster: &Cluster) -> Self {
         let mut membership = Self { cluster: cluster.clone(), store: Store::new() };
         for member in cluster.iter() {
             membership.save_raft_attributes(member);

@@ -65,7 +65,7 @@ impl EtcdState {
             keys: Keyspace::new(),
             auth: Arc::default(),
             alarms: BTreeSet::new(),
-            membership: Arc::new(Membership::new(Cluster::default())),
+            membership: Arc::new(Membership::new(&Cluster::default())),
         }
     }
 

@@ -173,7 +173,7 @@ impl World {
             RpcResponse::Authenticate(login) => *token = Some((login.token.clone(), *server)),
             RpcResponse::Range(_) => self.stats.read_v3 += 1,
             RpcResponse::LeaseKeepAlive(lease) => {
-                self.stats.leases_renewed += u64::from(lease.ttl > 0)
+                self.stats.leases_renewed += u64::from(lease.ttl > 0);
             }
             RpcResponse::Put(_) => {
                 self.stats.written_v3 += 1;

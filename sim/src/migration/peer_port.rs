@@ -101,7 +101,7 @@ impl World {
                 (path, true) if is_lease_path(path) => self.stats.leases_served_by_quorate += 1,
                 (path, false) if is_lease_path(path) => self.stats.leases_served_by_etcd += 1,
                 (path, true) if path.starts_with(PROMOTE_PREFIX) => {
-                    self.stats.promotions_for_etcd += 1
+                    self.stats.promotions_for_etcd += 1;
                 }
                 (HASH_PATH, true) => self.stats.hashes_for_etcd += 1,
                 _ => {}
@@ -190,7 +190,7 @@ impl World {
         match step.unwrap_or_else(RouteStep::Reply) {
             RouteStep::Reply(reply) => self.respond_to_peer(process, id, to_response(reply)),
             RouteStep::Ask(request, route) => {
-                self.ask_node(process, request, Pending::Route(id, route))
+                self.ask_node(process, request, Pending::Route(id, route));
             }
         }
     }

@@ -75,7 +75,7 @@ impl World {
         match identified {
             Some(it) => self.run_steps(process, id, it.caller, |context| begin(request, context)),
             None => {
-                self.respond_to_client(id, Err(Status::new(GrpcCode::Unavailable, "not ready")))
+                self.respond_to_client(id, Err(Status::new(GrpcCode::Unavailable, "not ready")));
             }
         }
     }

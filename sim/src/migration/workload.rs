@@ -95,7 +95,7 @@ impl Workload {
         match (self, result) {
             (Self::Admin(admin), _) => admin.on_result(request, result),
             (Self::Leases { held, .. }, Ok(RpcResponse::LeaseGrant(lease))) => {
-                *held = Some(lease.id)
+                *held = Some(lease.id);
             }
             (Self::Leases { held, .. }, Ok(RpcResponse::LeaseKeepAlive(lease)))
                 if lease.ttl <= 0 =>

@@ -158,7 +158,7 @@ impl Enrollment {
                     self.list_members(fx);
                 }
                 Err(failure) => {
-                    self.retry(now, &format!("remove member {}", old.id), failure, fx)?
+                    self.retry(now, &format!("remove member {}", old.id), failure, fx)?;
                 }
             },
             EnrollStep::Adding(members) => match self.api.body(result, 201) {
@@ -236,7 +236,7 @@ impl Enrollment {
                 return Err(self.request_refusal(action, kind, &cause));
             }
             (Failure::Unclear(cause), _) if self.attempts >= MAX_ATTEMPTS => {
-                self.try_next_endpoint(&cause, fx)?
+                self.try_next_endpoint(&cause, fx)?;
             }
             (_, MembersApi::V2) => self.list_members(fx),
             (_, MembersApi::V3(_)) => self.step = EnrollStep::Pausing(now + V3_RETRY_DELAY),

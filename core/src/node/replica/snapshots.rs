@@ -215,7 +215,7 @@ impl Snapshots {
         let failed = self.failed_download.as_ref();
         let incoming = match &self.job {
             SnapshotJob::Downloading(download) => Some(download.status()),
-            _ => self.spool.as_ref().map(|spool| &spool.status).or(failed.map(|it| &it.status)),
+            _ => self.spool.as_ref().map(|spool| &spool.status).or_else(|| Some(&failed?.status)),
         };
         (incoming.is_some() || self.is_uploading()).then(|| Transfers {
             incoming: incoming.cloned(),

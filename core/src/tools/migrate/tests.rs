@@ -160,7 +160,7 @@ fn each_obstacle_blocks_the_move_by_name() {
         ("different minor versions", |it| status(it, 0).version = "3.6.14".into()),
         ("m1 has 7, m2 has 0, m3 has 7", |it| it.members[1].hash = Some(Ok(Default::default()))),
         ("has not started", |it| {
-            it.members.push(ObservedMember::new(Member::default(), Err("".into())))
+            it.members.push(ObservedMember::new(Member::default(), Err("".into())));
         }),
     ];
     for (expected, damage) in cases {

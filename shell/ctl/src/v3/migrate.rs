@@ -84,7 +84,8 @@ async fn start(
         return Err(error(USAGE, "unsupported output format").hint("use simple or json"));
     }
     let is_check = command == Some("check");
-    if !line.arguments.is_empty() && !(is_check && line.separator == Some(0)) {
+    let has_etcd_command = is_check && line.separator == Some(0);
+    if !line.arguments.is_empty() && !has_etcd_command {
         let unexpected = error(USAGE, format!("quorate {} takes no arguments", line.name()));
         let hint = if is_check { "put -- before etcd's command line" } else { "see --help" };
         return Err(unexpected.hint(hint));

@@ -71,7 +71,7 @@ impl EtcdMember {
     pub(super) fn reply_to_follower(&mut self, id: ClientId, result: Result<RpcResponse, Status>) {
         match result {
             Ok(RpcResponse::LeaseKeepAlive(renewed)) => {
-                self.reply(id, 200, renewed.encode_to_vec())
+                self.reply(id, 200, renewed.encode_to_vec());
             }
             Ok(RpcResponse::LeaseTimeToLive(ttl)) => {
                 self.reply(id, 200, LeaseInternalResponse { response: Some(ttl) }.encode_to_vec());

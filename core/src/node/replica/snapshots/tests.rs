@@ -41,7 +41,8 @@ fn keys(count: u32) -> KeyspaceImage {
 
 #[track_caller]
 fn assert_fails(result: Result<(), String>, cause: &str) {
-    assert!(result.as_ref().is_err_and(|error| error.contains(cause)), "{result:?}");
+    let error = result.expect_err(cause);
+    assert!(error.contains(cause), "{error}");
 }
 
 #[track_caller]

@@ -90,7 +90,7 @@ fn entries_of_3_6_write_the_records_of_the_v2_store() {
     assert_eq!(record(ClusterEntry::Version("3.6.0".into())), version);
     let store = state.state.store.as_image();
     let (stored, _) = store.file(&attributes_path(MemberId(1))).unwrap();
-    assert_eq!(&stored[..], br#"{"name":"a","clientURLs":["http://a:1"]}"#);
+    assert_eq!(stored, br#"{"name":"a","clientURLs":["http://a:1"]}"#);
 }
 
 #[test]
