@@ -188,6 +188,9 @@ impl HashComparison {
     ) -> Outcome {
         let Round { revision, references: References { are_etcd, .. }, .. } = *round;
         let equal = round.hashes.iter().find(|(_, hash)| **hash == local).map(|(id, _)| *id);
+        // Among Quorate members, an equal peer may have got its keys from this member.
+        let majority = majority_hash(inputs.cluster, round).filter(|_| round.is_reliable);
+        let equal = equal.filter(|_| are_etcd || majority.is_none_or(|hash| hash == local));
         let different =
             round.hashes.iter().filter(|(_, hash)| **hash != local && round.is_reliable);
         let different: Vec<MemberId> = different.map(|(id, _)| *id).collect();
@@ -205,7 +208,7 @@ impl HashComparison {
             (self.failures, self.is_suspect) = (0, false);
             return Outcome::Matched;
         }
-        if different.is_empty() || !(are_etcd || has_majority(inputs.cluster, round)) {
+        if different.is_empty() || !are_etcd && majority.is_none() {
             self.failures = self.failures.saturating_add(1);
             if self.failures == SILENT_FAILURES && different.is_empty() {
                 let unreliable = round.hashes.keys().map(|id| (*id, "there are no keys".into()));
@@ -235,10 +238,10 @@ impl HashComparison {
     }
 }
 
-/// Whether a majority of the voters has reported equal hashes.
-fn has_majority(cluster: &Cluster, round: &Round) -> bool {
+/// The hash that a majority of the voters has reported.
+fn majority_hash(cluster: &Cluster, round: &Round) -> Option<u32> {
     let voters: BTreeSet<MemberId> =
         cluster.iter().filter(|it| !it.learner).map(|it| it.id).collect();
     let votes = || round.hashes.iter().filter(|(id, _)| voters.contains(id)).map(|(_, hash)| hash);
-    votes().any(|hash| votes().filter(|other| *other == hash).count() > voters.len() / 2)
+    votes().copied().find(|hash| votes().filter(|other| *other == hash).count() > voters.len() / 2)
 }

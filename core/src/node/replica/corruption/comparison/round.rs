@@ -132,8 +132,12 @@ impl Round {
     pub(super) fn advance(&mut self, now: Instant, fx: &mut Effects<'_>) -> Option<u32> {
         // The first request does not wait for the local hash, so that a compaction rarely intervenes.
         let may_suffice = |hash: &u32| self.local.is_err() || self.local == Ok(*hash);
-        let next =
-            self.references.members.front().filter(|_| !self.hashes.values().any(may_suffice));
+        // After a difference among Quorate members, only a majority decides.
+        let is_settled = match self.references.are_etcd {
+            true => self.hashes.values().any(may_suffice),
+            false => !self.hashes.is_empty() && self.hashes.values().all(may_suffice),
+        };
+        let next = self.references.members.front().filter(|_| !is_settled);
         let Some((_, url)) = next else { return self.local.ok() };
         if self.request.is_none() || self.deadline().is_some_and(|at| at <= now) {
             self.request =

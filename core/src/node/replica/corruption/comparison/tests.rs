@@ -203,3 +203,11 @@ fn slow_hash_is_repeated_less_often() {
     }
     assert_eq!(HashComparison::new(None).pause(Outcome::Matched, Duration::ZERO), None);
 }
+
+#[test]
+fn majority_of_quorate_members_overrules_an_equal_peer() {
+    let mut harness = Harness::new(4, &[1, 2, 3, 4]);
+    let peers = [Peer::Equal, Peer::Differs, Peer::Differs, Peer::Differs];
+    assert_eq!(harness.compare(&peers), Outcome::Undecided);
+    assert_eq!(harness.compare(&peers), Outcome::Diverged { revision: 2, from_etcd: false });
+}
