@@ -61,7 +61,9 @@ impl EtcdDirReader {
         let EtcdLog { owner, mut hard_state, mut entries, torn_tail: cut, .. } = self.log;
         let owner = owner.ok_or_else(refusals::no_owner)?;
         let base_index = base.as_ref().map_or(0, |base| base.last.index);
-        entries.retain(|entry| entry.index > base_index);
+        // The WAL keeps the uncommitted entries that a snapshot of a later term has replaced.
+        let base_term = base.as_ref().map_or(0, |base| base.last.term);
+        entries.retain(|entry| entry.index > base_index && entry.term >= base_term);
         if let Some(first) = entries.first().filter(|first| first.index != base_index + 1) {
             return Err(refusals::missing_entries(base_index, first.index, &self.unreadable));
         }
