@@ -118,7 +118,7 @@ impl Leases {
         let has_renewals = self.requests.has_unlogged();
         let timers = self.timers.iter();
         let timers =
-            timers.flat_map(|timers| [timers.next_expiry(), timers.next_entry(cx, has_renewals)]);
+            timers.flat_map(|timers| [timers.next_expiry(cx), timers.next_entry(cx, has_renewals)]);
         timers.chain([self.requests_deadline(cx)]).flatten().min()
     }
 
@@ -186,8 +186,8 @@ impl Leases {
         }
     }
 
-    /// Revokes the expired leases again once the alarm `CORRUPT` is disarmed. It has refused their
-    /// revocations, and they have no timer any more. `affected` is the result of an alarm request.
+    /// Revokes the expired leases again once the alarm `CORRUPT` is disarmed, if it has overtaken
+    /// their revocations. They have no timer any more. `affected` is the result of an alarm request.
     pub(super) fn handle_alarms(&self, cx: &mut Context, affected: &[AlarmMember]) {
         let is_disarmed = affected.iter().any(|alarm| alarm.alarm() == AlarmType::Corrupt)
             && !cx.state.alarms.has(AlarmType::Corrupt);
@@ -284,16 +284,21 @@ impl LeaseTimers {
         due.into_iter().flatten().min().map(|at| at.max(self.retry_at))
     }
 
-    fn next_expiry(&self) -> Option<Instant> {
-        self.by_expiry.first().map(|(at, _)| (*at).max(self.next_round))
+    /// When to revoke the next lease. The alarm `CORRUPT` would refuse that.
+    fn next_expiry(&self, cx: &Context) -> Option<Instant> {
+        let (at, _) = self.by_expiry.first()?;
+        (!cx.state.alarms.has(AlarmType::Corrupt)).then(|| (*at).max(self.next_round))
     }
 
     /// Proposes to revoke one round of expired leases.
     fn revoke_expired(&mut self, cx: &mut Context) {
         let now = cx.now;
-        let is_due = |timers: &Self| timers.next_expiry().is_some_and(|at| at <= now);
+        let is_due =
+            |timers: &Self, cx: &Context| timers.next_expiry(cx).is_some_and(|at| at <= now);
         for _ in 0..REVOCATIONS_PER_ROUND {
-            let Some(&(_, id)) = self.by_expiry.first().filter(|_| is_due(self)) else { return };
+            let Some(&(_, id)) = self.by_expiry.first().filter(|_| is_due(self, cx)) else {
+                return;
+            };
             if planted!(NeverEndLeases) {
                 self.remove(id);
                 continue;
@@ -304,7 +309,7 @@ impl LeaseTimers {
             cx.activity.expired_leases += 1;
             self.remove(id);
         }
-        if is_due(self) {
+        if is_due(self, cx) {
             self.next_round = now + ROUND_INTERVAL;
         }
     }
