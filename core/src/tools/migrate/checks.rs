@@ -73,7 +73,7 @@ pub(super) fn cluster(
         member.status.iter().flat_map(|status| &status.downgrade_info).any(|info| info.enabled)
     };
     if observation.is_downgrading || observation.members.iter().any(is_downgrading) {
-        let remedy = "complete it, or run etcdctl downgrade cancel";
+        let remedy = "complete it, or run etcdctl downgrade cancel at a member of etcd";
         found.push(finding(Severity::Error, "a downgrade of etcd is in progress", remedy));
     }
     let has_begun = members.iter().any(|member| member.software == Software::Quorate);

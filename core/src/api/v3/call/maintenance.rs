@@ -87,6 +87,10 @@ pub(super) fn downgrade(
     view: &View,
 ) -> Result<DowngradeResponse, Status> {
     match DowngradeAction::try_from(request.action) {
+        Ok(DowngradeAction::Cancel) if view.store.downgrade_target().is_some() => {
+            let message = "only a member of etcd can cancel its downgrade; send the request there";
+            Err(Status::new(GrpcCode::FailedPrecondition, message))
+        }
         Ok(DowngradeAction::Cancel) => Ok(DowngradeResponse {
             header: Some(header(view, view.keys.revision())),
             version: format!("{}.{}", STORAGE_VERSION.major, STORAGE_VERSION.minor),

@@ -15,6 +15,7 @@ use crate::proto::auth::{RoleAddRequest, RoleRevokePermissionRequest};
 use crate::proto::cluster::MemberUpdateRequest;
 use crate::proto::kv::CompactionRequest;
 use crate::proto::lease::LeaseGrantRequest;
+use crate::proto::maintenance::{DowngradeAction, DowngradeRequest};
 use crate::state::cluster::version::Version;
 use crate::state::machine::fixture::*;
 use crate::state::machine::{Applied, Rejection, V3Change};
@@ -257,4 +258,13 @@ fn learner_is_not_updated() {
     let update = MemberUpdateRequest { id: 2, peer_ur_ls: vec!["http://a:1".into()] };
     let error = server.call("root", RpcRequest::MemberUpdate(update)).unwrap_err();
     assert!(alloc::format!("{error:?}").contains("promote the learner first"), "{error:?}");
+}
+
+#[test]
+fn downgrade_of_etcd_is_not_reported_as_canceled() {
+    let mut state = TestState::with_version("3.6.0");
+    state.state.store.set_downgrade_target(Some("3.5.0"));
+    let cancel = DowngradeRequest { action: DowngradeAction::Cancel.into(), ..Default::default() };
+    let refusal = TestServer::new(state).call("", RpcRequest::Downgrade(cancel)).unwrap_err();
+    assert!(refusal.message.contains("only a member of etcd"), "{refusal:?}");
 }
