@@ -209,6 +209,8 @@ impl RandomClient {
         let has_unsafe_read = has("request_range") && (is_limited || has("\"revision\""));
         let is_unchecked =
             (is_limited || has("request_txn")) && !self.release.authorizes_all_requests();
-        request.may_crash_etcd() || request.path == "kv/txn" && (has_unsafe_read || is_unchecked)
+        // etcd loses a key that was deleted and put in the revision to which it compacts.
+        let may_write_twice = has("request_put") && has("\"range_end\":\"AA==\"");
+        request.path == "kv/txn" && (has_unsafe_read || is_unchecked || may_write_twice)
     }
 }

@@ -141,7 +141,9 @@ impl ServerPair {
         match request.path {
             // etcd reads the history for its watches lazily, so a compaction races with them.
             "kv/compaction" if !self.watches.is_empty() => return true,
-            _ if request.may_crash_etcd() => return true,
+            // etcd overlooks that an open-ended delete covers later keys. It then crashes if a put
+            // keeps the value of a deleted key.
+            "kv/txn" if has("ignore_") && has("\"range_end\":\"AA==\"") => return true,
             // As in 3.7, all clients may read the auth status.
             "auth/status" => return self.auth_enabled && request.user != "root",
             // Later etcd releases refuse permissions that cover no key.

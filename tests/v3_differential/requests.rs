@@ -38,13 +38,6 @@ impl V3Request {
         }
         resolved
     }
-
-    /// etcd overlooks that an open-ended delete covers later keys. It then crashes if a put keeps
-    /// the value of a deleted key.
-    pub(crate) fn may_crash_etcd(&self) -> bool {
-        let has = |text| self.body.contains(text);
-        self.path == "kv/txn" && has("ignore_") && has("\"range_end\":\"AA==\"")
-    }
 }
 
 /// Requests that are made one after the other.

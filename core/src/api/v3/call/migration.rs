@@ -108,16 +108,17 @@ fn check(proposal: &Proposal, view: &View) -> Result<(), Status> {
             view.users.role(&RoleRequest { role: name.clone() })?;
             Err(AuthError::InvalidAuthManagement.into())
         }
-        Proposal::Txn(txn) => Ok(check_kept_values(txn, None).map(drop)?),
+        Proposal::Txn(txn) => Ok(check_overlaps(txn, None).map(drop)?),
         _ => Ok(()),
     }
 }
 
-/// Refuses a put that keeps the value or lease of a key which the transaction may have deleted.
-/// etcd's check for overlaps misses deletions without an end, and all its members then panic.
+/// Refuses a put of a key which the transaction may have deleted. etcd's check for overlaps misses
+/// deletions without an end. All its members then exit: at once if the put keeps the value or lease,
+/// and otherwise when they read the key after a compaction to this very revision.
 ///
 /// `deleted_from` is the lowest key of such a deletion before `txn`. Returns the one after it.
-fn check_kept_values<'a>(
+fn check_overlaps<'a>(
     txn: &'a TxnRequest,
     deleted_from: Option<&'a Bytes>,
 ) -> Result<Option<&'a Bytes>, RpcError> {
@@ -125,16 +126,13 @@ fn check_kept_values<'a>(
         |one: Option<&'a Bytes>, other: Option<&'a Bytes>| one.into_iter().chain(other).min();
     let check_branch = |branch: &'a [RequestOp]| {
         branch.iter().try_fold(deleted_from, |from, operation| match &operation.request {
-            Some(Operation::Put(put))
-                if (put.ignore_value || put.ignore_lease)
-                    && from.is_some_and(|from| *from <= put.key) =>
-            {
+            Some(Operation::Put(put)) if from.is_some_and(|from| *from <= put.key) => {
                 Err(RpcError::DuplicateKey)
             }
             Some(Operation::DeleteRange(delete)) if *delete.range_end == [0] => {
                 Ok(lowest(from, Some(&delete.key)))
             }
-            Some(Operation::Txn(nested)) => check_kept_values(nested, from),
+            Some(Operation::Txn(nested)) => check_overlaps(nested, from),
             _ => Ok(from),
         })
     };

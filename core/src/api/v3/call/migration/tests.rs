@@ -227,7 +227,8 @@ fn transaction_that_makes_etcd_panic_is_not_proposed() {
         ([deletion(), keep_value()], false),
         ([nested(deletion()), nested(keep_lease)], false),
         ([keep_value(), deletion()], true),
-        ([deletion(), Operation::Put(put("a"))], true),
+        ([deletion(), Operation::Put(put("a"))], false),
+        ([deletion(), Operation::Put(put("0"))], true),
     ] {
         let mut server = TestServer::new(migrating());
         let error = server.call("root", RpcRequest::Txn(txn(operations))).err();
