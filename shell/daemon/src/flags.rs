@@ -126,7 +126,9 @@ pub(crate) fn parse(
     let (subcommand, command) = match (first.as_str(), rest) {
         ("help", _) => return help(rest),
         // The remaining commands handle `-help` with their flags.
-        ("ctl" | "man" | "completions" | "version", [arg]) if hints::is_help_flag(arg) => {
+        ("ctl" | "migrate" | "man" | "completions" | "version", [arg])
+            if hints::is_help_flag(arg) =>
+        {
             return help(&args[..1]);
         }
         ("ctl", _) => return Ok(CommandLine::new(Command::Ctl)),
