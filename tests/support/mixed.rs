@@ -361,12 +361,15 @@ impl MixedCluster {
         is_done: impl Fn(Option<&Value>) -> bool,
     ) {
         let path = format!("cluster/member/{change}");
+        let others: Vec<usize> = self.running().into_iter().filter(|it| *it != slot).collect();
+        // With auth on, etcd before 3.5.28 promotes only if the leader itself is asked.
+        let mut in_turn = others.iter().copied().cycle();
         self.wait_for(&format!("{path} {request}"), |mixed| {
-            let via = mixed.other_than(slot);
+            let via = in_turn.next().unwrap_or(slot);
             if !is_done(mixed.listed_at(via, slot)?.as_ref()) {
                 mixed.try_call(via, &path, request)?;
             }
-            for other in mixed.running().into_iter().filter(|other| *other != slot) {
+            for &other in &others {
                 if !is_done(mixed.listed_at(other, slot)?.as_ref()) {
                     return Err(format!("{} has not applied it", name(other)));
                 }
