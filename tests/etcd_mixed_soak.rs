@@ -207,10 +207,12 @@ impl RandomClient {
         let has = |text| request.body.contains(text);
         let is_limited = ["u1", "u2"].contains(&request.user);
         let has_unsafe_read = has("request_range") && (is_limited || has("\"revision\""));
+        // Locks and elections are transactions too, and put keys with a lease.
+        let is_txn = ["kv/txn", "lock/", "election/"].iter().any(|it| request.path.starts_with(it));
         let is_unchecked =
             (is_limited || has("request_txn")) && !self.release.authorizes_all_requests();
         // etcd loses a key that was deleted and put in the revision to which it compacts.
         let may_write_twice = has("request_put") && has("\"range_end\":\"AA==\"");
-        request.path == "kv/txn" && (has_unsafe_read || is_unchecked || may_write_twice)
+        is_txn && (has_unsafe_read || is_unchecked || may_write_twice)
     }
 }
