@@ -117,7 +117,11 @@ impl VersionCheck {
             return Ok(VersionStatus::Waiting);
         }
         self.check_servers()?;
-        let is_supported = |version: Version| version >= MIN_VERSION && version <= MAX_VERSION;
+        let mut max_version = MAX_VERSION;
+        if planted!(KeepImportedVersion) {
+            max_version = VersionProfile::V3_4.cluster;
+        }
+        let is_supported = |version: Version| version >= MIN_VERSION && version <= max_version;
         if let Some((url, version)) =
             self.decided.iter().find(|(_, version)| !is_supported(*version))
         {
