@@ -68,7 +68,12 @@ impl ChangeHistory {
 
     /// Returns the unswept changes from `revision` on.
     pub(super) fn since(&self, revision: i64) -> impl Iterator<Item = &KeyChange> {
-        self.changes.iter_from(self.position_of(revision))
+        self.iter_from(self.position_of(revision))
+    }
+
+    /// Returns the unswept changes from `position` on.
+    pub(super) fn iter_from(&self, position: u64) -> impl Iterator<Item = &KeyChange> {
+        self.changes.iter_from(position)
     }
 
     pub(super) fn len_since(&self, revision: i64) -> u64 {

@@ -4,7 +4,6 @@
 //! key and value after the header. Rarely used fields are in a separate allocation.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 use core::mem;
 use core::ops::Deref;
 
@@ -166,11 +165,12 @@ impl KeyRecord {
         };
         let has_extra = lease != 0 || is_long || extra.key.get().is_some();
         let extra = if has_extra { OnceBox::with_value(Box::new(extra)) } else { OnceBox::new() };
-        let mut inline = Vec::with_capacity(1 + key.len() + value.len());
-        inline.push(key_len);
-        inline.extend_from_slice(key);
-        inline.extend_from_slice(value);
-        Self(ThinArc::from_header_and_slice(RecordHeader { meta, extra }, &inline))
+        let mut buffer = [0; LONG_KEY_LEN + LONG_VALUE_LEN];
+        let inline = &mut buffer[..1 + key.len() + value.len()];
+        inline[0] = key_len;
+        inline[1..=key.len()].copy_from_slice(key);
+        inline[1 + key.len()..].copy_from_slice(value);
+        Self(ThinArc::from_header_and_slice(RecordHeader { meta, extra }, inline))
     }
 
     pub(super) fn key(&self) -> &[u8] {

@@ -75,7 +75,7 @@ impl<'a> WriteTxn<'a> {
     }
 
     pub(super) fn into_changes(self) -> Vec<KeyChange> {
-        self.state.history.since(self.revision).cloned().collect()
+        self.state.history.iter_from(self.first).cloned().collect()
     }
 
     /// Executes a validated put.

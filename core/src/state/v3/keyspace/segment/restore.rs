@@ -72,10 +72,14 @@ impl KeyspaceImage {
 
     /// Points long values to their copies in a verified segment, for all images that share them.
     pub(crate) fn relocate(&self, id: SegmentId, segment: &Bytes) {
-        for item in SegmentReader::new(segment).into_iter().flatten() {
-            if item.value().len() >= LONG_VALUE_LEN
-                && let Some(record) = self.state().find(item.key, item.id)
-            {
+        let mut items = SegmentReader::new(segment).into_iter().flatten().peekable();
+        let Some(first) = items.peek() else { return };
+        // The history has the order of the segment, so only older records need a lookup.
+        let mut history = self.changes(first.id.revision).map(KeyChange::after).peekable();
+        for item in items.filter(|item| item.value().len() >= LONG_VALUE_LEN) {
+            while history.next_if(|record| record.id() < item.id).is_some() {}
+            let in_history = history.next_if(|record| record.id() == item.id);
+            if let Some(record) = in_history.or_else(|| self.state().find(item.key, item.id)) {
                 record.relocate(id, segment, item.stored);
             }
         }
