@@ -208,9 +208,7 @@ impl<P: Platform> ClientPort<P> {
         body: &mut Incoming<'_>,
     ) -> Option<ServerResponse> {
         let mut route = self.shared.exposure.filter(route(head));
-        if matches!(route, Route::Keys(_) | Route::Auth(_))
-            && let Some(view) = self.shared.published.view()
-        {
+        if let Some(view) = self.shared.published.view_if(|view| view.migration().is_some()) {
             route = quorate_core::api::exposure::filter_during_migration(route, head.method, &view);
         }
         let responding: ReplyFuture<'_> = match route {

@@ -115,6 +115,11 @@ impl PublishedView {
         self.view.load_full()
     }
 
+    /// Returns the latest view if it satisfies `predicate`. Otherwise no reference count changes.
+    pub(crate) fn view_if(&self, predicate: impl FnOnce(&View) -> bool) -> Option<Arc<View>> {
+        self.view.load().as_ref().filter(|view| predicate(view)).cloned()
+    }
+
     /// Calls `f` with the latest view, if there is one. This is cheaper than [`Self::view`].
     pub(crate) fn with_view<T>(&self, f: impl FnOnce(&View) -> T) -> Option<T> {
         self.view.load().as_deref().map(f)
@@ -148,7 +153,7 @@ impl PublishedView {
     /// Waits for a view that satisfies `predicate`. Only a change of [`MemberState`] wakes the task.
     pub(crate) async fn wait_for(&self, predicate: impl Fn(&View) -> bool) -> Arc<View> {
         loop {
-            if let Some(view) = self.view().filter(|view| predicate(view)) {
+            if let Some(view) = self.view_if(&predicate) {
                 return view;
             }
             let state = self.state.subscribe();

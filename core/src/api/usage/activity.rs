@@ -134,6 +134,7 @@ impl SamplingRule {
     }
 
     /// Whether this finished request should be passed to [`ActivitySampler::add`].
+    #[inline]
     pub const fn wants(self, record: &RequestRecord) -> bool {
         record.finished.as_nanos() >= self.0 & !Self::LEVEL_MASK
             || is_sampled(record, (self.0 & Self::LEVEL_MASK) as u32)

@@ -132,6 +132,7 @@ impl RequestRecord {
     }
 
     /// Records the name of the authenticated user.
+    #[inline]
     pub fn set_user(&mut self, name: &str) {
         self.user.set(name.as_bytes());
     }
@@ -161,6 +162,7 @@ impl RequestRecord {
     }
 
     /// Records the key of a v2 request.
+    #[inline]
     pub fn set_v2_key(&mut self, target: &KeyTarget) {
         self.key.set(V2_PREFIX.as_bytes());
         self.key.append(target.key());
@@ -179,12 +181,14 @@ impl RequestRecord {
     }
 
     /// Records that the request waits for the node, or for it to be ready. This ends an earlier wait.
+    #[inline]
     pub fn begin_wait(&mut self, now: Instant) {
         self.end_wait(now);
         self.waiting_since = Some(now);
     }
 
     /// Records that the node has responded.
+    #[inline]
     pub fn end_wait(&mut self, now: Instant) {
         let Some(start) = self.waiting_since.take() else { return };
         let wait = Interval::new(start, now);
@@ -194,6 +198,7 @@ impl RequestRecord {
     }
 
     /// Completes the record. This ends a wait for the node too.
+    #[inline]
     pub fn finish(&mut self, now: Instant) {
         self.end_wait(now);
         self.finished = now;

@@ -86,6 +86,7 @@ fn millis(time: Duration) -> f64 {
 impl RequestRecord {
     /// Whether this finished request was slow. `slow_apply_ended` is when the last slow iteration
     /// of the event loop ended.
+    #[inline]
     pub fn is_slow(&self, settings: &Monitoring, slow_apply_ended: Instant) -> bool {
         let duration = self.duration();
         let had_slow_apply = || {

@@ -8,6 +8,7 @@ mod forward;
 mod gateway;
 mod gateway_limit;
 mod grpc;
+mod headers;
 mod keep_alive;
 mod large_response;
 mod outbox;
@@ -22,6 +23,7 @@ mod websocket;
 
 use std::future::poll_fn;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::task::{Context, Poll};
 
 use quorate_core::api::budget::Account;
@@ -101,8 +103,8 @@ impl<P: Platform> ClientPort<P> {
             }
             _ => {
                 let first = async { poll_fn(|cx| requests.poll_next(cx)).await.transpose() };
-                let request =
-                    self.receive_request(first).await?.ok_or_else(requests::missing_request)?;
+                let first = self.receive_request(pin!(first)).await?;
+                let request = first.ok_or_else(requests::missing_request)?;
                 let responses = Box::pin(self.server_stream(request, metadata, closer)).await?;
                 // The responses may share the request's keys, so its memory stays reserved.
                 Box::new(WithRequests { responses, _requests: requests })
@@ -157,7 +159,7 @@ impl<P: Platform> ClientPort<P> {
     /// Applies the body timeout to receiving a request.
     async fn receive_request<T>(
         &self,
-        request: impl Future<Output = Result<T, Status>>,
+        request: impl Future<Output = Result<T, Status>> + Unpin,
     ) -> Result<T, Status> {
         let received = with_body_timeout(&self.platform, &self.shared.options, request).await;
         received.map_err(|_| {
@@ -170,11 +172,12 @@ impl<P: Platform> ClientPort<P> {
         Ok(value.map(timeout::parse).transpose()?.map(|timeout| self.platform.mono() + timeout))
     }
 
-    /// Cancels `call` at the client's deadline.
+    /// Cancels `call` at the client's deadline. It must be pinned already, or this future would hold
+    /// and move two more copies of its kilobytes.
     async fn with_deadline<T>(
         &self,
         deadline: Option<Instant>,
-        call: impl Future<Output = Result<T, Status>>,
+        call: impl Future<Output = Result<T, Status>> + Unpin,
     ) -> Result<T, Status> {
         let mut timer = DeadlineTimer::new();
         timer.set(deadline);

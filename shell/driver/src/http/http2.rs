@@ -39,7 +39,8 @@ use outgoing::ReservedChunk;
 pub(crate) use outgoing::ResponseBody;
 pub(crate) use request_body::RequestBody;
 
-pub(crate) type Http2Request = hyper::Request<RequestBody>;
+/// It is boxed, because each future that passes it on would hold a copy.
+pub(crate) type Http2Request = Box<hyper::Request<RequestBody>>;
 
 /// Memory charged for the buffers and header tables of a connection.
 pub(super) const CONNECTION_BYTES: usize = 48 << 10;

@@ -131,6 +131,7 @@ impl RequestMonitor {
 
     /// Takes a finished request. Returns the number of skipped lines if it is to be
     /// [logged](Self::log).
+    #[inline]
     pub(crate) fn record(&self, record: &RequestRecord, now: Instant) -> Option<u64> {
         if SamplingRule::from_bits(self.rule.load(Relaxed)).wants(record) {
             let mut sampler = lock(&self.sampler);

@@ -1,5 +1,7 @@
 //! Admits the requests to a proxy, and hands them to its [`Forwarder`](crate::proxy::Forwarder).
 
+use std::pin::pin;
+
 use hyper::Response;
 use quorate_core::api::v3::forward::{admit_grpc, check_read_only, plan_http};
 use quorate_core::api::v3::{RpcMethod, RpcRequest, Status, cost, frame, gateway};
@@ -8,7 +10,8 @@ use quorate_core::base::http::Reply;
 use quorate_core::interface::Routes;
 
 use super::gateway::upgrade_refusal;
-use super::grpc::{announces_gzip, refusal};
+use super::grpc::refusal;
+use super::headers::GrpcHeaders;
 use super::requests::GrpcRequests;
 use crate::client::ClientPort;
 use crate::client::trace::RequestTrace;
@@ -69,7 +72,8 @@ impl<P: Platform> ClientPort<P> {
                     let requests =
                         GrpcRequests::new(method, body, limit, self.shared.metrics.clone());
                     let mut trace = RequestTrace::disabled(self);
-                    let reading = requests.with_gzip(announces_gzip(&head)).read_unary(&mut trace);
+                    let is_gzip = GrpcHeaders::new(&head.headers).announces_gzip();
+                    let reading = pin!(requests.with_gzip(is_gzip).read_unary(&mut trace));
                     let (request, _request_memory) = self.receive_request(reading).await?;
                     check_read_only(&request)?;
                     let reservation = account.reserve(cost::message(request.encoded_len()))?;

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::mem;
+use std::pin::pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -78,8 +79,8 @@ impl<P: Platform> ClientPort<P> {
             drop(text);
             check::size(&request, &self.shared.options.v3.limits)?;
             let metadata = metadata?;
-            self.with_deadline(metadata.deadline, self.json_unary(request, &metadata, &mut trace))
-                .await
+            let unary = pin!(self.json_unary(request, &metadata, &mut trace));
+            self.with_deadline(metadata.deadline, unary).await
         };
         let result = if method.waits() {
             tokio::select! {
@@ -113,7 +114,7 @@ impl<P: Platform> ClientPort<P> {
         metadata: &CallMetadata,
         body: &mut Incoming<'_>,
     ) -> Option<Result<StreamPermit, Status>> {
-        let acquiring = async { Ok(self.gateway_limit.acquire(metadata.is_anonymous).await) };
+        let acquiring = pin!(async { Ok(self.gateway_limit.acquire(metadata.is_anonymous).await) });
         tokio::select! {
             biased;
             permit = self.with_deadline(metadata.deadline, acquiring) => Some(permit),
@@ -218,7 +219,7 @@ impl<P: Platform> ClientPort<P> {
         };
         let _reservation = mem::replace(&mut body.reservation, metadata.account.charge(0));
         let requests = RequestStream::Buffered { requests, _reservation };
-        let starting = self.start_stream(method, requests, metadata);
+        let starting = pin!(self.start_stream(method, requests, metadata));
         let responses = match self.with_deadline(metadata.deadline, starting).await {
             Ok(responses) => responses,
             Err(status) => return Some(stream_error_reply(&status).into()),

@@ -1,10 +1,10 @@
 //! Serves the v3 API over gRPC.
 
+use std::pin::pin;
 use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
-use hyper::http::request::Parts;
+use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Response};
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
@@ -12,11 +12,12 @@ use quorate_core::api::v3::chunks::{FramedResponse, framed};
 use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
-use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, forward, frame, gzip, timeout};
+use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, frame, gzip};
 use quorate_core::base::time::Instant;
 use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
 
+use super::headers::GrpcHeaders;
 use super::large_response::{LargeResponse, yield_now};
 use super::requests::GrpcRequests;
 use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
@@ -30,19 +31,7 @@ use crate::platform::{ConnectInfo, Platform};
 /// Responses that are ready at the same time are sent as one batch of up to about this size.
 const MAX_BATCH_BYTES: usize = 64 * 1024;
 
-// Looking up a header by a string would parse that string for each call.
-
-/// Set by clients that want an error if there is no leader.
-const REQUIRE_LEADER_HEADER: HeaderName = HeaderName::from_static("hasleader");
-
-/// Carries the auth token. Without this header, the token may be in `authorization`.
-const TOKEN_HEADER: HeaderName = HeaderName::from_static("token");
-
-const CLIENT_VERSION_HEADER: HeaderName = HeaderName::from_static(ClientApiVersion::HEADER);
-const ENCODING_HEADER: HeaderName = HeaderName::from_static("grpc-encoding");
-const PROXY_HEADER: HeaderName = HeaderName::from_static(forward::PROXY_HEADER);
 const STATUS_HEADER: HeaderName = HeaderName::from_static("grpc-status");
-const TIMEOUT_HEADER: HeaderName = HeaderName::from_static(timeout::HEADER);
 
 impl<P: Platform> ClientPort<P> {
     pub(in crate::client) async fn handle_grpc(
@@ -51,17 +40,17 @@ impl<P: Platform> ClientPort<P> {
         caller: &ConnectInfo,
         audience: Audience,
     ) -> Response<ResponseBody> {
-        let (head, body) = call.into_parts();
-        let parsed = self.parse_call(&head, &body, caller, audience).await;
-        let is_health_watch = head.uri.path() == health::WATCH_PATH;
-        let version = head.headers.get(CLIENT_VERSION_HEADER).map(HeaderValue::as_bytes);
-        let (parsed, version) = match ClientApiVersion::parse(version) {
+        let (path, body) = (call.uri().path(), call.body().clone());
+        let headers = GrpcHeaders::new(call.headers());
+        let parsed = self.parse_call(path, &headers, &body, caller, audience).await;
+        let is_health_watch = path == health::WATCH_PATH;
+        let (parsed, version) = match ClientApiVersion::parse(headers.client_version()) {
             Ok(version) => (parsed, version),
             Err(status) => (Err(status), ClientApiVersion::default()),
         };
-        let is_gzip = announces_gzip(&head);
+        let is_gzip = headers.announces_gzip();
         // Free the headers now, not when the call completes.
-        drop(head);
+        drop(call);
         let result = match parsed {
             Ok((method, metadata)) => {
                 self.shared.metrics.registry.grpc.record_client(method, version);
@@ -76,14 +65,15 @@ impl<P: Platform> ClientPort<P> {
                     true => self.trace_call(method, &metadata, now),
                     false => RequestTrace::disabled(self),
                 };
-                let responding = async {
-                    if is_unary {
-                        self.grpc_unary(requests, &metadata, &mut tracker, &mut trace).await
-                    } else {
-                        Box::pin(self.grpc_stream(method, requests, &metadata, &mut tracker)).await
-                    }
+                let result = if is_unary {
+                    let unary =
+                        pin!(self.grpc_unary(requests, &metadata, &mut tracker, &mut trace));
+                    self.with_deadline(metadata.deadline, unary).await
+                } else {
+                    let stream =
+                        Box::pin(self.grpc_stream(method, requests, &metadata, &mut tracker));
+                    self.with_deadline(metadata.deadline, stream).await
                 };
-                let result = self.with_deadline(metadata.deadline, responding).await;
                 let now = self.platform.mono();
                 if let Some(mut tracker) = tracker {
                     tracker.finish(now, &result.as_ref().map(drop).map_err(Status::clone));
@@ -98,7 +88,8 @@ impl<P: Platform> ClientPort<P> {
     /// Parses the method and metadata of a call, and identifies its client.
     async fn parse_call(
         &self,
-        head: &Parts,
+        path: &str,
+        headers: &GrpcHeaders<'_>,
         body: &RequestBody,
         caller: &ConnectInfo,
         audience: Audience,
@@ -109,29 +100,24 @@ impl<P: Platform> ClientPort<P> {
         if audience == Audience::Http {
             return Err(unimplemented("this port serves only HTTP: use -listen-client-urls"));
         }
-        let method = match head.uri.path() {
+        let method = match path {
             health::WATCH_PATH => RpcMethod::HealthCheck,
             path => RpcMethod::of_grpc(path)?,
         };
-        let deadline = self.parse_deadline(head.headers.get(TIMEOUT_HEADER).map(header_str))?;
-        let needs_leader =
-            head.headers.get(REQUIRE_LEADER_HEADER).is_some_and(|value| value == "true");
-        let is_proxied = head.headers.contains_key(PROXY_HEADER);
-        let common_name = common_name(caller).filter(|_| !is_proxied);
-        let authorization = head.headers.get(AUTHORIZATION).map(header_str);
-        let token = head.headers.get(TOKEN_HEADER).map(header_str);
+        let deadline = self.parse_deadline(headers.timeout())?;
+        let common_name = common_name(caller).filter(|_| !headers.is_proxied());
         let credentials = Credentials {
-            token: token.or(authorization).map(strip_bearer),
+            token: headers.token().map(strip_bearer),
             signed: None,
             common_name,
-            v2: V2Credentials { authorization, common_name },
+            v2: V2Credentials { authorization: headers.authorization(), common_name },
         };
         let metadata =
             self.call_metadata(method, caller.address, credentials, body.account()).await?;
         if metadata.is_anonymous {
             body.make_anonymous()?;
         }
-        Ok((method, CallMetadata { needs_leader, deadline, ..metadata }))
+        Ok((method, CallMetadata { needs_leader: headers.needs_leader(), deadline, ..metadata }))
     }
 
     async fn grpc_stream(
@@ -156,7 +142,8 @@ impl<P: Platform> ClientPort<P> {
         tracker: &mut Option<CallTracker>,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<ResponseBody, Status> {
-        let (request, _request_memory) = self.receive_request(requests.read_unary(trace)).await?;
+        let (request, _request_memory) =
+            self.receive_request(pin!(requests.read_unary(trace))).await?;
         let record_sent = |len| {
             if let Some(tracker) = &*tracker {
                 tracker.record_sent(1, len);
@@ -219,15 +206,6 @@ pub(super) fn refusal(status: &Status) -> Response<ResponseBody> {
     // gRPC requires this header when a compressed message is refused.
     headers.insert("grpc-accept-encoding", HeaderValue::from_static(gzip::ENCODING));
     response
-}
-
-pub(super) fn announces_gzip(head: &Parts) -> bool {
-    head.headers.get(ENCODING_HEADER).is_some_and(|name| name == gzip::ENCODING)
-}
-
-/// Returns the value of a header, or "" if it is not ASCII. Valid tokens are always ASCII.
-fn header_str(value: &HeaderValue) -> &str {
-    value.to_str().unwrap_or_default()
 }
 
 fn unimplemented(message: &'static str) -> Status {

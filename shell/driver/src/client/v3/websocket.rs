@@ -1,6 +1,6 @@
 //! Serves the streaming calls of the JSON gateway over WebSockets.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -57,8 +57,8 @@ impl<P: Platform> ClientPort<P> {
         let partial = metadata.account.charge(0);
         let starting = async move {
             let requests = RequestStream::WebSocket { queue, _reservation: None };
-            port.with_deadline(metadata.deadline, port.start_stream(method, requests, &metadata))
-                .await
+            let stream = pin!(port.start_stream(method, requests, &metadata));
+            port.with_deadline(metadata.deadline, stream).await
         };
         let socket = WebSocket {
             method,

@@ -45,7 +45,7 @@ pub(super) fn spawn<P: Platform, S: Service>(
     let copies = if is_grpc(request.headers()) { 1 } else { 3 };
     match account.reserve(STREAM_BYTES + copies * (target + headers.sum::<usize>())) {
         Ok(reservation) => {
-            let call = request.map(|stream| RequestBody::new(stream, reservation));
+            let call = Box::new(request.map(|stream| RequestBody::new(stream, reservation)));
             let server = &client.0;
             let client = Arc::clone(client);
             // The future is moved several times before it runs, which is cheap once it is boxed.
