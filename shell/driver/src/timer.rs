@@ -1,5 +1,7 @@
 //! Timeouts and resettable deadlines on the platform's clock.
 
+use std::future::poll_fn;
+use std::mem;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -19,6 +21,19 @@ pub(crate) async fn with_timeout<T>(
         output = future => Some(output),
         () = platform.sleep(timeout) => None,
     }
+}
+
+/// Lets the other tasks run once.
+pub(crate) async fn yield_now() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
 
 /// A deadline that is cheap to postpone.

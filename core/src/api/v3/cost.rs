@@ -1,11 +1,13 @@
-//! Estimates how many bytes of the [budget](crate::api::budget) each stage of a v3 call takes.
+//! Estimates what a v3 call costs: the bytes of the [budget](crate::api::budget) that each stage
+//! takes, and whether the work is brief.
 
 use prost::encoding::{WireType, decode_key, decode_varint};
 
-use super::{GrpcCode, RpcMethod, RpcResponse, Status};
+use super::{GrpcCode, RpcMethod, RpcRequest, RpcResponse, Status};
 use crate::api::budget::BudgetExhausted;
 use crate::interface::View;
 use crate::interface::v3::NodeRequest;
+use crate::proto::kv::{Operation, RequestOp};
 use crate::proto::watch::WatchCreateRequest;
 use crate::state::v3::keyspace::{KEY_OVERHEAD, KeyspaceImage};
 
@@ -18,6 +20,32 @@ const WATCH_BYTES: usize = 600;
 
 /// The decoder refuses messages that are nested deeper.
 const MAX_DEPTH: u32 = 100;
+
+/// Whether a call of `method` can be [brief](is_brief). A stream of lease renewals always is.
+pub const fn can_be_brief(method: RpcMethod) -> bool {
+    use RpcMethod::{DeleteRange, LeaseGrant, LeaseKeepAlive, LeaseRevoke, Put, Range, Txn};
+    matches!(method, Put | Range | DeleteRange | Txn | LeaseGrant | LeaseKeepAlive | LeaseRevoke)
+}
+
+/// Whether a request takes a driver about as long as its transmission does, because it reads no
+/// range of keys. Other requests may take seconds, and should not share a task.
+pub fn is_brief(request: &RpcRequest) -> bool {
+    let has_one_key = |operation: &RequestOp| match &operation.request {
+        Some(Operation::Range(range)) => range.range_end.is_empty(),
+        Some(Operation::DeleteRange(delete)) => delete.range_end.is_empty(),
+        Some(Operation::Txn(_)) => false,
+        Some(Operation::Put(_)) | None => true,
+    };
+    match request {
+        RpcRequest::Range(range) => range.range_end.is_empty(),
+        RpcRequest::DeleteRange(delete) => delete.range_end.is_empty(),
+        RpcRequest::Txn(txn) => {
+            txn.compare.iter().all(|compare| compare.range_end.is_empty())
+                && txn.success.iter().chain(&txn.failure).all(has_one_key)
+        }
+        request => can_be_brief(request.method()),
+    }
+}
 
 /// The cost of a `len`-byte message while it is received and proposed. The log entry is a copy.
 pub const fn message(len: usize) -> usize {

@@ -16,6 +16,7 @@ mod non_grpc;
 mod outgoing;
 mod request_body;
 mod stream;
+mod tasks;
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -38,6 +39,7 @@ use metered::{Meter, MeteredStream, Traffic};
 use outgoing::ReservedChunk;
 pub(crate) use outgoing::ResponseBody;
 pub(crate) use request_body::RequestBody;
+use tasks::InlineStreams;
 
 /// It is boxed, because each future that passes it on would hold a copy.
 pub(crate) type Http2Request = Box<hyper::Request<RequestBody>>;
@@ -93,6 +95,7 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
         let mut conn = Http2Connection {
             pings: connection.ping_pong(),
             connection,
+            streams: InlineStreams::default(),
             client: Arc::new((Arc::clone(&server), caller, ConnectionState::default())),
             meter,
             liveness: Liveness::new(admission.limits, platform.mono()),
@@ -131,9 +134,10 @@ fn builder(limits: &PortLimits) -> Builder {
     builder
 }
 
-/// The connection-level state. Each stream runs in a task of its own.
+/// The connection-level state.
 struct Http2Connection<P: Platform, S> {
     connection: Connection<Socket<P>, ReservedChunk>,
+    streams: InlineStreams,
     pings: Option<h2::PingPong>,
     client: SharedConnection<P, S>,
     meter: Meter,
@@ -148,12 +152,22 @@ struct Http2Connection<P: Platform, S> {
 
 impl<P: Platform, S: Service> Http2Connection<P, S> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), BodyError>> {
+        let Server { platform, tasks, .. } = &*self.client.0;
+        let spawn = |future| tasks.spawn_tracked(platform, future);
         let mut accepted = 0;
         while let Poll::Ready(next) = self.connection.poll_accept(cx) {
             let Some((request, respond)) = next.transpose()? else { return Poll::Ready(Ok(())) };
-            stream::spawn(&self.client, &self.account, request, respond);
             accepted += 1;
+            match stream::admit(&self.client, &self.account, request, respond) {
+                Some((future, body)) if !body.is_detached() && self.streams.has_room() => {
+                    self.streams.push(future, body);
+                }
+                Some((future, _)) => spawn(future),
+                None => {}
+            }
         }
+        // A stream that responds wakes this task, and the next poll writes all responses at once.
+        self.streams.poll(cx, spawn);
         let traffic = self.meter.take();
         self.reserve(&traffic, accepted)?;
         let platform = &self.client.0.platform;

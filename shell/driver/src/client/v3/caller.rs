@@ -56,6 +56,7 @@ impl<P: Platform> ClientPort<P> {
             caller,
             account,
             is_anonymous,
+            lease_seed: self.rng.next_id(),
         })
     }
 

@@ -63,6 +63,7 @@ impl<P: Platform> ClientPort<P> {
         upstream: &Upstream,
     ) -> Response<ResponseBody> {
         let (head, body) = call.into_parts();
+        body.detach().await;
         let forwarding = async {
             let body = match admit_grpc(routes, head.uri.path())? {
                 None => CallBody::streamed(body),

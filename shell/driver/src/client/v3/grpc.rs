@@ -12,13 +12,13 @@ use quorate_core::api::v3::chunks::{FramedResponse, framed};
 use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
-use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, frame, gzip};
+use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, cost, frame, gzip};
 use quorate_core::base::time::Instant;
 use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
 
 use super::headers::GrpcHeaders;
-use super::large_response::{LargeResponse, yield_now};
+use super::large_response::LargeResponse;
 use super::requests::GrpcRequests;
 use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
 use crate::client::auth::common_name;
@@ -27,6 +27,7 @@ use crate::client::{Audience, ClientPort};
 use crate::http::{BodyError, BodyStream, Http2Request, RequestBody, ResponseBody};
 use crate::metrics::CallTracker;
 use crate::platform::{ConnectInfo, Platform};
+use crate::timer::yield_now;
 
 /// Responses that are ready at the same time are sent as one batch of up to about this size.
 const MAX_BATCH_BYTES: usize = 64 * 1024;
@@ -57,8 +58,12 @@ impl<P: Platform> ClientPort<P> {
                 let now = self.platform.mono();
                 let mut tracker =
                     Some(CallTracker::start(self.shared.metrics.clone(), method, now));
+                if is_gzip || !cost::can_be_brief(method) {
+                    body.detach().await;
+                }
                 let limit = self.shared.options.v3.limits.message_bytes();
-                let requests = GrpcRequests::new(method, body, limit, self.shared.metrics.clone());
+                let requests =
+                    GrpcRequests::new(method, body.clone(), limit, self.shared.metrics.clone());
                 let requests = requests.with_gzip(is_gzip);
                 let is_unary = method.streams() == Streaming::None && !is_health_watch;
                 let mut trace = match is_unary {
@@ -67,7 +72,7 @@ impl<P: Platform> ClientPort<P> {
                 };
                 let result = if is_unary {
                     let unary =
-                        pin!(self.grpc_unary(requests, &metadata, &mut tracker, &mut trace));
+                        pin!(self.grpc_unary(requests, &body, &metadata, &mut tracker, &mut trace));
                     self.with_deadline(metadata.deadline, unary).await
                 } else {
                     let stream =
@@ -138,12 +143,16 @@ impl<P: Platform> ClientPort<P> {
     async fn grpc_unary(
         &self,
         requests: GrpcRequests,
+        body: &RequestBody,
         metadata: &CallMetadata,
         tracker: &mut Option<CallTracker>,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<ResponseBody, Status> {
         let (request, _request_memory) =
             self.receive_request(pin!(requests.read_unary(trace))).await?;
+        if !cost::is_brief(&request) {
+            body.detach().await;
+        }
         let record_sent = |len| {
             if let Some(tracker) = &*tracker {
                 tracker.record_sent(1, len);

@@ -1,6 +1,5 @@
 //! Large v3 responses, which are encoded chunk by chunk as the client reads them.
 
-use std::future::poll_fn;
 use std::mem;
 use std::task::{Context, Poll, ready};
 
@@ -86,17 +85,4 @@ impl<P: Platform, I: Iterator<Item = Bytes> + Send> BodyStream for LargeResponse
     fn trailers(&mut self) -> Option<HeaderMap> {
         self.trailers.take()
     }
-}
-
-/// Lets the other tasks run once.
-pub(super) async fn yield_now() {
-    let mut has_yielded = false;
-    poll_fn(|cx| {
-        if mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }

@@ -189,8 +189,7 @@ impl<P: Platform> ClientPort<P> {
         f: impl FnOnce(CallContext<'_>) -> T,
     ) -> Result<T, Status> {
         let settings = &self.shared.options.v3;
-        let chance = self.rng.next_id();
-        let CallMetadata { needs_leader, ref caller, .. } = *metadata;
+        let CallMetadata { needs_leader, ref caller, lease_seed: chance, .. } = *metadata;
         self.with_view(|view| f(CallContext { view, settings, needs_leader, chance, caller }))
     }
 

@@ -9,6 +9,7 @@ use quorate_core::api::budget::{Account, BudgetExhausted, Reservation};
 
 use crate::http::BodyError;
 use crate::sync::lock;
+use crate::timer::yield_now;
 
 /// The body of a request. While the service reads it, the stream's task uses a clone to move unread
 /// data out of h2 and into the budget.
@@ -23,11 +24,19 @@ struct BodyState {
     end: Option<Result<(), h2::Error>>,
     /// Covers the stream itself and `buffer`.
     reservation: Reservation,
+    /// Whether the stream needs a task of its own.
+    is_detached: bool,
 }
 
 impl RequestBody {
     pub(super) fn new(stream: RecvStream, reservation: Reservation) -> Self {
-        let state = BodyState { stream, buffer: BytesMut::new(), end: None, reservation };
+        let state = BodyState {
+            stream,
+            buffer: BytesMut::new(),
+            end: None,
+            reservation,
+            is_detached: false,
+        };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -41,6 +50,21 @@ impl RequestBody {
     /// That share is exhausted.
     pub(crate) fn make_anonymous(&self) -> Result<(), BudgetExhausted> {
         lock(&self.0).reservation.make_anonymous()
+    }
+
+    /// Continues in a task of its own. A service calls this before work that may take long, because
+    /// a gRPC call starts in the task of its connection.
+    pub(crate) async fn detach(&self) {
+        self.mark_detached();
+        yield_now().await;
+    }
+
+    pub(super) fn mark_detached(&self) {
+        lock(&self.0).is_detached = true;
+    }
+
+    pub(super) fn is_detached(&self) -> bool {
+        lock(&self.0).is_detached
     }
 
     pub(super) fn is_end_stream(&self) -> bool {

@@ -16,6 +16,7 @@ use quorate_core::api::v3::status::trailers;
 use tracing::debug;
 
 use super::outgoing::ReservedChunk;
+use super::tasks::StreamFuture;
 use super::{Http2Request, RequestBody, ResponseBody, non_grpc};
 use crate::http::stall::StallTimer;
 use crate::http::{BodyError, BodyStream, ConnectionState, Server, Service};
@@ -30,35 +31,41 @@ const HEADER_BYTES: usize = 96;
 /// Memory that h2 needs to queue a buffer.
 const QUEUED_BYTES: usize = 512;
 
-/// Spawns the task of a stream, or refuses the stream if the client's budget is exhausted. The task
-/// finishes soon after the connection closes.
-pub(super) fn spawn<P: Platform, S: Service>(
+/// Returns the future that serves a stream, and the body of its request. Refuses the stream if the
+/// client's budget is exhausted.
+pub(super) fn admit<P: Platform, S: Service>(
     client: &super::SharedConnection<P, S>,
     account: &Account,
     request: Request<RecvStream>,
     mut respond: SendResponse<ReservedChunk>,
-) {
+) -> Option<(StreamFuture, RequestBody)> {
     let headers = request.headers().iter();
     let headers = headers.map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
     let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
+    let is_grpc = is_grpc(request.headers());
     // A request that is not gRPC has two more copies of its head: HTTP/1 text, and parsed.
-    let copies = if is_grpc(request.headers()) { 1 } else { 3 };
-    match account.reserve(STREAM_BYTES + copies * (target + headers.sum::<usize>())) {
-        Ok(reservation) => {
-            let call = Box::new(request.map(|stream| RequestBody::new(stream, reservation)));
-            let server = &client.0;
-            let client = Arc::clone(client);
-            // The future is moved several times before it runs, which is cheap once it is boxed.
-            let task = Box::pin(async move {
-                let (server, caller, state) = &*client;
-                if let Err(cause) = serve(server, caller, state, call, respond).await {
-                    debug!(port = server.admission.limits.name, %cause, "stream ended");
-                }
-            });
-            server.tasks.spawn_tracked(&server.platform, task);
+    let copies = if is_grpc { 1 } else { 3 };
+    let bytes = STREAM_BYTES + copies * (target + headers.sum::<usize>());
+    let reservation = match account.reserve(bytes) {
+        Ok(reservation) => reservation,
+        Err(exhausted) => {
+            drop(respond.send_response(refusal(is_grpc, exhausted), true));
+            return None;
         }
-        Err(exhausted) => drop(respond.send_response(refusal(request.headers(), exhausted), true)),
+    };
+    let call = Box::new(request.map(|stream| RequestBody::new(stream, reservation)));
+    let body = call.body().clone();
+    if !is_grpc {
+        body.mark_detached();
     }
+    let client = Arc::clone(client);
+    let future = Box::pin(async move {
+        let (server, caller, state) = &*client;
+        if let Err(cause) = serve(server, caller, state, call, is_grpc, respond).await {
+            debug!(port = server.admission.limits.name, %cause, "stream ended");
+        }
+    });
+    Some((future, body))
 }
 
 fn is_grpc(headers: &HeaderMap) -> bool {
@@ -66,9 +73,9 @@ fn is_grpc(headers: &HeaderMap) -> bool {
     content_type.is_some_and(|kind| kind.as_bytes().starts_with(frame::CONTENT_TYPE.as_bytes()))
 }
 
-fn refusal(request: &HeaderMap, exhausted: BudgetExhausted) -> Response<()> {
+fn refusal(is_grpc: bool, exhausted: BudgetExhausted) -> Response<()> {
     let mut response = Response::new(());
-    if !is_grpc(request) {
+    if !is_grpc {
         *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
         return response;
     }
@@ -85,12 +92,13 @@ async fn serve<P: Platform, S: Service>(
     caller: &ConnectInfo,
     state: &ConnectionState,
     call: Http2Request,
+    is_grpc: bool,
     mut respond: SendResponse<ReservedChunk>,
 ) -> Result<(), BodyError> {
     let request = call.body().clone();
     let response = {
         let mut responding = pin!(async {
-            if is_grpc(call.headers()) {
+            if is_grpc {
                 server.service.handle_grpc(call, caller, state).await
             } else {
                 Box::pin(non_grpc::handle(server, call, caller)).await
