@@ -112,7 +112,8 @@ pub struct Call {
     pub method: Method,
     /// The absolute URL.
     pub url: String,
-    /// Header names and values, in order.
+    /// Header names and values, in order. With `Connection: keep-alive`, a driver may reuse a
+    /// connection.
     pub headers: Vec<(String, String)>,
     /// The body.
     pub body: Bytes,

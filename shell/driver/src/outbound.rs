@@ -1,6 +1,7 @@
 //! Makes HTTP and gRPC calls to other servers, such as members and discovery services.
 
 mod grpc;
+mod pool;
 
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use crate::http::{ClientBody, ClientConnection, CollectedBody, authority, collec
 use crate::platform::{Endpoint, Platform};
 use crate::shutdown::TaskGroup;
 use crate::timer::with_timeout;
+pub(crate) use pool::ConnectionPool;
 
 /// Maximum size of a response body. Member lists and discovery responses are far smaller.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -208,6 +210,15 @@ impl RequestTarget {
     }
 }
 
+/// Whether the connection of a call may be used again.
+fn is_keep_alive(call: &Call) -> bool {
+    call.via.is_none()
+        && call
+            .headers
+            .iter()
+            .any(|(name, value)| name.eq_ignore_ascii_case("connection") && value == "keep-alive")
+}
+
 fn build_request(target: &RequestTarget, call: &Call) -> Result<Request<ClientBody>, String> {
     let method = match call.method {
         Method::Get => hyper::Method::GET,
@@ -227,7 +238,9 @@ fn build_request(target: &RequestTarget, call: &Call) -> Result<Request<ClientBo
     let headers = request.headers_mut();
     let host = HeaderValue::try_from(authority(&target.endpoint.host, target.endpoint.port));
     headers.insert(HOST, host.map_err(|error| format!("{}: {error}", call.url))?);
-    headers.insert(CONNECTION, HeaderValue::from_static("close"));
+    if !is_keep_alive(call) {
+        headers.insert(CONNECTION, HeaderValue::from_static("close"));
+    }
     if let Some(credentials) = proxy.and_then(|via| via.credentials.as_ref()) {
         let value = HeaderValue::try_from(credentials).map_err(|error| error.to_string())?;
         headers.insert(PROXY_AUTHORIZATION, value);

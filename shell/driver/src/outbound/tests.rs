@@ -163,3 +163,44 @@ fn only_cluster_calls_can_name_a_socket() {
     assert_eq!(target("unix://a:1/members", TlsRole::Public), None);
     assert_eq!(target("http://%2Frun%2Fa/members", TlsRole::Public), None);
 }
+
+/// Serves `url`. Each response has the number of its connection, and the requested path as status.
+async fn serve_connection_numbers(platform: &MemoryPlatform, url: &str) {
+    let mut listeners = platform.bind(&Url::parse(url).unwrap(), TlsRole::Peer).await.unwrap();
+    tokio::spawn(async move {
+        for number in 1..10 {
+            let mut stream = listeners[0].accept().await.unwrap().0;
+            tokio::spawn(async move {
+                let mut bytes = vec![0; 4096];
+                while let Ok(1..) = stream.read(&mut bytes).await {
+                    let status = str::from_utf8(&bytes["GET /".len()..][..3]).unwrap();
+                    let response =
+                        format!("HTTP/1.1 {status} -\r\nContent-Length: 1\r\n\r\n{number}");
+                    stream.write_all(response.as_bytes()).await.unwrap();
+                }
+            });
+        }
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn keep_alive_call_reuses_a_recent_connection_to_its_server() {
+    let platform = MemoryPlatform::new(Network::default());
+    serve_connection_numbers(&platform, "http://node:1").await;
+    serve_connection_numbers(&platform, "http://node:2").await;
+    let (tasks, _shutdown) = TaskGroup::new();
+    let pool = ConnectionPool::default();
+    let connection_of = async |url: &str, keep_alive: bool| {
+        let mut call = Call::get(url.to_owned(), TlsRole::Peer, Duration::from_secs(2));
+        call.headers.extend(keep_alive.then(|| ("Connection".into(), "keep-alive".into())));
+        pool.call(&platform, &tasks, call).await.unwrap().body
+    };
+    assert_eq!(connection_of("http://node:1/200", false).await, "1");
+    assert_eq!(connection_of("http://node:1/200", true).await, "2");
+    assert_eq!(connection_of("http://node:2/200", true).await, "1", "another server");
+    assert_eq!(connection_of("http://node:1/404", true).await, "2");
+    assert_eq!(connection_of("http://node:1/200", true).await, "3", "after an error");
+    assert_eq!(connection_of("http://node:1/200", true).await, "3");
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(connection_of("http://node:1/200", true).await, "4", "after a pause");
+}
