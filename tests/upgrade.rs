@@ -137,6 +137,33 @@ fn releases_exchange_snapshots_during_an_upgrade_under_v3_load() {
 
 #[test]
 #[ignore = "slow: needs QUORATE_EARLIER, which the gate does not set"]
+fn every_member_renews_a_lease_during_an_upgrade() {
+    let test = "every_member_renews_a_lease_during_an_upgrade";
+    let Some(earlier) = previous_binary(test) else { return };
+    let mut cluster = started(3, &earlier);
+    if !has_v3(&cluster) {
+        return report_skipped(test, "the earlier release has no v3 API");
+    }
+    let post = |cluster: &Cluster, member, path| {
+        let url = cluster.url(member, path);
+        cluster.client.post_json(&url, r#"{"ID":1,"TTL":600}"#).expect("the member responds")
+    };
+    wait_until("the lease is granted", || post(&cluster, 0, "/v3/lease/grant").status == 200);
+    let leader = cluster.leader();
+    // First the leader runs the earlier release. In the end, only one follower does.
+    let [first, last] = [1, 2].map(|offset| (leader + offset) % 3);
+    let current = binary();
+    for (member, executable) in [(first, &current), (leader, &current), (last, &earlier)] {
+        replace(&mut cluster, member, executable);
+        for member in MEMBERS {
+            let response = post(&cluster, member, "/v3/lease/keepalive");
+            assert_eq!(response.at("/result/TTL"), "600", "{}", response.body);
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: needs QUORATE_EARLIER, which the gate does not set"]
 fn data_dir_and_backup_of_an_earlier_release_load_completely() {
     let test = "data_dir_and_backup_of_an_earlier_release_load_completely";
     let Some(earlier) = previous_binary(test) else { return };

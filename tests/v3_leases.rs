@@ -118,3 +118,23 @@ fn renewals_of_one_stream_share_log_entries_and_keep_their_order() {
     assert!(responses.lines().map(ttl).eq(expected), "{responses}");
     assert!((1..LEASES / 2).contains(&(index() - before)));
 }
+
+#[test]
+fn follower_returns_the_ttl_of_each_lease_in_a_batch() {
+    let cluster = Cluster::started(3);
+    let follower = (cluster.leader() + 1) % 3;
+    // Most IDs have no lease, and there are more than one batch holds.
+    let ttl_of = |id: u64| id.is_multiple_of(25).then_some(600 + id);
+    let ids = 1..=250;
+    for (id, ttl) in ids.clone().filter_map(|id| Some((id, ttl_of(id)?))) {
+        wait_until("the lease is granted", || {
+            post(&cluster, follower, "lease/grant", &json!({"ID": id, "TTL": ttl})).status == 200
+        });
+    }
+    let requests: String = ids.clone().map(|id| json!({"ID": id}).to_string()).collect();
+    let url = cluster.url(follower, "/v3/lease/keepalive");
+    let responses = cluster.client.post_json(&url, &requests).expect("the member responds").body;
+    let ttl = |line| serde_json::from_str::<Value>(line).expect("JSON")["result"]["TTL"].clone();
+    let expected = ids.map(|id| json!(ttl_of(id).map(|ttl| ttl.to_string())));
+    assert!(responses.lines().map(ttl).eq(expected), "{responses}");
+}

@@ -82,6 +82,7 @@ pub mod plan;
 pub mod planted;
 pub mod record;
 pub mod regression;
+mod renewal_batch;
 pub mod report;
 pub mod results;
 pub mod rng;

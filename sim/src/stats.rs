@@ -256,6 +256,8 @@ counters! {
     watches_compacted,
     /// Renewals of leases.
     leases_renewed,
+    /// Batches with several renewals that a leader has received.
+    renewal_batches,
     /// Leases that expired.
     leases_expired,
     /// Quorate members that were added to a cluster of etcd.
@@ -319,7 +321,7 @@ pub const MIGRATION_COUNTERS: &[&str] = &[
 ];
 
 /// The counters that only v3 clients increase.
-pub const V3_COUNTERS: [&str; 10] = [
+pub const V3_COUNTERS: [&str; 11] = [
     "written_v3",
     "read_v3",
     "refused_v3",
@@ -329,6 +331,7 @@ pub const V3_COUNTERS: [&str; 10] = [
     "watches_moved",
     "watches_compacted",
     "leases_renewed",
+    "renewal_batches",
     "leases_expired",
 ];
 

@@ -227,6 +227,8 @@ bugs! {
     RefuseRenewalInElection,
     /// A forwarded renewal keeps waiting for a leader that was replaced (as in etcd).
     RenewAtFormerLeader,
+    /// The response to a batch of renewals reports those that have failed as expired.
+    ReportFailedRenewalAsExpired,
     /// `TimeToLive` lists the keys that its member has applied so far.
     StaleLeaseKeys,
     /// A stream reports progress below the revision of an event that it has sent.

@@ -1,6 +1,8 @@
-//! Fuzzes the HTTP request parsers of the client port and of the discovery service.
+//! Fuzzes the HTTP request parsers of the client port and of the discovery service, and the peer
+//! port's parser of lease renewals.
 
 use quorate_core::api::discovery_service::{self, ServiceRequest};
+use quorate_core::api::peer::leases;
 use quorate_core::api::v2::members::change;
 use quorate_core::api::v2::{auth, keys};
 use quorate_core::api::{Route, log_level, route};
@@ -57,6 +59,7 @@ pub fn run(input: &[u8]) {
     {
         assert_4xx(Some(reply));
     }
+    assert_4xx(with_alloc_limit(len, || leases::read_batch(&head, body)).err());
     match with_alloc_limit(len, || route(&head)) {
         Route::Keys(target) => {
             assert_4xx(with_alloc_limit(len, || keys::parse(&head, &target, body, None)).err());

@@ -13,6 +13,7 @@ use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::hosts::{ExitReasons, PendingCrash};
 use crate::plan::Moment;
+use crate::renewal_batch::BatchedRenewal;
 
 /// One host. Everything except [`LiveProcess`] survives a restart.
 #[derive(Debug)]
@@ -59,12 +60,19 @@ pub(super) struct LiveProcess<M> {
 }
 
 /// A call from another member that waits for the node's response.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct PeerCall {
     pub(super) from: Process,
     pub(super) call: CallId,
-    /// The lease query; `None` for a request for the member list.
-    pub(super) lease: Option<LeaseQuery>,
+    pub(super) query: PeerQuery,
+}
+
+/// What a call from another member asks the node.
+#[derive(Debug)]
+pub(super) enum PeerQuery {
+    Members,
+    Lease(LeaseQuery),
+    Renewal(BatchedRenewal),
 }
 
 /// A connection to a peer.

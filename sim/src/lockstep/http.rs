@@ -6,14 +6,16 @@ use quorate_core::base::http::{Call, CallResponse, RequestHead};
 use quorate_core::base::id::CallId;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Input, Request, Response};
+use quorate_core::peer::leases::RENEWAL_BATCH_PATH;
 
 use super::event::{Event, Process};
-use super::host::PeerCall;
+use super::host::{PeerCall, PeerQuery};
 use super::node::to_response;
 use super::world::{MS, World};
 use crate::external::discovery::Handled;
 use crate::machine::{Machine, PeerReply};
 use crate::members::{DISCOVERY_HOST, host_number};
+use crate::renewal_batch::BatchedRenewal;
 
 fn is_discovery(request: &Call) -> bool {
     request.url.split('/').nth(2).is_some_and(|address| address.starts_with(DISCOVERY_HOST))
@@ -24,13 +26,34 @@ fn is_members_call(request: &Call) -> bool {
     request.url.split('?').next().is_some_and(|url| url.ends_with("/members"))
 }
 
+/// The head of a call's request, if its path `matches`.
+fn head_if(call: &Call, matches: impl Fn(&str) -> bool) -> Option<RequestHead> {
+    let (_, path) = call.url.split_once("://")?.1.split_once('/')?;
+    let path = Some(format!("/{path}")).filter(|path| matches(path))?;
+    Some(RequestHead {
+        method: call.method,
+        path,
+        query: String::new(),
+        headers: call.headers.clone(),
+    })
+}
+
 /// The lease query in a call, if it is one.
 fn lease_query(call: &Call) -> Option<leases::LeaseQuery> {
-    let (_, path) = call.url.split_once("://")?.1.split_once('/')?;
-    let path = Some(format!("/{path}")).filter(|path| leases::is_lease_path(path))?;
-    let headers = call.headers.clone();
-    let head = RequestHead { method: call.method, path, query: String::new(), headers };
-    leases::LeaseQuery::read(&head, &call.body).ok()
+    leases::LeaseQuery::read(&head_if(call, leases::is_lease_path)?, &call.body).ok()
+}
+
+/// The leases in a call, if it is a batch of renewals.
+fn renewal_batch(call: &Call) -> Option<Vec<i64>> {
+    leases::read_batch(&head_if(call, |path| path == RENEWAL_BATCH_PATH)?, &call.body).ok()
+}
+
+/// The leases in a call, if it renews any.
+fn renewed_leases(call: &Call) -> Option<Vec<i64>> {
+    match lease_query(call) {
+        Some(leases::LeaseQuery::KeepAlive(lease)) => Some(vec![lease]),
+        _ => renewal_batch(call),
+    }
 }
 
 impl<M: Machine> World<M> {
@@ -44,11 +67,13 @@ impl<M: Machine> World<M> {
             self.oracles.on_members_call(process.host, call);
         } else if request.url.ends_with("/version") {
             self.oracles.on_version_call(process.host);
-        } else if let Some(leases::LeaseQuery::KeepAlive(lease)) = lease_query(&request)
+        } else if let Some(leases) = renewed_leases(&request)
             && let Some(running) = &self.hosts[process.host].running
             && let Some(status) = running.machine.raft_status()
         {
-            self.oracles.v3().renewals.on_forward(process.host, lease, call, status.term);
+            for lease in leases {
+                self.oracles.v3().renewals.on_forward(process.host, lease, call, status.term);
+            }
         }
         let request = Box::new(request);
         self.queue.push(self.time + delay, Event::Call { from: process, to, call, request });
@@ -142,8 +167,16 @@ impl<M: Machine> World<M> {
         let running = self.hosts[to].running.as_ref();
         let view = running.and_then(|running| running.view.as_ref()).ok_or("connection reset")?;
         if let Some(lease) = lease_query(request) {
-            let peer_call = PeerCall { from, call, lease: Some(lease) };
+            let peer_call = PeerCall { from, call, query: PeerQuery::Lease(lease) };
             self.submit_peer_call(to, peer_call, Request::V3(Box::new(lease.node_request())));
+            return Ok(PeerReply::Deferred);
+        }
+        if let Some(leases) = renewal_batch(request) {
+            self.stats.renewal_batches += u64::from(leases.len() > 1);
+            for (request, renewal) in BatchedRenewal::split(leases) {
+                let query = PeerQuery::Renewal(renewal);
+                self.submit_peer_call(to, PeerCall { from, call, query }, request);
+            }
             return Ok(PeerReply::Deferred);
         }
         let not_found =
@@ -151,7 +184,8 @@ impl<M: Machine> World<M> {
         let served = M::serve(view, request).unwrap_or(PeerReply::Ready(not_found));
         if matches!(served, PeerReply::Deferred) {
             // The node must first confirm its member list with a quorum.
-            self.submit_peer_call(to, PeerCall { from, call, lease: None }, Request::Confirm);
+            let query = PeerQuery::Members;
+            self.submit_peer_call(to, PeerCall { from, call, query }, Request::Confirm);
         } else if is_members_call(request) && self.process_on(from.host) == Some(from) {
             self.oracles.on_members_reply(from.host, call, view);
         }
@@ -176,18 +210,24 @@ impl<M: Machine> World<M> {
         responder: Process,
         response: &Response,
     ) {
-        let PeerCall { from, call, lease } = peer_call;
+        let PeerCall { from, call, query } = peer_call;
         let Some(view) = self.hosts[responder.host].process(responder).and_then(|r| r.view.clone())
         else {
             return;
         };
-        let reply = match lease {
-            Some(lease) => to_response(lease.reply(response)),
-            None => M::serve_confirmed(&view, response),
+        let reply = match query {
+            PeerQuery::Lease(lease) => to_response(lease.reply(response)),
+            PeerQuery::Renewal(renewal) => {
+                let Some(reply) = renewal.finish(response) else { return };
+                to_response(reply)
+            }
+            PeerQuery::Members => {
+                if self.process_on(from.host) == Some(from) {
+                    self.oracles.on_members_reply(from.host, call, &view);
+                }
+                M::serve_confirmed(&view, response)
+            }
         };
-        if lease.is_none() && self.process_on(from.host) == Some(from) {
-            self.oracles.on_members_reply(from.host, call, &view);
-        }
         let (delay, _) = self.network.delay(&mut self.rngs.network);
         if !self.is_call_lost() && !self.network.is_cut(responder.host, from.host) {
             self.finish_call(from, call, Ok(reply), delay);

@@ -1,13 +1,14 @@
 //! Carries the HTTP calls between members, and serves a node's peer port as the driver does.
 
 use bytes::Bytes;
-use quorate_core::api::peer::leases::{LeaseQuery, is_lease_path};
+use quorate_core::api::peer::leases::{LeaseQuery, is_lease_path, read_batch};
 use quorate_core::api::peer::promotion::PromotionQuery;
 use quorate_core::api::peer::{self, HASH_PATH, HashQuery};
 use quorate_core::base::http::{Call, CallResponse, Reply, RequestHead};
 use quorate_core::base::id::{CallId, ClientId};
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Request, Response, View};
+use quorate_core::peer::leases::RENEWAL_BATCH_PATH;
 use quorate_core::peer::members::PROMOTE_PREFIX;
 
 use super::driver::Pending;
@@ -15,12 +16,14 @@ use super::host::{Implementation, Process};
 use super::world::{Event, World};
 use crate::etcd::EtcdInput;
 use crate::lockstep::to_response;
+use crate::renewal_batch::BatchedRenewal;
 
 /// A request to the peer port that waits for the node.
 pub(super) enum PendingRoute {
     Members,
     /// A lease query, and its body.
     Lease(LeaseQuery, Bytes),
+    Renewal(BatchedRenewal),
     /// A promotion waits for the latest users.
     Authorization(RequestHead),
     Promotion(RequestHead),
@@ -38,6 +41,10 @@ pub(super) struct OpenCall {
 enum RouteStep {
     Reply(Reply),
     Ask(Request, PendingRoute),
+    /// Renew these leases.
+    Renew(Vec<i64>),
+    /// Other renewals of the batch are still pending.
+    Wait,
 }
 
 fn not_found() -> Reply {
@@ -134,6 +141,7 @@ impl World {
                 let query = HashQuery::read(&head, &body, view)?;
                 Ok(RouteStep::Reply(query.reply(view, &query.task(view).run())))
             }
+            RENEWAL_BATCH_PATH => read_batch(&head, &body).map(RouteStep::Renew),
             path if is_lease_path(path) => {
                 let query = LeaseQuery::read(&head, &body)?;
                 let request = Request::V3(Box::new(query.node_request()));
@@ -174,6 +182,9 @@ impl World {
         Ok(RouteStep::Reply(match route {
             PendingRoute::Members => peer::quorum_check_reply(&view, response),
             PendingRoute::Lease(query, body) => query.reply_with_keys(&body, response, &view),
+            PendingRoute::Renewal(renewal) => {
+                return Ok(renewal.finish(response).map_or(RouteStep::Wait, RouteStep::Reply));
+            }
             PendingRoute::Authorization(head) if !matches!(response, Response::Failed(_)) => {
                 let query = PromotionQuery::read(&head, &view)?;
                 let identified = self.identify(process, query.token()).ok_or_else(not_found)?;
@@ -192,6 +203,13 @@ impl World {
             RouteStep::Ask(request, route) => {
                 self.ask_node(process, request, Pending::Route(id, route));
             }
+            RouteStep::Renew(leases) => {
+                for (request, renewal) in BatchedRenewal::split(leases) {
+                    let route = PendingRoute::Renewal(renewal);
+                    self.ask_node(process, request, Pending::Route(id, route));
+                }
+            }
+            RouteStep::Wait => {}
         }
     }
 }

@@ -1,4 +1,5 @@
-//! `POST /leases` and `POST /leases/internal`: lease requests that followers forward to the leader.
+//! `POST /leases`, `/leases/internal` and `/leases/batch`: lease requests that followers forward to
+//! the leader.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -11,7 +12,8 @@ pub use crate::compat::api::peer::leases::*;
 use crate::interface::v3::{NodeRequest, NodeResponse};
 use crate::interface::{Response, View};
 use crate::peer::leases::{
-    KEEP_ALIVE_PATH, LeaseInternalRequest, LeaseInternalResponse, TIME_TO_LIVE_PATH,
+    KEEP_ALIVE_PATH, LeaseInternalRequest, LeaseInternalResponse, MAX_BATCH_RENEWALS,
+    RenewalBatchRequest, RenewalBatchResponse, TIME_TO_LIVE_PATH,
 };
 use crate::proto::ResponseHeader;
 use crate::proto::lease::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse};
@@ -26,7 +28,7 @@ pub enum LeaseQuery {
     TimeToLive(i64),
 }
 
-/// Returns whether `path` is one of the two lease resources.
+/// Returns whether `path` is one of the two resources for a [`LeaseQuery`].
 pub fn is_lease_path(path: &str) -> bool {
     path == KEEP_ALIVE_PATH || path == TIME_TO_LIVE_PATH
 }
@@ -47,7 +49,7 @@ impl LeaseQuery {
                 LeaseInternalRequest::decode(body).ok().and_then(|request| request.request);
             request.map(|request| Self::TimeToLive(request.id))
         };
-        read.ok_or_else(|| reply::text_error(400, "error unmarshalling request\n"))
+        read.ok_or_else(malformed)
     }
 
     /// Returns the request for the node.
@@ -97,9 +99,41 @@ impl LeaseQuery {
             }
             _ => return reply::text_error(503, "this member does not lead\n"),
         };
-        let headers = Vec::from([("Content-Type", "application/protobuf".into())]);
-        Reply { status: 200, headers, body: Bytes::from(body) }
+        protobuf_reply(body)
     }
+}
+
+/// Parses a request to [`RENEWAL_BATCH_PATH`](crate::peer::leases::RENEWAL_BATCH_PATH) into lease
+/// IDs. The driver passes a [`LeaseQuery::KeepAlive`] for each to the node, all at once, and then
+/// sends [`batch_reply`].
+///
+/// # Errors
+/// The reply to a malformed request.
+pub fn read_batch(head: &RequestHead, body: &[u8]) -> Result<Vec<i64>, Reply> {
+    if head.method != Method::Post {
+        return Err(reply::method_not_allowed(&[Method::Post]));
+    }
+    let leases = RenewalBatchRequest::decode(body).ok().map(|request| request.leases);
+    leases.filter(|leases| leases.len() <= MAX_BATCH_RENEWALS).ok_or_else(malformed)
+}
+
+/// Renders the node's response for each lease of a batch. Renewals that have failed are omitted.
+pub fn batch_reply(responses: &[(i64, Response)]) -> Reply {
+    let ttls = responses.iter().filter_map(|(id, response)| match response {
+        Response::V3(NodeResponse::Lease(lease)) => Some((*id, lease.map_or(0, |it| it.granted))),
+        _ if planted!(ReportFailedRenewalAsExpired) => Some((*id, 0)),
+        _ => None,
+    });
+    protobuf_reply(RenewalBatchResponse { ttls: ttls.collect() }.encode_to_vec())
+}
+
+fn malformed() -> Reply {
+    reply::text_error(400, "error unmarshalling request\n")
+}
+
+fn protobuf_reply(body: Vec<u8>) -> Reply {
+    let headers = Vec::from([("Content-Type", "application/protobuf".into())]);
+    Reply { status: 200, headers, body: Bytes::from(body) }
 }
 
 #[cfg(test)]
@@ -107,6 +141,7 @@ mod tests {
     use super::*;
     use crate::api::v2::fixture;
     use crate::interface::v3::{LeaseTtl, NodeError};
+    use crate::peer::leases::RENEWAL_BATCH_PATH;
     use crate::proto::lease::LeaseTimeToLiveRequest;
 
     #[test]
@@ -132,5 +167,32 @@ mod tests {
         let refused = Response::V3(NodeResponse::Refused(NodeError::NotLeader));
         assert_eq!(query.reply(&refused).status, 503);
         assert_eq!(LeaseQuery::read(&head, b"\xff").unwrap_err().status, 400);
+    }
+
+    #[test]
+    fn batch_reply_omits_failed_renewals() {
+        let responses = [
+            (1, NodeResponse::Lease(Some(LeaseTtl { granted: 60, left: 60 }))),
+            (2, NodeResponse::Refused(NodeError::NotLeader)),
+            (0, NodeResponse::Lease(None)),
+        ];
+        let reply = batch_reply(&responses.map(|(id, response)| (id, Response::V3(response))));
+        let ttls = RenewalBatchResponse::decode(reply.body).unwrap().ttls;
+        assert_eq!(ttls, [(0, 0), (1, 60)].into());
+    }
+
+    #[test]
+    fn malformed_or_oversized_batch_is_refused() {
+        let read = |method, body: &[u8]| {
+            let leases = read_batch(&fixture::head(method, RENEWAL_BATCH_PATH), body);
+            leases.map(|leases| leases.len()).map_err(|reply| reply.status)
+        };
+        let batch = |len| RenewalBatchRequest { leases: alloc::vec![-1; len] }.encode_to_vec();
+        let full = batch(MAX_BATCH_RENEWALS);
+        assert!(full.len() < 1024, "the peer port reads no more");
+        assert_eq!(read(Method::Post, &full), Ok(MAX_BATCH_RENEWALS));
+        assert_eq!(read(Method::Get, &full), Err(405));
+        assert_eq!(read(Method::Post, &full[..full.len() - 8]), Err(400));
+        assert_eq!(read(Method::Post, &batch(MAX_BATCH_RENEWALS + 1)), Err(400));
     }
 }

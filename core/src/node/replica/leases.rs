@@ -14,6 +14,7 @@
 //! While the cluster is migrating from etcd, the leader writes no checkpoints, because a later etcd
 //! leader would not clear them. It still honors and clears those that etcd has written.
 
+mod forwarder;
 mod requests;
 
 use alloc::collections::{BTreeMap, BTreeSet};

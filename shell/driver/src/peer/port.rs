@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::api::peer::HashQuery;
-use quorate_core::api::peer::leases::{LeaseQuery, is_lease_path};
+use quorate_core::api::peer::leases::{LeaseQuery, batch_reply, is_lease_path, read_batch};
 use quorate_core::api::{self, limits};
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::MemberId;
@@ -13,6 +13,7 @@ use quorate_core::interface::{self, Input, View};
 use quorate_core::peer::headers::{
     LocalMember, PIPELINE_PATH, SNAPSHOT_PATH, STREAM_PREFIX, sender_intro, sender_peer_urls,
 };
+use quorate_core::peer::leases::RENEWAL_BATCH_PATH;
 use quorate_core::peer::members::PROMOTE_PREFIX;
 use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::raft::Message;
@@ -29,6 +30,7 @@ use super::stream::StreamBody;
 use crate::http::{
     CollectedBody, Incoming, ServerRequest, ServerResponse, Service, TimeoutBody, collect_body,
 };
+use crate::join::join_all;
 use crate::platform::{ConnectInfo, Platform};
 use crate::shared::Shared;
 
@@ -56,6 +58,7 @@ impl<P: Platform> Service for PeerPort<P> {
                 return self.handle_stream(head, body, caller).await;
             }
             api::peer::HASH_PATH => Box::pin(self.handle_hash(head, body)).await,
+            RENEWAL_BATCH_PATH => Box::pin(self.handle_renewals(head, body)).await,
             path if is_lease_path(path) => Box::pin(self.handle_lease(head, body)).await,
             path if path.starts_with(PROMOTE_PREFIX) => {
                 Box::pin(promotion::handle(&self.context, head)).await
@@ -109,6 +112,20 @@ impl<P: Platform> PeerPort<P> {
             Some(view) => query.reply_with_keys(&body, &response, &view),
             None => query.reply(&response),
         })
+    }
+
+    /// Handles a batch of renewals that a follower forwards to the leader.
+    async fn handle_renewals(
+        &self,
+        head: &RequestHead,
+        body: &mut Incoming<'_>,
+    ) -> Result<Reply, Reply> {
+        let leases = read_batch(head, &self.read_query(body).await?)?;
+        let renew = |lease| async move {
+            let request = Box::new(LeaseQuery::KeepAlive(lease).node_request());
+            (lease, self.context.shared.node.request(None, interface::Request::V3(request)).await)
+        };
+        Ok(batch_reply(&join_all(leases.into_iter().map(renew)).await))
     }
 
     /// Computes the checksum of the v3 keyspace.

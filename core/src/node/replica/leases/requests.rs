@@ -6,32 +6,22 @@
 //! The leader serves them like linearizable reads. Otherwise it might miss a new lease, or renew
 //! one that a later leader revokes.
 
-use alloc::collections::BTreeMap;
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
-use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
+use super::forwarder::Forwarder;
 use super::{Leases, seconds};
-use crate::base::http::{Call, CallResponse, Method};
+use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId};
-use crate::base::time::{Duration, Instant};
-use crate::base::tls::TlsRole;
-use crate::base::url::Url;
-use crate::interface::v3::{LeaseTtl, NodeError, NodeRequest, NodeResponse};
+use crate::base::time::Instant;
+use crate::interface::v3::{NodeError, NodeRequest, NodeResponse};
 use crate::interface::{Effects, Output, Response};
 use crate::node::replica::clients::reads::{LeaseRequest, ReadKind, ReadQueue};
 use crate::node::replica::context::Context;
-use crate::peer::leases::{self, LeaseInternalRequest, LeaseInternalResponse};
-use crate::proto::lease::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest};
 
-/// How long the leader may take to respond to a forwarded request.
-const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
-/// The most forwarded requests in flight. Each takes a connection to the leader.
-const MAX_FORWARDED: usize = 64;
 /// Election timeouts without a leader after which requests are refused, so that clients try another
 /// member. Streams that require a leader are closed after the same time.
 const LEADERLESS_TIMEOUTS: u32 = 3;
@@ -39,15 +29,9 @@ const LEADERLESS_TIMEOUTS: u32 = 3;
 /// The waiting requests, apart from those in the read queue.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct LeaseRequests {
-    /// Requests that wait for a leader, or for capacity to be forwarded.
+    /// Requests that wait for a leader, or to be forwarded.
     queued: Vec<LeaseRequest>,
-    forwarded: BTreeMap<CallId, LeaseRequest>,
-    /// The term of the leader to which they were forwarded.
-    term: u64,
-    /// When forwarding resumes after a failure.
-    retry_at: Option<Instant>,
-    /// Selects one of the leader's peer URLs. Each retry uses the next.
-    url_index: usize,
+    forwarder: Forwarder,
     /// Renewals that wait for the next checkpoint entry.
     unlogged: Vec<LeaseRequest>,
     /// Renewals in the checkpoint entry that is in flight.
@@ -56,7 +40,7 @@ pub(super) struct LeaseRequests {
 
 impl LeaseRequests {
     pub(super) fn len(&self) -> usize {
-        self.queued.len() + self.forwarded.len() + self.unlogged.len() + self.logging.len()
+        self.queued.len() + self.forwarder.len() + self.unlogged.len() + self.logging.len()
     }
 
     pub(super) const fn has_unlogged(&self) -> bool {
@@ -73,52 +57,15 @@ impl LeaseRequests {
 
     fn iter(&self) -> impl Iterator<Item = &LeaseRequest> {
         let at_leader = self.unlogged.iter().chain(&self.logging);
-        self.queued.iter().chain(self.forwarded.values()).chain(at_leader)
+        self.queued.iter().chain(self.forwarder.iter()).chain(at_leader)
     }
 
     fn remove_if(&mut self, matches: impl Fn(&LeaseRequest) -> bool) -> Vec<LeaseRequest> {
-        let forwarded = self.forwarded.extract_if(.., |_, request| matches(request));
-        let mut removed: Vec<LeaseRequest> = forwarded.map(|(_, request)| request).collect();
+        let mut removed = self.forwarder.remove_if(&matches);
         for list in [&mut self.queued, &mut self.unlogged, &mut self.logging] {
             removed.extend(list.extract_if(.., |request| matches(request)));
         }
         removed
-    }
-}
-
-impl LeaseRequest {
-    fn to_call(self, leader: &Url) -> Call {
-        let id = self.lease;
-        let (path, body) = if self.is_renewal {
-            (leases::KEEP_ALIVE_PATH, LeaseKeepAliveRequest { id }.encode_to_vec())
-        } else {
-            let request = Some(LeaseTimeToLiveRequest { id, keys: false });
-            (leases::TIME_TO_LIVE_PATH, LeaseInternalRequest { request }.encode_to_vec())
-        };
-        Call {
-            method: Method::Post,
-            headers: Vec::from([("Content-Type".into(), "application/protobuf".into())]),
-            body: body.into(),
-            ..Call::get(format!("{leader}{path}"), TlsRole::Peer, FORWARD_TIMEOUT)
-        }
-    }
-
-    /// Decodes the leader's response. Returns `None` if the request must be retried.
-    fn decode(&self, response: &CallResponse) -> Option<NodeResponse> {
-        let lease = match response.status {
-            404 => None,
-            200 if self.is_renewal => {
-                let ttl = LeaseKeepAliveResponse::decode(&*response.body).ok()?.ttl;
-                (ttl > 0).then_some(LeaseTtl { granted: ttl, left: ttl })
-            }
-            200 => {
-                let lease = LeaseInternalResponse::decode(&*response.body).ok()?.response?;
-                let remaining = LeaseTtl { granted: lease.granted_ttl, left: lease.ttl };
-                (lease.ttl >= 0).then_some(remaining)
-            }
-            _ => return None,
-        };
-        Some(NodeResponse::Lease(lease))
     }
 }
 
@@ -143,12 +90,13 @@ impl Leases {
         cx.raft.leader().is_none().then_some(deadline)
     }
 
-    /// When a request times out, or is retried.
+    /// When a request times out, or is forwarded.
     pub(super) fn requests_deadline(&self, cx: &Context) -> Option<Instant> {
         let requests = &self.requests;
         let oldest = requests.iter().map(|request| request.since).min()?;
         let timeout = Some(oldest + cx.request_timeout());
-        [timeout, self.leaderless_deadline(cx), requests.retry_at].into_iter().flatten().min()
+        let forward_at = requests.forwarder.deadline(cx.now, &requests.queued);
+        [timeout, self.leaderless_deadline(cx), forward_at].into_iter().flatten().min()
     }
 
     /// Queues again the requests that this member accepted before it lost leadership.
@@ -170,15 +118,10 @@ impl Leases {
             return;
         }
         self.expire_requests(cx);
-        let term = cx.raft.term();
-        let requests = &mut self.requests;
-        requests.url_index += usize::from(requests.retry_at.take_if(|at| *at <= cx.now).is_some());
-        let has_new_leader =
-            cx.raft.leader().is_some() && mem::replace(&mut requests.term, term) != term;
-        let has_new_leader = if planted!(RenewAtFormerLeader) { false } else { has_new_leader };
-        if has_new_leader {
-            requests.queued.splice(..0, mem::take(&mut requests.forwarded).into_values());
-            requests.retry_at = None;
+        let LeaseRequests { queued, forwarder, .. } = &mut self.requests;
+        forwarder.tick(cx.now);
+        if cx.raft.leader().is_some() {
+            forwarder.set_term(cx.raft.term(), queued);
         }
         if self.is_primary(cx) {
             for request in mem::take(&mut self.requests.queued) {
@@ -214,31 +157,27 @@ impl Leases {
     fn forward_requests(&mut self, cx: &Context, fx: &mut Effects<'_>) {
         let leader = cx.raft.leader().and_then(|leader| cx.members().members.get(&leader));
         let urls = leader.map_or(&[][..], |leader| &leader.peer_urls);
-        let url = urls.get(self.requests.url_index % urls.len().max(1)).cloned();
-        let requests = &mut self.requests;
-        let Some(url) = url.filter(|_| requests.retry_at.is_none()) else { return };
-        let capacity = MAX_FORWARDED.saturating_sub(requests.forwarded.len());
-        for request in requests.queued.drain(..capacity.min(requests.queued.len())) {
+        let keys = cx.state.keys.as_image();
+        let needs_log = |id| keys.lease(id).is_some_and(|lease| lease.remaining_ttl() > 0);
+        let LeaseRequests { queued, forwarder, .. } = &mut self.requests;
+        forwarder.forward(cx.now, urls, queued, needs_log, |request| {
             let call = fx.next_call();
-            requests.forwarded.insert(call, request);
-            fx.out.push(Output::Http { call, request: request.to_call(&url) });
-        }
+            fx.out.push(Output::Http { call, request });
+            call
+        });
     }
 
-    /// Handles the leader's response, if the call belongs to a forwarded request.
+    /// Handles the leader's response, if the call belongs to forwarded requests.
     pub(crate) fn handle_response(
         &mut self,
         cx: &mut Context,
         call: CallId,
         result: &Result<CallResponse, String>,
     ) {
-        let requests = &mut self.requests;
-        let Some(request) = requests.forwarded.remove(&call) else { return };
-        if let Some(reply) = result.as_ref().ok().and_then(|response| request.decode(response)) {
-            cx.reply(request.client, Response::V3(reply));
-        } else {
-            requests.queued.insert(0, request);
-            requests.retry_at.get_or_insert(cx.now + cx.config.heartbeat_interval);
+        let LeaseRequests { queued, forwarder, .. } = &mut self.requests;
+        let retry_at = cx.now + cx.config.heartbeat_interval;
+        for (client, ttl) in forwarder.handle_response(call, result, retry_at, queued) {
+            cx.reply(client, Response::V3(NodeResponse::Lease(ttl)));
         }
     }
 
