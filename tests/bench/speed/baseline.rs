@@ -3,7 +3,10 @@
 //! It reads the request, appends the body to a log, syncs once for all waiting requests, and sends
 //! a response as long as etcd's. It stores no keys, so reads get the same fixed response. After
 //! each sync, it writes that response to every watcher's socket. All connections share one thread,
-//! and syncs run on another.
+//! and syncs run on another. It serves gRPC on the same port, and replicates gRPC writes.
+
+mod grpc;
+mod replication;
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -34,16 +37,26 @@ pub(crate) const MODE_FLAG: &str = "--baseline";
 /// The preallocated size of the log, so that syncs need not update its length. No run fills it.
 const LOG_BYTES: u64 = 4 << 30;
 
-/// Serves on a port of this machine, with a log in `directory`, until the process is killed.
-pub(crate) fn serve(port: &str, directory: &str) -> Result<(), Box<dyn Error>> {
-    let port: u16 = port.parse()?;
+/// Serves until the process is killed. The arguments are the directory for the log, the port for
+/// clients, the port for peers, and the peers' ports.
+pub(crate) fn serve(directory: &str, ports: &[String]) -> Result<(), Box<dyn Error>> {
+    let ports = ports.iter().map(|port| port.parse()).collect::<Result<Vec<u16>, _>>()?;
+    let [port, peer_port, ref peers @ ..] = ports[..] else {
+        return Err("a port is missing".into());
+    };
     fs::create_dir_all(directory)?;
     let log = File::create(Path::new(directory).join("log"))?;
     fallocate(&log, FallocateFlags::empty(), 0, LOG_BYTES)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     LocalSet::new().block_on(&runtime, async {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
-        let commits = Rc::new(GroupCommit::default());
+        let replication = (!peers.is_empty()).then(Rc::default);
+        let commits = Rc::new(GroupCommit { replication, ..GroupCommit::default() });
+        if let Some(queue) = &commits.replication {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, peer_port)).await?;
+            spawn_local(replication::serve(listener, commits.clone()));
+            spawn_local(replication::send_batches(queue.clone(), peers.to_vec()));
+        }
         spawn_local(sync_loop(commits.clone(), log));
         let response = response_body();
         loop {
@@ -62,6 +75,9 @@ async fn serve_connection(
 ) -> io::Result<()> {
     let mut prefix = [0; 64];
     stream.peek(&mut prefix).await?;
+    if prefix.starts_with(b"PRI ") {
+        return grpc::serve(stream, commits).await.map_err(io::Error::other);
+    }
     if String::from_utf8_lossy(&prefix).contains("wait=true") {
         let mut watcher = stream.into_std()?;
         watcher.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
@@ -90,7 +106,7 @@ async fn handle_request(
     if request.method() == Method::PUT {
         let body = request.into_body().collect().await?.to_bytes();
         // The process exits if a sync fails.
-        let _ = commits.append(&body).await;
+        let _ = commits.log.append(&body).await;
     }
     Ok(Response::new(Full::new(response)))
 }
@@ -98,9 +114,18 @@ async fn handle_request(
 /// The writes that are not durable yet, and the watchers to notify afterwards.
 #[derive(Default)]
 struct GroupCommit {
+    log: BatchQueue,
+    /// The writes that are not sent to the peers yet, if there are peers.
+    replication: Option<Rc<BatchQueue>>,
+    watchers: RefCell<Vec<std::net::TcpStream>>,
+    grpc: grpc::GrpcService,
+}
+
+/// Collects records into a batch while the batch before it is being processed.
+#[derive(Default)]
+struct BatchQueue {
     pending: RefCell<CommitBatch>,
     wakeup: Notify,
-    watchers: RefCell<Vec<std::net::TcpStream>>,
 }
 
 #[derive(Default)]
@@ -109,7 +134,7 @@ struct CommitBatch {
     clients: Vec<oneshot::Sender<()>>,
 }
 
-impl GroupCommit {
+impl BatchQueue {
     /// Appends a record. The returned channel fires once it is durable.
     fn append(&self, record: &[u8]) -> oneshot::Receiver<()> {
         let (synced, is_synced) = oneshot::channel();
@@ -119,13 +144,20 @@ impl GroupCommit {
         self.wakeup.notify_one();
         is_synced
     }
+
+    /// Waits for records, and takes all of them.
+    async fn take(&self) -> CommitBatch {
+        while self.pending.borrow().clients.is_empty() {
+            self.wakeup.notified().await;
+        }
+        self.pending.take()
+    }
 }
 
 /// Writes and syncs each batch of pending records.
 async fn sync_loop(commits: Rc<GroupCommit>, mut log: File) -> Result<Infallible, io::Error> {
     loop {
-        commits.wakeup.notified().await;
-        let CommitBatch { bytes, clients } = commits.pending.take();
+        let CommitBatch { bytes, clients } = commits.log.take().await;
         let written = spawn_blocking(move || {
             log.write_all(&bytes)?;
             log.sync_data()?;
@@ -138,6 +170,7 @@ async fn sync_loop(commits: Rc<GroupCommit>, mut log: File) -> Result<Infallible
                 std::process::exit(1);
             }
         };
+        commits.grpc.notify(clients.len());
         for client in clients {
             // The client may have gone.
             let _ = client.send(());

@@ -4,7 +4,7 @@ use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use crate::connection::{Http2Client, StreamEvent};
+use crate::connection::{Endpoint, Http2Client, StreamEvent};
 use crate::request::{RequestKind, ResponseLayout, V3CallKind};
 
 /// How long to wait for a response. Servers give up after five to seven seconds.
@@ -41,9 +41,9 @@ pub(crate) fn send_request(address: SocketAddr, request: &[u8]) -> io::Result<Ve
 ///
 /// # Errors
 /// There is no response, or the call failed.
-pub(crate) fn call(address: SocketAddr, call: V3CallKind, key: u64) -> io::Result<usize> {
+pub(crate) fn call(endpoint: impl Into<Endpoint>, call: V3CallKind, key: u64) -> io::Result<usize> {
     let kind = RequestKind::V3(call);
-    let mut http = Http2Client::connect(address, kind.path())?;
+    let mut http = Http2Client::connect(endpoint, kind.path())?;
     http.socket().set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     http.open_stream(1);
     http.send_data(1, kind.request().for_key(key), true);

@@ -3,15 +3,22 @@
 mod grpc;
 mod http1;
 mod http2;
+mod multiplexer;
+mod socket;
 
 use std::io::{self, Read as _};
 use std::net::{SocketAddr, TcpStream};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::request::RequestKind;
 pub(crate) use grpc::GrpcConnection;
 pub(crate) use http1::Http1Client;
 pub(crate) use http2::{Http2Client, StreamEvent};
+pub(crate) use multiplexer::{ChannelId, Multiplexer};
+pub(crate) use socket::Endpoint;
+
+/// A run fails if no connection gets a response for this long.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A connection of the load generator. It shares the CPU with the servers, so it parses as little
 /// as possible.
@@ -28,7 +35,7 @@ pub(crate) trait LoadConnection: Sized {
     /// Queues a request for the next flush.
     fn enqueue(&mut self, request: &[u8], now: Instant);
 
-    /// Sends the queued requests. They are small enough to fit into the socket's buffer.
+    /// Sends the queued requests.
     fn flush(&mut self) -> io::Result<()>;
 
     /// Reads all available bytes, and appends the completed requests to `finished`.

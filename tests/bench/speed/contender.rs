@@ -32,6 +32,15 @@ pub(crate) struct MemberSpec {
     /// The port for other members.
     pub(crate) peer_port: u16,
     pub(crate) directory: PathBuf,
+    /// Whether both ports use TLS.
+    pub(crate) has_tls: bool,
+}
+
+impl MemberSpec {
+    /// The URL of one of the member's ports.
+    pub(crate) fn url(&self, port: u16) -> String {
+        if self.has_tls { format!("https://127.0.0.1:{port}") } else { url(port) }
+    }
 }
 
 /// Finds all contenders. Quorate is the first.
@@ -128,14 +137,17 @@ impl Contender {
         // Both servers read flags from the environment, and cargo sets options of the allocator.
         command.env_clear();
         if self.is_baseline() {
-            command.args([baseline::MODE_FLAG, &spec.client_port.to_string()]).arg(&spec.directory);
+            let own_ports = [spec.client_port, spec.peer_port].map(|port| port.to_string());
+            let peer_ports = initial_cluster.split(',').filter_map(|peer| peer.rsplit(':').next());
+            command.arg(baseline::MODE_FLAG).arg(&spec.directory).args(&own_ports);
+            command.args(peer_ports.filter(|port| *port != own_ports[1]));
             return command;
         }
         if self.is_etcd() {
             command.args(["--logger=zap", "--log-level=error"]);
             command.args(self.has_v2.then_some("--enable-v2"));
         }
-        let [client, peer] = [spec.client_port, spec.peer_port].map(url);
+        let [client, peer] = [spec.client_port, spec.peer_port].map(|port| spec.url(port));
         command
             .args(["--name", &spec.name])
             .args([OsStr::new("--data-dir"), spec.directory.as_os_str()])

@@ -3,6 +3,7 @@
 mod binary_size;
 mod failover;
 mod growth;
+mod kubernetes;
 mod large;
 mod paired;
 mod recording;
@@ -31,7 +32,9 @@ pub(crate) struct Experiment {
     pub(crate) rows: Vec<MetricSpec>,
     /// Whether a contender is measured.
     pub(crate) applies_to: fn(&Contender) -> bool,
-    /// Measures a contender once, on an empty data directory.
+    /// The most rounds that are worth their time.
+    pub(crate) max_rounds: usize,
+    /// Measures a contender once.
     pub(crate) measure: Box<MeasureFn>,
 }
 
@@ -42,7 +45,13 @@ impl Experiment {
         measure: impl Fn(&Contender, &BenchSettings) -> MeasureResult + 'static,
     ) -> Self {
         let applies_to = |contender: &Contender| contender.has_v2 && !contender.is_baseline();
-        Self { name: name.into(), rows, applies_to, measure: Box::new(measure) }
+        Self {
+            name: name.into(),
+            rows,
+            applies_to,
+            max_rounds: usize::MAX,
+            measure: Box::new(measure),
+        }
     }
 
     fn with_baseline(self) -> Self {
@@ -51,6 +60,16 @@ impl Experiment {
 
     fn without_v2(self) -> Self {
         Self { applies_to: |contender| !contender.is_baseline(), ..self }
+    }
+
+    /// For an experiment that needs no v2 API, and that the baseline can serve.
+    fn for_all(self) -> Self {
+        Self { applies_to: |_| true, ..self }
+    }
+
+    /// For a figure that takes minutes and does not depend on the speed of the machine.
+    fn once(self) -> Self {
+        Self { max_rounds: 1, ..self }
     }
 
     fn quorate_only(self) -> Self {
@@ -67,7 +86,8 @@ pub(crate) fn select(
     settings: &BenchSettings,
 ) -> Result<Vec<Experiment>, String> {
     let mut all = throughput::all();
-    all.extend(v3::all(settings).into_iter().map(Experiment::without_v2));
+    all.extend(v3::all(settings));
+    all.extend(kubernetes::all(settings));
     all.extend([
         watch::experiment(settings),
         store::experiment(settings),
@@ -81,7 +101,8 @@ pub(crate) fn select(
     all.extend(large::all(settings));
     for filter in filters {
         if !all.iter().any(|experiment| experiment.name.starts_with(filter)) {
-            let names: Vec<&str> = all.iter().map(|experiment| experiment.name.as_str()).collect();
+            let mut names: Vec<&str> = all.iter().map(|it| it.name.as_str()).collect();
+            names.dedup();
             return Err(format!(
                 "no experiment begins with {filter}; there are {}",
                 names.join(", ")

@@ -15,11 +15,10 @@ use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 
-use crate::connection::{FinishedRequest, GrpcConnection, Http1Client, LoadConnection};
+use crate::connection::{
+    FinishedRequest, GrpcConnection, Http1Client, LoadConnection, RESPONSE_TIMEOUT,
+};
 use crate::request::RequestKind;
-
-/// The run fails if no connection gets a response for this long.
-const RESPONSE_TIMEOUT: Timespec = Timespec { tv_sec: 30, tv_nsec: 0 };
 
 /// A workload.
 #[derive(Clone)]
@@ -98,7 +97,6 @@ impl Load {
         let mut request = self.kind.request();
         let mut keys = self.keys.clone().cycle();
         let interval = Duration::from_secs_f64(1.0 / rate);
-        let max_lag: Duration = RESPONSE_TIMEOUT.try_into()?;
         let started = Instant::now();
         // When the next call is due, and the last time at which the run was not done yet.
         let mut due = started;
@@ -115,7 +113,7 @@ impl Load {
             } else if due > end && latencies.len() == sent {
                 return LoadResult::new(latencies, failed, end - started);
             }
-            if now > due + max_lag {
+            if now > due + RESPONSE_TIMEOUT {
                 return Err("the server is half a minute behind the load".into());
             }
             for client in &mut clients {
@@ -148,7 +146,10 @@ impl Load {
         until: LoadLimit<'_>,
     ) -> Result<LoadResult, Box<dyn Error>> {
         let poll = epoll::create(CreateFlags::CLOEXEC)?;
-        let mut clients = (0..self.concurrency.div_ceil(C::MAX_IN_FLIGHT))
+        let timeout: Timespec = RESPONSE_TIMEOUT.try_into()?;
+        // Each member gets the same share of the requests, whichever is the leader.
+        let count = self.concurrency.div_ceil(C::MAX_IN_FLIGHT).next_multiple_of(addresses.len());
+        let mut clients = (0..count.min(self.concurrency))
             .map(|n| C::connect(addresses[n % addresses.len()], self.kind))
             .collect::<io::Result<Vec<_>>>()?;
         for (number, client) in clients.iter().enumerate() {
@@ -172,9 +173,7 @@ impl Load {
         let mut buffer = vec![0; 64 * 1024];
         let mut finished = Vec::new();
         loop {
-            retry_on_intr(|| {
-                epoll::wait(&poll, spare_capacity(&mut events), Some(&RESPONSE_TIMEOUT))
-            })?;
+            retry_on_intr(|| epoll::wait(&poll, spare_capacity(&mut events), Some(&timeout)))?;
             if events.is_empty() {
                 return Err("no answer came for half a minute".into());
             }
@@ -206,12 +205,18 @@ impl Load {
     }
 }
 
-fn micros(time: Duration) -> u32 {
+/// A latency in the unit of [`LoadResult`].
+pub(crate) fn micros(time: Duration) -> u32 {
     u32::try_from(time.as_micros()).unwrap_or(u32::MAX)
 }
 
 impl LoadResult {
-    fn new(mut latencies: Vec<u32>, failed: usize, time: Duration) -> Result<Self, Box<dyn Error>> {
+    /// Takes the latencies of all requests in microseconds, and fails if any request has failed.
+    pub(crate) fn new(
+        mut latencies: Vec<u32>,
+        failed: usize,
+        time: Duration,
+    ) -> Result<Self, Box<dyn Error>> {
         if failed > 0 {
             return Err(format!("{failed} of {} requests failed", latencies.len()).into());
         }

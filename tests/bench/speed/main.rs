@@ -7,15 +7,15 @@
 //!
 //! All servers sync each write and keep their data in the temporary directory, so `TMPDIR` must be
 //! on the disk under test. The servers take turns, so a machine that slows down affects all of
-//! them, and the ratios hold. The *baseline*, a server that only speaks HTTP and syncs a log, shows
-//! what the machine can do.
+//! them, and the ratios hold. The *baseline*, a server that only speaks HTTP or gRPC and syncs a log,
+//! shows what the machine can do.
 //!
 //! | variable | meaning | default |
 //! |---|---|---|
 //! | `QUORATE_BENCH_ROUNDS` | measurements per server | 5 |
 //! | `QUORATE_BENCH_SECONDS` | length of a measurement | 3 |
 //! | `QUORATE_BENCH_KEYS` | keys of the largest store | 1000000 |
-//! | `QUORATE_BENCH_MEGABYTES` | size of the store in `large-store` | 2000 |
+//! | `QUORATE_BENCH_MEGABYTES` | size of the store in `large-store`; `kubernetes` has half | 2000 |
 //! | `QUORATE_BENCH_WATCHERS` | open watch streams | 1000 |
 //! | `QUORATE_BENCH_ETCD` | etcd binaries, separated by colons | `etcd` on the path |
 //! | `QUORATE_BENCH_QUORATE` | another `quorate` binary | the one that cargo built |
@@ -26,7 +26,9 @@ mod client;
 mod connection;
 mod contender;
 mod experiments;
+mod floor;
 mod futexes;
+mod kubernetes;
 mod load;
 mod machine;
 mod metric;
@@ -36,7 +38,8 @@ mod servers;
 mod settings;
 mod streams;
 mod table;
-mod watches;
+mod tls;
+mod wire;
 
 use std::error::Error;
 use std::process::ExitCode;
@@ -48,10 +51,10 @@ use table::ResultRow;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if let [mode, port, directory] = &arguments[..]
+    if let [mode, directory, ports @ ..] = &arguments[..]
         && mode == baseline::MODE_FLAG
     {
-        return exit_code(baseline::serve(port, directory));
+        return exit_code(baseline::serve(directory, ports));
     }
     // `cargo test --all-targets` runs benchmarks too, but without `--bench`.
     if !arguments.iter().any(|argument| argument == "--bench") {
@@ -82,8 +85,9 @@ fn run(filters: &[&str]) -> Result<(), Box<dyn Error>> {
     let contenders = contender::find()?;
     let mut lines = Vec::new();
     let mut failures = 0;
-    for experiment in &selected {
-        lines.extend(run_rounds(experiment, &contenders, &settings, &mut failures));
+    // Dropping an experiment stops the servers that it has kept.
+    for experiment in selected {
+        lines.extend(run_rounds(&experiment, &contenders, &settings, &mut failures));
     }
     println!("{}", table::render(&lines, &contenders));
     println!("{}", machine::describe(filters));
@@ -103,12 +107,13 @@ fn run_rounds(
     let rows = &experiment.rows;
     let mut lines: Vec<ResultRow> =
         rows.iter().map(|row| ResultRow::new(row.clone(), contenders.len())).collect();
-    for round in 1..=settings.rounds {
+    let rounds = settings.rounds.min(experiment.max_rounds);
+    for round in 1..=rounds {
         for (index, contender) in contenders.iter().enumerate() {
             if !(experiment.applies_to)(contender) {
                 continue;
             }
-            eprint!("{} {round}/{} {}: ", experiment.name, settings.rounds, contender.name);
+            eprint!("{} {round}/{rounds} {}: ", experiment.name, contender.name);
             let figures = match (experiment.measure)(contender, settings) {
                 Ok(figures) => figures,
                 Err(error) => {

@@ -6,6 +6,7 @@ use quorate_core::proto::kv::{
     Compare, CompareResult, CompareTarget, Operand, Operation, PutRequest, RangeRequest, RequestOp,
     TxnRequest,
 };
+use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
 
 /// The bytes of a value.
 pub(crate) const VALUE_BYTES: usize = 256;
@@ -149,6 +150,12 @@ pub(crate) fn framed(request: &v3::RpcRequest) -> Vec<u8> {
     let message = request.encode();
     let length = (message.len() as u32).to_be_bytes();
     [&[0][..], &length, &message].concat()
+}
+
+/// Encodes the request that creates a watch.
+pub(crate) fn framed_watch(create: WatchCreateRequest) -> Vec<u8> {
+    let request_union = Some(WatchRequestUnion::CreateRequest(create));
+    framed(&v3::RpcRequest::Watch(WatchRequest { request_union }))
 }
 
 /// A value that needs no escapes.

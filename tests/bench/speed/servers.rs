@@ -6,19 +6,23 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use procfs::ProcError;
 use rustix::process::Signal;
+use rustls::ClientConfig;
 use tempfile::TempDir;
 
 use crate::cleanup;
 use crate::client::{call, metric, send_request};
-use crate::contender::{Contender, MemberSpec, url};
+use crate::connection::Endpoint;
+use crate::contender::{Contender, MemberSpec};
 use crate::process::{Process, ResourceUsage};
 use crate::request::{RequestKind, V3CallKind};
+use crate::tls;
 
 /// How long a server may take to start serving. It may have to read a million keys.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -32,6 +36,8 @@ pub(crate) struct BenchCluster {
     data_dir: TempDir,
     /// The value of `--initial-cluster`.
     initial_cluster: String,
+    /// The configuration for clients, if the members require TLS.
+    tls: Option<Arc<ClientConfig>>,
 }
 
 struct BenchMember {
@@ -50,37 +56,77 @@ impl BenchCluster {
         flags: &[String],
     ) -> Result<(Self, Duration), Box<dyn Error>> {
         let data = cleanup::directory()?;
-        let specs = (0..members).map(|n| member_spec(&data, n)).collect::<io::Result<Vec<_>>>()?;
-        let peers = specs.iter().map(|spec| format!("{}={}", spec.name, url(spec.peer_port)));
-        let cluster = peers.collect::<Vec<_>>().join(",");
         let started = Instant::now();
-        let mut servers = Self { members: Vec::new(), data_dir: data, initial_cluster: cluster };
-        for spec in &specs {
-            servers.spawn(contender, spec, flags)?;
-        }
+        let mut servers = Self::spawn_all(contender, members, flags, data, None)?;
         let write =
             if contender.has_v2 { RequestKind::Put } else { RequestKind::V3(V3CallKind::Put) };
         servers.await_serving(write)?;
         Ok((servers, started.elapsed()))
     }
 
+    /// Starts a new cluster with mutual TLS for clients and peers, and waits until each member has
+    /// accepted a v3 write. Clients must use [`Self::endpoints`].
+    pub(crate) fn start_with_tls(
+        contender: &Contender,
+        members: usize,
+        flags: &[String],
+    ) -> Result<Self, Box<dyn Error>> {
+        let data = cleanup::directory()?;
+        let (tls_flags, config) = tls::generate(data.path())?;
+        let flags = [flags, &tls_flags].concat();
+        let mut servers = Self::spawn_all(contender, members, &flags, data, Some(config))?;
+        servers.await_serving(RequestKind::V3(V3CallKind::Put))?;
+        Ok(servers)
+    }
+
+    fn spawn_all(
+        contender: &Contender,
+        members: usize,
+        flags: &[String],
+        data_dir: TempDir,
+        tls: Option<Arc<ClientConfig>>,
+    ) -> io::Result<Self> {
+        let mut servers =
+            Self { members: Vec::new(), data_dir, initial_cluster: String::new(), tls };
+        let specs = (0..members).map(|n| servers.member_spec(n)).collect::<io::Result<Vec<_>>>()?;
+        let peers = specs.iter().map(|spec| format!("{}={}", spec.name, spec.url(spec.peer_port)));
+        servers.initial_cluster = peers.collect::<Vec<_>>().join(",");
+        for spec in &specs {
+            servers.spawn(contender, spec, flags)?;
+        }
+        Ok(servers)
+    }
+
+    fn member_spec(&self, number: usize) -> io::Result<MemberSpec> {
+        let name = format!("m{number}");
+        Ok(MemberSpec {
+            directory: self.data_dir.path().join(&name),
+            name,
+            client_port: free_port()?,
+            peer_port: free_port()?,
+            has_tls: self.tls.is_some(),
+        })
+    }
+
     /// Waits until a request for the first key succeeds at each member.
     pub(crate) fn await_serving(&mut self, kind: RequestKind) -> Result<(), Box<dyn Error>> {
-        self.members.iter_mut().try_for_each(|member| member.await_serving(kind))
+        let endpoints = self.endpoints();
+        let mut members = self.members.iter_mut().zip(&endpoints);
+        members.try_for_each(|(member, endpoint)| member.await_serving(endpoint, kind))
     }
 
     /// Adds a member through the v2 API, and starts it. Returns its number.
     pub(crate) fn join(&mut self, contender: &Contender, flags: &[String]) -> io::Result<usize> {
         let number = self.members.len();
-        let spec = member_spec(&self.data_dir, number)?;
-        let body = format!(r#"{{"peerURLs":["{}"]}}"#, url(spec.peer_port));
+        let spec = self.member_spec(number)?;
+        let body = format!(r#"{{"peerURLs":["{}"]}}"#, spec.url(spec.peer_port));
         let request = format!(
             "POST /v2/members HTTP/1.1\r\nHost: bench\r\nContent-Type: application/json\r\n\
              Content-Length: {}\r\n\r\n{body}",
             body.len()
         );
         send_request(self.address(0), request.as_bytes())?;
-        self.initial_cluster += &format!(",{}={}", spec.name, url(spec.peer_port));
+        self.initial_cluster += &format!(",{}={}", spec.name, spec.url(spec.peer_port));
         let flags = [flags, &["--initial-cluster-state=existing".into()]].concat();
         self.spawn(contender, &spec, &flags)?;
         Ok(number)
@@ -127,6 +173,14 @@ impl BenchCluster {
         Ok(self.members.iter().position(is_leader).ok_or("there is no leader")?)
     }
 
+    /// The client address of the leader. The baseline has none, so any of its members will do.
+    pub(crate) fn leader_address(
+        &self,
+        contender: &Contender,
+    ) -> Result<SocketAddr, Box<dyn Error>> {
+        Ok(self.address(if contender.is_baseline() { 0 } else { self.leader()? }))
+    }
+
     /// Returns the client address of a member.
     pub(crate) fn address(&self, member: usize) -> SocketAddr {
         self.members[member].address
@@ -161,6 +215,12 @@ impl BenchCluster {
         self.members.iter().map(|member| member.address).collect()
     }
 
+    /// Returns the client endpoints of all members.
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
+        let endpoint = |address| Endpoint { address, tls: self.tls.clone() };
+        self.addresses().into_iter().map(endpoint).collect()
+    }
+
     /// The directory that holds the data of all members.
     pub(crate) fn data_dir(&self) -> &Path {
         self.data_dir.path()
@@ -188,12 +248,15 @@ impl BenchCluster {
 
 impl BenchMember {
     /// Waits until a request for the first key succeeds.
-    fn await_serving(&mut self, kind: RequestKind) -> Result<(), Box<dyn Error>> {
+    fn await_serving(
+        &mut self,
+        endpoint: &Endpoint,
+        kind: RequestKind,
+    ) -> Result<(), Box<dyn Error>> {
         let started = Instant::now();
-        let address = self.address;
         let succeeds = || match kind {
-            RequestKind::V3(method) => call(address, method, 0).is_ok(),
-            _ => send_request(address, kind.request().for_key(0)).is_ok(),
+            RequestKind::V3(method) => call(endpoint.clone(), method, 0).is_ok(),
+            _ => send_request(endpoint.address, kind.request().for_key(0)).is_ok(),
         };
         while !succeeds() {
             self.check_running()?;
@@ -216,12 +279,6 @@ impl BenchMember {
         let last: Vec<&str> = log.lines().skip(from).collect();
         format!("{state}; the end of its log:\n{}", last.join("\n")).into()
     }
-}
-
-fn member_spec(data: &TempDir, number: usize) -> io::Result<MemberSpec> {
-    let name = format!("m{number}");
-    let directory = data.path().join(&name);
-    Ok(MemberSpec { name, client_port: free_port()?, peer_port: free_port()?, directory })
 }
 
 /// Returns a free port below the ephemeral range. Otherwise an outgoing connection could take the

@@ -1,9 +1,11 @@
 //! HTTP/2 framing (RFC 9113), as far as a gRPC client needs it.
 
 use std::collections::VecDeque;
-use std::io::{self, Write as _};
+use std::io;
 use std::mem;
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
+
+use super::socket::{Endpoint, Socket};
 
 // Frame types.
 const DATA: u8 = 0;
@@ -27,7 +29,12 @@ const DEFAULT_WINDOW: u32 = (1 << 16) - 1;
 
 /// A connection that carries calls of one method.
 pub(crate) struct Http2Client {
-    socket: TcpStream,
+    socket: Socket,
+    framing: Framing,
+}
+
+/// The state of the protocol, apart from the socket.
+struct Framing {
     path: &'static str,
     write_buffer: Vec<u8>,
     /// The received prefix of an incomplete frame.
@@ -54,11 +61,10 @@ pub(crate) enum StreamEvent<'a> {
 
 impl Http2Client {
     /// Connects to a server, to call the method with this path.
-    pub(crate) fn connect(address: SocketAddr, path: &'static str) -> io::Result<Self> {
+    pub(crate) fn connect(endpoint: impl Into<Endpoint>, path: &'static str) -> io::Result<Self> {
         const INITIAL_WINDOW_SIZE: u8 = 4;
-        let socket = super::connect(address)?;
-        let mut this = Self {
-            socket,
+        let socket = Socket::connect(endpoint.into())?;
+        let mut framing = Framing {
             path,
             write_buffer: b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),
             partial: Vec::new(),
@@ -70,25 +76,27 @@ impl Http2Client {
         };
         let mut setting = vec![0, INITIAL_WINDOW_SIZE];
         setting.extend_from_slice(&MAX_WINDOW.to_be_bytes());
-        this.write_frame(SETTINGS, 0, 0, &setting);
-        this.write_frame(WINDOW_UPDATE, 0, 0, &(MAX_WINDOW - DEFAULT_WINDOW).to_be_bytes());
-        Ok(this)
+        framing.write_frame(SETTINGS, 0, 0, &setting);
+        framing.write_frame(WINDOW_UPDATE, 0, 0, &(MAX_WINDOW - DEFAULT_WINDOW).to_be_bytes());
+        Ok(Self { socket, framing })
     }
 
     pub(crate) fn socket(&self) -> &TcpStream {
-        &self.socket
+        &self.socket.tcp
     }
 
     /// Queues the headers that start a call.
     pub(crate) fn open_stream(&mut self, id: u32) {
-        /// `POST` and `http` from HPACK's static table, then four dynamic entries (RFC 7541).
-        const INDEXED_HEADERS: [u8; 6] = [0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe];
-        if self.has_sent_headers {
-            return self.write_frame(HEADERS, END_HEADERS, id, &INDEXED_HEADERS);
+        // `POST` and the scheme from HPACK's static table, then four dynamic entries (RFC 7541).
+        let scheme = if self.socket.has_tls() { 0x87 } else { 0x86 };
+        let indexed = [0x83, scheme, 0xc1, 0xc0, 0xbf, 0xbe];
+        let framing = &mut self.framing;
+        if framing.has_sent_headers {
+            return framing.write_frame(HEADERS, END_HEADERS, id, &indexed);
         }
-        let mut headers = INDEXED_HEADERS[..2].to_vec();
+        let mut headers = indexed[..2].to_vec();
         let texts = [
-            (&[0x44][..], self.path),
+            (&[0x44][..], framing.path),
             (&[0x41], "bench"),
             (&[0x5f], "application/grpc"),
             (b"\x40\x02te", "trailers"),
@@ -98,29 +106,26 @@ impl Http2Client {
             headers.push(value.len() as u8);
             headers.extend_from_slice(value.as_bytes());
         }
-        self.write_frame(HEADERS, END_HEADERS, id, &headers);
-        self.has_sent_headers = true;
+        framing.write_frame(HEADERS, END_HEADERS, id, &headers);
+        framing.has_sent_headers = true;
     }
 
     /// Queues request data. Requests are small, so only the connection's window can run out.
     pub(crate) fn send_data(&mut self, id: u32, part: &[u8], is_last: bool) {
-        self.queue_data(if is_last { END_STREAM } else { 0 }, id, part);
+        self.framing.queue_data(if is_last { END_STREAM } else { 0 }, id, part);
     }
 
-    fn queue_data(&mut self, flags: u8, id: u32, payload: &[u8]) {
-        if self.blocked.is_empty() && payload.len() <= self.send_window {
-            self.send_window -= payload.len();
-            self.write_frame(DATA, flags, id, payload);
-        } else {
-            self.blocked.push_back((flags, id, payload.to_vec()));
-        }
+    /// Lets the server send `bytes` more on a stream. Only a stream of gigabytes needs that.
+    pub(crate) fn replenish_window(&mut self, id: u32, bytes: u32) {
+        self.framing.write_frame(WINDOW_UPDATE, 0, id, &bytes.to_be_bytes());
     }
 
     /// Sends the queued frames.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
-        if !self.write_buffer.is_empty() {
-            self.socket.write_all(&self.write_buffer)?;
-            self.write_buffer.clear();
+        let queued = &mut self.framing.write_buffer;
+        if !queued.is_empty() {
+            self.socket.write_all(queued)?;
+            queued.clear();
         }
         Ok(())
     }
@@ -131,8 +136,25 @@ impl Http2Client {
         buffer: &mut [u8],
         on_event: &mut impl FnMut(StreamEvent<'_>),
     ) -> io::Result<bool> {
-        let Some(read) = super::read(&self.socket, buffer)? else { return Ok(false) };
-        let arrived = &buffer[..read];
+        self.socket.read(buffer, |arrived| self.framing.feed(arrived, on_event))
+    }
+}
+
+impl Framing {
+    fn queue_data(&mut self, flags: u8, id: u32, payload: &[u8]) {
+        if self.blocked.is_empty() && payload.len() <= self.send_window {
+            self.send_window -= payload.len();
+            self.write_frame(DATA, flags, id, payload);
+        } else {
+            self.blocked.push_back((flags, id, payload.to_vec()));
+        }
+    }
+
+    fn feed(
+        &mut self,
+        arrived: &[u8],
+        on_event: &mut impl FnMut(StreamEvent<'_>),
+    ) -> io::Result<()> {
         if self.partial.is_empty() {
             let consumed = self.parse_frames(arrived, on_event)?;
             self.partial.extend_from_slice(&arrived[consumed..]);
@@ -143,7 +165,7 @@ impl Http2Client {
             partial.drain(..consumed);
             self.partial = partial;
         }
-        Ok(read == buffer.len())
+        Ok(())
     }
 
     /// Parses all complete frames, and DATA frames even if partial. Returns the bytes consumed.

@@ -1,5 +1,7 @@
 //! Measures v2 throughput, latency, and the CPU and disk cost per request.
 
+use std::error::Error;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Experiment, MeasureResult};
@@ -8,7 +10,7 @@ use crate::futexes;
 use crate::load::{Load, LoadLimit};
 use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
 use crate::process::ResourceUsage;
-use crate::request::{RequestKind, V3CallKind};
+use crate::request::RequestKind;
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
 
@@ -68,7 +70,7 @@ fn puts(members: usize, connections: usize, goal: MetricGoal) -> Experiment {
     let count = rows.len();
     let load = Load { kind: RequestKind::Put, concurrency: connections, keys: 0..KEYS };
     let measure = move |contender: &Contender, settings: &BenchSettings| {
-        let LoadMetrics { startup, rate, median, usage } =
+        let (startup, LoadMetrics { rate, median, usage }) =
             measure(contender, settings, members, &load)?;
         let mut figures = vec![rate, median, usage.cpu * 1e5, usage.written, startup, rate];
         figures.truncate(count);
@@ -89,7 +91,7 @@ fn reads(
     let rows = vec![MetricSpec::new(title, MetricUnit::Number, goal)];
     let load = Load { kind, concurrency: CONCURRENCY, keys: 0..KEYS };
     let measure = move |contender: &Contender, settings: &BenchSettings| {
-        Ok(vec![measure(contender, settings, members, &load)?.rate])
+        Ok(vec![measure(contender, settings, members, &load)?.1.rate])
     };
     let experiment = Experiment::new(format!("{name}-{members}"), rows, measure);
     if members == 1 && kind == RequestKind::Get { experiment.with_baseline() } else { experiment }
@@ -112,8 +114,6 @@ fn futex_calls() -> Experiment {
 
 /// The results of one load run.
 pub(super) struct LoadMetrics {
-    /// Seconds from the start until every member had accepted a write.
-    pub(super) startup: f64,
     /// Throughput in requests per second.
     pub(super) rate: f64,
     /// The p50 latency in seconds.
@@ -122,34 +122,53 @@ pub(super) struct LoadMetrics {
     pub(super) usage: ResourceUsage,
 }
 
-pub(super) fn measure(
+/// Measures a load on a new cluster. Also returns the seconds until every member accepted a write.
+fn measure(
     contender: &Contender,
     settings: &BenchSettings,
     members: usize,
     load: &Load,
-) -> Result<LoadMetrics, Box<dyn std::error::Error>> {
+) -> Result<(f64, LoadMetrics), Box<dyn Error>> {
     let (servers, startup) = BenchCluster::start(contender, members, &[])?;
     let addresses = servers.addresses();
     // Reads need the keys.
-    let write = if load.kind.is_v3() { RequestKind::V3(V3CallKind::Put) } else { RequestKind::Put };
-    Load::fill(write, &addresses, load.keys.clone())?;
-    load.run(&addresses, LoadLimit::Elapsed(WARMUP.min(settings.duration)))?;
-    let servers_before = servers.usage()?;
-    let load_before = ResourceUsage::of(std::process::id())?;
-    let outcome = load.run(&addresses, LoadLimit::Elapsed(settings.duration))?;
-    let ResourceUsage { cpu, written } = servers.usage()? - servers_before;
-    // The load generator must cost much less than the server, or it becomes the bottleneck.
-    let load_usage = ResourceUsage::of(std::process::id())? - load_before;
-    eprint!(
-        "({:.1} µs of CPU for each request of the load) ",
-        load_usage.cpu * 1e6 / outcome.succeeded
-    );
-    let usage =
-        ResourceUsage { cpu: cpu / outcome.succeeded, written: written / outcome.succeeded };
-    let startup = startup.as_secs_f64();
-    Ok(LoadMetrics { startup, rate: outcome.rate(), median: outcome.quantile(0.5), usage })
+    Load::fill(RequestKind::Put, &addresses, load.keys.clone())?;
+    Ok((startup.as_secs_f64(), measure_load(&servers, &addresses, load, settings)?))
 }
 
-fn cluster(members: usize) -> String {
+/// Warms up, and then measures a load on the members with these addresses.
+pub(super) fn measure_load(
+    servers: &BenchCluster,
+    addresses: &[SocketAddr],
+    load: &Load,
+    settings: &BenchSettings,
+) -> Result<LoadMetrics, Box<dyn Error>> {
+    load.run(addresses, LoadLimit::Elapsed(WARMUP.min(settings.duration)))?;
+    let run = || load.run(addresses, LoadLimit::Elapsed(settings.duration));
+    let (outcome, usage) = with_usage(servers, run, |outcome| outcome.succeeded)?;
+    Ok(LoadMetrics { rate: outcome.rate(), median: outcome.quantile(0.5), usage })
+}
+
+/// Returns the result of `run`, and the servers' resource usage for each operation that `count`
+/// finds in it.
+pub(super) fn with_usage<T>(
+    servers: &BenchCluster,
+    run: impl FnOnce() -> Result<T, Box<dyn Error>>,
+    count: impl FnOnce(&T) -> f64,
+) -> Result<(T, ResourceUsage), Box<dyn Error>> {
+    let servers_before = servers.usage()?;
+    let load_before = ResourceUsage::of(std::process::id())?;
+    let result = run()?;
+    let ResourceUsage { cpu, written } = servers.usage()? - servers_before;
+    // The load generator must cost much less than the server, or it becomes the bottleneck.
+    let load = ResourceUsage::of(std::process::id())? - load_before;
+    let count = count(&result);
+    let [load_micros, server_micros] = [load.cpu, cpu].map(|seconds| seconds * 1e6 / count);
+    eprint!("(µs of CPU each: {load_micros:.2} in the load, {server_micros:.2} in the servers) ");
+    Ok((result, ResourceUsage { cpu: cpu / count, written: written / count }))
+}
+
+/// The size of a cluster, for a title.
+pub(super) fn cluster(members: usize) -> String {
     format!("{members} member{}", if members == 1 { "" } else { "s" })
 }

@@ -1,45 +1,41 @@
 //! Measures the v3 API over gRPC: throughput, latency, watches, memory and pagination.
 
-use std::error::Error;
-use std::time::Instant;
+mod calls;
+mod renewals;
+mod watches;
 
-use super::throughput::{CONCURRENCY, LoadMetrics, measure};
+use std::error::Error;
+use std::thread::sleep;
+
 use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
 use crate::load::{Load, LoadLimit};
 use crate::metric::{MetricGoal, MetricSpec, MetricUnit, format_number};
-use crate::request::{PAGE_KEYS, RequestKind, V3CallKind};
+use crate::process::anonymous_memory;
+use crate::request::{PAGE_KEYS, RequestKind, V3CallKind, VALUE_BYTES};
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
-use crate::watches::V3Watchers;
 
 /// The number of pages read at each store size.
 const PAGES: u64 = 500;
-/// Writes in the measurement of watches.
-const WRITES: u64 = 20;
 
 pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
-    let mut all = Vec::from([
-        calls("v3-put", "put", V3CallKind::Put),
-        calls("v3-get", "linearizable get", V3CallKind::Get),
-        calls("v3-serializable-get", "serializable get", V3CallKind::SerializableGet),
-        calls("v3-range", "range of 1,000 keys", V3CallKind::Range),
-        calls("v3-txn", "transaction: compare, then put", V3CallKind::Txn),
-    ]);
-    let watches = format!("{} watches on one stream", format_number(settings.watchers as f64));
-    let row = MetricSpec::new(
-        format!("v3, {watches}: all have the event"),
-        MetricUnit::Seconds,
-        MetricGoal::LessThanEtcd(0.5),
-    );
-    all.push(Experiment::new("v3-watch", vec![row], watch));
+    let mut all = calls::all();
+    all.push(renewals::experiment());
+    all.extend(watches::all(settings));
     let keys = format_number(settings.keys as f64);
     let memory = MetricSpec::new(
         format!("v3, memory with {keys} small keys"),
         MetricUnit::Bytes,
         MetricGoal::LessThanEtcd(0.5),
     );
-    all.push(Experiment::new("v3-memory", vec![memory], measure_memory));
+    all.push(Experiment::new("v3-memory", vec![memory], measure_memory).without_v2().once());
+    let heap = MetricSpec::new(
+        format!("v3, anonymous memory with {keys} keys of {VALUE_BYTES} B"),
+        MetricUnit::Bytes,
+        MetricGoal::LessThanEtcd(0.6),
+    );
+    all.push(Experiment::new("v3-heap", vec![heap], measure_heap).without_v2().once());
     let pages = vec![
         MetricSpec::new(
             format!("v3, page of {PAGE_KEYS} of {keys} keys"),
@@ -52,49 +48,17 @@ pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
             MetricGoal::AtMost(1.5),
         ),
     ];
-    all.push(Experiment::new("v3-pages", pages, measure_pages));
+    all.push(Experiment::new("v3-pages", pages, measure_pages).without_v2());
     all
 }
 
-fn calls(name: &str, title: &str, call: V3CallKind) -> Experiment {
-    let title = format!("v3, {title}, {CONCURRENCY} at once");
-    let rows = vec![
-        MetricSpec::new(
-            format!("{title}, calls/s"),
-            MetricUnit::Number,
-            MetricGoal::MoreThanEtcd(2.0),
-        ),
-        MetricSpec::new(
-            format!("{title}, median time"),
-            MetricUnit::Seconds,
-            MetricGoal::LessThanEtcd(0.5),
-        ),
-    ];
-    let load = Load {
-        kind: RequestKind::V3(call),
-        concurrency: CONCURRENCY,
-        keys: 0..super::throughput::KEYS,
-    };
-    Experiment::new(name, rows, move |contender: &Contender, settings: &BenchSettings| {
-        let LoadMetrics { rate, median, .. } = measure(contender, settings, 1, &load)?;
-        Ok(vec![rate, median])
-    })
-}
-
-fn watch(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
-    let (servers, _) = BenchCluster::start(contender, 1, &[])?;
-    let addresses = servers.addresses();
-    let write = Load { kind: RequestKind::V3(V3CallKind::Put), concurrency: 1, keys: 0..1 };
-    write.run(&addresses, LoadLimit::Completed(1))?;
-    let mut watches = V3Watchers::open(addresses[0], settings.watchers)?;
-    let mut latencies = Vec::new();
-    for _ in 0..WRITES {
-        let started = Instant::now();
-        write.run(&addresses, LoadLimit::Completed(1))?;
-        watches.await_responses()?;
-        latencies.push(started.elapsed());
-    }
-    Ok(vec![super::watch::median(latencies)])
+/// Starts a cluster, and waits until each member has accepted a v3 write.
+fn start(contender: &Contender, members: usize) -> Result<BenchCluster, Box<dyn Error>> {
+    // Puts of 4 KiB can fill the default quota within seconds.
+    let quota = format!("--quota-backend-bytes={}", 8_u64 << 30);
+    let (mut servers, _) = BenchCluster::start(contender, members, &[quota])?;
+    servers.await_serving(RequestKind::V3(V3CallKind::Put))?;
+    Ok(servers)
 }
 
 fn measure_pages(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
@@ -127,4 +91,12 @@ fn measure_memory(contender: &Contender, settings: &BenchSettings) -> MeasureRes
     let (servers, _) = BenchCluster::start(contender, 1, &[])?;
     Load::fill(RequestKind::V3(V3CallKind::SmallPut), &servers.addresses(), 0..settings.keys)?;
     Ok(vec![servers.memory()?])
+}
+
+fn measure_heap(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
+    let servers = start(contender, 1)?;
+    Load::fill(RequestKind::V3(V3CallKind::Put), &servers.addresses(), 0..settings.keys)?;
+    // A checkpoint may still be running, and allocators return memory after a delay.
+    sleep(settings.duration);
+    Ok(vec![anonymous_memory(servers.pid(0)?)?])
 }
