@@ -105,6 +105,22 @@ fn members_stay_equal_with_auth_compactions_and_alarms() {
     mixed.assert_equal();
 }
 
+/// etcd before 3.5.28 checks nothing in a nested transaction. Later releases refuse this range,
+/// because their search ends at the permission for `a`.
+#[test]
+#[ignore = "slow: runs in CI"]
+fn members_stay_equal_after_a_nested_range_that_ends_below_its_key() {
+    let Some((mut mixed, [etcd, quorate])) = start("an inverted range", &[]) else { return };
+    mixed.call(quorate, "auth/role/grant", &permission("READ", "f", ""));
+    let token = log_in(&mut mixed, quorate);
+    let before = mixed.await_member(quorate);
+    let inverted = json!({"request_range": {"key": base64("f"), "range_end": base64("a")}});
+    let response = txn(&mixed, quorate, &token, &[put("a"), nested(&inverted)]);
+    let revisions = [etcd, quorate].map(|slot| mixed.await_member(slot));
+    assert_eq!(revisions, [before + 1; 2], "{response}");
+    mixed.assert_equal();
+}
+
 #[test]
 #[ignore = "slow: runs in CI"]
 fn simple_token_expires_at_a_member_that_does_not_see_it_in_use() {

@@ -85,14 +85,16 @@ pub(super) fn unwrap_response(
 
 /// Whether the members could disagree on the user's permissions, although the auth revision is
 /// unchanged. During an alarm, etcd 3.5 checks them only if it has restarted since. And only its
-/// later patch releases check the other keys of a lease in a transaction.
+/// later patch releases check the other keys of a lease in a transaction, or anything in an
+/// envelope. They may refuse an inverted range there, although this member has permitted it.
 fn needs_latest_view(proposal: &Proposal, context: CallContext<'_>) -> bool {
     let is_limited = || {
         context.view.users.enabled()
             && context.permissions().and_then(|user| user.may_administer()).is_err()
     };
+    let is_checked_unevenly = |txn| needs_envelope(txn) || has_put(txn, |put| put.lease != 0);
     context.view.alarms.iter().next().is_some()
-        || matches!(proposal, Proposal::Txn(txn) if is_limited() && has_put(txn, |put| put.lease != 0))
+        || matches!(proposal, Proposal::Txn(txn) if is_limited() && is_checked_unevenly(txn))
 }
 
 /// Refuses what Quorate refuses when it applies an entry, and what makes etcd panic.

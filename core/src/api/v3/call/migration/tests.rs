@@ -218,6 +218,22 @@ fn write_whose_permissions_etcd_members_disagree_on_is_proposed_as_root() {
     assert_eq!(users, ["root", "root"]);
 }
 
+/// Earlier patch releases of etcd apply an envelope unchecked, so no other member may refuse it.
+#[test]
+fn envelope_with_an_inverted_range_is_applied_by_all_members() {
+    // The permission for `a` to `b` is the root of etcd's tree, and hides this one from the search.
+    let mut state = migrating();
+    state.must(permit(READWRITE, "f", ""));
+    let inverted = || Operation::DeleteRange(delete("f", "a"));
+    let write = || Operation::Put(put("a"));
+    for operations in [vec![write(), nested(inverted())], vec![write(), inverted(), range("a", 2)]]
+    {
+        let mut server = TestServer::new(state.clone());
+        server.call("ann", RpcRequest::Txn(txn(operations))).unwrap();
+        assert_eq!((server.proposed.len(), server.state.revision()), (1, 4));
+    }
+}
+
 #[test]
 fn transaction_that_makes_etcd_panic_is_not_proposed() {
     let deletion = || Operation::DeleteRange(delete("a", "\0"));
