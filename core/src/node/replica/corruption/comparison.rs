@@ -30,7 +30,8 @@ use round::{References, Round};
 const PAUSE_FACTOR: u32 = 300;
 const MIN_PAUSE: Duration = Duration::from_secs(60);
 
-/// Whatever the flags say, hashing takes at most one part in this many of the time.
+/// Whatever the flags say, and also without a result, the pause is at least this many times the
+/// duration. etcd continues to hash after a request has timed out, so requests must not pile up.
 const MIN_PAUSE_FACTOR: u32 = 4;
 
 /// The pause after a comparison without a result. It doubles up to [`MIN_PAUSE`].
@@ -146,10 +147,10 @@ impl HashComparison {
             let keys = inputs.keys.clone();
             self.round = Some(Round::begin(now, inputs.owner.cluster, keys, references, fx));
         }
-        let local = self.round.as_mut()?.advance(now, fx)?;
+        let local = self.round.as_mut()?.advance(now, inputs.keys.compacted(), fx)?;
         let round = self.round.take()?;
         let outcome = self.judge(inputs, &round, local, fx);
-        self.due = self.pause(outcome, now.since(round.since)).map(|pause| now + pause);
+        self.due = self.pause(outcome, round.hashing_time(now)).map(|pause| now + pause);
         Some(outcome)
     }
 
@@ -234,7 +235,7 @@ impl HashComparison {
             }
             _ => duration.saturating_mul(PAUSE_FACTOR).max(MIN_PAUSE).min(self.interval?),
         };
-        Some(pause.max(duration.saturating_mul(MIN_PAUSE_FACTOR).min(MIN_PAUSE)))
+        Some(pause.max(duration.saturating_mul(MIN_PAUSE_FACTOR)))
     }
 }
 

@@ -128,8 +128,25 @@ impl Round {
         }
     }
 
+    /// The longest time that one peer may have spent on this round.
+    pub(super) fn hashing_time(&self, now: Instant) -> Duration {
+        now.since(self.since).min(self.timeout)
+    }
+
     /// Asks the next member, if that is needed. Returns this member's hash once the round is over.
-    pub(super) fn advance(&mut self, now: Instant, fx: &mut Effects<'_>) -> Option<u32> {
+    /// `compacted` is the revision to which this member is compacted by now.
+    pub(super) fn advance(
+        &mut self,
+        now: Instant,
+        compacted: i64,
+        fx: &mut Effects<'_>,
+    ) -> Option<u32> {
+        // The remaining members would delay their writes for a hash that is no longer comparable.
+        if compacted != self.compacted && !matches!(self.request, Some(Request::Sent(_))) {
+            self.request = None;
+            let skipped = self.references.members.drain(..);
+            self.failures.extend(skipped.map(|(id, _)| (id, "a compaction came first".into())));
+        }
         // The first request does not wait for the local hash, so that a compaction rarely intervenes.
         let may_suffice = |hash: &u32| self.local.is_err() || self.local == Ok(*hash);
         // After a difference among Quorate members, only a majority decides.

@@ -23,6 +23,8 @@ enum Peer {
     /// Has not applied the revision at the first request.
     Lags,
     CompactedFurther,
+    /// Has applied a compaction, which this member applies before it gets the response.
+    CompactsFirst,
 }
 
 /// Member 0, and peers with the IDs 1, 2 and so on. Member 1 leads.
@@ -91,6 +93,10 @@ impl Harness {
                     }
                     Output::Http { call, request } => {
                         let id: usize = request.url["http://h".len()..][..1].parse().unwrap();
+                        if matches!(peers[id - 1], Peer::CompactsFirst) {
+                            let compaction = CompactionRequest { revision: 2, physical: false };
+                            self.keys.compact(&compaction).unwrap();
+                        }
                         let response = self.respond(peers[id - 1], self.asked.contains(&id));
                         self.asked.push(id);
                         self.comparison.handle_response(self.now, call, &response);
@@ -112,7 +118,7 @@ impl Harness {
             Peer::Lags if !is_retry => (400, "mvcc: required revision is a future revision".into()),
             Peer::Equal | Peer::Lags => hash(local.hash, local.compacted),
             Peer::Differs => hash(!local.hash, local.compacted),
-            Peer::CompactedFurther => hash(!local.hash, local.revision),
+            Peer::CompactedFurther | Peer::CompactsFirst => hash(!local.hash, local.revision),
         };
         Ok(CallResponse { status, headers: Vec::new(), body: body.into() })
     }
@@ -167,6 +173,14 @@ fn lag_compaction_and_silence_are_no_difference() {
     assert_eq!(harness.asked, [2, 2]);
 }
 
+#[test]
+fn leader_is_not_asked_for_a_hash_that_a_compaction_has_outdated() {
+    let mut harness = Harness::new(2, &[]);
+    assert_eq!(harness.compare(&[Peer::CompactedFurther, Peer::CompactsFirst]), Outcome::Undecided);
+    assert_eq!(harness.asked, [2]);
+    assert_eq!(harness.compare(&[Peer::Equal; 2]), Outcome::Matched);
+}
+
 /// etcd's hash then covers records that it has not removed yet.
 #[test]
 fn difference_without_keys_after_a_compaction_is_no_difference() {
@@ -202,6 +216,9 @@ fn slow_hash_is_repeated_less_often() {
         assert_eq!(comparison.pause(Outcome::Matched, duration), Some(pause));
     }
     assert_eq!(HashComparison::new(None).pause(Outcome::Matched, Duration::ZERO), None);
+    let timed_out = HashComparison { failures: 1, ..comparison };
+    let [duration, pause] = [130, 520].map(Duration::from_secs);
+    assert_eq!(timed_out.pause(Outcome::Undecided, duration), Some(pause));
 }
 
 #[test]
