@@ -78,7 +78,10 @@ fn move_and_return(minor: u16, security: Security) {
     }
     let lease = mixed.call(0, "lease/grant", &json!({"TTL": 86_400}))["ID"].clone();
     mixed.call(0, "kv/put", &json!({"key": base64("leased"), "lease": lease}));
-    let server = ApiServer::start(&kubernetes, &mixed.cluster, &ca);
+    // Each check hashes all members between two compactions, and stalls the writer meanwhile. A watch
+    // without an event for a whole interval cannot resume, although it has missed nothing.
+    let compaction_interval = Duration::from_secs(30 + megabytes / 20);
+    let server = ApiServer::start(&kubernetes, &mixed.cluster, &ca, compaction_interval);
     let leases = LeaseProbes::start(&mixed.root, &mixed.cluster.client_urls());
     let check = |mixed: &mut MixedCluster, step: &str| {
         println!("{step}");

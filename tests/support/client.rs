@@ -76,6 +76,11 @@ impl Client {
         Self::build(tls, REQUEST_TIMEOUT, 0)
     }
 
+    /// A client with the same TLS settings that gives up on a request after `timeout`.
+    pub(crate) fn with_other_timeout(&self, timeout: Duration) -> Self {
+        Self::build(self.agent.config().tls_config().clone(), timeout, 0)
+    }
+
     fn plain(timeout: Duration, max_idle: usize) -> Self {
         Self::build(TlsConfig::default(), timeout, max_idle)
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -39,7 +39,7 @@ pub(crate) struct ApiServer {
     /// How many objects the writer has created, and how many events the watcher has seen.
     created: Arc<AtomicUsize>,
     seen: Arc<AtomicUsize>,
-    writer: Background<()>,
+    writer: Background<Duration>,
     watcher: Background<Vec<String>>,
 }
 
@@ -53,7 +53,12 @@ struct Objects {
 impl ApiServer {
     /// Starts the server on all client URLs of `cluster`, and then the two clients. If the cluster
     /// uses TLS, it must trust `ca`. The server then presents a certificate of the user `root`.
-    pub(crate) fn start(release: &Path, cluster: &Cluster, ca: &TestCa) -> Self {
+    pub(crate) fn start(
+        release: &Path,
+        cluster: &Cluster,
+        ca: &TestCa,
+        compaction_interval: Duration,
+    ) -> Self {
         let (dir, host) = (cluster.dir(), cluster.host());
         ca.write(&dir.join("kube-ca.pem"));
         ca.issue(&[host]).write(dir, "kube");
@@ -73,7 +78,7 @@ impl ApiServer {
             "--service-cluster-ip-range=10.96.0.0/24",
             // Without a cache, the watch is served by the cluster itself.
             "--watch-cache-sizes=configmaps#0",
-            "--etcd-compaction-interval=30s",
+            &format!("--etcd-compaction-interval={}s", compaction_interval.as_secs()),
         ]);
         if cluster.url(0, "").starts_with("https") {
             command.args(["--etcd-cafile=kube-ca.pem", "--etcd-certfile=kube-root.pem"]);
@@ -107,7 +112,7 @@ impl ApiServer {
     /// Stops the load. Checks that every acknowledged object exists, and was watched once and in
     /// order. Returns their number.
     pub(crate) fn finish(mut self) -> usize {
-        self.writer.stop();
+        println!("the slowest creation took {:.1?}", self.writer.stop());
         let created = self.created.load(Ordering::Relaxed);
         let expected: Vec<String> = (0..created).map(object_name).collect();
         let items = self.objects.list().at("/items");
@@ -131,15 +136,19 @@ impl Objects {
     }
 
     /// Creates one object after the other. A conflict means that an earlier attempt has succeeded.
-    fn create_all(&self, created: &AtomicUsize, stop: &StopSignal) {
+    /// Returns the longest time between two creations.
+    fn create_all(&self, created: &AtomicUsize, stop: &StopSignal) -> Duration {
+        let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
         while stop.pause(WRITE_INTERVAL) {
             let name = object_name(created.load(Ordering::Relaxed));
             let object = json!({"metadata": {"name": name}, "data": {"text": "x".repeat(500)}});
             let response = self.client.post_json(&self.url, &object.to_string());
             if response.is_ok_and(|response| [201, 409].contains(&response.status)) {
                 created.fetch_add(1, Ordering::Relaxed);
+                (last, longest) = (Instant::now(), longest.max(last.elapsed()));
             }
         }
+        longest
     }
 
     /// Returns the names in all events after `version`. Resumes after the last event, as Kubernetes'

@@ -289,11 +289,14 @@ impl MixedCluster {
     /// Checks that all running members have the same history of keys, and no alarm.
     pub(crate) fn assert_equal_hashes(&mut self) {
         let slots = self.running();
+        // etcd continues to hash after a timeout, and applies no write meanwhile. So never ask again.
+        let client = self.root.with_timeout(self.timeout);
         let hashes = self.wait_for("all members hash the same revisions", |mixed| {
             let read = |slot: &usize| mixed.try_call(*slot, "kv/range", &json!({"key": "AA=="}));
             let reads = slots.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-            let request = json!({"revision": reads[0]["header"]["revision"]});
-            let hash = |slot: &usize| mixed.try_call(*slot, "maintenance/hashkv", &request);
+            let request = json!({"revision": reads[0]["header"]["revision"]}).to_string();
+            let hash =
+                |slot: &usize| client.call(&mixed.url(*slot), "maintenance/hashkv", &request);
             let hashes = slots.iter().map(hash).collect::<Result<Vec<_>, _>>()?;
             let compacted = |hash: &Value| number(&hash["compact_revision"]);
             let is_comparable = hashes.iter().all(|it| compacted(it) == compacted(&hashes[0]));

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::client::Client;
+use super::client::{Client, WatchStream};
 
 /// The errors after which etcd's clients log in again.
 const LOGIN_ERRORS: [&str; 3] =
@@ -26,6 +27,11 @@ impl V3Client {
         Self { http, user, token: Arc::default() }
     }
 
+    /// A clone that gives up on a request after `timeout`.
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { http: self.http.with_other_timeout(timeout), ..self.clone() }
+    }
+
     /// Posts `body` to a path below `/v3/` of the member at `url`. Returns the response, or the
     /// text of the error. A request that is refused for its token is sent again after a login.
     pub(crate) fn call(&self, url: &str, path: &str, body: &str) -> Result<Value, String> {
@@ -42,11 +48,18 @@ impl V3Client {
         }
     }
 
+    /// Watches all keys at the member at `url`, from its current revision on.
+    pub(crate) fn watch_all(&self, url: &str) -> Result<WatchStream, String> {
+        // A stream reports a refused token too late for a login.
+        self.call(url, "kv/range", r#"{"key": "AA=="}"#)?;
+        let headers = authorization(&self.token());
+        let create = r#"{"create_request": {"key": "AA==", "range_end": "AA=="}}"#;
+        let stream = self.http.post_watch_with(&format!("{url}/v3/watch"), &headers, create);
+        stream.map_err(|error| error.to_string())
+    }
+
     fn post(&self, url: &str, path: &str, token: &str, body: &str) -> Result<Value, String> {
-        let mut headers = BTreeMap::new();
-        if !token.is_empty() {
-            headers.insert("Authorization".to_owned(), token.to_owned());
-        }
+        let headers = authorization(token);
         let response = self.http.request("POST", &format!("{url}/v3/{path}"), &headers, Some(body));
         let response = response.map_err(|error| error.to_string())?;
         match serde_json::from_str::<Value>(&response.body) {
@@ -59,6 +72,11 @@ impl V3Client {
     fn token(&self) -> MutexGuard<'_, String> {
         self.token.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn authorization(token: &str) -> BTreeMap<String, String> {
+    let header = (!token.is_empty()).then(|| ("Authorization".to_owned(), token.to_owned()));
+    header.into_iter().collect()
 }
 
 /// Encodes a key or value for a request.
