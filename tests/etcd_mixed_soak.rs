@@ -2,7 +2,8 @@
 //! and membership changes, and that no member of etcd exits or raises an alarm.
 //!
 //! `QUORATE_MIXED_SECONDS` makes the test a soak, and `QUORATE_MIXED_SEED` sets its seed. The seed
-//! determines the requests and the faults, but not their timing.
+//! determines the requests and the faults, but not their timing. A failed run keeps its directory,
+//! and prints the first revision at which members differ, with the requests of that moment.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::thread::sleep;
@@ -14,6 +15,7 @@ use serde_json::json;
 use crate::support::background::{Background, StopSignal};
 use crate::support::client::Client;
 use crate::support::cluster::Cluster;
+use crate::support::history::{History, RequestLog};
 use crate::support::lease_probe::LeaseProbes;
 use crate::support::mixed::{FREQUENT_SNAPSHOTS, Kind, MixedCluster};
 use crate::support::partition::Partition;
@@ -66,8 +68,10 @@ fn soak(minor: u16) {
     let seed = env_number("QUORATE_MIXED_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     println!("QUORATE_MIXED_SEED={seed}");
     let mut rng = SplitMix64(seed);
-    let cluster =
+    let mut cluster =
         Cluster::new(4).relayed().with_flags(&FREQUENT_SNAPSHOTS).with_flags(&CORRUPTION_CHECKS);
+    cluster.keep_dir(true);
+    println!("the members' directories and logs are in {}", cluster.dir().display());
     let partition = Partition::open(&cluster);
     let mut mixed = MixedCluster::start_on(cluster, &release.binary);
     for user in USERS {
@@ -79,17 +83,20 @@ fn soak(minor: u16) {
     mixed.await_all();
     let client = V3Client::new(Client::with_timeout(REQUEST_TIMEOUT), "root");
     let leases = LeaseProbes::start(&client, &mixed.cluster.client_urls());
+    let mut history = History::start(&client, &mixed.cluster.client_urls());
 
     let start = Instant::now();
     let (mut round, mut sent, mut succeeded) = (0, 0, 0);
     while round < 2 * FAULTS.len() || start.elapsed() < duration {
         let (kind, fault) = ([Kind::Etcd, Kind::Quorate][round % 2], FAULTS[round % FAULTS.len()]);
+        history.begin_round();
         let leader = mixed.slots_of(kind)[0];
         mixed.move_leader(leader);
         set_auth(&mut mixed, rng.below(2) == 0);
         let clients: Vec<_> = (0..CLIENTS)
             .map(|_| RandomClient::new(&mixed, &release, rng.below(usize::MAX) as u64))
-            .map(|client| Background::start(move |stop| client.run(stop)))
+            .map(|client| (client, history.request_log()))
+            .map(|(client, log)| Background::start(move |stop| client.run(&log, stop)))
             .collect();
         sleep(PHASE);
         let victim = if rng.below(2) == 0 { leader } else { mixed.slots()[rng.below(3)] };
@@ -106,6 +113,7 @@ fn soak(minor: u16) {
     let expired = leases.stop();
     println!("{round} rounds; {succeeded} of {sent} requests succeeded; {expired} leases expired");
     assert!(succeeded > 0 && expired > 0, "the clients have achieved nothing");
+    mixed.cluster.keep_dir(false);
 }
 
 fn inject(
@@ -174,7 +182,7 @@ impl RandomClient {
     }
 
     /// Returns how many requests were sent, and how many of them succeeded.
-    fn run(&self, stop: &StopSignal) -> (u64, u64) {
+    fn run(&self, log: &RequestLog, stop: &StopSignal) -> (u64, u64) {
         let clients = USERS.map(|user| V3Client::new(Client::with_timeout(REQUEST_TIMEOUT), user));
         let (mut runner, mut rng) = (runner(self.seed), SplitMix64(self.seed));
         let sequences = sequences(20, &self.release);
@@ -190,9 +198,11 @@ impl RandomClient {
                 if !stop.pause(REQUEST_INTERVAL) {
                     return (sent, succeeded);
                 }
-                let client = &clients[USERS.iter().position(|it| *it == request.user).unwrap_or(0)];
+                let user = USERS.iter().position(|it| *it == request.user).unwrap_or(0);
+                let (path, body) = (request.path, request.body_at(revision));
+                let text = format!("{} to {kind:?} at {url}: {path} {body}", USERS[user]);
                 sent += 1;
-                if let Ok(response) = client.call(url, request.path, &request.body_at(revision)) {
+                if let Ok(response) = log.record(text, || clients[user].call(url, path, &body)) {
                     succeeded += 1;
                     revision = revision.max(number(&response["header"]["revision"]) as i64);
                 }
@@ -209,10 +219,13 @@ impl RandomClient {
         let has_unsafe_read = has("request_range") && (is_limited || has("\"revision\""));
         // Locks and elections are transactions too, and put keys with a lease.
         let is_txn = ["kv/txn", "lock/", "election/"].iter().any(|it| request.path.starts_with(it));
-        let is_unchecked =
-            (is_limited || has("request_txn")) && !self.release.authorizes_all_requests();
+        // Even `root` is refused after a change of roles, or before its login.
+        let is_nested_unchecked = has("request_txn") && !self.release.authorizes_all_requests();
+        let is_put_unchecked = is_limited
+            && (has("\"lease\"") || has("prev_kv"))
+            && !self.release.authorizes_puts_in_transactions();
         // etcd loses a key that was deleted and put in the revision to which it compacts.
         let may_write_twice = has("request_put") && has("\"range_end\":\"AA==\"");
-        is_txn && (has_unsafe_read || is_unchecked || may_write_twice)
+        is_txn && (has_unsafe_read || is_nested_unchecked || is_put_unchecked || may_write_twice)
     }
 }

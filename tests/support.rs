@@ -20,6 +20,7 @@ pub(crate) mod dns;
 pub(crate) mod etcd;
 pub(crate) mod generated;
 pub(crate) mod grpc;
+pub(crate) mod history;
 pub(crate) mod identity;
 pub(crate) mod interrupt;
 pub(crate) mod kubernetes;

@@ -142,6 +142,11 @@ impl Cluster {
         self.dir.path()
     }
 
+    /// Sets whether the directory outlives the test.
+    pub(crate) fn keep_dir(&mut self, keeps: bool) {
+        self.dir.disable_cleanup(keeps);
+    }
+
     pub(crate) fn data_dir(&self, member: usize) -> PathBuf {
         self.dir().join(name(member))
     }

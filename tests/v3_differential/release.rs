@@ -49,6 +49,12 @@ impl Release {
         self.is_after_3_4() && self.version.patch >= first_patch
     }
 
+    /// Whether the release authorizes the `prev_kv` and the lease of a put in a transaction.
+    pub(crate) fn authorizes_puts_in_transactions(&self) -> bool {
+        let first_patch = if self.version.minor == 5 { 30 } else { 11 };
+        self.is_after_3_4() && self.version.patch >= first_patch
+    }
+
     /// Whether the release is 3.6 or later. It then has more fields, and translates more errors.
     pub(crate) fn is_3_6_or_later(&self) -> bool {
         self.version >= Version::new(3, 6, 0)
