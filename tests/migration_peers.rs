@@ -4,6 +4,7 @@
 //! The tests pass too if `QUORATE_ETCD_3_5` names etcd 3.6.
 
 use std::collections::BTreeMap;
+use std::fs;
 
 use serde_json::{Value, json};
 
@@ -158,6 +159,15 @@ fn etcd_can_return_until_the_migration_is_finished() {
         mixed.cluster.put(slot, "/a", "1");
     }
     mixed.assert_equal();
+
+    // Releases without migrations would replay the log by other rules. They refuse format 3.
+    for _ in 0..2 {
+        mixed.cluster.terminate(second);
+        let identity = fs::read(mixed.cluster.data_dir(second).join("quorate/identity")).unwrap();
+        assert!(identity.starts_with(b"QUORIDNT\x03\0\0\0"), "{identity:?}");
+        mixed.restart(second);
+        put(&mut mixed, second, "restarted");
+    }
 }
 
 #[test]

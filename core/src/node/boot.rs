@@ -83,6 +83,8 @@ pub(crate) struct Boot {
     blank_segments: Vec<Arc<str>>,
     /// See [`BootOutcome::join_version`].
     join_version: Option<Version>,
+    /// See [`BootOutcome::is_marked_migrating`].
+    is_marked_migrating: bool,
     result: Option<BootResult>,
 }
 
@@ -98,12 +100,16 @@ impl Boot {
             srv_refresh: None,
             blank_segments: Vec::new(),
             join_version: None,
+            is_marked_migrating: false,
             result: None,
         }
     }
 
     /// Returns the result of the boot sequence, once it has finished.
-    pub(crate) const fn take_result(&mut self) -> Option<BootResult> {
+    pub(crate) fn take_result(&mut self) -> Option<BootResult> {
+        if let Some(BootResult::Member(booted)) = &mut self.result {
+            booted.is_marked_migrating = self.is_marked_migrating;
+        }
         self.result.take()
     }
 
@@ -447,6 +453,7 @@ impl Boot {
         if is_restart {
             // A refused start changes nothing, so the identity is written once the member runs.
             self.identity = Some(identity);
+            self.is_marked_migrating = stored.as_deref().is_some_and(Identity::is_marked_migrating);
             return self.advance(now, path, fx);
         }
         self.remove_blank_segments(fx.ops);

@@ -15,7 +15,8 @@ use crate::state::cluster::identity::{Identity, Incarnation};
 const FILE: SmallFile = SmallFile { path: IDENTITY, magic: b"QUORIDNT", version: 2 };
 
 /// The same content in a format that earlier releases refuse. They know nothing of migrations, and
-/// would write entries at which etcd exits.
+/// would write entries at which etcd exits. A directory keeps this format after the migration,
+/// because they would replay its log by other rules.
 const MIGRATING_FILE: SmallFile = SmallFile { version: 3, ..FILE };
 const INCARNATION_LEN: usize = 16;
 
@@ -48,7 +49,12 @@ impl Identity {
         FILE.write(&self.content(), ops)
     }
 
-    /// Writes the identity file of a member whose cluster is migrating from etcd.
+    /// Whether [`Self::write_migrating`] has written a file that [`Self::next`] accepts.
+    pub(crate) fn is_marked_migrating(file: &[u8]) -> bool {
+        MIGRATING_FILE.has_version(file, MIGRATING_FILE.version)
+    }
+
+    /// Writes the identity file of a member that takes, or took, part in a migration from etcd.
     pub(crate) fn write_migrating(self, ops: &mut DiskOps) -> AtomicWrite {
         MIGRATING_FILE.write(&self.content(), ops)
     }
@@ -81,6 +87,8 @@ mod tests {
         let identity = Identity::next(None, &[1; 32]).unwrap();
         let file = MIGRATING_FILE.encode(&identity.content());
         assert!(FILE.decode(&file).unwrap_err().message.contains("has format 3"));
+        assert!(Identity::is_marked_migrating(&file));
+        assert!(!Identity::is_marked_migrating(&FILE.encode(&identity.content())));
         let next = Identity::next(Some(&file), &[2; 32]).unwrap();
         assert_eq!(next.incarnation, identity.incarnation);
     }

@@ -119,6 +119,7 @@ impl InitialWal {
         BootOutcome {
             owner: self.owner,
             identity: self.identity,
+            is_marked_migrating: false,
             is_first_start: true,
             wal: self.wal,
             snap_dir: SnapshotDir::with_max_files(self.max_snapshots, &[], &[], ops),

@@ -19,6 +19,8 @@ use crate::storage::wal::Wal;
 pub(crate) struct BootOutcome {
     pub(crate) owner: LogOwner,
     pub(crate) identity: Identity,
+    /// Whether the identity file says that this directory has been part of a migration from etcd.
+    pub(crate) is_marked_migrating: bool,
     /// Whether this start created the log, so no data can have been lost.
     pub(crate) is_first_start: bool,
     pub(crate) wal: Wal,

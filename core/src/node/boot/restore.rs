@@ -105,6 +105,7 @@ impl LoadedMember {
         BootOutcome {
             owner: self.owner,
             identity,
+            is_marked_migrating: false,
             is_first_start: false,
             wal: self.wal,
             snap_dir: self.snap_dir,

@@ -45,7 +45,7 @@ pub(super) struct DataLossDetector {
     /// When to stop waiting for the other peers.
     wait_until: Instant,
     file: IdentityFile,
-    /// Whether the last write of the file marked the cluster as migrating.
+    /// Whether the file marks this directory as part of a migration. The mark is never removed.
     is_marked_migrating: bool,
     /// The boot IDs on disk. Peers must not learn of a boot ID before it is durable.
     durable_boots: Option<BootHistory>,
@@ -73,6 +73,7 @@ pub(super) const fn ack_of(message: &Message) -> Option<AckPosition> {
 impl DataLossDetector {
     pub(super) fn new(
         identity: Identity,
+        is_marked_migrating: bool,
         baseline: AckPosition,
         wait_until: Instant,
         start: Start,
@@ -86,7 +87,7 @@ impl DataLossDetector {
             contacted: BTreeSet::new(),
             wait_until,
             file: if is_saved { IdentityFile::Saved } else { IdentityFile::Dirty },
-            is_marked_migrating: false,
+            is_marked_migrating,
             durable_boots: is_saved.then_some(identity.boots),
             retry_at: Instant::default(),
         }
@@ -244,14 +245,13 @@ impl DataLossDetector {
 
     /// Starts to write the identity, if that is due.
     pub(super) fn begin_write(&mut self, cx: &Context, ops: &mut DiskOps) -> Option<AtomicWrite> {
-        let is_migrating = cx.is_migrating();
-        if self.is_marked_migrating != is_migrating {
+        if cx.is_migrating() && !self.is_marked_migrating {
+            self.is_marked_migrating = true;
             self.set_identity(self.identity);
         }
         self.deadline().filter(|due| *due <= cx.now)?;
         self.file = IdentityFile::Writing(self.identity);
-        self.is_marked_migrating = is_migrating;
-        Some(if is_migrating {
+        Some(if self.is_marked_migrating {
             self.identity.write_migrating(ops)
         } else {
             self.identity.write(ops)
@@ -312,7 +312,7 @@ mod tests {
         for byte in 1..boots {
             identity.boots = identity.boots.next(&[byte; 32]);
         }
-        DataLossDetector::new(identity, baseline, Instant::from_nanos(0), Start::First)
+        DataLossDetector::new(identity, false, baseline, Instant::from_nanos(0), Start::First)
     }
 
     #[test]
