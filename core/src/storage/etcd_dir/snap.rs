@@ -17,6 +17,13 @@ struct SnapshotFile {
     data: Option<Bytes>,
 }
 
+/// Encodes a snapshot file as etcd does.
+#[cfg(test)]
+pub(super) fn encode(snapshot: &Snapshot) -> Bytes {
+    let data = crate::state::entry::raft_state::encode_snapshot(snapshot);
+    SnapshotFile { crc: update_crc(0, &data), data: Some(data) }.encode_to_vec().into()
+}
+
 /// Decodes a snapshot file. Returns `None` if it is corrupt.
 pub(super) fn read(file: &Bytes) -> Option<Snapshot> {
     let SnapshotFile { crc, data } = SnapshotFile::decode(file.clone()).ok()?;

@@ -93,6 +93,11 @@ fn both_apis() -> Files {
 }
 
 fn import(files: &Files) -> Result<ImportedMember, Refusal> {
+    read(files, |_| {})?.finish()
+}
+
+/// Feeds all files to a reader, after `prepare`.
+fn read(files: &Files, prepare: impl Fn(&mut EtcdDirReader)) -> Result<EtcdDirReader, Refusal> {
     let listing = |extension: &str| -> Vec<DirEntry> {
         let belongs = |name: &str| name.ends_with(".wal") == (extension == ".wal");
         let named = files.iter().filter(|(name, _)| belongs(name));
@@ -104,12 +109,13 @@ fn import(files: &Files) -> Result<ImportedMember, Refusal> {
         named.map(entry).collect()
     };
     let mut source = EtcdDirReader::new(&listing(".wal"), &listing(".snap"))?;
+    prepare(&mut source);
     while let Some(file) = source.next_file() {
         assert_eq!(file.folder == EtcdSubdir::Wal, file.name.ends_with(".wal"));
         let content = files.iter().find(|(name, _)| *name == file.name).map(|(_, bytes)| bytes);
         source.feed(&content.unwrap().clone())?;
     }
-    source.finish()
+    Ok(source)
 }
 
 fn assert_refused(files: &Files, expected: &str) {

@@ -144,6 +144,34 @@ fn member_of_3_7_needs_no_snapshot_file_and_no_zero_field() {
     assert_eq!((member.snapshot.unwrap().last, member.v3.unwrap().revision), (last, 9));
 }
 
+/// A deposed leader had uncommitted entries when it got a snapshot. etcd's WAL keeps them.
+#[test]
+fn takeover_drops_the_entries_that_a_snapshot_of_a_later_term_has_replaced() {
+    for recorded in [killed_3_5(), killed_3_6()] {
+        let mut snapshot = import(&recorded).unwrap().snapshot.unwrap();
+        snapshot.data = StateSnapshot::decode(&snapshot.data).unwrap().store.encode();
+        snapshot.last.term = 9;
+        let index = snapshot.last.index;
+        let name = format!("{:016x}-{index:016x}.snap", snapshot.last.term);
+        let snapshot_file = (name, crate::storage::etcd_dir::snap::encode(&snapshot));
+        let mut segment = SegmentBuilder::first();
+        for index in 1..=index + 2 {
+            segment.entry(&normal(1, index));
+        }
+        segment.state(1, 0).snapshot(9, u8::try_from(index).unwrap()).state(9, index);
+        let take_over = |segment: &SegmentBuilder| {
+            let files = vec![segment.file(), recorded[1].clone(), snapshot_file.clone()];
+            let reader = read(&files, |reader| reader.begin_migration(&recorded[1].1, None));
+            let (member, _) = reader.unwrap().finish_migration().unwrap();
+            assert_eq!(member.snapshot.unwrap().last, snapshot.last);
+            member.entries
+        };
+        assert_eq!(take_over(&segment), []);
+        let next = Entry { data: Bytes::new(), ..normal(9, index + 1) };
+        assert_eq!(take_over(segment.entry(&next)), [next]);
+    }
+}
+
 #[test]
 fn later_storage_version_is_refused_by_name() {
     let mut files = killed_3_6();
