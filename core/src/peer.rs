@@ -5,7 +5,7 @@
 
 pub mod channel;
 pub mod etcd_transfer;
-pub(crate) mod hash;
+pub mod hash;
 pub mod headers;
 pub mod intro;
 pub mod leases;

@@ -88,6 +88,21 @@ impl HashRequest {
     }
 }
 
+/// Parses the response to a request for the hash at revision 9, after a compaction to 5. Only for
+/// the fuzzer.
+///
+/// # Errors
+/// Why the response has no comparable hash.
+pub fn parse_response(response: CallResponse) -> Result<u32, String> {
+    let request = HashRequest {
+        cluster: ClusterId(1),
+        revision: 9,
+        compacted: 5,
+        accepts_unconfirmed: false,
+    };
+    request.parse(&Ok(response)).map_err(|no_hash| no_hash.cause)
+}
+
 #[cfg(test)]
 mod tests {
     use alloc::vec::Vec;

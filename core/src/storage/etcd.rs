@@ -23,6 +23,7 @@ use crate::state::v3::auth;
 use crate::state::v3::keyspace::RecordImporter;
 use crate::storage::etcd_db::{DowngradeRecord, LeaseRecord};
 pub(crate) use header::DatabaseHeader;
+pub use header::consistent_index;
 
 /// The latest storage version whose format this release knows.
 const LATEST_FORMAT: Version = Version::new(3, 7, 0);

@@ -38,6 +38,9 @@ fn check_file(file: &[u8]) {
     }
     let file = Bytes::copy_from_slice(file);
     check_snapshot(&file);
+    if let Err(cause) = with_alloc_limit(file.len(), || etcd::consistent_index(&file)) {
+        assert!(!cause.is_empty());
+    }
     let found = match with_alloc_limit(file.len(), || etcd::read(&file)) {
         Ok(found) => found,
         Err(cause) => return assert!(!cause.is_empty()),
@@ -49,6 +52,7 @@ fn check_file(file: &[u8]) {
     let written: Vec<Bytes> = contents.compute_layout().write().collect();
     let reparsed = etcd::read(&written.concat().into()).expect("an exported file is readable");
     assert_eq!(reparsed.index, found.index);
+    assert_eq!(etcd::consistent_index(&written.concat()), Ok(found.index));
     assert_eq!(encode_state(reparsed.v3), encode_state(found.v3));
 }
 

@@ -1,7 +1,9 @@
-//! Fuzzes the decoders of the peer protocol: messages, entries and streams.
+//! Fuzzes the decoders of the peer protocol: messages, entries, streams and JSON responses.
 
 use bytes::Bytes;
+use quorate_core::base::http::CallResponse;
 use quorate_core::base::id::MemberId;
+use quorate_core::peer::hash;
 use quorate_core::peer::message::{PeerFrame, decode_message, encode_message};
 use quorate_core::peer::snapshot::SnapshotDecoder;
 use quorate_core::peer::state::{
@@ -52,7 +54,10 @@ pub fn run(input: &[u8]) {
             // The body may end anywhere.
             drop(decoder.finish());
         }
-        _ => check_members(rest),
+        _ => {
+            check_members(rest);
+            check_hash(&data);
+        }
     }
 }
 
@@ -92,6 +97,17 @@ fn check_members(text: &[u8]) {
         read.sort_by_key(|member| member.id);
         let reparsed = json::decode_members(json::encode_members(&read).as_bytes());
         assert_eq!(reparsed.expect("encoded members decode"), read);
+    }
+}
+
+/// Only a successful response has a hash. Any other is explained in the log.
+fn check_hash(body: &Bytes) {
+    for status in [200, 400, 503] {
+        let response = CallResponse { status, headers: Vec::new(), body: body.clone() };
+        match with_alloc_limit(body.len(), || hash::parse_response(response)) {
+            Ok(_) => assert_eq!(status, 200),
+            Err(cause) => assert!(!cause.is_empty()),
+        }
     }
 }
 

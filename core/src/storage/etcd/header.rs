@@ -44,3 +44,11 @@ impl DatabaseHeader {
         })
     }
 }
+
+/// Reads the whole header as a takeover does, and returns the consistent index. Only for the fuzzer.
+///
+/// # Errors
+/// A message, if the database is damaged.
+pub fn consistent_index(file: &[u8]) -> Result<u64, String> {
+    DatabaseHeader::read(file).map(|header| header.index)
+}
