@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::client::Client;
-use crate::support::cluster::clear_etcd_env;
+use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::generated::{assert_file, root};
 use crate::support::process::{Process, Signal};
 use crate::support::refusal::assert_refused;
@@ -52,6 +52,25 @@ fn reload_needs_no_other_package() {
     reload.args(["-c", &script]).env("PATH", "/nowhere").env("MAINPID", member.id().to_string());
     assert!(reload.status().expect("the command runs").success());
     assert_eq!(member.wait().expect("the process exits").signal(), Some(Signal::HUP.as_raw()));
+}
+
+/// The v2 API is off during a migration, and a restart would not restore a quorum.
+#[test]
+fn container_is_healthy_without_the_v2_api_and_without_a_quorum() {
+    let file = read(&packaged("Containerfile"));
+    let line = file.lines().find_map(|line| line.trim().strip_prefix("CMD "));
+    let words: Vec<String> = serde_json::from_str(line.expect("a health check")).unwrap();
+    let mut cluster = Cluster::new(2).with_flags(&["-enable-v2=false"]);
+    let mut check = Command::new(QUORATE);
+    check.args(&words[1..]).env("ETCDCTL_ENDPOINTS", cluster.url(0, ""));
+    let mut is_healthy = || check.output().expect("the command runs").status.success();
+    cluster.start_all();
+    wait_until("the member is healthy", &mut is_healthy);
+    cluster.kill_all();
+    cluster.start(0);
+    wait_until("the member is healthy without a quorum", &mut is_healthy);
+    cluster.kill(0);
+    assert!(!is_healthy());
 }
 
 /// Cargo's `[env]` table applies to tests and `cargo run`. With mimalloc options there, they would
