@@ -45,6 +45,8 @@ impl MetricGoal {
     pub(crate) const MORE: Self = Self::MoreThanEtcd(0.0);
     /// Less is better, but no bound is set.
     pub(crate) const LESS: Self = Self::LessThanEtcd(f64::INFINITY);
+    /// The figure explains other rows, and is not compared.
+    pub(crate) const NONE: Self = Self::AtMost(f64::INFINITY);
 
     /// Whether less is better.
     pub(crate) const fn is_lower_better(self) -> bool {

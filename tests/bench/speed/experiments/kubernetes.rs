@@ -61,7 +61,7 @@ pub(super) fn all(settings: &BenchSettings) -> [Experiment; 2] {
         MetricSpec::new(
             "a fixed rate, half of the faster etcd's: requests/s",
             MetricUnit::Number,
-            MetricGoal::MORE,
+            MetricGoal::NONE,
         ),
         MetricSpec::new("p50 latency at that rate", MetricUnit::Seconds, MetricGoal::LESS),
         MetricSpec::new(

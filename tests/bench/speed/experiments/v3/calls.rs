@@ -117,7 +117,7 @@ fn single_writer(members: usize) -> Experiment {
         MetricSpec::new(
             format!("the floor: {floor} and one sync"),
             MetricUnit::Seconds,
-            MetricGoal::LESS,
+            MetricGoal::NONE,
         ),
         MetricSpec::new("the latency against the floor", MetricUnit::Number, AtMost(1.2)),
     ];
