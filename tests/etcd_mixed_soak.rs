@@ -79,6 +79,8 @@ fn soak(minor: u16) {
     }
     // Without any key, etcd's periodic check raises false alarms even among its own members.
     mixed.call(0, "kv/put", &json!({"key": b64(b"0kept")}));
+    // So it does after a compaction to revision 0, which only a first compaction can be.
+    mixed.call(0, "kv/compaction", &json!({"revision": 1}));
     mixed.take_over(2);
     mixed.await_all();
     let client = V3Client::new(Client::with_timeout(REQUEST_TIMEOUT), "root");
