@@ -81,8 +81,8 @@ impl Replica {
                     self.expiry.handle_clock_update(cx, update);
                 }
                 clients.watches.notify(&outcome.changes, &mut cx.replies);
-                if let Some(Record::Attributes(_)) = record {
-                    self.corruption.schedule.record_start();
+                if let Some(Record::Attributes(member)) = record {
+                    self.corruption.schedule.record_start(member, cx.raft.applied_index());
                 }
                 if let Some(record) = record {
                     lifecycle.handle_record(cx, &mut self.data_loss, id, record, fx);

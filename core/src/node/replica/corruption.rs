@@ -245,7 +245,11 @@ impl CorruptionDetector {
             && cluster.nonce.is_some()
             && cluster.members.len() > 1
             && !self.hashing.is_busy();
-        may_begin.then(|| self.schedule.due()).flatten()
+        let holds = |member, index| {
+            member == cx.owner.member
+                || cx.raft.follower_status(member).is_some_and(|status| status.matched >= index)
+        };
+        may_begin.then(|| self.schedule.due(holds)).flatten()
     }
 
     /// Acts on a new verdict about this member. Returns whether its digest has matched.

@@ -3,8 +3,11 @@
 //! Every member follows the log with its schedule, so a new leader continues where the last one
 //! left off.
 
+use alloc::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
+use crate::base::id::MemberId;
 use crate::base::time::{Duration, Instant};
 use crate::config::CorruptionChecks;
 
@@ -20,8 +23,8 @@ pub(crate) struct CheckSchedule {
     checks: CorruptionChecks,
     /// When the last check began, or else when this process started.
     last_check: Instant,
-    /// Whether a member has started since then.
-    has_start: bool,
+    /// The members that have started since then, each with the log index that says so.
+    starts: BTreeMap<MemberId, u64>,
     /// Whether the history was compacted since then.
     has_compaction: bool,
     paused_until: Instant,
@@ -34,23 +37,23 @@ impl CheckSchedule {
         Self {
             checks,
             last_check: now,
-            has_start: false,
+            starts: BTreeMap::new(),
             has_compaction: false,
             paused_until: now,
             retry_at: now,
         }
     }
 
-    /// Records that a member has published its attributes, which it does at each start.
-    pub(crate) const fn record_start(&mut self) {
-        self.has_start = true;
+    /// Records that a member has published its attributes at `index`, which it does at each start.
+    pub(crate) fn record_start(&mut self, member: MemberId, index: u64) {
+        self.starts.insert(member, index);
     }
 
     pub(crate) const fn record_compaction(&mut self) {
         self.has_compaction = true;
     }
 
-    pub(super) const fn record_check(&mut self, now: Instant) {
+    pub(super) fn record_check(&mut self, now: Instant) {
         *self = Self { paused_until: self.paused_until, ..Self::new(self.checks, now) };
     }
 
@@ -63,11 +66,15 @@ impl CheckSchedule {
         self.retry_at = at;
     }
 
-    /// When the next check is due.
-    pub(super) fn due(&self) -> Option<Instant> {
+    /// When the next check is due. `holds` says whether a member has the log up to an index.
+    ///
+    /// A start counts only once its member has caught up. Before that, the member could not take
+    /// part, and the hashing would slow its snapshot transfer.
+    pub(super) fn due(&self, holds: impl Fn(MemberId, u64) -> bool) -> Option<Instant> {
+        let has_start = self.starts.iter().any(|(&member, &index)| holds(member, index));
         let CorruptionChecks { at_start, interval, after_compaction } = self.checks;
         let delays = [
-            (at_start && self.has_start).then_some(Duration::ZERO),
+            (at_start && has_start).then_some(Duration::ZERO),
             after_compaction.filter(|_| self.has_compaction),
             interval,
         ];
@@ -93,29 +100,37 @@ mod tests {
     #[test]
     fn check_is_due_after_start_compaction_or_interval() {
         let mut all = schedule(true, Some(3600), Some(60));
-        assert_eq!(all.due(), Some(at(3600)));
+        assert_eq!(all.due(|_, _| true), Some(at(3600)));
         all.record_compaction();
-        assert_eq!(all.due(), Some(at(60)));
-        all.record_start();
-        assert_eq!(all.due(), Some(at(0)));
+        assert_eq!(all.due(|_, _| true), Some(at(60)));
+        all.record_start(MemberId(1), 5);
+        assert_eq!(all.due(|_, _| true), Some(at(0)));
         all.retry_at(at(7));
-        assert_eq!(all.due(), Some(at(7)));
+        assert_eq!(all.due(|_, _| true), Some(at(7)));
         all.record_check(at(1));
-        assert_eq!(all.due(), Some(at(3601)));
+        assert_eq!(all.due(|_, _| true), Some(at(3601)));
 
         let mut none = schedule(false, None, None);
-        none.record_start();
+        none.record_start(MemberId(1), 5);
         none.record_compaction();
-        assert_eq!(none.due(), None);
+        assert_eq!(none.due(|_, _| true), None);
+    }
+
+    #[test]
+    fn start_check_waits_until_the_member_has_caught_up() {
+        let mut schedule = schedule(true, Some(3600), None);
+        schedule.record_start(MemberId(1), 5);
+        assert_eq!(schedule.due(|_, index| index <= 4), Some(at(3600)));
+        assert_eq!(schedule.due(|_, index| index <= 5), Some(at(0)));
     }
 
     #[test]
     fn slow_hash_delays_the_next_check() {
         let mut schedule = schedule(true, Some(1), None);
         schedule.record_cost(at(10), Duration::from_secs(10));
-        schedule.record_start();
-        assert_eq!(schedule.due(), Some(at(210)));
+        schedule.record_start(MemberId(1), 5);
+        assert_eq!(schedule.due(|_, _| true), Some(at(210)));
         schedule.record_cost(at(10), Duration::MAX);
-        assert_eq!(schedule.due(), Some(at(3610)));
+        assert_eq!(schedule.due(|_, _| true), Some(at(3610)));
     }
 }
