@@ -25,17 +25,20 @@ use crate::state::cluster::Cluster;
 use crate::state::v3::keyspace::KeyspaceImage;
 use round::{References, Round};
 
-/// The pause after a comparison is this many times its duration, within the limits below and
+/// The pause after a comparison is this many times its hashing time, within the limits below and
 /// `-corrupt-check-time`. So a second of hashing is followed by five minutes without.
 const PAUSE_FACTOR: u32 = 300;
 const MIN_PAUSE: Duration = Duration::from_secs(60);
 
 /// Whatever the flags say, and also without a result, the pause is at least this many times the
-/// duration. etcd continues to hash after a request has timed out, so requests must not pile up.
+/// hashing time. etcd continues to hash after a request has timed out, so requests must not pile up.
 const MIN_PAUSE_FACTOR: u32 = 4;
 
 /// The pause after a comparison without a result. It doubles up to [`MIN_PAUSE`].
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// A learner's limit for that pause while its promotion waits for a match.
+const MAX_LEARNER_RETRY_DELAY: Duration = Duration::from_secs(4);
 
 /// After this many comparisons without a result, the log says why.
 const SILENT_FAILURES: u32 = 4;
@@ -49,6 +52,12 @@ pub(super) struct Inputs<'a> {
     pub(super) applied: u64,
     pub(super) leader: Option<MemberId>,
     pub(super) implementation: &'a dyn Fn(MemberId) -> Implementation,
+}
+
+impl Inputs<'_> {
+    fn is_learner(&self) -> bool {
+        self.cluster.members.get(&self.owner.member).is_none_or(|local| local.learner)
+    }
 }
 
 /// The result of a comparison.
@@ -150,7 +159,9 @@ impl HashComparison {
         let local = self.round.as_mut()?.advance(now, inputs.keys.compacted(), fx)?;
         let round = self.round.take()?;
         let outcome = self.judge(inputs, &round, local, fx);
-        self.due = self.pause(outcome, round.hashing_time(now)).map(|pause| now + pause);
+        let awaits_promotion = inputs.is_learner() && !self.is_match_current;
+        let pause = self.pause(outcome, round.hashing_time(now), awaits_promotion);
+        self.due = pause.map(|pause| now + pause);
         Some(outcome)
     }
 
@@ -162,9 +173,8 @@ impl HashComparison {
         let may_be_etcd_voter =
             |peer: &&Member| !peer.learner && implementation(peer.id) != Implementation::Quorate;
         // A learner can wait until it has met all voters.
-        let is_learner = cluster.members.get(&owner.member).is_none_or(|local| local.learner);
         let are_etcd = (peers.clone().filter(may_be_etcd_voter))
-            .any(|peer| is_learner || implementation(peer.id) != Implementation::Unknown);
+            .any(|peer| inputs.is_learner() || implementation(peer.id) != Implementation::Unknown);
         let mut members: Vec<_> = peers
             .filter(|peer| !are_etcd || may_be_etcd_voter(peer))
             .filter_map(|peer| {
@@ -226,12 +236,18 @@ impl HashComparison {
         }
     }
 
-    /// The pause after a comparison that took `duration`.
-    fn pause(&self, outcome: Outcome, duration: Duration) -> Option<Duration> {
+    /// The pause after a comparison that has hashed for `duration`.
+    fn pause(
+        &self,
+        outcome: Outcome,
+        duration: Duration,
+        awaits_promotion: bool,
+    ) -> Option<Duration> {
         let pause = match outcome {
             Outcome::Undecided if self.failures == 0 => return Some(FIRST_RETRY_DELAY),
             Outcome::Undecided => {
-                FIRST_RETRY_DELAY.saturating_mul(1 << self.failures.min(16)).min(MIN_PAUSE)
+                let limit = if awaits_promotion { MAX_LEARNER_RETRY_DELAY } else { MIN_PAUSE };
+                FIRST_RETRY_DELAY.saturating_mul(1 << self.failures.min(16)).min(limit)
             }
             _ => duration.saturating_mul(PAUSE_FACTOR).max(MIN_PAUSE).min(self.interval?),
         };

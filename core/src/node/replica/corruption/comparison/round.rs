@@ -40,8 +40,11 @@ pub(super) struct Round {
     compacted: i64,
     /// Whether a difference at this revision means that the keys differ.
     pub(super) is_reliable: bool,
-    pub(super) since: Instant,
-    timeout: Duration,
+    since: Instant,
+    /// The time since then in which this member has waited, but no peer has hashed for it.
+    idle: Duration,
+    /// The time to read the keys at [`MIN_BYTES_PER_SECOND`].
+    read_time: Duration,
     /// This member's hash, or the task that computes it.
     local: Result<u32, CallId>,
     /// The first member is being asked, if `request` is set.
@@ -55,7 +58,7 @@ pub(super) struct Round {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Request {
-    Sent(CallId),
+    Sent { call: CallId, at: Instant },
     RetryAt(Instant),
 }
 
@@ -75,7 +78,8 @@ impl Round {
             compacted: keys.compacted(),
             is_reliable: keys.has_reliable_hash(revision),
             since: now,
-            timeout: BASE_TIMEOUT + Duration::from_secs(keys.bytes() / MIN_BYTES_PER_SECOND),
+            idle: Duration::ZERO,
+            read_time: Duration::from_secs(keys.bytes() / MIN_BYTES_PER_SECOND),
             local: Err(call),
             references,
             request: None,
@@ -90,6 +94,10 @@ impl Round {
     const fn hash_request(&self) -> HashRequest {
         let Self { cluster, revision, compacted, .. } = *self;
         HashRequest { cluster, revision, compacted, accepts_unconfirmed: !self.references.are_etcd }
+    }
+
+    fn timeout(&self) -> Duration {
+        BASE_TIMEOUT + self.read_time
     }
 
     pub(super) const fn deadline(&self) -> Option<Instant> {
@@ -111,12 +119,19 @@ impl Round {
         call: CallId,
         result: &Result<CallResponse, String>,
     ) {
-        if self.request.take_if(|request| *request == Request::Sent(call)).is_none() {
-            return;
+        let sent_at = match self.request {
+            Some(Request::Sent { call: sent, at }) if sent == call => at,
+            _ => return,
+        };
+        self.request = None;
+        // The request may have been lost. If it has arrived, the size of the keys limits its cost.
+        if result.is_err() {
+            self.idle += now.since(sent_at).saturating_sub(self.read_time);
         }
         let hash = self.hash_request().parse(result);
         if hash.as_ref().is_err_and(|no_hash| no_hash.is_transient) && self.retries < MAX_RETRIES {
             self.retries += 1;
+            self.idle += RETRY_DELAY;
             self.request = Some(Request::RetryAt(now + RETRY_DELAY));
             return;
         }
@@ -130,7 +145,7 @@ impl Round {
 
     /// The longest time that one peer may have spent on this round.
     pub(super) fn hashing_time(&self, now: Instant) -> Duration {
-        now.since(self.since).min(self.timeout)
+        now.since(self.since).saturating_sub(self.idle).min(self.timeout())
     }
 
     /// Asks the next member, if that is needed. Returns this member's hash once the round is over.
@@ -142,7 +157,7 @@ impl Round {
         fx: &mut Effects<'_>,
     ) -> Option<u32> {
         // The remaining members would delay their writes for a hash that is no longer comparable.
-        if compacted != self.compacted && !matches!(self.request, Some(Request::Sent(_))) {
+        if compacted != self.compacted && !matches!(self.request, Some(Request::Sent { .. })) {
             self.request = None;
             let skipped = self.references.members.drain(..);
             self.failures.extend(skipped.map(|(id, _)| (id, "a compaction came first".into())));
@@ -157,8 +172,8 @@ impl Round {
         let next = self.references.members.front().filter(|_| !is_settled);
         let Some((_, url)) = next else { return self.local.ok() };
         if self.request.is_none() || self.deadline().is_some_and(|at| at <= now) {
-            self.request =
-                Some(Request::Sent(fx.http(self.hash_request().call(url, self.timeout))));
+            let call = fx.http(self.hash_request().call(url, self.timeout()));
+            self.request = Some(Request::Sent { call, at: now });
         }
         None
     }

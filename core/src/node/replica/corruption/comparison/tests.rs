@@ -20,6 +20,10 @@ enum Peer {
     Equal,
     Differs,
     Down,
+    /// Never responds, so that the request times out.
+    Silent,
+    /// Hashes for three seconds, and is compacted further by then.
+    Slow,
     /// Has not applied the revision at the first request.
     Lags,
     CompactedFurther,
@@ -97,6 +101,11 @@ impl Harness {
                             let compaction = CompactionRequest { revision: 2, physical: false };
                             self.keys.compact(&compaction).unwrap();
                         }
+                        match peers[id - 1] {
+                            Peer::Silent => self.now = self.now + request.timeout,
+                            Peer::Slow => self.now = self.now + Duration::from_secs(3),
+                            _ => {}
+                        }
                         let response = self.respond(peers[id - 1], self.asked.contains(&id));
                         self.asked.push(id);
                         self.comparison.handle_response(self.now, call, &response);
@@ -115,10 +124,13 @@ impl Harness {
         };
         let (status, body) = match peer {
             Peer::Down => return Err("connection refused".into()),
+            Peer::Silent => return Err("timed out".into()),
             Peer::Lags if !is_retry => (400, "mvcc: required revision is a future revision".into()),
             Peer::Equal | Peer::Lags => hash(local.hash, local.compacted),
             Peer::Differs => hash(!local.hash, local.compacted),
-            Peer::CompactedFurther | Peer::CompactsFirst => hash(!local.hash, local.revision),
+            Peer::CompactedFurther | Peer::CompactsFirst | Peer::Slow => {
+                hash(!local.hash, local.revision)
+            }
         };
         Ok(CallResponse { status, headers: Vec::new(), body: body.into() })
     }
@@ -213,12 +225,45 @@ fn slow_hash_is_repeated_less_often() {
     let comparison = HashComparison::new(Some(Duration::from_secs(3600)));
     for (duration, pause) in [(0, 60), (2, 600), (30, 3600)] {
         let [duration, pause] = [duration, pause].map(Duration::from_secs);
-        assert_eq!(comparison.pause(Outcome::Matched, duration), Some(pause));
+        assert_eq!(comparison.pause(Outcome::Matched, duration, false), Some(pause));
     }
-    assert_eq!(HashComparison::new(None).pause(Outcome::Matched, Duration::ZERO), None);
+    assert_eq!(HashComparison::new(None).pause(Outcome::Matched, Duration::ZERO, false), None);
     let timed_out = HashComparison { failures: 1, ..comparison };
     let [duration, pause] = [130, 520].map(Duration::from_secs);
-    assert_eq!(timed_out.pause(Outcome::Undecided, duration), Some(pause));
+    assert_eq!(timed_out.pause(Outcome::Undecided, duration, true), Some(pause));
+}
+
+#[test]
+fn only_hashing_lengthens_the_pause() {
+    let pause_after = |peer| {
+        let mut harness = Harness::new(1, &[]);
+        harness.compare(&[peer]);
+        harness.comparison.deadline().unwrap().since(harness.now)
+    };
+    assert_eq!(pause_after(Peer::Silent), pause_after(Peer::Down));
+    assert_eq!(pause_after(Peer::Lags), pause_after(Peer::Equal));
+    assert_eq!(pause_after(Peer::Slow), Duration::from_secs(12));
+}
+
+#[test]
+fn lost_request_counts_as_the_time_to_read_the_keys() {
+    let mut harness = Harness::new(1, &[]);
+    let value = alloc::vec![0; 16 << 20].into();
+    harness.keys.put(&PutRequest { key: "b".into(), value, ..PutRequest::default() }).unwrap();
+    assert_eq!(harness.compare(&[Peer::Silent]), Outcome::Undecided);
+    assert_eq!(harness.comparison.deadline(), Some(harness.now + Duration::from_secs(4)));
+}
+
+#[test]
+fn learner_compares_soon_after_a_long_outage() {
+    for (learner, pause) in [(true, MAX_LEARNER_RETRY_DELAY), (false, MIN_PAUSE)] {
+        let mut harness = Harness::new(1, &[]);
+        harness.cluster.members.get_mut(&MemberId(0)).unwrap().learner = learner;
+        for _ in 0..10 {
+            assert_eq!(harness.compare(&[Peer::Down]), Outcome::Undecided);
+        }
+        assert_eq!(harness.comparison.deadline(), Some(harness.now + pause));
+    }
 }
 
 #[test]
