@@ -57,10 +57,7 @@ impl Replica {
     fn handle_message(&mut self, mut message: Message, intro: Introduction, fx: &mut Effects<'_>) {
         let from = message.from;
         self.versions.record_peer(&mut self.cx, from, intro);
-        // etcd relays such messages under the ID of their first sender.
-        if !message.body.is_forwarded() {
-            self.cx.record_implementation(from, intro);
-        }
+        self.cx.record_sender(&message, intro);
         match self.peers.check_message(&self.cx, &message, intro) {
             Admission::Accepted => self.check_for_data_loss(from, intro, fx),
             Admission::Deferred => return self.peers.hold(&mut self.cx, message, intro),

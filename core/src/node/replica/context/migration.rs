@@ -10,6 +10,7 @@ use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::base::migration::{Implementation, MigrationStatus};
 use crate::config::V2Keys;
+use crate::raft::Message;
 use crate::state::cluster::identity::Introduction;
 use crate::state::cluster::version::{DEFAULT_VERSION, Version, VersionProfile};
 
@@ -72,6 +73,18 @@ impl Context {
         };
         let has_changed = self.migration.implementations.insert(peer, runs) != Some(runs);
         self.view_dirty |= has_changed && self.is_migrating();
+    }
+
+    /// Records the server that has sent a message, unless the message may mislead.
+    pub(crate) fn record_sender(&mut self, message: &Message, intro: Introduction) {
+        // A message of etcd can arrive after the handshake of the Quorate that has taken over, and
+        // no later message corrects that among followers. If etcd returns, its handshake says so.
+        let predates_takeover = intro.incarnation.is_none()
+            && self.implementation(message.from) == Implementation::Quorate;
+        // etcd relays forwarded messages under the ID of their first sender.
+        if !predates_takeover && !message.body.is_forwarded() {
+            self.record_implementation(message.from, intro);
+        }
     }
 
     /// Records that a peer ran Quorate before this process started.

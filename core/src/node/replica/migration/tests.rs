@@ -133,6 +133,20 @@ fn reported(cx: &Context) -> String {
 }
 
 #[test]
+fn only_a_handshake_shows_that_etcd_has_replaced_quorate() {
+    let mut cx = leader("3.5.0", &[UNKNOWN]);
+    let late = Message { from: MemberId(2), to: LOCAL, term: 1, body: Body::Appended { index: 1 } };
+    let etcd = Introduction { server: Version::parse("3.5.30"), ..Default::default() };
+    cx.record_sender(&late, etcd);
+    assert!(matches!(cx.implementation(late.from), Implementation::Etcd(_)));
+    introduce(&mut cx, 2, QUORATE);
+    cx.record_sender(&late, etcd);
+    assert!(cx.all_run_quorate());
+    introduce(&mut cx, 2, "3.5.30");
+    assert!(!cx.all_run_quorate());
+}
+
+#[test]
 fn private_entries_stay_out_of_the_log_until_the_finish() {
     let mut cx = leader("3.5.0", &[QUORATE]);
     for data in private_entries().into_iter().chain([Bytes::new(), "garbage".into()]) {
