@@ -41,8 +41,19 @@ impl State {
         }
     }
 
+    /// Whether the members of etcd apply entries as 3.6 does. They serve writes even before the
+    /// cluster has their version, but only after they have published themselves.
+    pub(super) fn follows_3_6(&self) -> bool {
+        self.has_version_3_6() || self.awaits_version() && self.store.as_image().is_formed_by_3_6()
+    }
+
+    /// Whether the cluster has no version, or the minimum that it gets while a member is unreachable.
+    fn awaits_version(&self) -> bool {
+        self.cluster.version.as_deref().and_then(Version::parse) < Some(FIRST_MIGRATING_VERSION)
+    }
+
     /// Whether the cluster version is 3.6 or later.
-    pub(super) fn has_version_3_6(&self) -> bool {
+    fn has_version_3_6(&self) -> bool {
         self.cluster.version.as_deref().and_then(Version::parse) >= Some(Version::new(3, 6, 0))
     }
 
@@ -65,6 +76,13 @@ impl State {
     pub(super) fn apply_cluster_entry(&mut self, id: u64, entry: ClusterEntry) -> Applied {
         if entry != ClusterEntry::Read {
             self.begin_migration();
+        }
+        // etcd 3.5 publishes a member with a v2 command instead.
+        if matches!(entry, ClusterEntry::Attributes(..))
+            && self.is_migrating()
+            && self.awaits_version()
+        {
+            self.store.mark_formed_by_3_6();
         }
         if let ClusterEntry::Downgrade(target) = &entry
             && self.is_migrating()

@@ -145,7 +145,7 @@ impl Rules {
 /// its checks by those of the alarm, until the alarm is disarmed or the member restarts.
 fn has_alarm_in_3_5(state: &State) -> bool {
     (state.alarms.has(AlarmType::Nospace) || state.alarms.has(AlarmType::Corrupt))
-        && !state.has_version_3_6()
+        && !state.follows_3_6()
 }
 
 /// Whether a v3 request may grow the store. The write that precedes a compaction by Kubernetes

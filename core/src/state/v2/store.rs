@@ -70,6 +70,11 @@ impl Store {
         self.set_identity(Bytes::from_static(image::MIGRATING));
     }
 
+    /// Marks the cluster as migrating, and its first members as etcd 3.6.
+    pub(crate) fn mark_formed_by_3_6(&mut self) {
+        self.set_identity([image::MIGRATING, image::FORMED_BY_3_6].concat().into());
+    }
+
     /// Marks the cluster as migrating, with this [downgrade](StoreImage::downgrade_target).
     pub(crate) fn set_downgrade_target(&mut self, target: Option<&str>) {
         let Some(target) = target else { return self.begin_migration() };

@@ -3,12 +3,16 @@
 
 use alloc::vec;
 
+use crate::base::id::MemberId;
 use crate::proto::auth::{RoleRequest, RoleRevokePermissionRequest};
 use crate::proto::kv::CompactionRequest;
 use crate::proto::lease::{LeaseGrantRequest, LeaseRevokeRequest};
 use crate::proto::log::{LeaseCheckpoint, LeaseCheckpointRequest, LoginRequest};
+use crate::state::cluster::entry::ClusterEntry;
+use crate::state::cluster::json::Attributes;
 use crate::state::machine::fixture::*;
 use crate::state::machine::{Applied, V3Change};
+use crate::state::v2::store::{Store, StoreImage};
 use crate::state::v3::auth::{UsersImage, internal_header};
 
 use super::*;
@@ -179,6 +183,25 @@ fn alarm_suspends_permissions_only_in_3_5() {
         assert!(!accepts(&state, &state.user("ann"), &forbidden));
         state.must(raise(AlarmType::Nospace));
         assert_eq!(verdicts(&state, &state.user("ann"), &forbidden), [is_accepted, false]);
+    }
+}
+
+#[test]
+fn publication_shows_the_release_until_the_cluster_has_its_version() {
+    let forbidden = Proposal::DeleteRange(delete("z", ""));
+    let skips_permissions = |state: &TestState| accepts(state, &state.user("ann"), &forbidden);
+    let mut state = TestState::empty().with_auth();
+    state.must(raise(AlarmType::Nospace));
+    assert!(skips_permissions(&state));
+
+    let attributes = Attributes { name: "a".into(), client_urls: Vec::new() };
+    state.apply_data(ClusterEntry::Attributes(MemberId(1), attributes).encode(1), false);
+    assert!(!skips_permissions(&state));
+    let restored = StoreImage::decode(&state.state.store.image().encode()).unwrap();
+    state.state.store = Store::from_image(restored);
+    for (version, is_skipped) in [("3.0.0", false), ("3.6.0", false), ("3.5.0", true)] {
+        state.apply_data(ClusterEntry::Version(version.into()).encode(1), false);
+        assert_eq!(skips_permissions(&state), is_skipped, "{version}");
     }
 }
 

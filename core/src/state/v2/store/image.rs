@@ -26,6 +26,9 @@ use super::{
 /// The identity of a migrating cluster. The cluster's nonce replaces it when the migration finishes.
 pub(super) const MIGRATING: &[u8] = b"migrating";
 
+/// Follows [`MIGRATING`] if the log has shown a member of etcd 3.6 before the cluster had its version.
+pub(super) const FORMED_BY_3_6: &[u8] = b", formed by 3.6";
+
 /// Follows [`MIGRATING`] during a downgrade of etcd, and is followed by the target version.
 pub(super) const DOWNGRADING: &[u8] = b", downgrading to ";
 
@@ -150,6 +153,12 @@ impl StoreImage {
     /// finished the migration. Such a cluster follows etcd's rules, so that etcd can be a member.
     pub fn is_migrating(&self) -> bool {
         self.0.identity.starts_with(MIGRATING)
+    }
+
+    /// Whether the cluster is migrating, and [marked](super::Store::mark_formed_by_3_6) as one that
+    /// etcd 3.6 has formed.
+    pub(crate) fn is_formed_by_3_6(&self) -> bool {
+        self.0.identity.strip_prefix(MIGRATING) == Some(FORMED_BY_3_6)
     }
 
     /// The version, such as `3.5.0`, to which etcd is downgrading a migrating cluster.
