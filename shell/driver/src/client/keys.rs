@@ -20,7 +20,7 @@ use super::auth::common_name;
 use super::trace::RequestTrace;
 use super::watch::start_watch;
 use super::{ClientPort, ReadBodyError, into_reply};
-use crate::http::{Incoming, ServerResponse, buffers};
+use crate::http::{Incoming, SMALL_BODY_BYTES, ServerResponse, buffers};
 use crate::platform::{ConnectInfo, Platform};
 
 impl<P: Platform> ClientPort<P> {
@@ -103,8 +103,12 @@ impl<P: Platform> ClientPort<P> {
         match parsed {
             KeyAction::Read(read) => {
                 let limit = body.reservation.account().share();
+                let mut reserve = |cost| {
+                    // The connection's reservation covers a small response.
+                    body.reservation.grow(if cost > SMALL_BODY_BYTES { cost } else { 0 })
+                };
                 let mut read_from = |view: &View| {
-                    read.execute_reserved(view, limit, |cost| body.reservation.grow(cost))
+                    read.execute_reserved(view, limit, &mut reserve)
                         .map(|response| (response, view.cluster_id))
                         .map_err(|exhausted| exhausted.reply())
                 };

@@ -27,7 +27,7 @@ use crate::timer::{DeadlineTimer, with_timeout};
 const MAX_BATCH_BYTES: usize = 64 * 1024;
 
 /// Bodies up to this size are covered by the connection's own reservation.
-const SMALL_BODY_BYTES: usize = 2048;
+pub(crate) const SMALL_BODY_BYTES: usize = 2048;
 
 /// How long a closing connection discards input, so that its last response is not lost.
 const LINGER_TIMEOUT: Duration = Duration::from_millis(500);

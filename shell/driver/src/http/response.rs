@@ -8,7 +8,7 @@ use bytes::Bytes;
 use httpdate::HttpDate;
 use hyper::{HeaderMap, StatusCode};
 use quorate_core::api::v2::render::{KeysHeaders, KeysReply};
-use quorate_core::base::http::Reply;
+use quorate_core::base::http::{Reply, reply};
 use quorate_core::base::time::WallTime;
 
 use super::body::BodyError;
@@ -141,7 +141,11 @@ impl ServerResponse {
         out.extend_from_slice(code.canonical_reason().unwrap_or("Unknown").as_bytes());
         out.extend_from_slice(b"\r\n");
         if let Some((headers, _)) = &self.v2_keys {
-            headers.each(|name, value| write_header(name, value.as_bytes(), out));
+            // These values need no validation, and only one name needs Go's capitalization.
+            headers.each(|name, value| {
+                let name = if name == reply::CLUSTER_ID { "X-Etcd-Cluster-Id" } else { name };
+                write_raw_header(name, value, out);
+            });
         }
         for (name, value) in &self.reply.headers {
             write_header(name, value.as_bytes(), out);
@@ -210,20 +214,11 @@ fn write_header(name: &str, value: &[u8], out: &mut Vec<u8>) {
     if value.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t') {
         return;
     }
-    match name {
-        // Fast path for the headers of nearly every response.
-        "Content-Type" | "X-Etcd-Index" | "X-Raft-Index" | "X-Raft-Term" => {
-            out.extend_from_slice(name.as_bytes());
-        }
-        "X-Etcd-Cluster-ID" => out.extend_from_slice(b"X-Etcd-Cluster-Id"),
-        _ => {
-            let mut at_word_start = true;
-            out.extend(name.bytes().map(|byte| {
-                let first = std::mem::replace(&mut at_word_start, byte == b'-');
-                if first { byte.to_ascii_uppercase() } else { byte.to_ascii_lowercase() }
-            }));
-        }
-    }
+    let mut at_word_start = true;
+    out.extend(name.bytes().map(|byte| {
+        let first = std::mem::replace(&mut at_word_start, byte == b'-');
+        if first { byte.to_ascii_uppercase() } else { byte.to_ascii_lowercase() }
+    }));
     out.extend_from_slice(b": ");
     out.extend_from_slice(value);
     out.extend_from_slice(b"\r\n");
