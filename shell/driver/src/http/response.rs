@@ -8,7 +8,7 @@ use bytes::Bytes;
 use httpdate::HttpDate;
 use hyper::{HeaderMap, StatusCode};
 use quorate_core::api::v2::render::{KeysHeaders, KeysReply};
-use quorate_core::base::http::{Reply, reply};
+use quorate_core::base::http::Reply;
 use quorate_core::base::time::WallTime;
 
 use super::body::BodyError;
@@ -143,7 +143,7 @@ impl ServerResponse {
         if let Some((headers, _)) = &self.v2_keys {
             // These values need no validation, and only one name needs Go's capitalization.
             headers.each(|name, value| {
-                let name = if name == reply::CLUSTER_ID { "X-Etcd-Cluster-Id" } else { name };
+                let name = if name == "X-Etcd-Cluster-ID" { "X-Etcd-Cluster-Id" } else { name };
                 write_raw_header(name, value, out);
             });
         }
