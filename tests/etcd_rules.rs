@@ -105,6 +105,18 @@ fn members_stay_equal_with_auth_compactions_and_alarms() {
     mixed.assert_equal();
 }
 
+/// The order of permissions with the same key decides which one a later grant replaces.
+#[test]
+#[ignore = "slow: runs in CI"]
+fn members_order_the_permissions_of_a_large_role_alike() {
+    let Some((mut mixed, [etcd, _])) = start("a large role", &[]) else { return };
+    for number in 0..55 {
+        let key = ["a", "c", "b"][number * number % 7 % 3];
+        mixed.call(etcd, "auth/role/grant", &permission("READ", key, &format!("z{number}")));
+    }
+    mixed.assert_equal();
+}
+
 /// etcd before 3.5.28 checks nothing in a nested transaction. Later releases refuse this range,
 /// because their search ends at the permission for `a`.
 #[test]

@@ -10,6 +10,7 @@ pub mod disk;
 pub mod dns;
 pub mod error;
 pub(crate) mod escape;
+pub mod go_sort;
 pub mod happy_eyeballs;
 pub mod http;
 pub mod id;

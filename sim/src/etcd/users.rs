@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_core::base::go_sort;
 use quorate_core::api::v3::{GrpcCode, Status};
 use quorate_core::proto::auth::{Permission, PermissionType, UserAddOptions};
 use quorate_core::proto::log::{Proposal, RequestHeader};
@@ -221,9 +222,8 @@ impl AuthStore {
                 // Only the first permission with this key is ever replaced.
                 match permissions.iter_mut().find(|old| old.key == new.key) {
                     Some(old) if old.range_end == new.range_end => *old = new,
-                    _ => permissions.push(new),
+                    _ => go_sort::push_sorted(permissions, new, |it| it.key.clone()),
                 }
-                permissions.sort_by(|one, other| one.key.cmp(&other.key));
             }
             Proposal::RoleRevokePermission(revoke) => {
                 let permissions = &mut self.role(&revoke.role)?.permissions;

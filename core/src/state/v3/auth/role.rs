@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::base::go_sort;
 use crate::proto::auth::{Permission, PermissionType};
 
 #[derive(Clone, Debug, Default)]
@@ -70,7 +71,7 @@ impl RoleEntry {
         let mut permissions = self.permissions.clone();
         match permissions.iter_mut().find(|other| other.key == permission.key) {
             Some(first) if first.range_end == permission.range_end => *first = permission,
-            _ => permissions.push(permission),
+            _ => go_sort::push_sorted(&mut permissions, permission, |it| it.key.clone()),
         }
         Self::in_etcd_order(permissions)
     }
