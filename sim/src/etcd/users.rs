@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_core::base::go_sort;
 use quorate_core::api::v3::{GrpcCode, Status};
+use quorate_core::base::go_sort;
 use quorate_core::proto::auth::{Permission, PermissionType, UserAddOptions};
 use quorate_core::proto::log::{Proposal, RequestHeader};
 

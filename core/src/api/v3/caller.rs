@@ -136,6 +136,12 @@ impl Caller {
         Self { account: Some(account), ..self }
     }
 
+    /// Returns whether the client's rights end at some keys. Authorizing it to use a lease then
+    /// takes a check of each attached key.
+    pub fn is_limited(&self, view: &View) -> bool {
+        self.permissions(view).is_ok_and(|permissions| permissions.may_administer().is_err())
+    }
+
     /// Returns whether auth is enabled and the client is a user of neither API.
     pub fn is_anonymous(&self, view: &View) -> bool {
         let is_named = self.user.as_ref().is_ok_and(|user| !user.username.is_empty());

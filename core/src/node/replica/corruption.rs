@@ -113,7 +113,7 @@ impl CorruptionDetector {
         }
         match entry {
             CheckEntry::Begin => {
-                self.schedule.record_check(cx.now);
+                self.schedule.record_check(cx.now, lags(cx));
                 // Until it is ready, a member applies the entries of checks that are long over.
                 if cx.ready {
                     self.hashing.enqueue(cx);
@@ -245,11 +245,7 @@ impl CorruptionDetector {
             && cluster.nonce.is_some()
             && cluster.members.len() > 1
             && !self.hashing.is_busy();
-        let holds = |member, index| {
-            member == cx.owner.member
-                || cx.raft.follower_status(member).is_some_and(|status| status.matched >= index)
-        };
-        may_begin.then(|| self.schedule.due(holds)).flatten()
+        may_begin.then(|| self.schedule.due(lags(cx))).flatten()
     }
 
     /// Acts on a new verdict about this member. Returns whether its digest has matched.
@@ -312,6 +308,14 @@ impl CorruptionDetector {
         cx.observe_leader();
         cx.view_dirty = true;
         self.status = Arc::new(status);
+    }
+}
+
+/// Whether this member leads, and knows that a follower lacks the log up to an index.
+fn lags(cx: &Context) -> impl Fn(MemberId, u64) -> bool {
+    |member, index| {
+        member != cx.owner.member
+            && cx.raft.follower_status(member).is_some_and(|status| status.matched < index)
     }
 }
 

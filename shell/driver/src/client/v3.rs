@@ -66,6 +66,8 @@ struct CallMetadata {
     account: Account,
     /// Whether authentication is enabled and the client has not logged in.
     is_anonymous: bool,
+    /// See [`Caller::is_limited`].
+    is_limited: bool,
     /// Random, for the ID of a lease that the call may grant.
     lease_seed: u64,
 }

@@ -23,9 +23,9 @@ pub(crate) struct CheckSchedule {
     checks: CorruptionChecks,
     /// When the last check began, or else when this process started.
     last_check: Instant,
-    /// The members that have started since then, each with the log index that says so.
+    /// The members that have started and not been checked, each with the log index that says so.
     starts: BTreeMap<MemberId, u64>,
-    /// Whether the history was compacted since then.
+    /// Whether the history was compacted since the last check.
     has_compaction: bool,
     paused_until: Instant,
     /// When a proposed check counts as lost.
@@ -53,8 +53,10 @@ impl CheckSchedule {
         self.has_compaction = true;
     }
 
-    pub(super) fn record_check(&mut self, now: Instant) {
-        *self = Self { paused_until: self.paused_until, ..Self::new(self.checks, now) };
+    /// Records that a check begins. A member that `lags` behind its start still needs one.
+    pub(super) fn record_check(&mut self, now: Instant, lags: impl Fn(MemberId, u64) -> bool) {
+        self.starts.retain(|&member, &mut index| lags(member, index));
+        (self.last_check, self.retry_at, self.has_compaction) = (now, now, false);
     }
 
     /// Records that this member has hashed its state for `duration`.
@@ -66,12 +68,12 @@ impl CheckSchedule {
         self.retry_at = at;
     }
 
-    /// When the next check is due. `holds` says whether a member has the log up to an index.
+    /// When the next check is due. `lags` says whether a member lacks the log up to an index.
     ///
     /// A start counts only once its member has caught up. Before that, the member could not take
     /// part, and the hashing would slow its snapshot transfer.
-    pub(super) fn due(&self, holds: impl Fn(MemberId, u64) -> bool) -> Option<Instant> {
-        let has_start = self.starts.iter().any(|(&member, &index)| holds(member, index));
+    pub(super) fn due(&self, lags: impl Fn(MemberId, u64) -> bool) -> Option<Instant> {
+        let has_start = self.starts.iter().any(|(&member, &index)| !lags(member, index));
         let CorruptionChecks { at_start, interval, after_compaction } = self.checks;
         let delays = [
             (at_start && has_start).then_some(Duration::ZERO),
@@ -100,28 +102,29 @@ mod tests {
     #[test]
     fn check_is_due_after_start_compaction_or_interval() {
         let mut all = schedule(true, Some(3600), Some(60));
-        assert_eq!(all.due(|_, _| true), Some(at(3600)));
+        assert_eq!(all.due(|_, _| false), Some(at(3600)));
         all.record_compaction();
-        assert_eq!(all.due(|_, _| true), Some(at(60)));
+        assert_eq!(all.due(|_, _| false), Some(at(60)));
         all.record_start(MemberId(1), 5);
-        assert_eq!(all.due(|_, _| true), Some(at(0)));
+        assert_eq!(all.due(|_, _| false), Some(at(0)));
         all.retry_at(at(7));
-        assert_eq!(all.due(|_, _| true), Some(at(7)));
-        all.record_check(at(1));
-        assert_eq!(all.due(|_, _| true), Some(at(3601)));
+        assert_eq!(all.due(|_, _| false), Some(at(7)));
+        all.record_check(at(1), |_, _| false);
+        assert_eq!(all.due(|_, _| false), Some(at(3601)));
 
         let mut none = schedule(false, None, None);
         none.record_start(MemberId(1), 5);
         none.record_compaction();
-        assert_eq!(none.due(|_, _| true), None);
+        assert_eq!(none.due(|_, _| false), None);
     }
 
     #[test]
     fn start_check_waits_until_the_member_has_caught_up() {
         let mut schedule = schedule(true, Some(3600), None);
         schedule.record_start(MemberId(1), 5);
-        assert_eq!(schedule.due(|_, index| index <= 4), Some(at(3600)));
-        assert_eq!(schedule.due(|_, index| index <= 5), Some(at(0)));
+        assert_eq!(schedule.due(|_, index| index > 4), Some(at(3600)));
+        schedule.record_check(at(1), |_, index| index > 4);
+        assert_eq!(schedule.due(|_, index| index > 5), Some(at(1)));
     }
 
     #[test]
@@ -129,8 +132,8 @@ mod tests {
         let mut schedule = schedule(true, Some(1), None);
         schedule.record_cost(at(10), Duration::from_secs(10));
         schedule.record_start(MemberId(1), 5);
-        assert_eq!(schedule.due(|_, _| true), Some(at(210)));
+        assert_eq!(schedule.due(|_, _| false), Some(at(210)));
         schedule.record_cost(at(10), Duration::MAX);
-        assert_eq!(schedule.due(|_, _| true), Some(at(3610)));
+        assert_eq!(schedule.due(|_, _| false), Some(at(3610)));
     }
 }

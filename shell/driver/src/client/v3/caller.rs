@@ -45,8 +45,9 @@ impl<P: Platform> ClientPort<P> {
             let credentials = Credentials { signed: claims.as_deref(), ..credentials };
             Box::pin(self.identify(method, address, credentials)).await?
         };
-        let is_anonymous =
-            self.shared.published.with_view(|view| caller.is_anonymous(view)) == Some(true);
+        let rights = |view: &View| (caller.is_anonymous(view), caller.is_limited(view));
+        let (is_anonymous, is_limited) =
+            self.shared.published.with_view(rights).unwrap_or_default();
         let account = if is_anonymous { account.anonymous() } else { account };
         let caller = caller.with_account(account.responses());
         Ok(CallMetadata {
@@ -56,6 +57,7 @@ impl<P: Platform> ClientPort<P> {
             caller,
             account,
             is_anonymous,
+            is_limited,
             lease_seed: self.rng.next_id(),
         })
     }

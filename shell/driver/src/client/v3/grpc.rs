@@ -58,7 +58,7 @@ impl<P: Platform> ClientPort<P> {
                 let now = self.platform.mono();
                 let mut tracker =
                     Some(CallTracker::start(self.shared.metrics.clone(), method, now));
-                if is_gzip || !cost::can_be_brief(method) {
+                if is_gzip || metadata.is_limited || !cost::can_be_brief(method) {
                     body.detach().await;
                 }
                 let limit = self.shared.options.v3.limits.message_bytes();
