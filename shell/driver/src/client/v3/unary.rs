@@ -109,6 +109,7 @@ impl<P: Platform> ClientPort<P> {
             self.await_ready(request.method()).await?;
             trace.stamp(RequestRecord::end_wait);
         }
+        let is_brief = cost::is_brief(&request);
         let mut step = self.with_context(metadata, |context| begin(request, context))?;
         loop {
             step = match step {
@@ -119,11 +120,11 @@ impl<P: Platform> ClientPort<P> {
                     let cost = self
                         .with_view(|view| cost::response(&node_request, view, account.share()))?;
                     let _reservation = account.reserve(cost)?;
-                    let response = self.ask_node(Request::V3(node_request), trace).await;
+                    let response = self.ask_node(Request::V3(node_request), is_brief, trace).await;
                     self.with_context(metadata, |context| next.answered(response, context))?
                 }
                 CallStep::Change(change, next) => {
-                    let response = self.ask_node(Request::Members(change), trace).await;
+                    let response = self.ask_node(Request::Members(change), is_brief, trace).await;
                     self.with_context(metadata, |context| next.answered(response, context))?
                 }
                 CallStep::Compute(task, next) => {
@@ -154,13 +155,18 @@ impl<P: Platform> ClientPort<P> {
     }
 
     /// Sends a request to the node, and traces the wait for its response.
-    async fn ask_node(&self, request: Request, trace: &mut RequestTrace<'_, P>) -> Response {
+    async fn ask_node(
+        &self,
+        request: Request,
+        is_brief: bool,
+        trace: &mut RequestTrace<'_, P>,
+    ) -> Response {
         let is_write = matches!(&request, Request::V3(it) if matches!(**it, NodeRequest::Write(_)));
         let now = self.platform.mono();
         trace.update(|record| record.begin_wait(now));
         let response = self.send_to_node_since(now, request).await;
-        // Little work follows a write, so its wait may end with the call. That saves a clock read.
-        if !is_write {
+        // If little work follows, the wait may end with the call. A clock read costs 1 % of a get.
+        if !is_write && !is_brief {
             trace.stamp(RequestRecord::end_wait);
         }
         response
