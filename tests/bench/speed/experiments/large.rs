@@ -4,7 +4,6 @@
 
 use std::error::Error;
 use std::io::Read as _;
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, sleep};
@@ -153,6 +152,7 @@ fn measure_size(
     let leader = store.servers.leader()?;
     let sender = store.servers.pid(leader)?;
     let memory_at_rest = anonymous_memory(sender)?;
+    store.touch_page_cache()?;
     let (catch_up, sender_memory) = with_peak_memory(sender, || {
         let start = Instant::now();
         store.servers.resume(stopped)?;
@@ -274,7 +274,7 @@ impl LargeStore {
         command.args(["--endpoints", &url(self.servers.address(member).port())]);
         command.args(["snapshot", "save"]).arg(&file);
         command.stdout(Stdio::null()).stderr(fs::File::create(&log)?);
-        touch_page_cache(&file, 3 * self.keys * LARGE_VALUE_BYTES as u64 / 2)?;
+        self.touch_page_cache()?;
         let start = Instant::now();
         let mut process = match Process::start(&mut command) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -290,15 +290,16 @@ impl LargeStore {
             ended => Ok(ended.is_some()),
         })
     }
-}
 
-/// Writes a file of `bytes` and deletes it. A virtual machine's host provides each page at its first
-/// use, which would slow only the runs that are large enough to need fresh pages.
-fn touch_page_cache(file: &Path, bytes: u64) -> io::Result<()> {
-    let mut out = io::BufWriter::with_capacity(1 << 20, fs::File::create(file)?);
-    io::copy(&mut io::repeat(0).take(bytes), &mut out)?;
-    drop(out);
-    fs::remove_file(file)
+    /// Writes a file that is larger than the store, and deletes it. A virtual machine's host provides
+    /// each page at its first use, which can make writing a file five times as slow.
+    fn touch_page_cache(&self) -> io::Result<()> {
+        let file = self.servers.data_dir().join("touched");
+        let mut out = io::BufWriter::with_capacity(1 << 20, fs::File::create(&file)?);
+        io::copy(&mut io::repeat(0).take(3 * self.keys * LARGE_VALUE_BYTES as u64 / 2), &mut out)?;
+        drop(out);
+        fs::remove_file(file)
+    }
 }
 
 fn flags(bytes: u64) -> [String; 2] {
