@@ -135,6 +135,8 @@ pub(crate) fn chunk_request(
         (SERVER_FROM.into(), owner.member.to_string()),
         (CLUSTER_ID.into(), owner.cluster.to_string()),
         (INCARNATION.into(), incarnation.to_string()),
+        // A new connection for each chunk would need a handshake, and start slowly.
+        ("Connection".into(), "keep-alive".into()),
     ]);
     Call { headers, ..Call::get(url, TlsRole::Peer, timeout) }
 }

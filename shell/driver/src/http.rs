@@ -38,7 +38,9 @@ use http1::serve_http1;
 use log_limiter::LogLimiter;
 use overflow::{Overflow, Shortage};
 
-pub(crate) use body::{BodyError, BodySender, ClientBody, CollectedBody, collect_body};
+pub(crate) use body::{
+    BodyError, BodySender, ClientBody, CollectedBody, collect_body, collect_body_sized,
+};
 pub(crate) use client::{ClientConnection, HttpError, authority};
 pub(crate) use forwarded::MAX_URI_BYTES;
 pub(crate) use http1::SMALL_BODY_BYTES;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
-use hyper::body::{Frame, Incoming};
+use hyper::body::{Body as _, Frame, Incoming};
 use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue, PROXY_AUTHORIZATION};
 use hyper::{Request, Response, Uri};
 use quorate_core::base::http::{Call, CallResponse, HttpProxy, Method};
@@ -18,7 +18,7 @@ use quorate_core::base::url::{
 };
 use quorate_core::proto::call::GrpcCall;
 
-use crate::http::{ClientBody, ClientConnection, CollectedBody, authority, collect_body};
+use crate::http::{ClientBody, ClientConnection, CollectedBody, authority, collect_body_sized};
 use crate::platform::{Endpoint, Platform};
 use crate::shutdown::TaskGroup;
 use crate::timer::with_timeout;
@@ -84,7 +84,10 @@ impl PendingResponse {
     /// Reads the body and returns the whole response.
     pub(crate) async fn collect(self) -> Result<CallResponse, String> {
         let head = self.head();
-        match collect_body(self.response.into_body(), MAX_RESPONSE_BYTES).await {
+        let body = self.response.into_body();
+        // A buffer that grows would copy each chunk of a snapshot transfer twice.
+        let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+        match collect_body_sized(body, MAX_RESPONSE_BYTES, announced).await {
             CollectedBody::Bytes(body) => Ok(CallResponse { body, ..head }),
             CollectedBody::TooLong(_) => {
                 Err(format!("the answer is longer than {MAX_RESPONSE_BYTES} bytes"))

@@ -145,7 +145,20 @@ pub(crate) enum CollectedBody {
 }
 
 /// Reads a body of at most `limit` bytes.
-pub(crate) async fn collect_body<B>(mut body: B, limit: usize) -> CollectedBody
+pub(crate) async fn collect_body<B>(body: B, limit: usize) -> CollectedBody
+where
+    B: hyper::body::Body<Data = Bytes> + Unpin,
+    B::Error: fmt::Display,
+{
+    collect_body_sized(body, limit, 0).await
+}
+
+/// Like [`collect_body`], but allocates `capacity` bytes at once if the body has several frames.
+pub(crate) async fn collect_body_sized<B>(
+    mut body: B,
+    limit: usize,
+    capacity: usize,
+) -> CollectedBody
 where
     B: hyper::body::Body<Data = Bytes> + Unpin,
     B::Error: fmt::Display,
@@ -170,6 +183,7 @@ where
             None if rest.is_empty() => first = Some(data),
             None => rest.extend_from_slice(&data),
             Some(head) => {
+                rest.reserve(capacity.min(limit));
                 rest.extend_from_slice(&head);
                 rest.extend_from_slice(&data);
             }
