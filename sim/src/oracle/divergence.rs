@@ -105,12 +105,22 @@ pub struct Divergence {
     /// Whether the member has restarted, and has not published a view since.
     is_restarting: bool,
     was_out: bool,
+    /// Whether its last view was out of service. A snapshot from the leader can repair it.
+    is_out: bool,
 }
 
 impl Divergence {
     /// Creates the oracle for the member that is about to get `damage`.
     pub const fn new(host: usize, member: MemberId, damage: Damage, has_majority: bool) -> Self {
-        Self { host, member, damage, has_majority, is_restarting: false, was_out: false }
+        Self {
+            host,
+            member,
+            damage,
+            has_majority,
+            is_restarting: false,
+            was_out: false,
+            is_out: false,
+        }
     }
 
     /// Records that the diverged member restarts.
@@ -138,11 +148,13 @@ impl Divergence {
         if node != self.host || view.applied == 0 {
             return Ok(());
         }
-        let must_be_out = std::mem::take(&mut self.is_restarting) || self.damage.is_in(view);
+        let stopped_while_out = std::mem::take(&mut self.is_restarting) && self.is_out;
+        let must_be_out = stopped_while_out || self.damage.is_in(view);
         if self.was_out && must_be_out && !is_out {
             return fail("is back in service without a matching digest".to_owned());
         }
         self.was_out |= is_out;
+        self.is_out = is_out;
         Ok(())
     }
 
