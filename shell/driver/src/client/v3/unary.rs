@@ -165,7 +165,7 @@ impl<P: Platform> ClientPort<P> {
         let now = self.platform.mono();
         trace.update(|record| record.begin_wait(now));
         let response = self.send_to_node_since(now, request).await;
-        // If little work follows, the wait may end with the call. A clock read costs 1 % of a get.
+        // If little work follows, the wait may end with the call. That saves a clock read.
         if !is_write && !is_brief {
             trace.stamp(RequestRecord::end_wait);
         }
