@@ -3,6 +3,7 @@
 //!
 //! The other oracles assume equal states, so they have ended before, and the clients are idle.
 
+use quorate_core::base::note::Note;
 use quorate_core::interface::{Output, View};
 
 use super::event::Event;
@@ -96,7 +97,11 @@ impl<M: Machine> World<M> {
         let Some(DivergencePhase { oracle, .. }) = &mut self.divergence else { return };
         let verdict = outputs.iter().try_for_each(|output| match output {
             Output::Publish(view) => oracle.on_publish(host, view),
-            Output::Send(message) => Divergence::on_send(host, self.hosts[host].view(), message),
+            Output::Send(message) => oracle.on_send(host, self.hosts[host].view(), message),
+            Output::Note(Note::SnapshotInstalled { last }) => {
+                self.done |= oracle.is_overtaken_by(host, last.index);
+                Ok(())
+            }
             _ => Ok(()),
         });
         self.violation = self.violation.take().or_else(|| verdict.err());

@@ -3,6 +3,11 @@
 //!
 //! A member that is out of service serves no reads, gives up leadership and sends no snapshot. It
 //! is still out after a restart, and returns only once its state matches again.
+//!
+//! A snapshot can overtake the checks: it repairs the member before they find the damage, or copies
+//! the damage to a follower. The phase then ends without a verdict.
+
+use std::collections::BTreeSet;
 
 use quorate_core::base::corruption::Verdict;
 use quorate_core::base::id::MemberId;
@@ -107,6 +112,8 @@ pub struct Divergence {
     was_out: bool,
     /// Whether its last view was out of service. A snapshot from the leader can repair it.
     is_out: bool,
+    /// The indexes of the snapshots that it has sent since the damage.
+    sent_snapshots: BTreeSet<u64>,
 }
 
 impl Divergence {
@@ -120,6 +127,7 @@ impl Divergence {
             is_restarting: false,
             was_out: false,
             is_out: false,
+            sent_snapshots: BTreeSet::new(),
         }
     }
 
@@ -162,13 +170,28 @@ impl Divergence {
     ///
     /// # Errors
     /// If it is out of service, and sends a snapshot or campaigns.
-    pub fn on_send(node: usize, view: Option<&View>, message: &Message) -> Result<(), Violation> {
+    pub fn on_send(
+        &mut self,
+        node: usize,
+        view: Option<&View>,
+        message: &Message,
+    ) -> Result<(), Violation> {
         let is_forbidden = matches!(message.body, Body::Snapshot(_) | Body::Vote { .. });
         if is_forbidden && view.is_some_and(View::is_out_of_service) {
             let detail = format!("is out of service, but sends {:?}", message.body);
             return Err(Violation::safety(NAME, node, detail));
         }
+        if let Body::Snapshot(snapshot) = &message.body
+            && node == self.host
+        {
+            self.sent_snapshots.insert(snapshot.last.index);
+        }
         Ok(())
+    }
+
+    /// Whether a member overtakes the checks by installing the snapshot at `index`.
+    pub fn is_overtaken_by(&self, node: usize, index: u64) -> bool {
+        if node == self.host { !self.was_out } else { self.sent_snapshots.contains(&index) }
     }
 
     /// Describes what the reachable members, given by their views, have yet to do.
@@ -197,5 +220,40 @@ impl Divergence {
     /// The violation if that condition is not met in time.
     pub fn timeout_violation(&self, why: &str) -> Violation {
         Violation::liveness(NAME, format!("{self:?}: {why}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::raft::{ConfState, LogId, Snapshot};
+
+    use super::*;
+
+    const DIVERGED: usize = 0;
+
+    fn oracle() -> Divergence {
+        Divergence::new(DIVERGED, MemberId(1), Damage::V2Key, true)
+    }
+
+    fn snapshot(index: u64) -> Message {
+        let last = LogId { term: 1, index };
+        let snapshot = Snapshot { last, conf: ConfState::default(), data: "state".into() };
+        let body = Body::Snapshot(snapshot);
+        Message { from: MemberId(1), to: MemberId(2), term: 1, body }
+    }
+
+    #[test]
+    fn repair_overtakes_the_checks_only_before_they_find_the_damage() {
+        assert!(oracle().is_overtaken_by(DIVERGED, 9));
+        assert!(!Divergence { was_out: true, ..oracle() }.is_overtaken_by(DIVERGED, 9));
+    }
+
+    #[test]
+    fn follower_overtakes_the_checks_only_with_a_snapshot_of_the_diverged_member() {
+        let mut oracle = oracle();
+        oracle.on_send(2, None, &snapshot(9)).unwrap();
+        oracle.on_send(DIVERGED, None, &snapshot(12)).unwrap();
+        assert!(!oracle.is_overtaken_by(1, 9));
+        assert!(oracle.is_overtaken_by(1, 12));
     }
 }
