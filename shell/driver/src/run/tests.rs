@@ -5,6 +5,7 @@ mod clients;
 mod http2;
 mod metrics;
 mod peers;
+mod pipeline;
 mod script;
 mod users;
 mod v3;

@@ -72,6 +72,8 @@ pub(super) struct Script {
     pub(super) echo: bool,
     /// How many messages of each kind the node sends to each peer at startup.
     pub(super) initial_messages: u64,
+    /// Whether the messages that are not appends are proposals.
+    pub(super) proposes: bool,
     /// How many events immediately follow the start of a watch.
     pub(super) events: usize,
     /// The users of the v2 API.
@@ -284,7 +286,11 @@ impl ScriptedNode {
         let from = MemberId(u64::from(self.script.member_id));
         let to = MemberId(u64::from(peer));
         for term in 1..=count {
-            let other = Body::HeartbeatResponse { context: Bytes::new() };
+            let other = if self.script.proposes {
+                Body::Propose { entries: vec![] }
+            } else {
+                Body::HeartbeatResponse { context: Bytes::new() }
+            };
             let append = Body::Append { prev: LogId::default(), entries: vec![], commit: term };
             for body in [other, append] {
                 out.push(Output::Send(Message { from, to, term, body }));
