@@ -1,23 +1,26 @@
 //! Searches for the planted bugs by simulation, and prints which oracles found them.
 
+mod regressions;
 mod summary;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{Parser, Subcommand};
 use sim::runner::find_failure;
 use sim::worlds::WorldKind;
 use sim_planted::planted::{
-    BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, search_bug, seeds_by_world,
+    BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, parse_bug, search_bug, seeds_by_world,
 };
 
 /// Looks for each planted bug with ordinary random runs, from ten unrelated bases, and prints how
 /// many seeds it took: the median, and the most in brackets. Then runs as many seeds of each base
 /// with the core as it ships. Exit status: 0 if all bugs were found, and nothing else.
 #[derive(Parser)]
-#[command(name = "sim-planted")]
+#[command(name = "sim-planted", args_conflicts_with_subcommands = true)]
 struct Arguments {
-    /// The bugs to look for. Default: all.
+    #[command(subcommand)]
+    command: Option<Command>,
+    /// The bugs to look for. Default: all but those of regressions.
     #[arg(value_parser = parse_bug)]
     bugs: Vec<Bug>,
     /// Maximum number of seeds for each base.
@@ -31,15 +34,28 @@ struct Arguments {
     jobs: Option<usize>,
 }
 
-fn parse_bug(name: &str) -> Result<Bug, String> {
-    let found = Bug::ALL.iter().find(|bug| format!("{bug:?}") == name);
-    found.copied().ok_or_else(|| format!("there is no such bug; the bugs are {:?}", Bug::ALL))
+#[derive(Subcommand)]
+enum Command {
+    Regressions(regressions::Regressions),
+    Replay(regressions::Replay),
 }
 
 fn main() -> ExitCode {
-    let Arguments { bugs, budget, bases, jobs } = Arguments::parse();
+    let arguments = Arguments::parse();
+    let result = match arguments.command {
+        Some(Command::Regressions(command)) => command.run(),
+        Some(Command::Replay(command)) => command.run(),
+        None => Ok(search(arguments)),
+    };
+    result.unwrap_or_else(|message| {
+        eprintln!("sim-planted: {message}");
+        ExitCode::from(2)
+    })
+}
+
+fn search(Arguments { bugs, budget, bases, jobs, .. }: Arguments) -> ExitCode {
     let bases = &BASE_SEEDS[..bases.min(BASE_SEEDS.len())];
-    let bugs = if bugs.is_empty() { Bug::ALL.to_vec() } else { bugs };
+    let bugs = if bugs.is_empty() { Bug::SEARCHED.to_vec() } else { bugs };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let jobs = jobs.unwrap_or(cores);
     println!("{TABLE_HEADER}");

@@ -38,6 +38,8 @@ pub struct Disk {
     poisoned: BTreeMap<Inode, DiskError>,
     /// Errors of renames, which the next read of the path or sync of its directory reports.
     poisoned_paths: BTreeMap<Arc<str>, DiskError>,
+    /// A part of the path of the file whose next sync fails.
+    failing_sync: Option<String>,
 }
 
 /// Whether an operation completes together with the previous one, without a random delay. A start
@@ -180,6 +182,21 @@ impl Disk {
             _ => self.files.fail_sync(None, rng),
         };
         ticket(op).map(|ticket| OpResult { ticket, result: Err(e) })
+    }
+
+    /// Makes the next sync fail, of a file whose path contains `text`.
+    pub(crate) fn fail_next_sync_of(&mut self, text: &str) {
+        self.failing_sync = Some(text.to_owned());
+    }
+
+    /// Whether this operation is that sync.
+    pub(crate) fn take_sync_failure(&mut self, op: &Op) -> bool {
+        let Op::Sync { file, .. } = op else { return false };
+        let is_synced = |text: &mut String| {
+            let mut named = self.files.names.iter().filter(|(path, _)| path.contains(&**text));
+            named.any(|(_, inode)| self.open.get(file) == Some(inode))
+        };
+        self.failing_sync.take_if(is_synced).is_some()
     }
 
     fn inode_of(&self, file: FileId) -> Result<Inode, DiskError> {

@@ -86,6 +86,8 @@ pub(crate) struct HostState {
     formed: bool,
     /// Whether the member ever reported that it is ready. By then, the log has its name.
     published: bool,
+    /// Whether another process may have published its own name for the member.
+    may_be_misnamed: bool,
     /// An earlier copy of the data directory.
     backup: Option<FileSystem>,
     /// Whether the member may have lost acknowledged data, and so does not count toward a quorum.
@@ -127,7 +129,12 @@ impl IndexMut<usize> for HostStates {
 impl HostState {
     /// Whether the host has neither a member nor an impostor.
     pub(crate) const fn is_unused(&self) -> bool {
-        self.assigned.is_none() && self.join.is_none() && self.impersonates.is_none()
+        !self.has_member() && self.impersonates.is_none()
+    }
+
+    /// Whether a member belongs on the host, or is being added there.
+    pub(crate) const fn has_member(&self) -> bool {
+        self.assigned.is_some() || self.join.is_some()
     }
 
     const fn is_initial(&self) -> bool {
@@ -231,6 +238,11 @@ impl HostStates {
         self[host].had_correct_list |= !wrong_list;
         stats.wrong_lists += u64::from(wrong_list);
         (host, first_start)
+    }
+
+    /// Whether any two hosts have each other's directory.
+    pub(crate) const fn has_swapped(&self) -> bool {
+        self.swapped.is_some()
     }
 
     /// Whether a host has the directory of another host.

@@ -88,9 +88,11 @@ pub mod results;
 pub mod rng;
 pub mod runner;
 pub mod scenario;
+pub mod script;
 pub mod shrink;
 pub mod stats;
 pub mod timeline;
+pub mod trigger;
 pub mod workload;
 #[cfg(feature = "world")]
 pub mod world;

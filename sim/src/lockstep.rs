@@ -14,6 +14,7 @@ mod liveness;
 mod node;
 mod process;
 mod queue;
+mod script;
 mod transport;
 mod v3;
 mod world;

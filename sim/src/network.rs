@@ -69,10 +69,15 @@ impl Network {
         }
     }
 
+    /// Heals all cuts. Returns whether there were any.
+    pub(crate) fn heal_all(&mut self) -> bool {
+        self.cuts.fill(0);
+        !std::mem::take(&mut self.active_cuts).is_empty()
+    }
+
     /// Ends all faults.
     pub(crate) fn end_faults(&mut self) {
-        self.active_cuts.clear();
-        self.cuts.fill(0);
+        self.heal_all();
         self.link.loss_ppm = 0;
         self.link.slow_ppm = 0;
         self.link.duplicate_ppm = 0;

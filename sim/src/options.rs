@@ -254,6 +254,9 @@ options! {
     /// How long the first member that forms the cluster is down, before it has sent a message; 0 if
     /// it stays up.
     first_death_ms,
+    /// Whether a message reaches its member on any host, as if over a stream that the member has
+    /// dialed. Only scripts set this.
+    dialed_streams,
     /// v3 clients that read and write registers. All v3 options apply only in `lockstep`.
     v3_registers,
     /// v3 clients that increment a counter.

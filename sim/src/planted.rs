@@ -2,9 +2,12 @@
 //!
 //! Each bug is enabled alone. From several unrelated base seeds, ordinary runs follow until an
 //! oracle fires. The result is the number of seeds that this takes.
+//!
+//! The bugs of regressions are not searched for: [`check_regression`] runs their scripts instead.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::panic;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -13,6 +16,7 @@ use std::thread;
 pub use quorate_core::planted::Bug;
 use quorate_core::planted::choose;
 
+use crate::script::Script;
 use crate::worlds::WorldKind;
 
 /// The base seeds of the searches: the first digits of π.
@@ -82,13 +86,59 @@ pub struct BugSearch {
 /// Only one bug can be enabled at a time.
 static ACTIVE_BUG: Mutex<()> = Mutex::new(());
 
-/// Searches for a bug from each of `bases`, on `jobs` threads, with at most `budget` seeds each.
-pub fn search_bug(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearch {
+/// The planted bug with this name.
+///
+/// # Errors
+/// There is none.
+pub fn parse_bug(name: &str) -> Result<Bug, String> {
+    let found = Bug::SEARCHED.iter().chain(Bug::REGRESSIONS).find(|bug| format!("{bug:?}") == name);
+    found.copied().ok_or_else(|| format!("core/src/planted/bugs.rs has no bug {name:?}"))
+}
+
+/// Calls `work` with one bug enabled, or none.
+pub fn with_bug<T>(bug: Option<Bug>, work: impl FnOnce() -> T) -> T {
     let _guard = ACTIVE_BUG.lock().unwrap_or_else(PoisonError::into_inner);
     // A panic of a member counts as a detection. Its message would only fill the terminal.
     let hook = panic::take_hook();
     panic::set_hook(Box::new(|_| {}));
-    choose(Some(bug));
+    choose(bug);
+    let result = work();
+    choose(None);
+    panic::set_hook(hook);
+    result
+}
+
+/// Runs a regression for each seed: it must be clean without a bug, and each of its bugs must fire
+/// the named oracle. Describes the runs for which that does not hold.
+pub fn check_regression(script: &Script, seeds: Range<u64>) -> Vec<String> {
+    let check = |label: &str, bug, oracle| -> Vec<String> {
+        let check_seed = |seed| {
+            let error = with_bug(bug, || script.check(seed, oracle)).err()?;
+            Some(format!("seed {seed} {label}: {error}"))
+        };
+        seeds.clone().filter_map(check_seed).collect()
+    };
+    let mut failures = check("without a bug", None, None);
+    if script.finds.is_empty() {
+        failures.push("it names no bug: add `finds BUG by ORACLE`".to_owned());
+    }
+    for (name, oracle) in &script.finds {
+        match parse_bug(name) {
+            Ok(bug) => {
+                failures.extend(check(&format!("with {name}"), Some(bug), Some(oracle.as_str())));
+            }
+            Err(error) => failures.push(error),
+        }
+    }
+    failures
+}
+
+/// Searches for a bug from each of `bases`, on `jobs` threads, with at most `budget` seeds each.
+pub fn search_bug(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearch {
+    with_bug(Some(bug), || search_bases(bug, bases, budget, jobs))
+}
+
+fn search_bases(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearch {
     let next = AtomicUsize::new(0);
     let detections = Mutex::new(vec![None; bases.len()]);
     thread::scope(|scope| {
@@ -103,8 +153,6 @@ pub fn search_bug(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearc
             });
         }
     });
-    choose(None);
-    panic::set_hook(hook);
     let detections = detections.into_inner().expect("no holder of this lock panics");
     BugSearch { bug, detections: detections.into_iter().flatten().collect() }
 }

@@ -1,13 +1,13 @@
 //! The trace of a simulated run: its typed events, in order.
 //!
-//! Both worlds write it. `sim replay` and `sim timeline` read it. If tracing is off, events are not
-//! even created.
+//! Both worlds write it. `sim replay` and `sim timeline` read it, and [triggers](crate::trigger)
+//! observe it. If neither is the case, events are not even created.
 
 mod describe;
 mod text;
 
-use std::fmt::Debug;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::fmt::{self, Debug, Write as _};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::base::note::Note;
 use quorate_core::raft::Message;
@@ -105,6 +105,8 @@ pub enum Traced {
     },
     /// A fault of the plan begins.
     Fault(Fault),
+    /// A step of a script is complete.
+    Step(String),
     /// The safety phase ends; these members stay healthy.
     LivenessBegin(Vec<usize>),
 }
@@ -137,35 +139,75 @@ impl Traced {
 
 /// The debug output of a value, truncated to about 300 bytes.
 pub fn brief(value: &impl Debug) -> String {
-    let mut text = format!("{value:?}");
-    if text.len() > 300 {
-        text.truncate(text.floor_char_boundary(300));
-        text.push('…');
+    let mut text = ShortText::default();
+    if write!(text, "{value:?}").is_err() {
+        text.0.push('…');
     }
-    text
+    text.0
+}
+
+/// A buffer that fails once it is full, so that the rest of a large value is not formatted.
+#[derive(Default)]
+struct ShortText(String);
+
+impl fmt::Write for ShortText {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        let end = text.floor_char_boundary(300 - self.0.len());
+        self.0.push_str(&text[..end]);
+        if end == text.len() { Ok(()) } else { Err(fmt::Error) }
+    }
 }
 
 /// Records events. Clones write to the same trace, so it outlives a world that panics.
 #[derive(Clone, Debug, Default)]
-pub struct Recorder(Option<Arc<Mutex<Vec<TraceEntry>>>>);
+pub struct Recorder {
+    trace: Option<Entries>,
+    /// The events that triggers have not seen yet.
+    observed: Option<Entries>,
+}
+
+type Entries = Arc<Mutex<Vec<TraceEntry>>>;
+
+fn lock(entries: &Entries) -> MutexGuard<'_, Vec<TraceEntry>> {
+    entries.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn take(entries: Option<&Entries>) -> Vec<TraceEntry> {
+    entries.map(|entries| std::mem::take(&mut *lock(entries))).unwrap_or_default()
+}
 
 impl Recorder {
     /// A recorder that records only if `on`.
     pub fn new(on: bool) -> Self {
-        Self(on.then(Arc::default))
+        Self { trace: on.then(Arc::default), observed: None }
+    }
+
+    /// Sets whether events are also kept for [`take_observed`](Self::take_observed).
+    pub fn observe(&mut self, on: bool) {
+        self.observed = on.then(Arc::default);
+    }
+
+    /// Takes the events since the last call, for triggers.
+    pub fn take_observed(&self) -> Vec<TraceEntry> {
+        take(self.observed.as_ref())
     }
 
     /// Records the event that `event` creates. Does nothing if this recorder is off.
     pub fn record(&self, time: u64, actor: Actor, event: impl FnOnce() -> Traced) {
-        if let Some(all) = &self.0 {
-            let entry = TraceEntry { time, actor, event: event() };
-            all.lock().unwrap_or_else(PoisonError::into_inner).push(entry);
+        if self.trace.is_some() || self.observed.is_some() {
+            self.push(&TraceEntry { time, actor, event: event() });
+        }
+    }
+
+    fn push(&self, entry: &TraceEntry) {
+        for entries in self.trace.iter().chain(&self.observed) {
+            lock(entries).push(entry.clone());
         }
     }
 
     /// When the member last sent a message equal to this one, if that was recorded.
     pub fn last_sent(&self, from: usize, like: &Message) -> Option<u64> {
-        let all = self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = lock(self.trace.as_ref()?);
         let sent = |entry: &&TraceEntry| match &entry.event {
             Traced::Send { message, .. } => entry.actor == Actor::Node(from) && **message == *like,
             _ => false,
@@ -175,8 +217,7 @@ impl Recorder {
 
     /// Takes all recorded events.
     pub fn take(&self) -> Vec<TraceEntry> {
-        let Some(all) = &self.0 else { return Vec::new() };
-        std::mem::take(&mut all.lock().unwrap_or_else(PoisonError::into_inner))
+        take(self.trace.as_ref())
     }
 }
 

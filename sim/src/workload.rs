@@ -14,6 +14,8 @@ use bytes::Bytes;
 use quorate_core::interface::IndexStamp;
 use quorate_core::state::v2::store::{self, Command, Verb, Watch};
 
+pub(crate) use ttl::DIR as TTL_DIR;
+
 use crate::machine::ReadResponse;
 use crate::options::Options;
 use crate::oracle::Violation;

@@ -238,6 +238,9 @@ impl Replica {
         self.snapshots.compact_log(&mut self.cx);
         self.apply_batch(fx);
         migration::refuse_old_cluster(&mut self.cx);
+        if planted!(NoticeSwapLate) {
+            return;
+        }
         // The entries may reveal that this is another member's directory. In that case the member
         // must exit before it publishes a view.
         if !self.cx.ready {
@@ -322,6 +325,9 @@ impl Replica {
         let is_loaded = self.peers.is_loaded()
             && self.data_loss.durable_boots().is_some()
             && self.corruption.is_loaded();
+        if planted!(PublishWhileRefusing) {
+            return is_loaded;
+        }
         // A member that exits before it is ready may be running on another member's directory.
         is_loaded && (self.cx.ready || self.cx.exit.is_none())
     }
@@ -387,7 +393,10 @@ impl Replica {
             (self.clients.deadline(cx), Timer::Request),
             (self.snapshots.deadline(), Timer::DiskRetry),
             (self.log.deadline(), Timer::DiskRetry),
-            (self.data_loss.deadline(), Timer::DiskRetry),
+            (
+                if planted!(NoIdentityTimer) { None } else { self.data_loss.deadline() },
+                Timer::DiskRetry,
+            ),
             (self.peers.deadline(), Timer::Remember),
             (self.lifecycle.stop.deadline(), Timer::Stop),
             (self.lifecycle.publish_deadline(cx, &self.data_loss), Timer::Publish),

@@ -3,23 +3,32 @@
 use core::sync::atomic::{AtomicUsize, Ordering};
 
 macro_rules! bugs {
-    ($($(#[doc = $doc:literal])+ $name:ident,)+) => {
+    (
+        $($(#[doc = $doc:literal])+ $name:ident,)+
+        @regressions
+        $($(#[doc = $regression_doc:literal])+ $regression:ident,)+
+    ) => {
         /// A planted bug.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Bug {
             $($(#[doc = $doc])+ $name,)+
+            $($(#[doc = $regression_doc])+ $regression,)+
         }
 
         impl Bug {
-            /// All planted bugs.
-            pub const ALL: &[Self] = &[$(Self::$name),+];
+            /// The bugs that random runs must find.
+            pub const SEARCHED: &[Self] = &[$(Self::$name),+];
 
-            const NAMES: &[&str] = &[$(stringify!($name)),+];
+            /// The undone fixes of real bugs, which the scripts in `sim/regressions/` must find.
+            pub const REGRESSIONS: &[Self] = &[$(Self::$regression),+];
+
+            const NAMES: &[&str] = &[$(stringify!($name),)+ $(stringify!($regression),)+];
 
             /// Describes the bug in one sentence.
             pub const fn what(self) -> &'static str {
                 match self {
                     $(Self::$name => concat!($($doc),+).trim_ascii(),)+
+                    $(Self::$regression => concat!($($regression_doc),+).trim_ascii(),)+
                 }
             }
         }
@@ -298,9 +307,61 @@ bugs! {
     SendEmptyDatabase,
     /// A leader's response to a forwarded TTL query has no header.
     OmitLeaseHeader,
+
+    @regressions
+    /// Entries that do not fit into the log's segment do not make the log prepare the next one.
+    NeverMakeRoom,
+    /// A first start waits forever if the disk has no space for the first log segment.
+    AwaitSpaceForFirstLog,
+    /// A log without any record is treated as that of a member.
+    KeepBlankLog,
+    /// A member ignores the leader's time in a snapshot.
+    IgnoreSnapshotClock,
+    /// A time in the log counts from when it is applied, and never sets a running clock back.
+    IgnoreArrivalTime,
+    /// A new TTL runs on a follower's wall clock, not on the last time in the log.
+    NeverResumeClock,
+    /// A joining member counts a response for the member that is listed at the queried URL.
+    CountResponseForUrl,
+    /// A member does not report its ID while it joins.
+    HideIdWhileJoining,
+    /// A joining voter waits for the confirmation of peers that have no data.
+    AwaitEmptyPeers,
+    /// A leader stays in mixed mode until each member has connected to it.
+    IgnoreRecordedPeers,
+    /// A member that was proposed as a voter becomes one, although all members run Quorate.
+    AddVoterAfterNonce,
+    /// A member proposes a change before it is ready, and a proposed voter becomes one.
+    ProposeChangeUnready,
+    /// A late starter ignores the responses of peers that an unlisted member has contacted.
+    IgnoreContactedPeers,
+    /// Entries that reveal a swapped directory are noticed only in the next loop iteration.
+    NoticeSwapLate,
+    /// A member publishes a view while it refuses its data directory.
+    PublishWhileRefusing,
+    /// A joined member forgets the member list if it restarts before its first append.
+    ForgetJoinedMembers,
+    /// No timer retries the write of the identity after it has found the disk full.
+    NoIdentityTimer,
+    /// Entries of an earlier term count as those that the member acknowledged in the current one.
+    CountOldTail,
+    /// A leader ignores the rejections of a recovering member that has lost data again.
+    IgnoreSecondLoss,
+    /// A single stale rejection from a recovering member makes the leader start over.
+    TrustStaleRejection,
+    /// A leader treats a follower's silence as the loss of its entries.
+    ResendOnSilence,
+    /// A failed sync of a snapshot is retried, as if the disk were full.
+    RetrySnapshotSync,
+    /// A recovered member treats an unknown boot from before its recovery as another data loss.
+    DistrustEarlierBoots,
+    /// A leader verifies a snapshot file that it has not read yet.
+    VerifyUnreadSnapshot,
+    /// A member does not record the incarnations of the peers with which it forms the cluster.
+    ForgetFoundingPeers,
 }
 
-/// 0 for none, else one more than the position of the bug in [`Bug::ALL`].
+/// 0 for none, else one more than the position of the bug in [`Bug`].
 static CHOSEN: AtomicUsize = AtomicUsize::new(0);
 
 /// Enables one bug, or none, for the whole process.
@@ -314,6 +375,6 @@ pub fn choose(bug: Option<Bug>) {
 /// Never. The assertion message embeds all bug names in the binary, where a test looks for them.
 pub fn is(bug: Bug) -> bool {
     let chosen = CHOSEN.load(Ordering::Relaxed);
-    assert!(chosen <= Bug::ALL.len(), "the planted bugs are {:?}", Bug::NAMES);
+    assert!(chosen <= Bug::NAMES.len(), "the planted bugs are {:?}", Bug::NAMES);
     chosen == bug as usize + 1
 }

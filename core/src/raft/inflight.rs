@@ -70,6 +70,9 @@ impl Inflight {
     /// Whether the missing entries may be resent. Each further resend requires a new rejection,
     /// because a silent follower may hold the entries, but be unable to acknowledge them.
     pub(super) fn may_resend(&self) -> bool {
+        if planted!(ResendOnSilence) {
+            return true;
+        }
         self.gap.as_ref().is_some_and(|gap| gap.resend.1 == 0 || gap.rejected)
     }
 

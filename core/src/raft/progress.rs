@@ -125,6 +125,11 @@ impl Progress {
             // A follower that has lost data may lose entries a second time. It then keeps rejecting
             // entries that it had acknowledged, and the leader must probe below them.
             match &self.regression {
+                _ if planted!(IgnoreSecondLoss) => {}
+                _ if planted!(TrustStaleRejection) => {
+                    self.matched = 0;
+                    self.become_probe(index.min(hint + 1));
+                }
                 Some(regression) if regression.is_due(now) => {
                     self.regression = None;
                     self.matched = 0;
@@ -173,6 +178,9 @@ impl Progress {
         let due = if planted!(NeverSendAgain) { false } else { self.backoff.is_due(now) };
         match &mut self.state {
             ProgressState::Probe { waiting } => {
+                if planted!(ResendOnSilence) {
+                    *waiting &= !due;
+                }
                 if *waiting && due {
                     self.backoff.arm(now);
                 }

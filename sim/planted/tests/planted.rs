@@ -38,7 +38,7 @@ fn swarm_finds_every_planted_bug_and_nothing_else() {
         println!("{search}");
         search
     };
-    let searches: Vec<BugSearch> = Bug::ALL.iter().map(search_for).collect();
+    let searches: Vec<BugSearch> = Bug::SEARCHED.iter().map(search_for).collect();
     let missed: Vec<&BugSearch> = searches.iter().filter(|search| !search.succeeded()).collect();
     assert!(missed.is_empty(), "not found within {SEED_BUDGET} seeds: {missed:#?}");
 

@@ -16,12 +16,15 @@ pub(crate) struct Replay {
 impl Replay {
     pub(crate) fn run(self) -> CommandResult {
         let world = self.source.world;
-        let report = world.run(&self.source.scenario()?, true);
+        let report = self.source.record()?;
         for recorded in &report.recording {
             println!("{}", TraceLine(recorded));
         }
         let kind = report.violation.as_ref().map(|(_, v)| v.kind);
-        if kind.is_some() {
+        if let Some((_, violation)) = report.violation.as_ref().filter(|_| self.source.is_script())
+        {
+            println!("\n{violation}");
+        } else if kind.is_some() {
             println!("\n{}", FailedRun(world, report));
         } else {
             let scenario = &report.scenario;

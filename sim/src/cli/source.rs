@@ -3,8 +3,10 @@
 use std::path::Path;
 
 use sim::regression::Regression;
+use sim::report::Report;
 use sim::rng::parse_seed;
 use sim::scenario::Scenario;
+use sim::script::Script;
 use sim::worlds::WorldKind;
 
 use super::read;
@@ -13,17 +15,38 @@ use super::settings::Overrides;
 /// A seed or a file, and the world.
 #[derive(clap::Args)]
 pub(super) struct ScenarioArgs {
-    /// A seed (a number or a commit hash), or a file with a scenario or a regression.
+    /// A seed (a number or a commit hash), or a file with a scenario or a script.
     #[arg(value_name = "SEED|FILE")]
     source: String,
     /// The world to run in.
     #[arg(long, default_value_t, value_parser = WorldKind::parse)]
     pub(super) world: WorldKind,
+    /// The seed of a script's run.
+    #[arg(long, default_value_t = 0)]
+    seed: u64,
     #[command(flatten)]
     settings: Overrides,
 }
 
 impl ScenarioArgs {
+    /// Whether the source is a script.
+    pub(super) fn is_script(&self) -> bool {
+        self.source.ends_with(".script")
+    }
+
+    /// Runs the scenario or the script, and records the run.
+    pub(super) fn record(&self) -> Result<Report, String> {
+        if !self.is_script() {
+            return Ok(self.world.run(&self.scenario()?, true));
+        }
+        if self.world != WorldKind::Lockstep {
+            return Err("scripts run only in lockstep".to_owned());
+        }
+        let mut script = Script::load(Path::new(&self.source))?;
+        self.settings.apply(&mut script.options)?;
+        Ok(script.run(self.seed, true))
+    }
+
     /// Loads or generates the scenario, and applies the overrides.
     pub(super) fn scenario(&self) -> Result<Scenario, String> {
         if let Ok(seed) = parse_seed(&self.source) {

@@ -18,7 +18,7 @@ pub(crate) struct Timeline {
 impl Timeline {
     pub(crate) fn run(self) -> CommandResult {
         let world = self.source.world;
-        let report = world.run(&self.source.scenario()?, true);
+        let report = self.source.record()?;
         let html = sim::timeline::html(world.name(), &report);
         write(&self.output, &html)?;
         Ok(report.violation.map(|(_, violation)| violation.kind))

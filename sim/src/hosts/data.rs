@@ -85,24 +85,41 @@ fn replace(world: &mut impl Hosts, host: usize, data: FileSystem, down_us: u64) 
     world.parts().oracles.on_data_replaced(host);
 }
 
-/// Swaps the directories of two members.
+/// Swaps the directories of two members, unless that could cost one of them its name.
 pub(super) fn swap(world: &mut impl Hosts, a: usize, b: usize, down_us: u64, length_us: u64) {
-    let by_srv = world.parts().options.srv > 0;
+    if a.max(b) < world.parts().host_states.count() && is_named(world, a) && is_named(world, b) {
+        swap_any(world, a, b, down_us, length_us);
+    }
+}
+
+/// Whether the log has the name of a host's member. A member list from DNS has no names. So if a
+/// process publishes its name from another member's directory, that member needs a new `-name`.
+fn is_named(world: &mut impl Hosts, host: usize) -> bool {
+    let WorldParts { options, host_states, .. } = world.parts();
+    options.srv == 0 || host_states[host].published
+}
+
+/// Swaps the directories of two members. Returns false if one of them lacks data.
+pub(super) fn swap_any(
+    world: &mut impl Hosts,
+    a: usize,
+    b: usize,
+    down_us: u64,
+    length_us: u64,
+) -> bool {
+    let may_be_misnamed = !is_named(world, a) || !is_named(world, b);
     let host_states = world.parts().host_states;
-    let valid = a.max(b) < host_states.count() && a != b && host_states.swapped.is_none();
-    // A member list from DNS has no names. So if a process publishes its name from another member's
-    // directory, that member can no longer start under its real name.
-    let is_named = |host: usize| !by_srv || host_states[host].published;
-    let is_intact = |host: usize| {
-        is_healthy(&host_states[host]) && !host_states[host].data_lost && is_named(host)
-    };
-    if !valid || !is_intact(a) || !is_intact(b) {
-        return;
+    let is_intact = |host: usize| is_healthy(&host_states[host]) && !host_states[host].data_lost;
+    if a == b || host_states.has_swapped() || !is_intact(a) || !is_intact(b) {
+        return false;
     }
     host_states.swapped = Some((a, b));
+    host_states[a].may_be_misnamed |= may_be_misnamed;
+    host_states[b].may_be_misnamed |= may_be_misnamed;
     world.parts().stats.swapped += 1;
     exchange(world, a, b, down_us);
     world.schedule_fault(down_us + length_us, FaultEvent::SwapBack);
+    true
 }
 
 /// Gives each of the two hosts its own directory back.

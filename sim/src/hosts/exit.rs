@@ -223,6 +223,10 @@ impl HostStates {
             {
                 false
             }
+            Exit::Refused(refusal) if host_state.may_be_misnamed => {
+                refusal.message.contains("but -name")
+                    && refusal.hints.iter().any(|hint| hint.contains("start it with -name"))
+            }
             Exit::Refused(refusal) => {
                 let cause = swapped.or_else(|| reasons.cause(host_state, files));
                 count_refusal(cause, stats);

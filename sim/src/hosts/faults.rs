@@ -7,7 +7,7 @@ use crate::external::{certificates::Certificates, discovery, dns::Dns};
 use crate::network::Network;
 use crate::options::Options;
 use crate::oracle::{Oracles, Violation};
-use crate::plan::{Crash, Fault, Moment, Plan};
+use crate::plan::{Change, Crash, Fault, Moment, Plan};
 use crate::stats::Stats;
 
 use super::membership::{self, ChangeResult};
@@ -172,8 +172,13 @@ pub(crate) trait Injector: Hosts + Sized {
 
     /// Injects the fault with this index in the plan.
     fn inject(&mut self, number: usize) {
+        let fault = self.parts().plan.faults[number].fault.clone();
+        self.apply_fault(fault);
+    }
+
+    /// Injects a fault now, unless it cannot apply.
+    fn apply_fault(&mut self, fault: Fault) {
         let parts = self.parts();
-        let fault = parts.plan.faults[number].fault.clone();
         let unknown_host = fault.host().is_some_and(|host| host >= parts.host_states.count());
         if parts.in_liveness || unknown_host {
             return;
@@ -247,6 +252,17 @@ pub(crate) trait Injector: Hosts + Sized {
             Fault::Copy { host } => data::back_up(self, host),
             Fault::Restore { host, down_us } => data::restore(self, host, down_us),
         }
+    }
+
+    /// Requests a membership change from the member on `via`. Returns false if it cannot apply.
+    fn change_via(&mut self, change: Change, via: usize) -> bool {
+        membership::request_change(self, change, Some(via))
+    }
+
+    /// Swaps two directories, even if their members have not published their names. Returns false
+    /// if that cannot apply.
+    fn swap_directories(&mut self, a: usize, b: usize, length_us: u64) -> bool {
+        data::swap_any(self, a, b, 0, length_us)
     }
 
     /// Records the result of the membership change with this number.

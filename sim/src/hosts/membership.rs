@@ -33,6 +33,8 @@ const MAX_START_DELAY_US: u64 = 3_000_000;
 pub(super) struct ChangeRequest {
     change: Change,
     request: MembersRequest,
+    /// The host that gets the request, if a script has chosen one.
+    via: Option<usize>,
     attempts: u32,
     /// How many of the attempts were refused.
     refused: u32,
@@ -91,16 +93,22 @@ impl HostStates {
 /// Requests several changes at once.
 pub(super) fn request_changes(world: &mut impl Hosts, changes: &[Change]) {
     for &change in changes {
-        if let Some(request) = prepare_change(world, change) {
-            let WorldParts { host_states, stats, .. } = world.parts();
-            stats.changes += 1;
-            let number = host_states.add_operation(change, request);
-            send_change(world, number);
-        }
+        request_change(world, change, None);
     }
 }
 
-/// Sends a change request to a random running member.
+/// Requests a change from the member on `via`, or from any. Returns false if it cannot apply.
+pub(super) fn request_change(world: &mut impl Hosts, change: Change, via: Option<usize>) -> bool {
+    let Some(request) = prepare_change(world, change) else { return false };
+    let WorldParts { host_states, stats, .. } = world.parts();
+    stats.changes += 1;
+    let number = host_states.add_operation(change, request);
+    host_states.operations[number].via = via;
+    send_change(world, number);
+    true
+}
+
+/// Sends a change request to a running member: the chosen one if possible, or a random one.
 pub(super) fn send_change(world: &mut impl Hosts, number: usize) {
     check_learners(world);
     let WorldParts { host_states, in_liveness, .. } = world.parts();
@@ -111,7 +119,7 @@ pub(super) fn send_change(world: &mut impl Hosts, number: usize) {
     let operation = &mut host_states.operations[number];
     operation.attempts += 1;
     let request = operation.request.clone();
-    let first = world.random_index(count);
+    let first = operation.via.unwrap_or_else(|| world.random_index(count));
     let mut hosts = (0..count).map(|host| (host + first) % count);
     let target =
         hosts.find(|host| world.is_running(*host) && world.parts().host_states[*host].formed);
@@ -277,7 +285,7 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
 impl HostStates {
     /// Registers a change request, and returns its number.
     fn add_operation(&mut self, change: Change, request: MembersRequest) -> usize {
-        self.operations.push(ChangeRequest { change, request, attempts: 0, refused: 0 });
+        self.operations.push(ChangeRequest { change, request, via: None, attempts: 0, refused: 0 });
         self.operations.len() - 1
     }
 

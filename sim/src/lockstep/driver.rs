@@ -275,6 +275,9 @@ impl<M: Machine> World<M> {
         if let Some(number) = running.member_changes.remove(&id) {
             return self.on_change_result(number, change_result(&response));
         }
+        if let Some(write) = running.script_writes.remove(&id) {
+            return self.finish_script_write(process.host, write, &response);
+        }
         if let Some(call) = running.peer_calls.remove(&id) {
             return self.reply_to_peer(call, process, &response);
         }
@@ -328,7 +331,9 @@ impl<M: Machine> World<M> {
                 _ => 0,
             };
             let host = &mut self.hosts[process.host];
-            let done = if self.healthy.is_none() && self.rngs.disk.hit_ppm(ppm) {
+            let fails = self.healthy.is_none()
+                && (self.rngs.disk.hit_ppm(ppm) || host.disk.take_sync_failure(&op));
+            let done = if fails {
                 self.stats.count_sync_error(&op);
                 host.disk.fail_sync(&op, &mut self.rngs.disk)
             } else {

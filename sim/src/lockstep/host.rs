@@ -23,6 +23,8 @@ pub(super) struct Host<M> {
     pub(super) clock: Clock,
     pub(super) disk: Disk,
     pub(super) full: bool,
+    /// The host whose `-name` a script has given to this one.
+    pub(super) named_after: Option<usize>,
 }
 
 /// The volatile state of a running process.
@@ -48,6 +50,8 @@ pub(super) struct LiveProcess<M> {
     pub(super) calls_v3: BTreeMap<ClientId, PendingCall>,
     /// The numbers of the pending membership changes.
     pub(super) member_changes: BTreeMap<ClientId, usize>,
+    /// The pending writes of a script.
+    pub(super) script_writes: BTreeMap<ClientId, ScriptWrite>,
     /// Pending calls from other members.
     pub(super) peer_calls: BTreeMap<ClientId, PeerCall>,
     /// If an operator requested a stop: the delay until the next start, in microseconds.
@@ -57,6 +61,13 @@ pub(super) struct LiveProcess<M> {
     pub(super) armed_crash: Option<(Moment, PendingCrash)>,
     /// The term of the member's leadership, according to its log events.
     pub(super) leader_term: Option<u64>,
+}
+
+/// A write of a script that waits for the node's response.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ScriptWrite {
+    pub(super) called: u64,
+    pub(super) ttl_s: Option<u64>,
 }
 
 /// A call from another member that waits for the node's response.
@@ -111,6 +122,7 @@ impl<M> LiveProcess<M> {
             requests_v3: BTreeMap::new(),
             calls_v3: BTreeMap::new(),
             member_changes: BTreeMap::new(),
+            script_writes: BTreeMap::new(),
             peer_calls: BTreeMap::new(),
             downtime_after_stop_us: None,
             exit_reasons: reasons,
@@ -122,7 +134,14 @@ impl<M> LiveProcess<M> {
 
 impl<M> Host<M> {
     pub(super) fn new(clock: Clock) -> Self {
-        Self { boot: 0, running: None, clock, disk: Disk::default(), full: false }
+        Self {
+            boot: 0,
+            running: None,
+            clock,
+            disk: Disk::default(),
+            full: false,
+            named_after: None,
+        }
     }
 
     /// The last view that the process published.

@@ -27,7 +27,10 @@ impl<M: Machine> World<M> {
         let configs = self.oracles.committed_log().configurations();
         let (identity_host, first_start) =
             self.host_states.on_start(process.host, configs, &mut self.stats);
-        let config = config(&self.options, process.host, identity_host, &first_start, entropy);
+        let mut config = config(&self.options, process.host, identity_host, &first_start, entropy);
+        if let Some(other) = host.named_after {
+            config.name = format!("m{other}");
+        }
         let machine = M::new(config, seed, host.clock.now(self.time));
         let host_state = &self.host_states[process.host];
         let reasons = ExitReasons::new(host_state, host.disk.files());

@@ -165,6 +165,7 @@ impl<M: Machine> World<M> {
         };
         let Some(to) = running.peers[at].host else { return };
         let is_up = running.peers[at].up;
+        let to = self.stream_host(message.to).unwrap_or(to);
         let intro = Box::new(self.intro_of(process, message.to));
         // An existing connection has already passed its handshake.
         let reached = self.is_reachable(process.host, to)
@@ -200,6 +201,12 @@ impl<M: Machine> World<M> {
             self.queue.push(arrival + extra_delay, copy);
         }
         self.queue.push(arrival, Event::Deliver { from: process, to, sent, message, intro });
+    }
+
+    /// The host from which a member has dialed its streams, if those are simulated.
+    fn stream_host(&self, member: MemberId) -> Option<usize> {
+        let hosts = if self.options.dialed_streams > 0 { self.hosts.len() } else { 0 };
+        (0..hosts).find(|host| self.host_states[*host].member == Some(member))
     }
 
     /// The introduction that a process attaches to every message for a member.

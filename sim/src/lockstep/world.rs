@@ -11,6 +11,7 @@ use super::divergence::DivergencePhase;
 use super::event::{Event, Process};
 use super::host::Host;
 use super::queue::EventQueue;
+use super::script::ScriptRun;
 use super::v3;
 use crate::clock::Clock;
 use crate::external::certificates::Certificates;
@@ -26,6 +27,7 @@ use crate::record::Recorder;
 use crate::report::{Report, panic_violation};
 use crate::rng::Rngs;
 use crate::scenario::Scenario;
+use crate::script::Script;
 use crate::stats::Stats;
 use crate::workload::{self, Workload};
 use quorate_core::base::digest::Digest;
@@ -43,6 +45,8 @@ pub struct World<M> {
     seed: u64,
     pub(super) options: Options,
     pub(super) plan: Plan,
+    /// The script that replaces the plan, until it has ended.
+    pub(super) script: Option<ScriptRun>,
     pub(super) time: u64,
     pub(super) queue: EventQueue<Event>,
     pub(super) hosts: Vec<Host<M>>,
@@ -82,6 +86,23 @@ pub struct World<M> {
 impl<M: Machine> World<M> {
     /// Creates the world of a scenario at time 0. Events are recorded in `recorder`.
     pub fn new(scenario: Scenario, recorder: Recorder) -> Self {
+        let mut world = Self::create(scenario, recorder);
+        world.schedule_faults();
+        world.queue.push(world.options.safety_ms * MS, Event::BeginLiveness);
+        world
+    }
+
+    /// Creates a world in which a script replaces the plan and the v2 clients of the safety phase.
+    pub(crate) fn with_script(scenario: Scenario, script: Script, recorder: Recorder) -> Self {
+        let mut world = Self::create(scenario, recorder);
+        world.script = Some(ScriptRun::new(script, world.seed));
+        world.clients_paused = true;
+        world.recorder.observe(true);
+        world.advance_script();
+        world
+    }
+
+    fn create(scenario: Scenario, recorder: Recorder) -> Self {
         let Scenario { seed, options, plan } = scenario;
         let host_count = options.hosts();
         let mut rngs = Rngs::new(seed);
@@ -89,6 +110,7 @@ impl<M: Machine> World<M> {
         let hosts = (0..host_count).map(host).collect();
         let (workloads, clients) = workload::all(&options, Client::new);
         let mut world = Self {
+            script: None,
             time: 0,
             queue: EventQueue::new(),
             hosts,
@@ -135,34 +157,36 @@ impl<M: Machine> World<M> {
             self.queue.push(at, Event::ClientSend(client));
         }
         self.begin_v3();
-        self.schedule_faults();
-        self.queue.push(self.options.safety_ms * MS, Event::BeginLiveness);
     }
 
     /// Runs to the end, or to the first violation. A panic of a member counts as a violation.
     pub fn run(mut self) -> Report {
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.run_events())) {
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| while self.run_event() {})) {
             self.violation.get_or_insert_with(|| panic_violation(panic.as_ref()));
         }
         self.report()
     }
 
-    fn run_events(&mut self) {
-        while !self.done
-            && self.violation.is_none()
-            && let Some((time, event)) = self.queue.pop()
-        {
-            self.time = time;
-            self.oracles.set_time(time);
-            self.stats.events += 1;
-            self.digest.add(time);
-            event.add_to_digest(&mut self.digest);
-            self.dispatch(event);
-            if self.is_livelocked() {
-                let detail = "too many events: the run does not end".to_owned();
-                self.fail(Violation::liveness("progress", detail));
-            }
+    /// Handles the next event. Returns false if the run has ended.
+    pub(super) fn run_event(&mut self) -> bool {
+        if self.done || self.violation.is_some() {
+            return false;
         }
+        let Some((time, event)) = self.queue.pop() else { return false };
+        self.time = time;
+        self.oracles.set_time(time);
+        self.stats.events += 1;
+        self.digest.add(time);
+        event.add_to_digest(&mut self.digest);
+        self.dispatch(event);
+        if self.script.is_some() {
+            self.advance_script();
+        }
+        if self.is_livelocked() {
+            let detail = "too many events: the run does not end".to_owned();
+            self.fail(Violation::liveness("progress", detail));
+        }
+        true
     }
 
     fn report(mut self) -> Report {
@@ -208,6 +232,7 @@ impl<M: Machine> World<M> {
             Event::Resume(process) => self.resume(process),
             Event::StopDeadline(process) => self.on_stop_timeout(process),
             Event::Fault(event) => self.handle_fault_event(event),
+            Event::ScriptTimer => {}
             Event::BeginLiveness => self.begin_liveness(),
             Event::CheckLiveness if self.divergence.is_some() => self.check_divergence(),
             Event::CheckLiveness => self.check_liveness(),

@@ -10,6 +10,7 @@
 //! | `note` | a log event of the node: elections, commits, snapshots, errors |
 //! | `ask` `answer` | a request; its outcome: `done`, `failed`, `refused`, `unknown` |
 //! | `fault` `calm` | a fault of the plan begins; the liveness phase begins |
+//! | `step` | a step of a script is complete |
 
 use std::fmt;
 
@@ -61,6 +62,7 @@ impl Traced {
             Self::Request { .. } => "ask",
             Self::Response { .. } => "answer",
             Self::Fault(_) => "fault",
+            Self::Step(_) => "step",
             Self::LivenessBegin(_) => "calm",
         }
     }
@@ -77,6 +79,7 @@ impl fmt::Display for Traced {
             | Self::Input(text)
             | Self::Disk(text)
             | Self::Output(text)
+            | Self::Step(text)
             | Self::Halt(text) => f.write_str(text),
             Self::Note(note) => write!(f, "{note:?}"),
             Self::Send { to, message } => match to {

@@ -9,7 +9,8 @@ use super::{Outcome, ReadFn, V2Op, Workload, request};
 use crate::oracle::Violation;
 use crate::rng::SimRng;
 
-const DIR: &str = "/1/lease";
+/// The directory whose keys must expire in time.
+pub(crate) const DIR: &str = "/1/lease";
 
 /// How long after its expiry a key may still exist, in nanoseconds of the leader's clock: two
 /// sweeps, and the time to commit an entry.

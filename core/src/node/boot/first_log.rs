@@ -106,6 +106,7 @@ impl InitialWal {
         let fault = match self.wal.handle(done, ops) {
             wal::WalEvent::Durable(ticket) if ticket == self.ticket => return Ok(true),
             wal::WalEvent::Fault(error) => Some(error),
+            _ if planted!(AwaitSpaceForFirstLog) => None,
             _ => self.wal.space_error().cloned(),
         };
         fault.map_or(Ok(false), |error| Err(refusals::disk(&config.data_dir, &error)))

@@ -204,6 +204,9 @@ impl ClusterFormation {
 
     /// The incarnations of the other members that are ready or running.
     pub fn incarnations(&self) -> BTreeMap<MemberId, Incarnation> {
+        if planted!(ForgetFoundingPeers) {
+            return BTreeMap::new();
+        }
         self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.incarnation?))).collect()
     }
 
@@ -296,6 +299,9 @@ impl ClusterFormation {
             ),
         };
         match outcome {
+            _ if planted!(IgnoreContactedPeers) && peer.unlisted_cause.is_some() => {
+                FormDecision::Wait
+            }
             ResponseOutcome::State(state) => {
                 if state == PeerState::Ready {
                     peer.incarnation = incarnation;

@@ -138,7 +138,10 @@ impl ClusterJoin {
 
     /// The member ID and cluster ID, if already known. This member publishes them while it joins,
     /// because another joining member may be waiting to hear that this one has no data.
-    pub(super) const fn local_ids(&self) -> Option<LogOwner> {
+    pub(super) fn local_ids(&self) -> Option<LogOwner> {
+        if planted!(HideIdWhileJoining) {
+            return None;
+        }
         match &self.locator {
             MemberLocator::Found { owner, .. } => Some(*owner),
             MemberLocator::Listed { .. } => None,
@@ -196,6 +199,11 @@ impl ClusterJoin {
     ) -> Result<Option<JoinInfo>, Refusal> {
         if let Some((peer, url)) = self.calls.remove(&call) {
             match result.and_then(|response| MembersResponse::parse(&response)) {
+                Ok(MembersResponse::Running(mut running)) if planted!(CountResponseForUrl) => {
+                    let is_queried = |member: &&Member| member.peer_urls == self.peers[&peer];
+                    running.responder = running.members.iter().find(is_queried).map(|m| m.id);
+                    self.responses.push_back((peer, running));
+                }
                 Ok(MembersResponse::Running(running)) => self.responses.push_back((peer, running)),
                 Ok(MembersResponse::Empty { member, cluster }) => {
                     self.round.record_empty(&peer, member, cluster);

@@ -357,6 +357,7 @@ impl MemberLoader {
         }
         let log = Log::new(base, entries);
         let join_members = match &self.join_file.1 {
+            _ if planted!(ForgetJoinedMembers) => Vec::new(),
             Some(file) if log.last().index == 0 && !file.is_empty() => join_members::decode(file)?,
             _ => Vec::new(),
         };
@@ -403,6 +404,9 @@ impl RecoveryState {
 }
 
 fn is_blank(recovered: &RecoveredWal) -> bool {
+    if planted!(KeepBlankLog) {
+        return false;
+    }
     recovered.hard_state == HardState::default()
         && recovered.base == LogId::default()
         && recovered.entries.is_empty()

@@ -229,7 +229,10 @@ impl DataLossDetector {
         }
         let identity = self.identity;
         // The log now covers the acknowledgements of all earlier runs, even of unknown ones.
-        let boots = identity.boots.with_earlier_boots_expired();
+        let mut boots = identity.boots.with_earlier_boots_expired();
+        if planted!(DistrustEarlierBoots) {
+            boots = identity.boots;
+        }
         self.set_identity(Identity { behind: false, boots, ..identity });
         self.baseline = AckPosition::from_log(cx.raft.term(), cx.raft.log().last());
         self.sent_acks.clear();

@@ -151,6 +151,9 @@ impl DurableLog {
         let (unwritten, unwritten_bytes) = raft.unwritten();
         let overhead = wal::ENTRY_OVERHEAD.saturating_mul((entries + unwritten) as u64);
         let needed = overhead.saturating_add((bytes + unwritten_bytes) as u64);
+        if planted!(NeverMakeRoom) {
+            return self.wal.has_room(needed);
+        }
         self.wal.make_room(needed, ops);
         let fits = self.wal.has_room(needed);
         self.rejected |= !fits && self.is_full();

@@ -58,7 +58,10 @@ impl KeyExpiry {
     }
 
     /// Resumes from the last time in the log.
-    const fn resume_clock(&mut self) {
+    fn resume_clock(&mut self) {
+        if planted!(NeverResumeClock) {
+            return;
+        }
         if let Some(log_clock) = self.log_clock {
             self.clock = log_clock;
         }
@@ -88,6 +91,9 @@ impl KeyExpiry {
 
     /// Sets the clock to the leader's `time` in the entry at `index`, as of that entry's arrival.
     fn sync_clock(&mut self, cx: &Context, index: u64, time: WallTime) {
+        if planted!(IgnoreArrivalTime) {
+            self.arrivals = ArrivalTimes::default();
+        }
         match self.arrivals.get(index) {
             Some(arrived) => self.clock.set(arrived, time),
             // The entry predates this process, so the running clock is more recent.
@@ -123,6 +129,9 @@ impl KeyExpiry {
     /// Continues from the leader's time in a snapshot. Even if no key in the snapshot has a TTL,
     /// later entries may, and the leader does not log its time again for them.
     pub(super) fn restore_clock(&mut self, cx: &Context) {
+        if planted!(IgnoreSnapshotClock) {
+            return;
+        }
         let time = cx.state.store.as_image().leader_clock().time;
         if time != 0 {
             self.apply_leader_time(cx, time);

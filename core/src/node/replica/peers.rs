@@ -292,6 +292,9 @@ impl KnownPeers {
         if self.etcd_peers.contains(&peer) && !self.quorate_peers.contains(&peer) {
             return Some(false);
         }
+        if planted!(IgnoreRecordedPeers) {
+            return self.quorate_peers.contains(&peer).then_some(true);
+        }
         (self.quorate_peers.contains(&peer) || self.known.contains_key(&peer)).then_some(true)
     }
 

@@ -309,6 +309,9 @@ impl Snapshots {
         if planted!(IgnoreFailedDirSync) {
             return installed;
         }
+        if planted!(RetrySnapshotSync) {
+            return installed;
+        }
         // A disk error is fatal even if its job was abandoned in the meantime.
         if let Completion::Disk(done) = completion
             && let Err(error) = &done.result

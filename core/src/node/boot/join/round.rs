@@ -71,6 +71,9 @@ impl JoinRound {
     /// Records that a peer has no data, and is also waiting for its cluster.
     pub(super) fn record_empty(&mut self, peer: &str, member: MemberId, cluster: ClusterId) {
         self.empty.insert(member, cluster);
+        if planted!(AwaitEmptyPeers) {
+            self.empty.clear();
+        }
         self.missing.insert(peer.into(), format!("member {member} has no cluster yet"));
     }
 

@@ -179,8 +179,10 @@ impl ConfChanges {
         peers: &KnownPeers,
         fx: &mut Effects<'_>,
     ) {
-        // A member that is still catching up may not know that the cluster has left mixed mode.
-        if !cx.ready {
+        if planted!(ProposeChangeUnready) {
+            // A lagging member proposes too.
+        } else if !cx.ready {
+            // A member that is still catching up may not know that the cluster has left mixed mode.
             return;
         }
         let term = cx.raft.term();

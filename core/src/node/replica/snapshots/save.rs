@@ -481,6 +481,9 @@ impl Snapshots {
         error: &DiskError,
         fx: &mut Effects<'_>,
     ) -> bool {
+        if planted!(RetrySnapshotSync) {
+            return true;
+        }
         if error.kind.is_resource_exhausted() {
             log.free_space(fx.ops);
             self.dir.free_space(fx.ops);

@@ -356,6 +356,9 @@ impl Snapshots {
                 TaskKind::Verify { id, segment: file.clone(), relocates: None }
             }
             (Some(_), None) => return,
+            (None, _) if planted!(VerifyUnreadSnapshot) => {
+                TaskKind::VerifySnapshot(checkpoint.snapshot_file.clone())
+            }
             // The file is still being read, so the report is about an earlier offer.
             (None, _) if checkpoint.snapshot_file.is_empty() => return,
             (None, _) => TaskKind::VerifySnapshot(checkpoint.snapshot_file.clone()),
