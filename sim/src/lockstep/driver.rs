@@ -140,6 +140,11 @@ impl<M: Machine> World<M> {
         {
             return self.fail(violation);
         }
+        if let Input::Gone { id } = input
+            && running.machine.raft_status().is_none()
+        {
+            self.oracles.v3().renewals.on_gone_during_boot(process.host, id);
+        }
         let mut outputs = std::mem::take(&mut self.outputs);
         running.machine.handle(now, input, &mut outputs);
         self.check_outputs(process.host, &outputs);

@@ -57,6 +57,12 @@ impl Renewals {
         self.members[node].pending.insert(id, Renewal { lease, arrived: now, forwarded: None });
     }
 
+    /// Records that the client of a booting member is gone. That member drops the request without a
+    /// response, whereas a running member completes it.
+    pub(crate) fn on_gone_during_boot(&mut self, node: usize, id: ClientId) {
+        self.members[node].pending.remove(&id);
+    }
+
     /// Records that a member forwards a renewal in `term`.
     pub(crate) fn on_forward(&mut self, node: usize, lease: i64, call: CallId, term: u64) {
         for renewal in self.members[node].pending.values_mut().filter(|it| it.lease == lease) {
@@ -125,5 +131,33 @@ impl Renewals {
         let Some(renewal) = member.pending.values().find(is_stale) else { return Ok(()) };
         let detail = format!("knows the leader of term {}, but {renewal:?} waits", view.term);
         Err(Violation::safety(NAME, node, detail))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::base::id::MemberId;
+    use quorate_core::base::member::Member;
+
+    use super::*;
+
+    /// The view of a follower in `term`.
+    fn view(term: u64) -> View {
+        let (name, peer_urls, client_urls) = Default::default();
+        let leader = Member { id: MemberId(2), name, peer_urls, client_urls, learner: false };
+        let mut view = View::new([leader]);
+        (view.member, view.leader, view.term) = (Some(MemberId(1)), Some(MemberId(2)), term);
+        view
+    }
+
+    #[test]
+    fn renewal_must_reach_a_new_leader_unless_the_boot_dropped_it() {
+        let mut renewals = Renewals::new(1);
+        renewals.on_renewal(0, ClientId(1), 6, 0);
+        renewals.on_forward(0, 6, CallId(1), 3);
+        assert!(renewals.on_publish(0, &view(3), 1).is_ok());
+        assert!(renewals.on_publish(0, &view(4), 2).is_err());
+        renewals.on_gone_during_boot(0, ClientId(1));
+        assert!(renewals.on_publish(0, &view(4), 2).is_ok());
     }
 }
