@@ -63,7 +63,11 @@ pub fn encode_message(message: &Message) -> Bytes {
 
 /// Encodes the `raftpb.Message` that keeps a connection alive.
 pub fn encode_link_heartbeat() -> Bytes {
-    raftpb::Message { kind: kind::HEARTBEAT, ..raftpb::Message::default() }.encode_to_vec().into()
+    raw_link_heartbeat().encode_to_vec().into()
+}
+
+pub(super) fn raw_link_heartbeat() -> raftpb::Message {
+    raftpb::Message { kind: kind::HEARTBEAT, ..raftpb::Message::default() }
 }
 
 /// Decodes a `raftpb.Message`. The result shares `bytes` without copying.
@@ -75,7 +79,7 @@ pub fn decode_message(bytes: Bytes) -> Result<PeerFrame, WireError> {
     from_raw(raftpb::Message::decode(bytes)?)
 }
 
-fn to_raw(message: &Message) -> raftpb::Message {
+pub(super) fn to_raw(message: &Message) -> raftpb::Message {
     let mut raw = raftpb::Message {
         to: message.to.0,
         from: message.from.0,

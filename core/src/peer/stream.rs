@@ -13,7 +13,7 @@ pub use msgapp::{MsgAppStreamDecoder, MsgAppStreamEncoder};
 
 use bytes::{BufMut as _, BytesMut};
 
-use super::message::{PeerFrame, decode_message, encode_link_heartbeat, encode_message};
+use super::message::{PeerFrame, decode_message, raw_link_heartbeat, to_raw};
 use crate::raft::Message;
 use crate::state::entry::error::WireError;
 
@@ -27,18 +27,20 @@ pub struct MessageStreamEncoder;
 impl MessageStreamEncoder {
     /// Appends a message to `out`.
     pub fn encode(self, message: &Message, out: &mut BytesMut) {
-        put_frame(&encode_message(message), out);
+        put_frame(&to_raw(message), out);
     }
 
     /// Appends a keep-alive to `out`. etcd drops a connection that is idle for five seconds.
     pub fn link_heartbeat(self, out: &mut BytesMut) {
-        put_frame(&encode_link_heartbeat(), out);
+        put_frame(&raw_link_heartbeat(), out);
     }
 }
 
-fn put_frame(bytes: &[u8], out: &mut BytesMut) {
-    out.put_u64(bytes.len() as u64);
-    out.put_slice(bytes);
+fn put_frame(message: &impl prost::Message, out: &mut BytesMut) {
+    let len = message.encoded_len();
+    out.reserve(size_of::<u64>() + len);
+    out.put_u64(len as u64);
+    message.encode_raw(out);
 }
 
 /// Decodes the stream that [`MessageStreamEncoder`] writes.

@@ -10,14 +10,17 @@ use bytes::{BufMut as _, BytesMut};
 
 use super::{FrameBuffer, MAX_FRAME_LEN, put_frame};
 use crate::base::id::{LogId, MemberId};
-use crate::peer::message::{PeerFrame, decode_message, encode_message};
-use crate::peer::state::{check_entries, decode_entry, encode_entry};
+use crate::peer::message::{PeerFrame, decode_message, to_raw};
+use crate::peer::state::{check_entries, decode_entry, entry_to_raw};
 use crate::raft::{Body, Entry, Message};
 use crate::state::entry::error::WireError;
 
 const LINK_HEARTBEAT: u8 = 0;
 const APP_ENTRIES: u8 = 1;
 const APP: u8 = 2;
+
+/// At most the bytes that an `APP_ENTRIES` frame needs for an entry, besides its data.
+const MAX_ENTRY_OVERHEAD: usize = 64;
 
 /// The position that both ends track after an append.
 fn end_of(term: u64, prev: LogId, entries: &[Entry]) -> LogId {
@@ -46,15 +49,16 @@ impl MsgAppStreamEncoder {
             panic!("only appends go over the stream of appends");
         };
         if *prev == self.end && prev.term == message.term {
+            out.reserve(entries.iter().map(|entry| entry.data.len() + MAX_ENTRY_OVERHEAD).sum());
             out.put_u8(APP_ENTRIES);
             out.put_u64(entries.len() as u64);
             for entry in entries {
-                put_frame(&encode_entry(entry), out);
+                put_frame(&entry_to_raw(entry), out);
             }
             out.put_u64(*commit);
         } else {
             out.put_u8(APP);
-            put_frame(&encode_message(message), out);
+            put_frame(&to_raw(message), out);
         }
         self.end = end_of(message.term, *prev, entries);
     }

@@ -1,6 +1,7 @@
 //! Dials and reads the streams on which a peer sends Raft messages to this member.
 
 use std::collections::BTreeSet;
+use std::future::poll_fn;
 
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Frame, Incoming};
@@ -18,7 +19,7 @@ use super::handle::{LinkHandle, UrlPicker, build_request};
 use super::{REDIAL_DELAY, REMOVED_REDIAL_DELAY};
 use crate::http::{ClientBody, CollectedBody, HttpError, collect_body};
 use crate::platform::Platform;
-use crate::timer::with_timeout;
+use crate::timer::{DeadlineTimer, with_timeout};
 
 /// How an attempt to open and read a stream ended.
 enum DialOutcome {
@@ -207,10 +208,16 @@ async fn read_stream<P: Platform>(
     mut body: Incoming,
 ) -> DialOutcome {
     let read_timeout = link.context.shared.peer_links.read_timeout;
+    let platform = &link.context.platform;
+    let mut timer = DeadlineTimer::new();
     loop {
-        let Some(frame) = with_timeout(&link.context.platform, read_timeout, body.frame()).await
-        else {
-            return DialOutcome::Lost("no data arrived in time".to_owned());
+        timer.set(Some(platform.mono() + read_timeout));
+        let frame = tokio::select! {
+            biased;
+            frame = body.frame() => frame,
+            () = poll_fn(|cx| timer.poll(platform, cx)) => {
+                return DialOutcome::Lost("no data arrived in time".to_owned());
+            }
         };
         let data = match frame.map(|frame| frame.map(Frame::into_data)) {
             Some(Ok(Ok(data))) => data,
