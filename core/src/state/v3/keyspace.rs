@@ -178,9 +178,10 @@ struct SizeStats {
 impl SizeStats {
     /// Counts a record, which supersedes `before` as the latest of its key.
     fn add(&mut self, record: &KeyRecord, before: Option<&KeyRecord>) {
-        let live_bytes = |record: &KeyRecord| if record.is_live() { record.bytes() } else { 0 };
-        self.live = (self.live + live_bytes(record)).saturating_sub(before.map_or(0, live_bytes));
-        self.total += record.bytes();
+        let bytes = record.bytes();
+        let replaced = before.filter(|before| before.is_live()).map_or(0, KeyRecord::bytes);
+        self.live = (self.live + if record.is_live() { bytes } else { 0 }).saturating_sub(replaced);
+        self.total += bytes;
         self.on_disk += record.disk_bytes();
     }
 

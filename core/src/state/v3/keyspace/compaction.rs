@@ -126,8 +126,8 @@ impl KeyspaceState {
         }
         // A tombstone stays in the tree until its change is swept.
         let is_removed = if planted!(SweepNewest) { true } else { change.is_deletion() };
-        let latest = self.keys.get(change.raw_key());
-        if is_removed && latest.is_some_and(|key| key.position == after.position) {
+        let is_latest = |latest: &KeyRecord| latest.position == after.position;
+        if is_removed && self.keys.get(change.raw_key()).is_some_and(is_latest) {
             self.keys.remove(change.raw_key());
             self.size.remove(after);
         }

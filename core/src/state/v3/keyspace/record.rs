@@ -191,12 +191,12 @@ impl KeyRecord {
 
     /// Returns the length of the value without reading it.
     pub(super) fn value_len(&self) -> usize {
-        self.long_value().map_or_else(|| self.inline_parts().1.len(), LongValue::len)
+        self.inline_parts().1.len() + self.long_value_len()
     }
 
     /// Returns the part of [`bytes`](Self::bytes) that can stay on disk.
     pub(super) fn disk_bytes(&self) -> u64 {
-        self.long_value().map_or(0, LongValue::len) as u64
+        self.long_value_len() as u64
     }
 
     /// Returns the part of [`bytes`](Self::bytes) that is currently on the heap.
@@ -271,6 +271,10 @@ impl KeyRecord {
     fn long_value(&self) -> Option<&LongValue> {
         let value = &self.extra()?.value;
         (value.len() > 0).then_some(value)
+    }
+
+    fn long_value_len(&self) -> usize {
+        self.extra().map_or(0, |extra| extra.value.len())
     }
 
     /// Returns the key, and the value if it is inline.

@@ -49,8 +49,8 @@ impl<S: Copy + Ord> WatchIndex<S> {
         }
     }
 
-    /// Returns the streams to wake for a new image. Call this for each published image before the
-    /// next sweep, which removes compacted changes from memory.
+    /// Returns the streams to wake for a new image. Call this soon after an image is published: a
+    /// later sweep removes compacted changes from memory. Images may be skipped.
     ///
     /// A compaction wakes all streams. Each stream must advance before the sweep, because it could
     /// not tell afterwards whether a removed change matched one of its watches.

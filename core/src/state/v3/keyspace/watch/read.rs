@@ -22,11 +22,16 @@ const MAX_BATCH_BYTES: usize = 1024 * 1024;
 /// that [`first_change`] scans before it searches the tree instead.
 const MAX_SCANNED_CHANGES: usize = 1000;
 
+/// Scanning this many changes costs less than asking the tree whether any concerns a watch.
+const FEW_CHANGES: u64 = 256;
+
 /// Returns the next events of a watch, and the revision up to which they are complete. A revision
 /// is never split. The list is empty only if the watch has no events up to `until`.
 pub(super) fn next_events(state: &KeyspaceState, watch: &Watcher, until: i64) -> (Vec<Event>, i64) {
     let mut events = Vec::new();
-    let Some(first) = first_change(state, watch) else { return (events, until) };
+    let is_recent = state.history.len_since(watch.next) <= FEW_CHANGES;
+    let first = if is_recent { Some(watch.next) } else { first_change(state, watch) };
+    let Some(first) = first else { return (events, until) };
     let span = KeySpan::new(&watch.key, &watch.range_end);
     let mut revision = first;
     let mut last = 0;
