@@ -73,14 +73,22 @@ impl PublishedView {
             is_v3_support_undecided: is_v3_support_undecided(RpcMethod::Put, &view),
             is_proxy,
         };
-        let keys = view.keys.clone();
         let auth_version = AuthVersion::of(&view);
         let before = self.view.swap(Some(view));
         self.state.set(state);
-        self.listeners.notify(&keys);
+        self.listeners.schedule();
         if is_out_of_service || before.is_some_and(|before| !auth_version.is_current(&before)) {
             // Some listeners may have lost their permissions, or all must end.
             self.listeners.wake_all();
+        }
+    }
+
+    /// Wakes the listeners of changed keys, for as long as it is polled. It is a task of its own, so
+    /// that the event loop does no work for each watch.
+    pub(crate) async fn notify_listeners(&self) {
+        loop {
+            self.listeners.scheduled().await;
+            self.listeners.notify(|| self.with_view(|view| view.keys.clone()));
         }
     }
 

@@ -156,6 +156,16 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         let metrics = Arc::new(NodeMetrics::new(platform.now(), monitoring));
         let node = NodeClient::new(mailbox.clone());
         let published = Arc::new(PublishedView::new());
+        tasks.spawn(&platform, {
+            let (published, tasks) = (Arc::clone(&published), tasks.clone());
+            async move {
+                tokio::select! {
+                    biased;
+                    () = tasks.draining() => {}
+                    () = published.notify_listeners() => {}
+                }
+            }
+        });
         let budget = Budget::new(resources.memory_bytes);
         let shared = Shared {
             options,

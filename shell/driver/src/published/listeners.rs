@@ -3,18 +3,29 @@
 //! Only tasks whose keys have changed are woken, in the order in which they started listening.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex};
 use std::task::Waker;
 
 use quorate_core::proto::watch::WatchCreateRequest;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 use quorate_core::state::v3::keyspace::watch_index::WatchIndex;
+use tokio::sync::Notify;
 
 use crate::sync::lock;
 
 /// All listeners of a node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KeyListeners(Arc<Mutex<ListenerTable>>);
+pub(crate) struct KeyListeners(Arc<SharedTable>);
+
+#[derive(Debug, Default)]
+struct SharedTable {
+    table: Mutex<ListenerTable>,
+    /// Whether the table has an index. The event loop reads this, so that it waits for no lock.
+    is_in_use: AtomicBool,
+    published: Notify,
+}
 
 #[derive(Debug, Default)]
 struct ListenerTable {
@@ -36,7 +47,7 @@ impl KeyListeners {
     /// Adds a listener, which listens to no keys yet.
     pub(crate) fn add(&self) -> KeyListener {
         let waker_slot = Arc::default();
-        let mut state = lock(&self.0);
+        let mut state = lock(&self.0.table);
         state.last_id += 1;
         let id = state.last_id;
         state.wakers.insert(id, Arc::clone(&waker_slot));
@@ -44,18 +55,30 @@ impl KeyListeners {
         KeyListener { all: self.clone(), id, waker_slot }
     }
 
-    /// Wakes the listeners whose keys changed up to the revision of `keys`, once that is published.
-    pub(super) fn notify(&self, keys: &KeyspaceImage) {
-        let mut state = lock(&self.0);
-        let Some(watch_index) = &mut state.watch_index else { return };
-        let changed = watch_index.streams_to_wake(keys);
+    /// Resolves [`Self::scheduled`] after a view was published, if a task listens to any key.
+    pub(super) fn schedule(&self) {
+        if self.0.is_in_use.load(SeqCst) {
+            self.0.published.notify_one();
+        }
+    }
+
+    pub(super) async fn scheduled(&self) {
+        self.0.published.notified().await;
+    }
+
+    /// Wakes the listeners whose keys have changed. `published` is read under the lock, so it is
+    /// never older than the keys from which a listener has started.
+    pub(super) fn notify(&self, published: impl FnOnce() -> Option<KeyspaceImage>) {
+        let mut state = lock(&self.0.table);
+        let (Some(watch_index), Some(keys)) = (&mut state.watch_index, published()) else { return };
+        let changed = watch_index.streams_to_wake(&keys);
         let woken: Vec<_> = changed.iter().filter_map(|id| state.wakers.get(id).cloned()).collect();
         drop(state);
         wake(woken);
     }
 
     pub(super) fn wake_all(&self) {
-        let woken = lock(&self.0).wakers.values().cloned().collect();
+        let woken = lock(&self.0.table).wakers.values().cloned().collect();
         wake(woken);
     }
 }
@@ -64,12 +87,13 @@ impl KeyListener {
     /// Starts listening to the keys of a watch. The caller must read the keys again afterwards,
     /// because `keys` may already be outdated.
     pub(crate) fn listen(&self, watch: i64, to: &WatchCreateRequest, keys: &KeyspaceImage) {
-        let mut state = lock(&self.all.0);
+        let mut state = lock(&self.all.0.table);
         state.watch_index.get_or_insert_with(|| WatchIndex::new(keys)).add(self.id, watch, to);
+        self.all.0.is_in_use.store(true, SeqCst);
     }
 
     pub(crate) fn unlisten(&self, watch: i64) {
-        if let Some(watch_index) = &mut lock(&self.all.0).watch_index {
+        if let Some(watch_index) = &mut lock(&self.all.0.table).watch_index {
             watch_index.remove(self.id, watch);
         }
     }
@@ -85,10 +109,11 @@ impl KeyListener {
 
 impl Drop for KeyListener {
     fn drop(&mut self) {
-        let mut state = lock(&self.all.0);
+        let mut state = lock(&self.all.0.table);
         state.wakers.remove(&self.id);
         if state.wakers.is_empty() {
             state.watch_index = None;
+            self.all.0.is_in_use.store(false, SeqCst);
         } else if let Some(watch_index) = &mut state.watch_index {
             watch_index.remove_stream(self.id);
         }
@@ -109,6 +134,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::task::Wake;
 
+    use futures_util::FutureExt as _;
     use quorate_core::proto::kv::PutRequest;
     use quorate_core::state::v3::keyspace::Keyspace;
 
@@ -124,13 +150,28 @@ mod tests {
     }
 
     #[test]
+    fn notification_is_scheduled_only_while_a_task_listens() {
+        let listeners = KeyListeners::default();
+        let is_scheduled = || {
+            listeners.schedule();
+            listeners.scheduled().now_or_never().is_some()
+        };
+        assert!(!is_scheduled());
+        let listener = listeners.add();
+        listener.listen(0, &WatchCreateRequest::default(), &Keyspace::new().image());
+        assert!(is_scheduled());
+        drop(listener);
+        assert!(!is_scheduled());
+    }
+
+    #[test]
     fn change_wakes_only_listeners_of_its_key() {
         let listeners = KeyListeners::default();
         let mut keys = Keyspace::new();
         let mut put = |key: &'static str| {
             let request = PutRequest { key: key.into(), ..PutRequest::default() };
             keys.put(&request).unwrap();
-            listeners.notify(&keys.image());
+            listeners.notify(|| Some(keys.image()));
         };
         let listen_to = |key: &'static str| {
             let listener = listeners.add();
@@ -152,6 +193,6 @@ mod tests {
         assert_eq!((a_woken(), b_woken()), (1, 1));
         a.unlisten(0);
         drop((a, b));
-        assert!(lock(&listeners.0).watch_index.is_none());
+        assert!(lock(&listeners.0.table).watch_index.is_none());
     }
 }
