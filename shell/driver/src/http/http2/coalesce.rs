@@ -15,22 +15,23 @@ const MAX_BUFFERED_BYTES: usize = 4096;
 /// A stream adapter that yields once before writing, and buffers short writes.
 pub(super) struct CoalescingStream<S> {
     stream: S,
-    /// Whether a write has already yielded since the last flush.
-    has_yielded: bool,
+    /// Whether the next write yields first.
+    must_yield: bool,
+    /// Whether the last write was too long for the buffer.
+    was_long: bool,
     /// Short writes that are sent with the next long write or flush.
     buffer: Vec<u8>,
 }
 
 impl<S> CoalescingStream<S> {
     pub(super) const fn new(stream: S) -> Self {
-        Self { stream, has_yielded: false, buffer: Vec::new() }
+        Self { stream, must_yield: true, was_long: false, buffer: Vec::new() }
     }
 
     fn poll_yield(&mut self, cx: &Context<'_>) -> Poll<()> {
-        if self.has_yielded {
+        if !std::mem::take(&mut self.must_yield) {
             return Poll::Ready(());
         }
-        self.has_yielded = true;
         // A task that wakes itself runs after all other ready tasks.
         cx.waker().wake_by_ref();
         Poll::Pending
@@ -74,7 +75,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         ready!(self.poll_yield(cx));
-        if self.buffer.len() + bytes.len() <= MAX_BUFFERED_BYTES {
+        self.was_long = self.buffer.len() + bytes.len() > MAX_BUFFERED_BYTES;
+        if !self.was_long {
             self.buffer.extend_from_slice(bytes);
             return Poll::Ready(Ok(bytes.len()));
         }
@@ -88,7 +90,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_write_all(cx, &[]))?;
-        self.has_yielded = false;
+        // h2 flushes after each full frame of a long response. Without a yield between them, one
+        // stream carries about a tenth more watch events.
+        self.must_yield = !self.was_long;
         Pin::new(&mut self.stream).poll_flush(cx)
     }
 
@@ -146,6 +150,19 @@ mod tests {
             assert_eq!(stream.stream.writes, round);
         }
         assert_eq!(stream.stream.text, b"bcbcbc");
+    }
+
+    #[test]
+    fn frames_of_a_long_response_yield_only_once() {
+        let mut cx = Context::from_waker(Waker::noop());
+        let mut stream = pin!(CoalescingStream::new(ShortWriter::default()));
+        let frame = [0; MAX_BUFFERED_BYTES + 1];
+        assert!(stream.as_mut().poll_write(&mut cx, &frame).is_pending());
+        for bytes in [&frame[..], &frame, b"end"] {
+            assert!(stream.as_mut().poll_write(&mut cx, bytes).is_ready());
+            assert!(stream.as_mut().poll_flush(&mut cx).is_ready());
+        }
+        assert!(stream.as_mut().poll_write(&mut cx, b"next").is_pending());
     }
 
     #[test]
