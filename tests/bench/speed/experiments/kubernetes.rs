@@ -22,9 +22,9 @@ use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
 
 const MEMBERS: usize = 3;
-/// A run lasts this many times as long as in other experiments, so that it outlasts its compaction
-/// and includes checkpoints.
-const DURATION_FACTOR: u32 = 3;
+/// A run lasts this many times as long as in other experiments. A shorter run would measure little
+/// but its compaction, which slows etcd for several seconds.
+const DURATION_FACTOR: u32 = 10;
 /// A cluster is idle if it uses less than a tenth of a core, and hardly writes, for this long.
 const IDLE_INTERVAL: Duration = Duration::from_millis(400);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -151,8 +151,9 @@ fn measure_size(
 
     let leader = store.servers.leader()?;
     let sender = store.servers.pid(leader)?;
-    let memory_at_rest = anonymous_memory(sender)?;
     store.touch_page_cache()?;
+    // By now, the allocator has returned the memory that the writes have left unused.
+    let memory_at_rest = anonymous_memory(sender)?;
     let (catch_up, sender_memory) = with_peak_memory(sender, || {
         let start = Instant::now();
         store.servers.resume(stopped)?;

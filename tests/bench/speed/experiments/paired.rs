@@ -1,10 +1,12 @@
 //! Measures differences in throughput that are below the noise of one run.
 //!
-//! Two members take turns in many short rounds, and the result is the median of their ratios.
+//! Two clusters take many short turns, and the result is the median of their ratios. Two processes
+//! of one binary can differ by 2 % for as long as they live, so the clusters are replaced often.
 
 use std::error::Error;
+use std::rc::Rc;
 
-use super::throughput::{CONCURRENCY, KEYS, WARMUP};
+use super::throughput::{KEYS, WARMUP, cluster};
 use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
 use crate::load::{Load, LoadLimit};
@@ -13,80 +15,127 @@ use crate::request::{RequestKind, V3CallKind};
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
 
-const ROUNDS: u32 = 101;
+/// The pairs of clusters in one measurement, and the ratios that each pair yields.
+const PAIRS: usize = 9;
+const RATIOS_PER_PAIR: usize = 9;
 /// A turn lasts for this share of the duration of other experiments.
-const TURN_DIVISOR: u32 = 20;
+const TURN_DIVISOR: u32 = 25;
 
-const REQUESTS: [(&str, RequestKind); 5] = [
-    ("v3, put", RequestKind::V3(V3CallKind::Put)),
-    ("v3, serializable get", RequestKind::V3(V3CallKind::SerializableGet)),
-    ("v3, linearizable get", RequestKind::V3(V3CallKind::Get)),
-    ("v2, PUT", RequestKind::Put),
-    ("v2, GET", RequestKind::Get),
-];
+/// A closed loop of one kind of request.
+#[derive(Clone, Copy)]
+struct Workload {
+    name: &'static str,
+    title: &'static str,
+    kind: RequestKind,
+    members: usize,
+    in_flight: usize,
+}
+
+/// A binary and its flags.
+type Server<'a> = (&'a Contender, &'a [String]);
 
 /// The cost of `-trace-requests`, and the comparison with `QUORATE_EARLIER` if that is set.
 pub(super) fn all() -> Vec<Experiment> {
-    let tracing = experiment("tracing", "to -trace-requests", 1.0, |contender, settings| {
-        let start = |is_on| start(contender, &[format!("--trace-requests={is_on}")]);
-        losses(&start(true)?, &start(false)?, settings)
-    });
-    let earlier = Contender::earlier_release().map(|earlier| {
-        experiment("earlier", "since the earlier release", 5.0, move |contender, settings| {
-            losses(&start(contender, &[])?, &start(&earlier, &[])?, settings)
+    let single = Workload::all().into_iter().filter(|workload| workload.members == 1);
+    let tracing = single.map(|workload| {
+        workload.experiment("tracing", "to -trace-requests", 1.0, move |contender, settings| {
+            let [on, off] = [true, false].map(|is_on| [format!("--trace-requests={is_on}")]);
+            workload.loss((contender, &on), (contender, &off), settings)
         })
     });
-    [tracing].into_iter().chain(earlier).collect()
-}
-
-fn experiment(
-    name: &str,
-    cause: &str,
-    max_percent: f64,
-    measure: impl Fn(&Contender, &BenchSettings) -> MeasureResult + 'static,
-) -> Experiment {
-    let row = |(request, _)| {
-        let title = format!("{request}: throughput lost {cause}, in %");
-        MetricSpec::new(title, MetricUnit::Number, MetricGoal::AtMost(max_percent))
-    };
-    Experiment::new(name, REQUESTS.map(row).into(), measure)
-}
-
-/// Starts one member, and writes the keys of both APIs.
-fn start(contender: &Contender, flags: &[String]) -> Result<BenchCluster, Box<dyn Error>> {
-    let (mut servers, _) = BenchCluster::start(contender, 1, flags)?;
-    for kind in [RequestKind::V3(V3CallKind::Put), RequestKind::Put] {
-        servers.await_serving(kind)?;
-        Load::fill(kind, &servers.addresses(), 0..KEYS)?;
+    let mut all: Vec<Experiment> = tracing.collect();
+    if let Some(earlier) = Contender::earlier_release().map(Rc::new) {
+        all.extend(Workload::all().map(|workload| {
+            let earlier = Rc::clone(&earlier);
+            workload.experiment(
+                "earlier",
+                "since the earlier release",
+                5.0,
+                move |now, settings| workload.loss((now, &[]), (&earlier, &[]), settings),
+            )
+        }));
     }
-    Ok(servers)
+    all
 }
 
-/// For each kind of request, by how many percent `subject` is slower than `control`.
-fn losses(
-    subject: &BenchCluster,
-    control: &BenchCluster,
-    settings: &BenchSettings,
-) -> MeasureResult {
-    let loss = |kind| -> Result<f64, Box<dyn Error>> {
-        let load = Load { kind, concurrency: CONCURRENCY, keys: 0..KEYS };
+impl Workload {
+    fn all() -> [Self; 10] {
+        use RequestKind::V3;
+        use V3CallKind::{Get, LargePut, Put, SerializableGet, Txn};
+        [
+            ("v3-put-1", "v3, put", V3(Put), 1, 256),
+            ("v3-serializable-get", "v3, serializable get", V3(SerializableGet), 1, 256),
+            ("v3-get-1", "v3, linearizable get", V3(Get), 1, 256),
+            ("v2-put-1", "v2, PUT", RequestKind::Put, 1, 256),
+            ("v2-get", "v2, GET", RequestKind::Get, 1, 256),
+            ("v3-put-3", "v3, put", V3(Put), 3, 256),
+            ("v3-put-4k", "v3, put of 4 KiB", V3(LargePut), 3, 64),
+            ("v3-txn", "v3, compare-and-put", V3(Txn), 3, 64),
+            ("v3-get-3", "v3, linearizable get", V3(Get), 3, 64),
+            ("v2-put-3", "v2, PUT", RequestKind::Put, 3, 256),
+        ]
+        .map(|(name, title, kind, members, in_flight)| Self {
+            name,
+            title,
+            kind,
+            members,
+            in_flight,
+        })
+    }
+
+    fn experiment(
+        self,
+        prefix: &str,
+        cause: &str,
+        max_percent: f64,
+        measure: impl Fn(&Contender, &BenchSettings) -> MeasureResult + 'static,
+    ) -> Experiment {
+        let Self { name, title, members, .. } = self;
+        let title = format!("{title}, {}: throughput lost {cause}, in %", cluster(members));
+        let row = MetricSpec::new(title, MetricUnit::Number, MetricGoal::AtMost(max_percent));
+        Experiment::new(format!("{prefix}-{name}"), vec![row], measure)
+    }
+
+    /// By how many percent `subject` is slower than `control`.
+    fn loss(
+        self,
+        subject: Server<'_>,
+        control: Server<'_>,
+        settings: &BenchSettings,
+    ) -> MeasureResult {
+        let load = Load { kind: self.kind, concurrency: self.in_flight, keys: 0..KEYS };
         let rate = |servers: &BenchCluster, duration| {
             load.run(&servers.addresses(), LoadLimit::Elapsed(duration)).map(|run| run.rate())
         };
-        rate(subject, WARMUP.min(settings.duration))?;
-        rate(control, WARMUP.min(settings.duration))?;
-        let duration = settings.duration / TURN_DIVISOR;
+        let turn = settings.duration / TURN_DIVISOR;
         let mut ratios = Vec::new();
-        for _ in 0..ROUNDS {
-            // The symmetric order cancels a drift of the machine.
-            let mut rates = [0.0; 4];
-            for (result, servers) in rates.iter_mut().zip([subject, control, control, subject]) {
-                *result = rate(servers, duration)?;
+        for _ in 0..PAIRS {
+            let [subject, control] = [self.start(subject)?, self.start(control)?];
+            for servers in [&subject, &control] {
+                rate(servers, WARMUP.min(2 * turn))?;
             }
-            ratios.push((rates[0] + rates[3]) / (rates[1] + rates[2]));
+            for _ in 0..RATIOS_PER_PAIR {
+                // The symmetric order cancels a drift of the machine.
+                let mut rates = [0.0; 4];
+                for (result, servers) in
+                    rates.iter_mut().zip([&subject, &control, &control, &subject])
+                {
+                    *result = rate(servers, turn)?;
+                }
+                ratios.push((rates[0] + rates[3]) / (rates[1] + rates[2]));
+            }
         }
         ratios.sort_by(f64::total_cmp);
-        Ok(100.0 * (1.0 - ratios[ratios.len() / 2]))
-    };
-    REQUESTS.into_iter().map(|(_, kind)| loss(kind)).collect()
+        Ok(vec![100.0 * (1.0 - ratios[ratios.len() / 2])])
+    }
+
+    /// Starts a cluster, and writes the keys.
+    fn start(self, (contender, flags): Server<'_>) -> Result<BenchCluster, Box<dyn Error>> {
+        let put =
+            if self.kind.is_v3() { RequestKind::V3(V3CallKind::Put) } else { RequestKind::Put };
+        let (mut servers, _) = BenchCluster::start(contender, self.members, flags)?;
+        servers.await_serving(put)?;
+        Load::fill(put, &servers.addresses(), 0..KEYS)?;
+        Ok(servers)
+    }
 }
