@@ -76,7 +76,12 @@ impl World {
     /// Passes an input to a process, and wakes the process at the end of a batch.
     pub(super) fn arrive(&mut self, process: Process, arrival: Arrival) {
         let time = self.time;
-        let Some(running) = self.live(process) else { return };
+        let Some(running) = self.live(process) else {
+            if let Arrival::Common(EtcdInput::Peer { message, .. }, _) = &arrival {
+                self.fail_unread_snapshot(process.host, message);
+            }
+            return;
+        };
         if let Some(pause) = running.paused_until.checked_sub(time).filter(|pause| *pause > 0) {
             return self.schedule_arrival(pause, process, arrival);
         }

@@ -12,6 +12,7 @@ use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::identity::Introduction;
 
 use super::driver::Pending;
+use super::host::Implementation::Quorate;
 use super::host::Process;
 use super::transport::Envelope;
 use super::world::World;
@@ -68,6 +69,17 @@ impl World {
             }
             (None, true) => self.report_link(sender, receiver, LinkEvent::SnapshotDelivered),
             (None, false) => self.report_link(sender, receiver, LinkEvent::SnapshotFailed),
+        }
+    }
+
+    /// Fails the request of a snapshot between two Quorate nodes, because the paused process on
+    /// `host` has ended without reading it. With etcd at either end, the request has ended already.
+    pub(super) fn fail_unread_snapshot(&mut self, host: usize, message: &Message) {
+        if matches!(message.body, Body::Snapshot(_))
+            && self.runs(host, Quorate)
+            && let Some(sender) = self.host_of(message.from).filter(|it| self.runs(*it, Quorate))
+        {
+            self.end_snapshot(self.process_on(sender), message.to, None, false);
         }
     }
 
