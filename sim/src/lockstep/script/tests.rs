@@ -74,7 +74,7 @@ fn run_has_no_liveness_phase_if_late_starter_waits_for_removed_member() {
 fn added_member_is_wiped_only_once_it_is_ready() {
     let wipe_after = |note: &str| {
         let text = format!(
-            "members a b c\nspares joiner\nsettle a b c\nadd joiner via a\nsettle\nstart joiner
+            "members a b c\nspares joiner\nwait a note AllQuorate\nadd joiner via a\nsettle\nstart joiner
             wait joiner note {note}\nwipe joiner"
         );
         script(&text).check(1, None)
@@ -104,7 +104,7 @@ fn joined_member_responds_to_a_leader_that_was_added_later() {
     let text = "
         members founder
         spares early later
-        settle founder
+        wait founder note AllQuorate
         add early via founder
         settle
         start early
