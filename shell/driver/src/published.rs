@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 
 use crate::platform::Platform;
 use crate::sync::lock;
-use crate::timer::with_timeout;
+use crate::timer::{with_timeout, yield_now};
 use crate::watch_channel::{WatchSender, watch_channel};
 pub(crate) use listeners::{KeyListener, KeyListeners};
 
@@ -89,6 +89,8 @@ impl PublishedView {
         loop {
             self.listeners.scheduled().await;
             self.listeners.notify(|| self.with_view(|view| view.keys.clone()));
+            // Under steady writes the next round is always due, and the streams must run first.
+            yield_now().await;
         }
     }
 

@@ -11,6 +11,9 @@ use super::KeyspaceImage;
 use crate::proto::watch::WatchCreateRequest;
 use crate::state::span::KeySpan;
 
+/// After more changes, all streams are woken. So a caller that has fallen behind catches up at once.
+const MAX_MATCHED_CHANGES: u64 = 1024;
+
 /// The watches of all streams of a member. `S` is the ID of a stream.
 #[derive(Clone, Debug)]
 pub struct WatchIndex<S> {
@@ -55,13 +58,15 @@ impl<S: Copy + Ord> WatchIndex<S> {
     /// A compaction wakes all streams. Each stream must advance before the sweep, because it could
     /// not tell afterwards whether a removed change matched one of its watches.
     pub fn streams_to_wake(&mut self, image: &KeyspaceImage) -> BTreeSet<S> {
+        let next = self.last_revision.saturating_add(1);
         let wakes_all = image.compacted() != self.compacted
-            || image.state().swept_revision > self.last_revision;
+            || image.state().swept_revision > self.last_revision
+            || image.state().history.len_since(next) > MAX_MATCHED_CHANGES;
         let mut woken = BTreeSet::new();
         if wakes_all {
             woken.extend(self.index.ranges.keys().map(|(stream, _)| *stream));
         } else {
-            for change in image.changes(self.last_revision.saturating_add(1)) {
+            for change in image.changes(next) {
                 self.index.find(change.raw_key(), |(stream, _)| {
                     woken.insert(stream);
                 });

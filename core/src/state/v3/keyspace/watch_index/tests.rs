@@ -81,3 +81,16 @@ fn only_matching_streams_are_woken() {
     assert!(index.streams_to_wake(keys.as_image()).into_iter().eq([1, 2, 4]));
     assert!(index.streams_to_wake(keys.as_image()).is_empty());
 }
+
+#[test]
+fn long_backlog_wakes_all_streams() {
+    let mut keys = Keyspace::new();
+    let mut index = WatchIndex::new(keys.as_image());
+    index.add(1, 0, &WatchCreateRequest { key: "quiet".into(), ..WatchCreateRequest::default() });
+    for (changes, woken) in [(MAX_MATCHED_CHANGES, 0), (MAX_MATCHED_CHANGES + 1, 1), (1, 0)] {
+        for _ in 0..changes {
+            keys.put(&PutRequest { key: "busy".into(), ..PutRequest::default() }).unwrap();
+        }
+        assert_eq!(index.streams_to_wake(keys.as_image()).len(), woken);
+    }
+}
