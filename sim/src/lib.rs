@@ -2,7 +2,8 @@
 //!
 //! `docs/testing.md` has the commands. This page lists what the simulator models and what it omits.
 //! There are three *worlds*: [`lockstep`] drives the core alone, `world` also runs the driver, and
-//! `migration` runs the core among models of etcd members.
+//! `migration` runs the core among models of etcd members. The faults of a run come from a random
+//! [`plan`], or from a [`script`].
 //!
 //! # In `lockstep` and `world`
 //! - **Network**: delay, loss, partitions, one-way cuts, isolated members.
@@ -81,7 +82,6 @@ pub mod plan;
 #[cfg(feature = "planted")]
 pub mod planted;
 pub mod record;
-pub mod regression;
 mod renewal_batch;
 pub mod report;
 pub mod results;

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use sim::regression::Regression;
 use sim::report::Report;
 use sim::rng::parse_seed;
 use sim::scenario::Scenario;
@@ -49,15 +48,16 @@ impl ScenarioArgs {
 
     /// Loads or generates the scenario, and applies the overrides.
     pub(super) fn scenario(&self) -> Result<Scenario, String> {
+        if self.is_script() {
+            return Err("a script has no plan of faults: edit its steps instead".to_owned());
+        }
         if let Ok(seed) = parse_seed(&self.source) {
             return Ok(Scenario::with(seed, self.settings.options(self.world, seed)?));
         }
         let text = read(Path::new(&self.source))
             .map_err(|e| format!("not a seed, and not a readable file: {e}"))?;
-        let mut scenario = match Regression::from_json(&text) {
-            Ok(regression) => regression.scenario,
-            Err(_) => Scenario::from_json(&text).map_err(|e| format!("{}: {e}", self.source))?,
-        };
+        let mut scenario =
+            Scenario::from_json(&text).map_err(|e| format!("{}: {e}", self.source))?;
         self.settings.apply(&mut scenario.options)?;
         Ok(scenario)
     }
