@@ -440,6 +440,7 @@ impl Oracles {
     pub fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         self.old_copies.on_handled(node, machine);
         self.full_disk.on_handled(node, machine);
+        self.repetition.on_handled(node, machine);
         let verdict = self.durability.on_handled(node, machine);
         self.excuse_undetected_loss(node, verdict)?;
         let own_id = self.membership.member(node);
