@@ -359,6 +359,8 @@ bugs! {
     VerifyUnreadSnapshot,
     /// A member does not record the incarnations of the peers with which it forms the cluster.
     ForgetFoundingPeers,
+    /// Heartbeats carry the context of a read index request, which a retry uses again.
+    EchoRequestContext,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug`].

@@ -2,6 +2,10 @@
 //!
 //! The leader responds once a round of heartbeats has confirmed its leadership. etcd 3.4 members
 //! depend on this for v3 reads and health checks.
+//!
+//! Heartbeats carry the number of their round, not the context of a request. A member retries a
+//! request with the same context, and a late response to the heartbeats of its first attempt must
+//! not confirm the retry and the requests before it.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -23,7 +27,9 @@ pub(super) struct ReadIndexQueue {
     deferred: Vec<(MemberId, Bytes)>,
     /// Requests that wait for heartbeat responses, oldest first.
     pending: VecDeque<ReadIndexStatus>,
-    /// Whether heartbeats for the newest request must be sent.
+    /// The number of the newest round in this term.
+    round: u64,
+    /// Whether heartbeats for the newest round must be sent.
     heartbeat_due: bool,
 }
 
@@ -34,14 +40,16 @@ struct ReadIndexStatus {
     context: Bytes,
     /// The commit index to respond with.
     index: u64,
-    /// The members that have echoed `context` in a heartbeat response.
+    /// The context of the heartbeats that confirm this request: the number of its round.
+    round: Bytes,
+    /// The members that have echoed `round` in a heartbeat response.
     acks: BTreeSet<MemberId>,
 }
 
 impl ReadIndexQueue {
-    /// The context for heartbeats: that of the newest request, which confirms all older ones too.
+    /// The context for heartbeats: the newest pending round, which confirms all older ones too.
     pub(super) fn context(&self) -> Bytes {
-        self.pending.back().map(|read| read.context.clone()).unwrap_or_default()
+        self.pending.back().map(|read| read.round.clone()).unwrap_or_default()
     }
 
     /// Returns whether heartbeats must be sent before they are due.
@@ -94,10 +102,13 @@ impl Raft {
             return;
         }
         let index = self.commit;
+        leader.reads.round += 1;
+        let round = Bytes::copy_from_slice(&leader.reads.round.to_be_bytes());
         let deferred = core::mem::take(&mut leader.reads.deferred);
         leader.reads.pending.extend(deferred.into_iter().map(|(from, context)| {
             let acks = BTreeSet::from([self.settings.id]);
-            ReadIndexStatus { from, context, index, acks }
+            let round = if planted!(EchoRequestContext) { &context } else { &round }.clone();
+            ReadIndexStatus { from, context, index, round, acks }
         }));
         leader.reads.heartbeat_due = true;
         self.release_reads();
@@ -106,7 +117,7 @@ impl Raft {
     /// Records that a member has responded to the heartbeat with this context.
     pub(super) fn record_read_ack(&mut self, from: MemberId, context: &Bytes) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
-        if let Some(read) = leader.reads.pending.iter_mut().find(|read| read.context == *context) {
+        if let Some(read) = leader.reads.pending.iter_mut().rfind(|read| read.round == *context) {
             read.acks.insert(from);
             self.release_reads();
         }

@@ -42,7 +42,7 @@ fn read_index_is_the_commit_index_at_arrival() {
     assert_eq!(responses(&net), [(2, Bytes::from("first"))]);
     // The leader sent these heartbeats at once, before any were due.
     let heartbeats =
-        net.count(|body| matches!(body, Body::Heartbeat { context, .. } if context == "first"));
+        net.count(|body| matches!(body, Body::Heartbeat { context, .. } if !context.is_empty()));
     assert_eq!(heartbeats, 2);
     // Followers do not respond, and the leader responds only to members.
     read_index(&mut net, 3, 2, "second");
@@ -64,7 +64,7 @@ fn leader_confirms_no_read_without_a_quorum() {
     net.propose(1, "unsure");
     net.advance(HEARTBEAT * 3);
     assert_eq!(responses(&net), []);
-    // Every heartbeat carries the context, and one majority confirms all earlier requests.
+    // Every heartbeat carries the newest round, and one majority confirms all earlier requests.
     net.isolated.remove(&id(2));
     net.advance(HEARTBEAT * 2);
     assert_eq!(responses(&net), [(1, Bytes::from("first")), (1, Bytes::from("second"))]);
@@ -85,6 +85,23 @@ fn deposed_leader_confirms_no_read() {
     net.advance(ELECTION * 2);
     assert_eq!(net.leaders().len(), 1);
     assert_eq!(responses(&net), []);
+}
+
+#[test]
+fn late_heartbeat_response_confirms_no_later_read() {
+    let mut net = Network::new(3);
+    net.elect(1);
+    read_index(&mut net, 2, 1, "retried");
+    let confirms = |message: &&Message| matches!(&message.body, Body::HeartbeatResponse { context } if !context.is_empty());
+    let late = net.delivered.iter().rfind(confirms).unwrap().clone();
+    // Members 2 and 3 may have another leader by now.
+    net.isolated.extend([id(2), id(3)]);
+    let now = net.now;
+    net.raft(1).read(Bytes::from_static(b"own"));
+    let body = Body::ReadIndex { context: Bytes::from("retried") };
+    net.raft(1).step(now, Message { from: id(2), to: id(1), term: 0, body });
+    net.raft(1).step(now, late);
+    assert_eq!(net.raft(1).take_reads(), []);
 }
 
 #[test]
