@@ -419,7 +419,7 @@ impl Stats {
                 self.leases_renewed += 1;
             }
             v3::Outcome::Lease(_) | v3::Outcome::Answered(_) => {}
-            v3::Outcome::Refused(_) => self.refused_v3 += 1,
+            v3::Outcome::Refused(_) | v3::Outcome::Failed(_) => self.refused_v3 += 1,
             v3::Outcome::Unknown => self.unknown_v3 += 1,
         }
         if let (v3::V3Op::Write(Proposal::Compaction(_)), v3::Outcome::Written { .. }) =

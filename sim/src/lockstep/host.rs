@@ -8,7 +8,7 @@ use quorate_core::base::id::{CallId, ClientId, MemberId};
 use quorate_core::interface::{Input, View};
 
 use super::event::{PeerAddr, Process, QueuedOp};
-use super::v3::PendingCall;
+use super::v3::{CallServer, PendingCall};
 use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::hosts::{ExitReasons, PendingCrash};
@@ -48,6 +48,7 @@ pub(super) struct LiveProcess<M> {
     pub(super) requests_v3: BTreeMap<ClientId, (usize, u64)>,
     /// Multi-step v3 calls that wait for the node.
     pub(super) calls_v3: BTreeMap<ClientId, PendingCall>,
+    pub(super) call_server: CallServer,
     /// The numbers of the pending membership changes.
     pub(super) member_changes: BTreeMap<ClientId, usize>,
     /// The pending writes of a script.
@@ -107,7 +108,7 @@ impl<M> LiveProcess<M> {
         self.leader_term.is_some()
     }
 
-    pub(super) const fn new(machine: M, reasons: ExitReasons) -> Self {
+    pub(super) const fn new(machine: M, reasons: ExitReasons, call_server: CallServer) -> Self {
         Self {
             machine,
             view: None,
@@ -121,6 +122,7 @@ impl<M> LiveProcess<M> {
             requests: BTreeMap::new(),
             requests_v3: BTreeMap::new(),
             calls_v3: BTreeMap::new(),
+            call_server,
             member_changes: BTreeMap::new(),
             script_writes: BTreeMap::new(),
             peer_calls: BTreeMap::new(),

@@ -4,6 +4,7 @@ use quorate_core::interface::Exit;
 
 use super::event::Process;
 use super::host::LiveProcess;
+use super::v3::CallServer;
 use super::world::World;
 use crate::hosts::{ExitReasons, Hosts as _, ProcessExit, RESTART_DELAY_US};
 use crate::machine::Machine;
@@ -31,10 +32,11 @@ impl<M: Machine> World<M> {
         if let Some(other) = host.named_after {
             config.name = format!("m{other}");
         }
+        let call_server = CallServer::new(&config);
         let machine = M::new(config, seed, host.clock.now(self.time));
         let host_state = &self.host_states[process.host];
         let reasons = ExitReasons::new(host_state, host.disk.files());
-        host.running = Some(LiveProcess::new(machine, reasons));
+        host.running = Some(LiveProcess::new(machine, reasons, call_server));
         self.oracles.on_start(process.host);
         self.recorder.record(self.time, Actor::Node(process.host), || Traced::Start(process.boot));
         self.end_batch(process);

@@ -19,7 +19,7 @@ use crate::record::{Actor, OpStatus, Traced, brief};
 use crate::rng::{RngStream, SimRng};
 use crate::workload::v3::{self as workload, Outcome, V3Op, Workload};
 
-pub(super) use calls::PendingCall;
+pub(super) use calls::{CallServer, PendingCall};
 
 /// The clients of the v3 API in a run.
 #[derive(Debug)]
@@ -186,11 +186,20 @@ impl<M: Machine> World<M> {
                 NodeRequest::KeepAlive(lease)
             }
             V3Op::TimeToLive(id) => NodeRequest::TimeToLive(id),
-            V3Op::Serializable(_) | V3Op::Call(_) if running.paused.is_some() => return,
+            V3Op::Serializable(_) | V3Op::Call(_) | V3Op::CallAs(..)
+                if running.paused.is_some() =>
+            {
+                return;
+            }
             V3Op::Call(request) => {
                 let Some(process) = self.process_on(host) else { return };
                 let origin = calls::CallOrigin { process, client: number, seq };
                 return self.begin_call(origin, request);
+            }
+            V3Op::CallAs(token, request) => {
+                let Some(process) = self.process_on(host) else { return };
+                let origin = calls::CallOrigin { process, client: number, seq };
+                return self.begin_call_as(origin, token, request);
             }
             V3Op::Serializable(request) => {
                 let ready = running.view.as_ref().is_some_and(|view| view.ready);
@@ -263,7 +272,7 @@ impl<M: Machine> World<M> {
         let Some(InFlight { called, op, .. }) = client.pending.take() else { return };
         self.recorder.record(self.time, self.actor_v3(number), || {
             let status = match outcome {
-                Outcome::Refused(_) => OpStatus::Refused,
+                Outcome::Refused(_) | Outcome::Failed(_) => OpStatus::Refused,
                 Outcome::Unknown => OpStatus::Unknown,
                 _ => OpStatus::Done,
             };

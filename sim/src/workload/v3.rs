@@ -9,7 +9,7 @@ mod registers;
 use std::fmt;
 
 use bytes::Bytes;
-use quorate_core::api::v3::{RpcRequest, RpcResponse};
+use quorate_core::api::v3::{GrpcCode, RpcRequest, RpcResponse, Status};
 use quorate_core::interface::v3::{self, LeaseTtl, NodeError};
 use quorate_core::proto::kv::{
     Compare, KeyValue, Operand, Operation, PutRequest, RangeRequest, RangeResponse, RequestOp,
@@ -39,6 +39,8 @@ pub enum V3Op {
     TimeToLive(i64),
     /// A call that takes several steps.
     Call(RpcRequest),
+    /// Such a call with this auth token.
+    CallAs(String, RpcRequest),
 }
 
 /// The outcome of a request.
@@ -62,10 +64,24 @@ pub enum Outcome {
     Lease(Option<LeaseTtl>),
     /// The response to a call.
     Answered(Box<RpcResponse>),
+    /// The error of a call, unless it leaves the outcome unknown.
+    Failed(Status),
     /// The request certainly had no effect. The member may have given a reason.
     Refused(Option<NodeError>),
     /// The client never learned the outcome.
     Unknown,
+}
+
+impl Outcome {
+    /// The outcome of a call that has ended with this result.
+    pub fn of_call(result: Result<RpcResponse, Status>) -> Self {
+        match result {
+            Ok(response) => Self::Answered(Box::new(response)),
+            // A request that has timed out, or whose member stops, may still take effect.
+            Err(status) if status.code == GrpcCode::Unavailable => Self::Unknown,
+            Err(status) => Self::Failed(status),
+        }
+    }
 }
 
 /// The requests and the checks of one kind of client.
