@@ -71,6 +71,7 @@ pub mod disk;
 mod etcd;
 pub mod external;
 mod hosts;
+mod lease_calls;
 pub mod lockstep;
 pub mod machine;
 mod members;

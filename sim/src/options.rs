@@ -6,6 +6,7 @@
 
 mod migration;
 mod themes;
+mod transport;
 mod v3;
 
 use std::fmt;
@@ -235,6 +236,13 @@ options! {
     held_messages,
     /// The length of the driver's queues; only in `world`.
     queue,
+    /// The share of v3 calls that use the JSON gateway instead of gRPC. This option and the next two
+    /// apply only in `world`.
+    v3_json_percent,
+    /// The flow-control window of a gRPC call; 0 for 1 MiB.
+    v3_window_bytes,
+    /// The interval of progress notifications for idle watches; 0 for the default.
+    v3_progress_ms,
     /// Whether crashes wait for the moment that the plan names, and not just for the next sync;
     /// only in `world`, because `lockstep` always does.
     exact_moments,
@@ -257,7 +265,7 @@ options! {
     /// Whether a message reaches its member on any host, as if over a stream that the member has
     /// dialed. Only scripts set this.
     dialed_streams,
-    /// v3 clients that read and write registers. All v3 options apply only in `lockstep`.
+    /// v3 clients that read and write registers.
     v3_registers,
     /// v3 clients that increment a counter.
     v3_counters,
@@ -520,7 +528,7 @@ impl Options {
         self.imported = 0;
         self.divergence = 0;
         self.first_death_ms = 0;
-        self.without_v3()
+        self.with_fewer_v2_clients()
     }
 
     /// Whether the member of a host joins through the discovery service. A member that was added

@@ -34,6 +34,8 @@ pub enum RngStream {
     Migration = 17,
     /// The route of the operator in that world.
     Operator = 18,
+    /// The options for the connections of v3 clients in `world`.
+    Transport = 20,
 }
 
 /// The random streams that a world draws from during a run.

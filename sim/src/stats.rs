@@ -254,6 +254,14 @@ counters! {
     watches_moved,
     /// v3 watches that were canceled because their next events were compacted.
     watches_compacted,
+    /// Responses of the JSON gateway to v3 clients. Only `world` counts these and the next three.
+    gateway_responses,
+    /// v3 watches that their clients canceled.
+    watch_cancels,
+    /// Progress notifications that v3 watchers received.
+    progress_responses,
+    /// Times at which a v3 watcher stopped reading its stream.
+    watcher_stalls,
     /// Renewals of leases.
     leases_renewed,
     /// Batches with several renewals that a leader has received.
@@ -319,6 +327,10 @@ pub const MIGRATION_COUNTERS: &[&str] = &[
     "tokens_from_quorate",
     "alarms_raised",
 ];
+
+/// The counters that only `world` increases.
+pub const WORLD_COUNTERS: &[&str] =
+    &["gateway_responses", "watch_cancels", "progress_responses", "watcher_stalls"];
 
 /// The counters that only v3 clients increase.
 pub const V3_COUNTERS: [&str; 11] = [

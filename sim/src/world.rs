@@ -24,6 +24,7 @@ mod scheduler;
 mod sleep;
 mod state;
 mod tcp;
+mod v3;
 
 pub use run::run;
 

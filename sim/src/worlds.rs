@@ -58,7 +58,7 @@ impl WorldKind {
         match self {
             Self::Lockstep => Options::draw(seed),
             #[cfg(feature = "world")]
-            Self::Shell => Options::draw(seed).for_world(),
+            Self::Shell => Options::draw(seed).for_world().with_v3_transport(seed),
             Self::Migration => Options::draw_migration(seed),
         }
     }

@@ -101,7 +101,7 @@ fn ordinary_runs_use_v3_discovery_with_logins_and_dead_endpoints() {
 #[test]
 fn shell_forms_one_cluster_through_discovery() {
     let scenario = |seed| {
-        let mut options = options(seed).for_world();
+        let mut options = options(seed).without_v3().for_world();
         options.real_service = seed % 2;
         Scenario::with(seed, options)
     };

@@ -5,7 +5,7 @@ use sim::report::Report;
 use sim::rng::parse_seed;
 use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
-use sim::stats::{MIGRATION_COUNTERS, Stats};
+use sim::stats::{MIGRATION_COUNTERS, Stats, WORLD_COUNTERS};
 use sim::worlds::WorldKind;
 
 const RUNS: u64 = 1000;
@@ -61,7 +61,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     assert!(written >= percent(83), "100 writes were acknowledged in {written} runs only");
     let mut too_rare = Vec::new();
     for (at, (name, _)) in Stats::default().values().enumerate() {
-        if MIGRATION_COUNTERS.contains(&name) {
+        if MIGRATION_COUNTERS.contains(&name) || WORLD_COUNTERS.contains(&name) {
             continue;
         }
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));

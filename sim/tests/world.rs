@@ -10,7 +10,7 @@ use sim::report::Report;
 use sim::rng::parse_seed;
 use sim::runner::FailedRun;
 use sim::scenario::Scenario;
-use sim::stats::{MIGRATION_COUNTERS, Stats, V3_COUNTERS};
+use sim::stats::{MIGRATION_COUNTERS, Stats};
 use sim::worlds::WorldKind;
 
 const RUNS: u64 = 145;
@@ -115,9 +115,7 @@ fn swarm_passes_is_deterministic_and_covers_counters() {
     for (at, (name, _)) in Stats::default().values().enumerate() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
         println!("{name} in {seen} runs");
-        // This world has no v3 clients.
-        let is_rare =
-            [&RARE_COUNTERS[..], &V3_COUNTERS, MIGRATION_COUNTERS].concat().contains(&name);
+        let is_rare = RARE_COUNTERS.contains(&name) || MIGRATION_COUNTERS.contains(&name);
         let min = if is_rare { 0 } else { percent(2) };
         too_rare.extend((seen < min).then_some((name, seen)));
     }

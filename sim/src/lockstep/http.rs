@@ -1,18 +1,17 @@
 //! The HTTP calls and DNS lookups of nodes in the `lockstep` world.
 
-use quorate_core::api::peer::leases;
 use quorate_core::base::dns::DnsQuery;
-use quorate_core::base::http::{Call, CallResponse, RequestHead};
+use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::id::CallId;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Input, Request, Response};
-use quorate_core::peer::leases::RENEWAL_BATCH_PATH;
 
 use super::event::{Event, Process};
 use super::host::{PeerCall, PeerQuery};
 use super::node::to_response;
 use super::world::{MS, World};
 use crate::external::discovery::Handled;
+use crate::lease_calls::{lease_query, renewal_batch, renewed_leases};
 use crate::machine::{Machine, PeerReply};
 use crate::members::{DISCOVERY_HOST, host_number};
 use crate::renewal_batch::BatchedRenewal;
@@ -24,36 +23,6 @@ fn is_discovery(request: &Call) -> bool {
 /// Whether the call requests the list of members.
 fn is_members_call(request: &Call) -> bool {
     request.url.split('?').next().is_some_and(|url| url.ends_with("/members"))
-}
-
-/// The head of a call's request, if its path `matches`.
-fn head_if(call: &Call, matches: impl Fn(&str) -> bool) -> Option<RequestHead> {
-    let (_, path) = call.url.split_once("://")?.1.split_once('/')?;
-    let path = Some(format!("/{path}")).filter(|path| matches(path))?;
-    Some(RequestHead {
-        method: call.method,
-        path,
-        query: String::new(),
-        headers: call.headers.clone(),
-    })
-}
-
-/// The lease query in a call, if it is one.
-fn lease_query(call: &Call) -> Option<leases::LeaseQuery> {
-    leases::LeaseQuery::read(&head_if(call, leases::is_lease_path)?, &call.body).ok()
-}
-
-/// The leases in a call, if it is a batch of renewals.
-fn renewal_batch(call: &Call) -> Option<Vec<i64>> {
-    leases::read_batch(&head_if(call, |path| path == RENEWAL_BATCH_PATH)?, &call.body).ok()
-}
-
-/// The leases in a call, if it renews any.
-fn renewed_leases(call: &Call) -> Option<Vec<i64>> {
-    match lease_query(call) {
-        Some(leases::LeaseQuery::KeepAlive(lease)) => Some(vec![lease]),
-        _ => renewal_batch(call),
-    }
 }
 
 impl<M: Machine> World<M> {

@@ -10,7 +10,7 @@ use crate::plan::{Fault, TimedFault, WrongList};
 use crate::report::Report;
 use crate::runner;
 use crate::scenario::Scenario;
-use crate::stats::{MIGRATION_COUNTERS, Stats, V3_COUNTERS};
+use crate::stats::{MIGRATION_COUNTERS, Stats, V3_COUNTERS, WORLD_COUNTERS};
 
 /// Options for the toy. It has no watches and no expiry, and reads its member list from its flags.
 /// It cannot handle full disks, a lack of file descriptors, lost data or membership changes. At
@@ -126,7 +126,9 @@ fn correct_toy_passes_all_oracles() {
     ];
     for (name, value) in stats.values() {
         // The toy has no v3 API.
-        let is_unused = [&unused[..], &V3_COUNTERS, MIGRATION_COUNTERS].concat().contains(&name);
+        let is_unused = [&unused[..], &V3_COUNTERS, MIGRATION_COUNTERS, WORLD_COUNTERS]
+            .concat()
+            .contains(&name);
         assert!(value > 0 || is_unused, "{name} never happened");
     }
 }

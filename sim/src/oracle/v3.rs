@@ -9,13 +9,16 @@ pub(super) mod leases;
 mod renewals;
 mod watches;
 
-use quorate_core::proto::kv::{RangeRequest, RangeResponse};
+use quorate_core::proto::kv::{Event, RangeRequest, RangeResponse};
 use quorate_core::proto::watch::{WatchCreateRequest, WatchResponse};
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
 use crate::machine::Machine;
 use crate::workload::v3::{Outcome, V3Op};
+
+#[cfg(feature = "world")]
+pub(crate) use changes::covers;
 
 /// The oracles of the v3 API in one run.
 #[derive(Debug)]
@@ -145,6 +148,25 @@ impl V3Oracles {
         revision: i64,
     ) -> Result<(), Violation> {
         self.changes.on_read(node, request, response, revision)
+    }
+
+    /// Like [`on_read`](Self::on_read), for a response that later ones may have overtaken.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_concurrent_read(
+        &self,
+        node: usize,
+        request: &RangeRequest,
+        response: &RangeResponse,
+        revision: i64,
+    ) -> Result<(), Violation> {
+        self.changes.check_keys(node, request, response, revision)
+    }
+
+    /// The changes of a revision, if they are known.
+    pub fn changes_at(&self, revision: i64) -> Option<&[Event]> {
+        self.changes.at(revision)
     }
 
     /// Records that a watcher begins a watch at a member with the keyspace `image`.

@@ -37,8 +37,11 @@ impl World {
         let configs = state.oracles.committed_log().configurations();
         let (identity_host, first_start) =
             state.host_states.on_start(process.host, configs, &mut state.stats);
-        let config =
+        let mut config =
             config(&state.scenario.options, process.host, identity_host, &first_start, entropy);
+        if let millis @ 1.. = state.scenario.options.v3_progress_ms {
+            config.v3.progress_interval = Duration::from_millis(millis);
+        }
         let queues = match state.scenario.options.queue as usize {
             0 => QueueSizes::default(),
             queue => QueueSizes { inputs: queue, stream: queue, pipeline: queue },

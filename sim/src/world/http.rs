@@ -24,7 +24,7 @@ use crate::hosts::ChangeResult;
 use crate::members::{CLIENT_PORT, host_name};
 use crate::workload::{Outcome, V2Op};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The connections of one client, one to each member.
 pub(super) struct HttpClient {
@@ -41,7 +41,7 @@ pub(super) enum WatchItem {
     Event(Box<store::StoreEvent>),
 }
 
-type Connection = SendRequest<Full<Bytes>>;
+pub(super) type Connection = SendRequest<Full<Bytes>>;
 
 impl HttpClient {
     pub(super) const fn new(platform: SimPlatform) -> Self {
@@ -72,7 +72,7 @@ impl HttpClient {
         }
         let (head, body) = response.into_parts();
         let Ok(body) = body.collect().await else { return Ok(Outcome::Unknown) };
-        self.connections.insert(host, connection);
+        self.keep(host, connection);
         response::outcome(&Response::from_parts(head, body.to_bytes()))
     }
 
@@ -95,8 +95,13 @@ impl HttpClient {
         }
     }
 
+    /// Keeps an idle connection for the next request.
+    pub(super) fn keep(&mut self, host: usize, connection: Connection) {
+        self.connections.insert(host, connection);
+    }
+
     /// An idle connection to a member, or a new one.
-    async fn connection(&mut self, host: usize) -> Option<Connection> {
+    pub(super) async fn connection(&mut self, host: usize) -> Option<Connection> {
         if let Some(mut idle) = self.connections.remove(&host)
             && idle.ready().await.is_ok()
         {
@@ -106,10 +111,14 @@ impl HttpClient {
     }
 }
 
+/// The client port of a host.
+pub(super) const fn client_endpoint(host: String) -> Endpoint {
+    Endpoint { role: TlsRole::Client, scheme: Scheme::Http, host, port: CLIENT_PORT }
+}
+
 /// Opens an HTTP/1 connection to the client port of a host.
 pub(super) async fn connect(platform: &SimPlatform, host: String) -> Option<Connection> {
-    let to = Endpoint { role: TlsRole::Client, scheme: Scheme::Http, host, port: CLIENT_PORT };
-    let stream = platform.connect(&to, CONNECT_TIMEOUT).await.ok()?;
+    let stream = platform.connect(&client_endpoint(host), CONNECT_TIMEOUT).await.ok()?;
     let (sender, connection) = http1::handshake(Io::new(stream)).await.ok()?;
     platform.spawn(async move {
         // The pending request reports any failure.

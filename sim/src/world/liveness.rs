@@ -27,6 +27,7 @@ impl Liveness for WorldState {
         for client in 0..self.clients.len() {
             self.abort_request(client);
         }
+        self.abort_v3_calls();
     }
 
     fn inspect<T>(&self, host: usize, f: impl FnOnce(&Node, Option<&View>) -> T) -> Option<T> {
@@ -60,6 +61,7 @@ impl WorldState {
     /// Ends the faults, and starts the liveness phase.
     pub(super) fn begin_liveness(&mut self) {
         let Some(healthy) = liveness::begin(self) else {
+            self.finish_v3(&[]);
             self.done = true;
             return;
         };
@@ -67,6 +69,7 @@ impl WorldState {
         self.liveness_since = self.now();
         self.healthy = Some(healthy.clone());
         liveness::heal(self, &healthy);
+        self.begin_liveness_v3();
         self.liveness_began.notify_waiters();
         self.schedule(POLL_INTERVAL, Event::CheckLiveness);
     }
@@ -74,10 +77,11 @@ impl WorldState {
     /// Ends the run if the quorum has converged, or has run out of time.
     pub(super) fn check_liveness(&mut self) {
         let Some(healthy) = self.healthy.clone() else { return };
-        match liveness::unmet_condition(self, &healthy) {
+        match liveness::unmet_condition(self, &healthy).or_else(|| self.unmet_v3(&healthy)) {
             None => {
                 self.done = true;
                 liveness::finish(self, &healthy);
+                self.finish_v3(&healthy);
             }
             Some(why) if self.now() > self.liveness_since + self.options().liveness_ms * MS => {
                 self.fail(liveness::timeout_violation(&healthy, &why));

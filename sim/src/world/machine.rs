@@ -31,10 +31,10 @@ impl quorate_shell::StateMachine for ObservedNode {
         let process = self.process;
         let before = out.len();
         let woken = matches!(input, Input::Wake);
-        if !woken {
-            self.world.lock().on_input(process, &input);
-        }
         let mut node = self.node.lock().unwrap_or_else(PoisonError::into_inner);
+        if !woken {
+            self.world.lock().on_input(process, &node, &input);
+        }
         node.handle(now, input, out);
         self.world.lock().on_outputs(process, &node, &out[before..], woken);
     }
@@ -45,7 +45,7 @@ impl quorate_shell::StateMachine for ObservedNode {
 }
 
 impl WorldState {
-    fn on_input(&mut self, process: Process, input: &Input) {
+    fn on_input(&mut self, process: Process, node: &Node, input: &Input) {
         let now = self.sync_time();
         self.digest.add(now);
         let host = process.host;
@@ -53,6 +53,7 @@ impl WorldState {
             Input::Peer { message, .. } => self.receive_event(now, message),
             other => Traced::Input(brief(other)),
         });
+        self.track_renewal_input(host, node, input);
         match input {
             Input::Disk(done) => {
                 if let Some(running) = self.running(process) {
@@ -152,6 +153,8 @@ impl WorldState {
         self.check(verdict);
         for output in outputs {
             self.on_output(process, output);
+            let verdict = self.track_renewal_output(host, node, output);
+            self.check(verdict);
         }
         if woken && !halts {
             let verdict = self.oracles.on_loop_iteration(host, node);
@@ -170,6 +173,7 @@ impl WorldState {
             Output::Publish(view) => {
                 let verdict = self.oracles.on_publish(process.host, view);
                 self.check(verdict);
+                self.v3.headers.on_publish(process.host, view);
                 if let Some(running) = self.running(process) {
                     running.view = Some(Arc::clone(view));
                 }

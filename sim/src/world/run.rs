@@ -58,6 +58,7 @@ async fn simulate(scenario: Scenario, recorder: Recorder, slot: &OnceCell<World>
     let world = slot.get_or_init(|| World::new(scenario, recorder.clone()));
     world.begin();
     world.begin_clients();
+    world.begin_v3();
     world.run_events().await;
     world.shut_down().await;
     world.lock().report(&recorder)

@@ -14,6 +14,7 @@ use super::event::Event;
 use super::host::Host;
 use super::scheduler::Scheduler;
 use super::tcp::{Tcp, Wire};
+use super::v3::V3Clients;
 use crate::clock::Clock;
 use crate::external::certificates::Certificates;
 use crate::external::dns::Dns;
@@ -55,6 +56,7 @@ pub(super) struct WorldState {
     pub(super) member_hosts: usize,
     pub(super) clients: Vec<Client>,
     pub(super) workloads: Vec<Box<dyn Workload>>,
+    pub(super) v3: V3Clients,
     pub(super) oracles: Oracles,
     pub(super) rngs: Rngs,
     pub(super) stats: Stats,
@@ -101,6 +103,7 @@ impl World {
             member_hosts: members,
             clients,
             workloads,
+            v3: V3Clients::new(options, *seed),
             oracles: Oracles::new(members),
             rngs,
             stats: Stats::default(),

@@ -182,6 +182,13 @@ impl Tcp {
         }
     }
 
+    /// When the last segment arrives that these two hosts have sent each other; 0 without any.
+    pub(super) fn last_arrival(&self, hosts: [usize; 2]) -> u64 {
+        let connects = |conn: &&Conn| conn.ends.iter().all(|end| hosts.contains(&end.owner.host));
+        let pipes = self.conns.values().filter(connects).flat_map(|conn| &conn.pipes);
+        pipes.map(Pipe::last_due).max().unwrap_or(0)
+    }
+
     /// Drops everything, so that no task is woken any more.
     pub(super) fn clear(&mut self) {
         self.conns.clear();

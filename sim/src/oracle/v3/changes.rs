@@ -36,7 +36,7 @@ pub(super) struct Revisions {
 }
 
 /// Whether the range from `from` to `range_end`, as the API defines it, contains `key`.
-pub(super) fn covers(from: &[u8], range_end: &[u8], key: &[u8]) -> bool {
+pub(crate) fn covers(from: &[u8], range_end: &[u8], key: &[u8]) -> bool {
     match range_end {
         [] => key == from,
         [0] => key >= from,
@@ -162,9 +162,22 @@ impl Revisions {
         revision: i64,
     ) -> Result<(), Violation> {
         let before = std::mem::replace(&mut self.published[node], revision);
-        if revision < before || revision > self.last() {
-            let last = self.last();
-            let detail = format!("shown after revision {before}; the last change is at {last}");
+        if revision < before {
+            return Err(violation(node, revision, format!("shown after revision {before}")));
+        }
+        self.check_keys(node, request, response, revision)
+    }
+
+    /// Like [`on_read`](Self::on_read), for a response that later ones may have overtaken.
+    pub(super) fn check_keys(
+        &self,
+        node: usize,
+        request: &RangeRequest,
+        response: &RangeResponse,
+        revision: i64,
+    ) -> Result<(), Violation> {
+        if revision > self.last() {
+            let detail = format!("shown although the last change is at {}", self.last());
             return Err(violation(node, revision, detail));
         }
         let at = if request.revision > 0 { request.revision } else { revision };

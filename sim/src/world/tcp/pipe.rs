@@ -74,6 +74,11 @@ impl Pipe {
         self.in_flight.front().map(|segment| segment.due)
     }
 
+    /// When the last segment arrives, or has arrived.
+    pub(super) const fn last_due(&self) -> u64 {
+        self.last_due
+    }
+
     /// Schedules the retransmission of the first segment, which did not get through.
     pub(super) fn back_off(&mut self, now: u64) {
         if let Some(segment) = self.in_flight.front_mut() {

@@ -1,0 +1,151 @@
+//! The calls of one v3 client, by gRPC or through the JSON gateway.
+
+use std::collections::BTreeMap;
+
+use quorate_core::api::v3::client_version::ClientApiVersion;
+use quorate_core::api::v3::method::Streaming;
+use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse, Status, timeout};
+
+use super::super::http::HttpClient;
+use super::super::platform::SimPlatform;
+use super::gateway::{self, JsonStream};
+use super::grpc::{Channels, GrpcStream};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Protocol {
+    Grpc,
+    Json,
+}
+
+/// The target, the protocol and the metadata of a call.
+#[derive(Clone, Debug)]
+pub(super) struct RpcOptions {
+    pub(super) host: usize,
+    pub(super) protocol: Protocol,
+    /// Whether the call fails at once at a member without a leader.
+    pub(super) needs_leader: bool,
+    /// The time after which the member cancels the call.
+    pub(super) deadline_ms: Option<u64>,
+}
+
+/// Why a call has no response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum RpcFailure {
+    /// The member has not seen the call.
+    Unsent,
+    /// The connection broke, or the client gave up. The call may have taken effect.
+    Lost,
+    /// The member ended the call with a known error.
+    Status(Status),
+    /// The member sent something that no client understands.
+    Malformed(String),
+}
+
+/// An open call with streamed responses. Dropping it cancels the call.
+pub(super) enum RpcStream {
+    Grpc(Box<GrpcStream>),
+    Json(JsonStream),
+}
+
+/// The connections of one client.
+pub(super) struct RpcClient {
+    pub(super) channels: Channels,
+    http: HttpClient,
+    /// The idle `LeaseKeepAlive` streams, by host.
+    keep_alives: BTreeMap<usize, GrpcStream>,
+}
+
+impl RpcOptions {
+    /// The request headers. The gateway takes some of gRPC's metadata with a prefix.
+    pub(super) fn headers(&self) -> Vec<(&'static str, String)> {
+        let is_grpc = self.protocol == Protocol::Grpc;
+        let has_leader = if is_grpc { "hasleader" } else { "grpc-metadata-hasleader" };
+        let headers = [
+            is_grpc.then(|| (ClientApiVersion::HEADER, "3.6".to_owned())),
+            self.needs_leader.then(|| (has_leader, "true".to_owned())),
+            self.deadline_ms.map(|millis| (timeout::HEADER, format!("{millis}m"))),
+        ];
+        headers.into_iter().flatten().collect()
+    }
+}
+
+impl RpcStream {
+    /// Returns the next response, or `None` once the call has succeeded. Canceling this loses no
+    /// response.
+    pub(super) async fn receive(&mut self) -> Result<Option<RpcResponse>, RpcFailure> {
+        match self {
+            Self::Grpc(stream) => stream.receive().await,
+            Self::Json(stream) => stream.receive().await,
+        }
+    }
+}
+
+impl RpcClient {
+    pub(super) const fn new(platform: SimPlatform, channels: Channels) -> Self {
+        Self { channels, http: HttpClient::new(platform), keep_alives: BTreeMap::new() }
+    }
+
+    /// Starts a call with streamed responses, and sends its first requests.
+    pub(super) async fn open(
+        &mut self,
+        options: &RpcOptions,
+        method: RpcMethod,
+        requests: &[RpcRequest],
+    ) -> Result<RpcStream, RpcFailure> {
+        if options.protocol == Protocol::Json {
+            let stream = JsonStream::open(&mut self.http, options, method, requests).await?;
+            return Ok(RpcStream::Json(stream));
+        }
+        let mut stream = self.channels.open(options, method).await?;
+        stream.send_all(requests).await;
+        if method.streams() != Streaming::Both {
+            stream.finish();
+        }
+        Ok(RpcStream::Grpc(Box::new(stream)))
+    }
+
+    /// Makes a call with these requests of one method, and returns all its responses.
+    pub(super) async fn call(
+        &mut self,
+        options: &RpcOptions,
+        requests: &[RpcRequest],
+    ) -> Result<Vec<RpcResponse>, RpcFailure> {
+        let method = requests[0].method();
+        match (options.protocol, method.streams()) {
+            (Protocol::Json, Streaming::None) => {
+                return Ok(vec![gateway::unary(&mut self.http, options, &requests[0]).await?]);
+            }
+            (Protocol::Grpc, Streaming::Both) => return self.keep_alive(options, requests).await,
+            _ => {}
+        }
+        let mut stream = self.open(options, method, requests).await?;
+        let mut responses = Vec::new();
+        while let Some(response) = stream.receive().await? {
+            responses.push(response);
+        }
+        Ok(responses)
+    }
+
+    /// Renews leases on a stream that stays open for the next renewals.
+    async fn keep_alive(
+        &mut self,
+        options: &RpcOptions,
+        requests: &[RpcRequest],
+    ) -> Result<Vec<RpcResponse>, RpcFailure> {
+        let mut stream = match self.keep_alives.remove(&options.host) {
+            Some(idle) => idle,
+            None => {
+                let options = RpcOptions { deadline_ms: None, ..options.clone() };
+                self.channels.open(&options, RpcMethod::LeaseKeepAlive).await?
+            }
+        };
+        stream.send_all(requests).await;
+        let mut responses = Vec::new();
+        for _ in requests {
+            let ended = || RpcFailure::Malformed("the stream ends without an error".to_owned());
+            responses.push(stream.receive().await?.ok_or_else(ended)?);
+        }
+        self.keep_alives.insert(options.host, stream);
+        Ok(responses)
+    }
+}

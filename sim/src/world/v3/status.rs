@@ -1,0 +1,77 @@
+//! Recognizes the errors of v3 calls by their code and text, as etcd's clients do.
+
+use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, Status, timeout};
+use quorate_core::interface::RequestFailure;
+use quorate_core::interface::v3::NodeError;
+use quorate_core::state::v3::keyspace::KeyspaceError;
+
+use super::rpc::RpcFailure;
+use crate::workload::v3::Outcome;
+
+/// The errors of a member that cannot write to its disk.
+fn disk_errors() -> [Status; 2] {
+    [RequestFailure::NoSpace, RequestFailure::NoFiles].map(Status::from)
+}
+
+/// Parses the error of a call. It is malformed unless both its text and its code are known.
+pub(super) fn parse(method: RpcMethod, code: u64, message: &str) -> RpcFailure {
+    let at_follower = |status| Status { code: GrpcCode::Unavailable, ..status };
+    let others =
+        [Status::NO_ELECTED_LEADER, Status::NOT_ELECTED, Status::LOST_LOCK, Status::NO_LEADER_KEY];
+    let known = RpcError::ALL.iter().map(|error| Status::from(*error)).chain(others);
+    let known = known.chain(disk_errors()).chain(disk_errors().map(at_follower));
+    let known = known.filter(|status| status.message == message);
+    let mut known = known.map(|status| status.for_method(method)).chain([timeout::exceeded()]);
+    match known.find(|status| status.code as u64 == code && status.message == message) {
+        Some(status) => RpcFailure::Status(status),
+        None => RpcFailure::Malformed(format!("the unknown error {code} {message:?}")),
+    }
+}
+
+/// The outcome of a request of one step that has failed with `status`.
+pub(super) fn outcome(status: &Status) -> Outcome {
+    let Some(error) = RpcError::ALL.iter().find(|error| error.text() == status.message) else {
+        let is_disk_error = disk_errors().iter().any(|error| error.message == status.message);
+        return if is_disk_error { Outcome::Refused(None) } else { Outcome::Unknown };
+    };
+    Outcome::Refused(Some(match error {
+        RpcError::Compacted => KeyspaceError::Compacted.into(),
+        RpcError::FutureRevision => KeyspaceError::FutureRevision.into(),
+        RpcError::KeyNotFound => KeyspaceError::KeyNotFound.into(),
+        RpcError::LeaseNotFound => KeyspaceError::LeaseNotFound.into(),
+        RpcError::LeaseExists => KeyspaceError::LeaseExists.into(),
+        RpcError::LeaseTtlTooLarge => KeyspaceError::LeaseTtlTooLarge.into(),
+        RpcError::NoSpace => NodeError::NoSpace,
+        RpcError::Corrupt => NodeError::Corrupt,
+        RpcError::NoLeader => NodeError::NoLeader,
+        RpcError::NotLeader => NodeError::NotLeader,
+        RpcError::NotCapable => NodeError::NotCapable,
+        _ if error.code() == GrpcCode::Unavailable => return Outcome::Unknown,
+        _ => return Outcome::Refused(None),
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_text_or_wrong_code_is_malformed() {
+        let text = "etcdserver: requested lease not found";
+        let is_known =
+            |method, code, text| matches!(parse(method, code, text), RpcFailure::Status(_));
+        assert!(is_known(RpcMethod::Put, 5, text) && is_known(RpcMethod::Lock, 2, text));
+        assert!(!is_known(RpcMethod::Put, 2, text));
+        assert!(!is_known(RpcMethod::Put, 5, "lease not found"));
+    }
+
+    #[test]
+    fn only_errors_without_an_effect_are_refusals() {
+        let of = |failure| outcome(&Status::from(failure));
+        assert!(matches!(of(RequestFailure::TooManyRequests), Outcome::Refused(None)));
+        assert!(matches!(of(RequestFailure::NoFiles), Outcome::Refused(None)));
+        assert!(matches!(of(RequestFailure::TimedOut), Outcome::Unknown));
+        assert!(matches!(of(RequestFailure::Stopping), Outcome::Unknown));
+        assert!(matches!(outcome(&timeout::exceeded()), Outcome::Unknown));
+    }
+}

@@ -1,0 +1,316 @@
+//! The v3 watchers of `world`. Each has one stream with several watches. It adds and cancels
+//! watches, requests progress, and stops reading. When its stream ends, or at random, it resumes all
+//! watches at another member.
+//!
+//! In the liveness phase a watcher only reads. A request would wake its stream, and hide that a
+//! change of its keys has not.
+
+use std::pin::pin;
+
+use bytes::Bytes;
+use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
+use quorate_core::proto::watch::{
+    WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchRequestUnion,
+};
+
+use super::super::Process;
+use super::super::sleep::Sleep;
+use super::super::state::{MS, World, WorldState};
+use super::headers::CallStart;
+use super::rpc::{Protocol, RpcClient, RpcFailure, RpcOptions, RpcStream};
+use super::watch_stream::WatchStream;
+use crate::oracle::Violation;
+use crate::record::{Actor, Traced, brief};
+use crate::rng::SimRng;
+use crate::workload::v3::WATCH_RANGES;
+
+const MAX_WATCHES: usize = 4;
+
+/// The mean time between two actions of a watcher.
+const ACTION_INTERVAL: u64 = 250 * MS;
+
+/// The longest time for which a watcher stops reading.
+const MAX_STALL: u64 = 5000 * MS;
+
+/// A connection whose data takes longer than this counts as broken when the faults end.
+const MAX_DELAY: u64 = 2000 * MS;
+
+#[derive(Debug, Default)]
+pub(super) struct Watcher {
+    /// The watches for the next stream.
+    resumed: Vec<WatchCreateRequest>,
+    session: Option<Session>,
+}
+
+/// A watcher's stream, from its first request on.
+#[derive(Debug)]
+struct Session {
+    start: CallStart,
+    protocol: Protocol,
+    /// The process that serves the stream; `None` if the connection is of no use.
+    process: Option<Process>,
+    stream: WatchStream,
+    /// When the watcher gives up, if it still awaits a response.
+    deadline: u64,
+}
+
+/// What a watcher does next.
+#[derive(Debug)]
+enum Action {
+    Read,
+    /// Stop reading for some nanoseconds.
+    Stall(u64),
+    Send(WatchRequestUnion),
+    Close,
+    /// Close the stream, and do not use its connection again.
+    Disconnect,
+}
+
+/// Runs a watcher.
+pub(super) async fn run(world: World, mut client: RpcClient, number: usize) {
+    loop {
+        pause(&world).await;
+        let (options, requests, timeout) = world.lock().begin_session(number);
+        let opened = tokio::select! {
+            biased;
+            opened = client.open(&options, RpcMethod::Watch, &requests) => Some(opened),
+            () = Sleep::new(world.clone(), timeout) => None,
+        };
+        let end = match opened {
+            Some(Ok(stream)) => follow(&world, stream, number).await,
+            Some(Err(failure)) => Err(failure),
+            None => Ok(Action::Disconnect),
+        };
+        if matches!(end, Ok(Action::Disconnect)) && options.protocol == Protocol::Grpc {
+            client.channels.forget(options.host);
+        }
+        world.lock().end_session(number, &end);
+    }
+}
+
+/// Reads a stream and acts on it. Returns the action that ends it.
+async fn follow(world: &World, mut stream: RpcStream, number: usize) -> Result<Action, RpcFailure> {
+    let mut timer = pin!(pause(world));
+    loop {
+        tokio::select! {
+            biased;
+            () = &mut timer => timer.set(pause(world)),
+            response = stream.receive() => {
+                let ended = || RpcFailure::Malformed("the stream ends without an error".to_owned());
+                let response = response?.ok_or_else(ended)?;
+                world.lock().on_watch_response(number, &response);
+                continue;
+            }
+        }
+        let action = world.lock().next_action(number);
+        match (action, &mut stream) {
+            (Action::Stall(nanos), _) => Sleep::new(world.clone(), nanos).await,
+            (Action::Send(request), RpcStream::Grpc(stream)) => {
+                stream.send_all(&[message(request)]).await;
+            }
+            (Action::Read | Action::Send(_), _) => {}
+            (end @ (Action::Close | Action::Disconnect), _) => return Ok(end),
+        }
+    }
+}
+
+fn pause(world: &World) -> Sleep {
+    let nanos = world.lock().v3.rng.exp_delay(ACTION_INTERVAL);
+    Sleep::new(world.clone(), nanos)
+}
+
+const fn message(request: WatchRequestUnion) -> RpcRequest {
+    RpcRequest::Watch(WatchRequest { request_union: Some(request) })
+}
+
+/// Draws a valid watch. `seen` is the latest revision that clients know.
+fn draw_watch(rng: &mut SimRng, seen: i64) -> WatchCreateRequest {
+    let (key, range_end) = WATCH_RANGES[rng.index(WATCH_RANGES.len())];
+    let offset = [None, None, Some(5), Some(0), Some(-1), Some(-10), Some(-100)][rng.index(7)];
+    WatchCreateRequest {
+        key: Bytes::from(key),
+        range_end: Bytes::from(range_end),
+        start_revision: offset.map_or(0, |offset| (seen + offset).max(1)),
+        progress_notify: rng.below(4) == 0,
+        // Filter out nothing, puts, or deletes.
+        filters: [vec![], vec![], vec![0], vec![1]][rng.index(4)].clone(),
+        prev_kv: rng.coin(),
+        // Chosen IDs collide with each other, and with those that the member assigns.
+        watch_id: [0, 0, 1, 2][rng.index(4)],
+        fragment: rng.coin(),
+    }
+}
+
+impl WorldState {
+    /// Chooses a watcher's next stream. Returns its options, its first requests, and the timeout for
+    /// their responses in nanoseconds.
+    fn begin_session(&mut self, number: usize) -> (RpcOptions, Vec<RpcRequest>, u64) {
+        let options = self.draw_rpc_options();
+        let RpcOptions { host, protocol, .. } = options;
+        let start = self.v3.headers.start(host);
+        let mut watches = std::mem::take(&mut self.v3.watchers[number].resumed);
+        let rng = &mut self.v3.rng;
+        rng.shuffle(&mut watches);
+        watches.truncate(MAX_WATCHES - 1);
+        if watches.is_empty() || rng.below(4) == 0 {
+            watches.push(draw_watch(rng, start.received_anywhere));
+        }
+        self.record(self.watcher_actor(number), || Traced::Request {
+            host,
+            request: format!("{protocol:?} {watches:?}"),
+            watch: true,
+        });
+        let mut stream = WatchStream::default();
+        let requests = watches.into_iter().map(WatchRequestUnion::CreateRequest);
+        let requests = requests.inspect(|request| stream.on_request(request, start));
+        let requests = requests.map(message).collect();
+        let timeout = self.watch_timeout();
+        let (process, deadline) = (self.process_on(host), self.now() + timeout);
+        self.v3.watchers[number].session =
+            Some(Session { start, protocol, process, stream, deadline });
+        (options, requests, timeout)
+    }
+
+    fn end_session(&mut self, number: usize, end: &Result<Action, RpcFailure>) {
+        self.record(self.watcher_actor(number), || Traced::Output(brief(end)));
+        let watcher = &mut self.v3.watchers[number];
+        let Some(Session { start, protocol, stream, .. }) = watcher.session.take() else { return };
+        self.stats.watches_moved += stream.ids().len() as u64;
+        watcher.resumed = stream.into_resumed();
+        if let Err(RpcFailure::Malformed(cause)) = end {
+            let detail = format!("a watch by {protocol:?}: {cause}");
+            self.fail(Violation::safety("understood", start.host, detail));
+        }
+    }
+
+    fn next_action(&mut self, number: usize) -> Action {
+        let action = self.draw_action(number);
+        let (now, timeout) = (self.now(), self.watch_timeout());
+        let Some(session) = &mut self.v3.watchers[number].session else { return action };
+        match &action {
+            Action::Stall(nanos) => {
+                self.stats.watcher_stalls += 1;
+                session.deadline += nanos;
+            }
+            Action::Send(request) => {
+                if !session.stream.awaits_response() {
+                    session.deadline = now + timeout;
+                }
+                session.stream.on_request(request, self.v3.headers.start(session.start.host));
+            }
+            _ => return action,
+        }
+        self.record(self.watcher_actor(number), || Traced::Output(format!("{action:?}")));
+        action
+    }
+
+    fn draw_action(&mut self, number: usize) -> Action {
+        let now = self.now();
+        let session = self.v3.watchers[number].session.as_ref();
+        let is_served = session.is_some_and(|session| self.is_served(session));
+        let Some(session) = self.v3.watchers[number].session.as_mut().filter(|_| is_served) else {
+            return Action::Disconnect;
+        };
+        if session.stream.awaits_response() && now > session.deadline {
+            return Action::Disconnect;
+        }
+        // The gateway takes no requests after the first ones.
+        let can_send = session.protocol == Protocol::Grpc;
+        let create = |request| Action::Send(WatchRequestUnion::CreateRequest(request));
+        if can_send && let Some(request) = session.stream.take_compacted() {
+            return create(request);
+        }
+        if self.healthy.is_some() {
+            return Action::Read;
+        }
+        let ids = session.stream.ids();
+        let rng = &mut self.v3.rng;
+        let seen = self.v3.headers.start(session.start.host).received_anywhere;
+        match rng.below(40) {
+            0 => Action::Close,
+            1..3 => Action::Stall(rng.below(MAX_STALL)),
+            _ if !can_send => Action::Read,
+            3..9 if ids.len() < MAX_WATCHES => create(draw_watch(rng, seen)),
+            9 => {
+                let watch = draw_watch(rng, seen);
+                create(WatchCreateRequest { key: "b".into(), range_end: "b".into(), ..watch })
+            }
+            10..14 if ids.len() > 1 => {
+                // One ID in the choice belongs to no watch.
+                let watch_id = ids.get(rng.index(ids.len() + 1)).copied().unwrap_or(i64::MAX);
+                Action::Send(WatchRequestUnion::CancelRequest(WatchCancelRequest { watch_id }))
+            }
+            14..22 => Action::Send(WatchRequestUnion::ProgressRequest(WatchProgressRequest {})),
+            _ => Action::Read,
+        }
+    }
+
+    /// Whether the process of a stream still runs, and stays healthy. A real client learns that
+    /// from its keepalive pings.
+    fn is_served(&self, session: &Session) -> bool {
+        let host = session.start.host;
+        session.process.is_some_and(|process| self.process_on(host) == Some(process))
+            && self.healthy.as_ref().is_none_or(|healthy| healthy.contains(&host))
+    }
+
+    fn on_watch_response(&mut self, number: usize, response: &RpcResponse) {
+        let RpcResponse::Watch(response) = response else { return };
+        let (now, timeout) = (self.sync_time(), self.watch_timeout());
+        let header = response.header.unwrap_or_default();
+        self.digest.add(header.revision.unsigned_abs());
+        self.record(self.watcher_actor(number), || Traced::Output(brief(response)));
+        let Some(session) = &mut self.v3.watchers[number].session else { return };
+        session.deadline = now + timeout;
+        let request = RpcRequest::Watch(WatchRequest::default());
+        let verdict =
+            self.v3.headers.on_response(&session.start, &request, header).and_then(|()| {
+                let verdict =
+                    session.stream.on_response(response, &self.v3.headers, self.oracles.v3());
+                verdict.map_err(|cause| {
+                    let detail = format!("watcher {number} got {response:?}, but {cause}");
+                    Violation::safety("v3_watch", session.start.host, detail)
+                })
+            });
+        self.check(verdict);
+        let stats = &mut self.stats;
+        stats.watched_v3 += response.events.len() as u64;
+        match (response.created, response.canceled) {
+            (true, _) => self.v3.demand_writes(now),
+            (_, true) if response.compact_revision > 0 => stats.watches_compacted += 1,
+            (_, true) => stats.watch_cancels += 1,
+            _ => stats.progress_responses += u64::from(response.events.is_empty()),
+        }
+    }
+
+    /// Marks the streams that a fault has delayed far into the liveness phase.
+    pub(super) fn mark_delayed_watchers(&mut self) {
+        let limit = self.now() + MAX_DELAY;
+        for session in self.v3.watchers.iter_mut().filter_map(|watcher| watcher.session.as_mut()) {
+            if self.tcp.last_arrival([session.start.host, self.member_hosts]) > limit {
+                session.process = None;
+            }
+        }
+    }
+
+    /// Describes a watcher that has not received all changes that its member has published.
+    pub(super) fn lagging_watcher(&mut self) -> Option<String> {
+        (0..self.v3.watchers.len()).find_map(|number| {
+            let session = self.v3.watchers[number].session.as_ref();
+            let session = session.filter(|it| self.is_served(it) && !it.stream.awaits_response());
+            let Some(Session { start, stream, .. }) = session else {
+                return Some(format!("v3 watcher {number} has no working stream"));
+            };
+            let revision = self.hosts[start.host].view()?.keys.revision();
+            let missing = stream.missing_event(revision, self.oracles.v3())?;
+            Some(format!("v3 watcher {number} at node {}: {missing}", start.host))
+        })
+    }
+
+    const fn watch_timeout(&self) -> u64 {
+        self.options().client_timeout_ms * MS
+    }
+
+    const fn watcher_actor(&self, number: usize) -> Actor {
+        self.actor_v3(self.v3.clients.len() + number)
+    }
+}
