@@ -107,6 +107,11 @@ impl WatchStream {
         self.watches.is_empty()
     }
 
+    /// Whether a watch has this ID. A canceled watch frees its ID before its last response is sent.
+    pub fn contains(&self, id: i64) -> bool {
+        self.watches.contains_key(&id)
+    }
+
     /// Returns the number of watches that have yet to read a part of the history.
     pub fn unsynced(&self) -> usize {
         self.unsynced.len()

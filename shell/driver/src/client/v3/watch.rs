@@ -121,10 +121,11 @@ impl<P: Platform> WatchCall<P> {
         let Some(id) = self.stream.create(&view.keys, request) else {
             return self.reservation.release(cost);
         };
-        self.costs.insert(id, cost);
-        match &mut self.permits {
-            Some(permits) => permits.merge(permit),
-            None => self.permits = Some(permit),
+        match (self.costs.insert(id, cost), &mut self.permits) {
+            // A canceled watch with this ID has not been released yet. Its permit passes on.
+            (Some(former_cost), _) => self.reservation.release(former_cost),
+            (None, Some(permits)) => permits.merge(permit),
+            (None, None) => self.permits = Some(permit),
         }
         self.listener.listen(id, request, &view.keys);
         self.open_watches.set(self.stream.len());
@@ -175,8 +176,8 @@ impl<P: Platform> ResponseStream for WatchCall<P> {
         self.slow_watches.set(self.stream.unsynced().max(events.min(1)));
         if let Some(message) = message {
             self.port.shared.metrics.registry.keys.events.inc_by(events as u64);
-            // A refused creation has nothing to release, even if its ID matches an open watch.
-            if message.canceled && !message.created {
+            // The ID may belong to another watch by now, which must keep its listener.
+            if message.canceled && !self.stream.contains(message.watch_id) {
                 self.release_watch(message.watch_id);
             }
             return Poll::Ready(Some(Ok(message.into())));

@@ -16,7 +16,9 @@ use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
 use quorate_core::proto::kv::{PutRequest, RangeRequest};
 use quorate_core::proto::lease::{LeaseGrantRequest, LeaseKeepAliveRequest};
 use quorate_core::proto::lock::{LockRequest, UnlockRequest};
-use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
+use quorate_core::proto::watch::{
+    WatchCancelRequest, WatchCreateRequest, WatchRequest, WatchRequestUnion,
+};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::script::{InputLog, RunningNode, Script, ScriptedNode, client_port, start};
@@ -179,6 +181,29 @@ async fn unary_grpc_calls_return_responses_and_errors() {
     let long = Bytes::from(vec![0; (2 << 20) + 1]);
     let refused = call(&mut client, put("a", long)).await.unwrap_err();
     assert!(refused.starts_with("8 grpc: received message larger than max"), "{refused}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_gets_events_if_it_reuses_the_id_of_a_canceled_one() {
+    let running = start_listening().await;
+    let mut client = connect(&running).await;
+    let create = WatchCreateRequest { key: "a".into(), watch_id: 7, ..Default::default() };
+    let create = WatchRequestUnion::CreateRequest(create);
+    let cancel = WatchRequestUnion::CancelRequest(WatchCancelRequest { watch_id: 7 });
+    let requests = [create.clone(), cancel, create]
+        .map(|request| framed(&RpcRequest::Watch(WatchRequest { request_union: Some(request) })));
+    let body = ClientBody::Full(requests.concat().into());
+    let response = send(&mut client, RpcMethod::Watch.path(), body).await;
+    let mut responses = ResponseReader::new(RpcMethod::Watch, response);
+    for is_created in [true, false, true] {
+        let Some(RpcResponse::Watch(status)) = responses.next().await else { panic!("no status") };
+        assert_eq!((status.created, status.canceled), (is_created, !is_created));
+    }
+    call(&mut client, put("a", "1")).await.unwrap();
+    // The clock is paused, so this times out only if all tasks are idle.
+    let next = tokio::time::timeout(Duration::from_secs(5), responses.next()).await;
+    let Ok(Some(RpcResponse::Watch(changed))) = next else { panic!("no event: {next:?}") };
+    assert_eq!((changed.watch_id, changed.events.len()), (7, 1));
 }
 
 /// The response is larger than the client's flow-control windows.
