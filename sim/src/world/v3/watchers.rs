@@ -60,7 +60,7 @@ enum Action {
     Read,
     /// Stop reading for some nanoseconds.
     Stall(u64),
-    Send(WatchRequestUnion),
+    Send(Vec<WatchRequestUnion>),
     Close,
     /// Close the stream, and do not use its connection again.
     Disconnect,
@@ -105,8 +105,8 @@ async fn follow(world: &World, mut stream: RpcStream, number: usize) -> Result<A
         let action = world.lock().next_action(number);
         match (action, &mut stream) {
             (Action::Stall(nanos), _) => Sleep::new(world.clone(), nanos).await,
-            (Action::Send(request), RpcStream::Grpc(stream)) => {
-                stream.send_all(&[message(request)]).await;
+            (Action::Send(requests), RpcStream::Grpc(stream)) => {
+                stream.send_all(&requests.into_iter().map(message).collect::<Vec<_>>()).await;
             }
             (Action::Read | Action::Send(_), _) => {}
             (end @ (Action::Close | Action::Disconnect), _) => return Ok(end),
@@ -138,6 +138,22 @@ fn draw_watch(rng: &mut SimRng, seen: i64) -> WatchCreateRequest {
         // Chosen IDs collide with each other, and with those that the member assigns.
         watch_id: [0, 0, 1, 2][rng.index(4)],
         fragment: rng.coin(),
+    }
+}
+
+/// Draws the next requests on a stream with the watches `ids`.
+fn draw_requests(rng: &mut SimRng, ids: &[i64], seen: i64) -> Vec<WatchRequestUnion> {
+    let create = WatchRequestUnion::CreateRequest;
+    // One ID in the choice belongs to no watch.
+    let watch_id = ids.get(rng.index(ids.len() + 1)).copied().unwrap_or(i64::MAX);
+    let cancel = WatchRequestUnion::CancelRequest(WatchCancelRequest { watch_id });
+    let watch = draw_watch(rng, seen);
+    match rng.below(20) {
+        0..6 if ids.len() < MAX_WATCHES => vec![create(watch)],
+        6 => vec![create(WatchCreateRequest { key: "b".into(), range_end: "b".into(), ..watch })],
+        7..11 if ids.len() > 1 => vec![cancel],
+        11..14 => vec![cancel, create(WatchCreateRequest { watch_id, ..watch })],
+        _ => vec![WatchRequestUnion::ProgressRequest(WatchProgressRequest {})],
     }
 }
 
@@ -192,11 +208,14 @@ impl WorldState {
                 self.stats.watcher_stalls += 1;
                 session.deadline += nanos;
             }
-            Action::Send(request) => {
+            Action::Send(requests) => {
                 if !session.stream.awaits_response() {
                     session.deadline = now + timeout;
                 }
-                session.stream.on_request(request, self.v3.headers.start(session.start.host));
+                let start = self.v3.headers.start(session.start.host);
+                for request in requests {
+                    session.stream.on_request(request, start);
+                }
             }
             _ => return action,
         }
@@ -216,31 +235,22 @@ impl WorldState {
         }
         // The gateway takes no requests after the first ones.
         let can_send = session.protocol == Protocol::Grpc;
-        let create = |request| Action::Send(WatchRequestUnion::CreateRequest(request));
         if can_send && let Some(request) = session.stream.take_compacted() {
-            return create(request);
+            return Action::Send(vec![WatchRequestUnion::CreateRequest(request)]);
+        }
+        let ids = session.stream.ids();
+        if ids.is_empty() && !session.stream.awaits_response() {
+            return Action::Close;
         }
         if self.healthy.is_some() {
             return Action::Read;
         }
-        let ids = session.stream.ids();
         let rng = &mut self.v3.rng;
         let seen = self.v3.headers.start(session.start.host).received_anywhere;
         match rng.below(40) {
             0 => Action::Close,
             1..3 => Action::Stall(rng.below(MAX_STALL)),
-            _ if !can_send => Action::Read,
-            3..9 if ids.len() < MAX_WATCHES => create(draw_watch(rng, seen)),
-            9 => {
-                let watch = draw_watch(rng, seen);
-                create(WatchCreateRequest { key: "b".into(), range_end: "b".into(), ..watch })
-            }
-            10..14 if ids.len() > 1 => {
-                // One ID in the choice belongs to no watch.
-                let watch_id = ids.get(rng.index(ids.len() + 1)).copied().unwrap_or(i64::MAX);
-                Action::Send(WatchRequestUnion::CancelRequest(WatchCancelRequest { watch_id }))
-            }
-            14..22 => Action::Send(WatchRequestUnion::ProgressRequest(WatchProgressRequest {})),
+            3..23 if can_send => Action::Send(draw_requests(rng, &ids, seen)),
             _ => Action::Read,
         }
     }
