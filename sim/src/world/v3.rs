@@ -92,7 +92,13 @@ impl WorldState {
         };
         let is_json = rng.below(100) < self.scenario.options.v3_json_percent;
         let protocol = if is_json { Protocol::Json } else { Protocol::Grpc };
-        RpcOptions { host, protocol, needs_leader: rng.below(4) == 0, deadline_ms: None }
+        RpcOptions {
+            host,
+            protocol,
+            needs_leader: rng.below(4) == 0,
+            deadline_ms: None,
+            token: None,
+        }
     }
 
     /// The actor of a v3 client in the trace.

@@ -92,6 +92,9 @@ impl WorldState {
         if gateway::path(requests[0].method()).is_none() {
             options.protocol = Protocol::Grpc;
         }
+        if let V3Op::CallAs(token, _) = &op {
+            options.token = Some(token.clone());
+        }
         let settings = &self.scenario.options;
         let timeout_ms = settings.client_timeout_ms;
         options.deadline_ms = v3.rng.coin().then_some(timeout_ms * 3 / 4);
@@ -131,7 +134,7 @@ impl WorldState {
         };
         self.record(self.actor_v3(number), || {
             let status = match outcome {
-                Outcome::Refused(_) => OpStatus::Refused,
+                Outcome::Refused(_) | Outcome::Failed(_) => OpStatus::Refused,
                 Outcome::Unknown => OpStatus::Unknown,
                 _ => OpStatus::Done,
             };
@@ -165,11 +168,7 @@ impl WorldState {
             Ok(responses) => outcome::merge_batches(responses),
             Err(RpcFailure::Unsent) => return Ok(Outcome::Refused(None)),
             Err(RpcFailure::Lost) => return Ok(Outcome::Unknown),
-            // An earlier step of the call may have taken effect.
-            Err(RpcFailure::Status(_)) if matches!(op, V3Op::Call(_)) => {
-                return Ok(Outcome::Unknown);
-            }
-            Err(RpcFailure::Status(status)) => return Ok(status::outcome(&status)),
+            Err(RpcFailure::Status(status)) => return Ok(status::outcome(op, status)),
             Err(RpcFailure::Malformed(cause)) => {
                 return Err(not_understood(format!("{protocol:?} {requests:?}: {cause}")));
             }

@@ -32,7 +32,7 @@ pub(super) fn requests(op: &V3Op, protocol: Protocol, rng: &mut SimRng) -> Vec<R
         V3Op::TimeToLive(id) => {
             RpcRequest::LeaseTimeToLive(LeaseTimeToLiveRequest { id: *id, keys: false })
         }
-        V3Op::Call(request) => request.clone(),
+        V3Op::Call(request) | V3Op::CallAs(_, request) => request.clone(),
     }]
 }
 
@@ -90,7 +90,7 @@ pub(super) fn outcome(
         return renewal_outcome(requests, &responses);
     }
     let mut response = responses.swap_remove(0);
-    if let V3Op::Call(_) = op {
+    if let V3Op::Call(_) | V3Op::CallAs(..) = op {
         return Ok(Outcome::Answered(Box::new(response)));
     }
     let revision = response.header_mut().map_or(0, |header| header.revision);

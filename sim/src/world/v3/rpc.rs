@@ -26,6 +26,7 @@ pub(super) struct RpcOptions {
     pub(super) needs_leader: bool,
     /// The time after which the member cancels the call.
     pub(super) deadline_ms: Option<u64>,
+    pub(super) token: Option<String>,
 }
 
 /// Why a call has no response.
@@ -56,11 +57,13 @@ pub(super) struct RpcClient {
 }
 
 impl RpcOptions {
-    /// The request headers. The gateway takes some of gRPC's metadata with a prefix.
+    /// The request headers. The gateway has its own names for some of gRPC's metadata.
     pub(super) fn headers(&self) -> Vec<(&'static str, String)> {
         let is_grpc = self.protocol == Protocol::Grpc;
         let has_leader = if is_grpc { "hasleader" } else { "grpc-metadata-hasleader" };
+        let token_name = if is_grpc { "token" } else { "authorization" };
         let headers = [
+            self.token.clone().map(|token| (token_name, token)),
             is_grpc.then(|| (ClientApiVersion::HEADER, "3.6".to_owned())),
             self.needs_leader.then(|| (has_leader, "true".to_owned())),
             self.deadline_ms.map(|millis| (timeout::HEADER, format!("{millis}m"))),
@@ -98,9 +101,6 @@ impl RpcClient {
         }
         let mut stream = self.channels.open(options, method).await?;
         stream.send_all(requests).await;
-        if method.streams() != Streaming::Both {
-            stream.finish();
-        }
         Ok(RpcStream::Grpc(Box::new(stream)))
     }
 
@@ -115,10 +115,15 @@ impl RpcClient {
             (Protocol::Json, Streaming::None) => {
                 return Ok(vec![gateway::unary(&mut self.http, options, &requests[0]).await?]);
             }
-            (Protocol::Grpc, Streaming::Both) => return self.keep_alive(options, requests).await,
+            (Protocol::Grpc, Streaming::Both) if options.token.is_none() => {
+                return self.keep_alive(options, requests).await;
+            }
             _ => {}
         }
         let mut stream = self.open(options, method, requests).await?;
+        if let RpcStream::Grpc(stream) = &mut stream {
+            stream.finish();
+        }
         let mut responses = Vec::new();
         while let Some(response) = stream.receive().await? {
             responses.push(response);

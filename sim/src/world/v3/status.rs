@@ -6,7 +6,7 @@ use quorate_core::interface::v3::NodeError;
 use quorate_core::state::v3::keyspace::KeyspaceError;
 
 use super::rpc::RpcFailure;
-use crate::workload::v3::Outcome;
+use crate::workload::v3::{Outcome, V3Op};
 
 /// The errors of a member that cannot write to its disk.
 fn disk_errors() -> [Status; 2] {
@@ -21,19 +21,39 @@ pub(super) fn parse(method: RpcMethod, code: u64, message: &str) -> RpcFailure {
     let known = RpcError::ALL.iter().map(|error| Status::from(*error)).chain(others);
     let known = known.chain(disk_errors()).chain(disk_errors().map(at_follower));
     let known = known.filter(|status| status.message == message);
-    let mut known = known.map(|status| status.for_method(method)).chain([timeout::exceeded()]);
+    // A transient error can also come from the check of a token, before any method runs.
+    let is_transient = |status: &Status| {
+        matches!(status.code, GrpcCode::Unavailable | GrpcCode::ResourceExhausted)
+    };
+    let known = known.flat_map(|status| {
+        [Some(status.clone()).filter(is_transient), Some(status.for_method(method))]
+    });
+    let mut known = known.flatten().chain([timeout::exceeded()]);
     match known.find(|status| status.code as u64 == code && status.message == message) {
         Some(status) => RpcFailure::Status(status),
         None => RpcFailure::Malformed(format!("the unknown error {code} {message:?}")),
     }
 }
 
-/// The outcome of a request of one step that has failed with `status`.
-pub(super) fn outcome(status: &Status) -> Outcome {
-    let Some(error) = RpcError::ALL.iter().find(|error| error.text() == status.message) else {
-        let is_disk_error = disk_errors().iter().any(|error| error.message == status.message);
-        return if is_disk_error { Outcome::Refused(None) } else { Outcome::Unknown };
-    };
+/// The outcome of a request that has failed with `status`.
+pub(super) fn outcome(op: &V3Op, status: Status) -> Outcome {
+    let error = RpcError::ALL.iter().copied().find(|error| error.text() == status.message);
+    let disk_error = disk_errors().into_iter().find(|error| error.message == status.message);
+    match (op, error, disk_error) {
+        _ if status.code == GrpcCode::DeadlineExceeded => Outcome::Unknown,
+        // Some methods send all errors with the same code, so the text decides.
+        (V3Op::Call(_) | V3Op::CallAs(..), Some(error), _) => Outcome::of_call(Err(error.into())),
+        // The code of a follower's error is `Unavailable`, unless the method has replaced it.
+        (V3Op::Call(_) | V3Op::CallAs(..), _, Some(_)) => Outcome::Unknown,
+        (V3Op::Call(_) | V3Op::CallAs(..), ..) => Outcome::of_call(Err(status)),
+        (_, Some(error), _) => refusal(error),
+        (_, _, Some(_)) => Outcome::Refused(None),
+        _ => Outcome::Unknown,
+    }
+}
+
+/// The outcome of a request of one step, with the node's error from which `error` was made.
+fn refusal(error: RpcError) -> Outcome {
     Outcome::Refused(Some(match error {
         RpcError::Compacted => KeyspaceError::Compacted.into(),
         RpcError::FutureRevision => KeyspaceError::FutureRevision.into(),
@@ -53,6 +73,9 @@ pub(super) fn outcome(status: &Status) -> Outcome {
 
 #[cfg(test)]
 mod tests {
+    use quorate_core::api::v3::RpcRequest;
+    use quorate_core::proto::lock::LockRequest;
+
     use super::*;
 
     #[test]
@@ -67,11 +90,15 @@ mod tests {
 
     #[test]
     fn only_errors_without_an_effect_are_refusals() {
-        let of = |failure| outcome(&Status::from(failure));
+        let op = V3Op::KeepAlive(1);
+        let of = |failure| outcome(&op, Status::from(failure));
         assert!(matches!(of(RequestFailure::TooManyRequests), Outcome::Refused(None)));
         assert!(matches!(of(RequestFailure::NoFiles), Outcome::Refused(None)));
         assert!(matches!(of(RequestFailure::TimedOut), Outcome::Unknown));
         assert!(matches!(of(RequestFailure::Stopping), Outcome::Unknown));
-        assert!(matches!(outcome(&timeout::exceeded()), Outcome::Unknown));
+        assert!(matches!(outcome(&op, timeout::exceeded()), Outcome::Unknown));
+        let lock = V3Op::Call(RpcRequest::Lock(LockRequest::default()));
+        let timed_out = Status::from(RpcError::TimedOut).for_method(RpcMethod::Lock);
+        assert!(matches!(outcome(&lock, timed_out), Outcome::Unknown));
     }
 }
