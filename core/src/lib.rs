@@ -74,6 +74,9 @@
 extern crate alloc;
 #[cfg(test)]
 extern crate std;
+// The models name this crate as the simulator does.
+#[cfg(test)]
+extern crate self as quorate_core;
 
 #[macro_use]
 pub mod planted;
@@ -86,6 +89,10 @@ pub mod compat;
 pub mod config;
 pub mod discovery;
 pub mod interface;
+#[cfg(test)]
+#[allow(dead_code, reason = "some items are only for the simulator")]
+#[path = "../models/mod.rs"]
+mod models;
 pub mod node;
 pub mod peer;
 pub mod proto;

@@ -1,152 +1,61 @@
-//! Compares the keyspace with a naive model that scans a list of all changes.
-
-use alloc::collections::{BTreeMap, BTreeSet};
+//! Compares the keyspace with its model.
 
 use super::*;
-use crate::proto::kv::{KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget};
-use crate::state::span::KeySpan;
+use crate::api::v3::RpcRequest;
+use crate::api::v3::check::{self, RequestLimits};
+use crate::base::rng::scramble;
+use crate::interface::v3::WriteOutcome;
+use crate::models::keyspace::{KeyspaceModel, Moment};
+use crate::models::requests::{Random, Requests};
+use crate::models::validation::validate;
+use crate::proto::kv::RangeRequest;
+use crate::proto::log::Proposal;
 
-#[derive(Clone, Default)]
-struct Model {
-    /// The key-value pair after each change. A tombstone has version 0.
-    changes: Vec<KeyValue>,
-    revision: i64,
-    compacted: i64,
-    leases: BTreeSet<i64>,
+/// Random numbers from a counter.
+struct Counter(u64);
+
+impl Random for Counter {
+    fn below(&mut self, bound: u64) -> u64 {
+        self.0 = self.0.wrapping_add(1);
+        scramble(self.0) % bound
+    }
 }
 
-impl Model {
-    fn new() -> Self {
-        Self { revision: 1, compacted: -1, ..Self::default() }
-    }
+/// Applies an operation to the model, and returns whether it succeeded.
+fn apply_op(model: &mut KeyspaceModel, step: &KeyspaceOp) -> bool {
+    let proposal = match step {
+        KeyspaceOp::Write(writes) => {
+            let success = writes.iter().map(|it| RequestOp { request: Some(it.clone()) }).collect();
+            Proposal::Txn(TxnRequest { success, ..TxnRequest::default() })
+        }
+        KeyspaceOp::Grant(id) => Proposal::LeaseGrant(LeaseGrantRequest { id: *id, ttl: 9 }),
+        KeyspaceOp::Revoke(id) => Proposal::LeaseRevoke(LeaseRevokeRequest { id: *id }),
+        KeyspaceOp::Compact(ago) => {
+            let revision = model.now().revision - ago;
+            Proposal::Compaction(CompactionRequest { revision, physical: false })
+        }
+        KeyspaceOp::Sweep(_) => return true,
+    };
+    model.apply(&proposal).unwrap().is_ok()
+}
 
-    /// The keys at a revision.
-    fn at(&self, revision: i64) -> BTreeMap<Bytes, KeyValue> {
-        let mut keys = BTreeMap::new();
-        for kv in self.changes.iter().filter(|kv| kv.mod_revision <= revision) {
-            keys.insert(kv.key.clone(), kv.clone());
+/// Executes a request that changes the keyspace. Returns it as a proposal, with its result.
+fn execute(
+    keys: &mut Keyspace,
+    request: RpcRequest,
+) -> Option<(Result<WriteOutcome, KeyspaceError>, Proposal)> {
+    use WriteOutcome::{DeleteRange, Done, LeaseGrant, Put, Txn};
+    Some(match request {
+        RpcRequest::Put(it) => (keys.put(&it).map(|it| Put(it.response)), Proposal::Put(it)),
+        RpcRequest::DeleteRange(it) => {
+            (Ok(DeleteRange(keys.delete_range(&it).response)), Proposal::DeleteRange(it))
         }
-        keys.retain(|_, kv| kv.version > 0);
-        keys
-    }
-
-    fn apply_op(&mut self, step: &KeyspaceOp) -> bool {
-        let now = self.at(i64::MAX);
-        match step {
-            KeyspaceOp::Write(writes) => {
-                let refused = |write: &Operation| {
-                    let Operation::Put(put) = write else { return false };
-                    let keeps_old = put.ignore_value || put.ignore_lease;
-                    keeps_old && !now.contains_key(&put.key)
-                        || put.lease != 0 && !self.leases.contains(&put.lease)
-                };
-                if writes.iter().any(refused) {
-                    return false;
-                }
-                let revision = self.revision + 1;
-                for write in writes {
-                    self.write(write, revision);
-                }
-            }
-            KeyspaceOp::Grant(id) => return self.leases.insert(*id),
-            KeyspaceOp::Revoke(id) => {
-                if !self.leases.remove(id) {
-                    return false;
-                }
-                let revision = self.revision + 1;
-                for key in now.into_values().filter(|kv| kv.lease == *id).map(|kv| kv.key) {
-                    let delete = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
-                    self.write(&Operation::DeleteRange(delete), revision);
-                }
-            }
-            KeyspaceOp::Compact(ago) => {
-                let revision = self.revision - ago;
-                if revision <= self.compacted {
-                    return false;
-                }
-                self.compacted = revision;
-            }
-            KeyspaceOp::Sweep(_) => {}
-        }
-        true
-    }
-
-    fn write(&mut self, write: &Operation, revision: i64) {
-        let now = self.at(i64::MAX);
-        match write {
-            Operation::Put(put) => {
-                let before = now.get(&put.key).cloned();
-                let mut kv = KeyValue {
-                    key: put.key.clone(),
-                    create_revision: before.as_ref().map_or(revision, |kv| kv.create_revision),
-                    mod_revision: revision,
-                    version: before.as_ref().map_or(1, |kv| kv.version + 1),
-                    value: put.value.clone(),
-                    lease: put.lease,
-                };
-                if let Some(before) = before {
-                    kv.value = if put.ignore_value { before.value } else { kv.value };
-                    kv.lease = if put.ignore_lease { before.lease } else { kv.lease };
-                }
-                self.changes.push(kv);
-                self.revision = revision;
-            }
-            Operation::DeleteRange(delete) => {
-                let span = KeySpan::new(&delete.key, &delete.range_end);
-                for key in now.into_keys().filter(|key| span.contains(key)) {
-                    let mod_revision = revision;
-                    self.changes.push(KeyValue { key, mod_revision, ..KeyValue::default() });
-                    self.revision = revision;
-                }
-            }
-            _ => unreachable!("only writes"),
-        }
-    }
-
-    fn range(&self, request: &RangeRequest) -> Result<RangeResponse, KeyspaceError> {
-        let revision = if request.revision > 0 { request.revision } else { self.revision };
-        if revision > self.revision {
-            return Err(KeyspaceError::FutureRevision);
-        }
-        if revision < self.compacted {
-            return Err(KeyspaceError::Compacted);
-        }
-        let span = KeySpan::new(&request.key, &request.range_end);
-        let mut kvs: Vec<KeyValue> =
-            self.at(revision).into_values().filter(|kv| span.contains(&kv.key)).collect();
-        let count = kvs.len().try_into().unwrap();
-        let mut response = RangeResponse { count, ..RangeResponse::default() };
-        if request.count_only {
-            return Ok(response);
-        }
-        kvs.retain(|kv| {
-            kv.mod_revision >= request.min_mod_revision
-                && (request.max_mod_revision == 0 || kv.mod_revision <= request.max_mod_revision)
-                && kv.create_revision >= request.min_create_revision
-        });
-        let descending = request.sort_order() == SortOrder::Descend;
-        let filters =
-            request.min_mod_revision | request.max_mod_revision | request.min_create_revision;
-        if request.sort_order() == SortOrder::None && filters == 0 && request.limit > 0 {
-            kvs.truncate(usize::try_from(request.limit).unwrap() + 1);
-        }
-        kvs.sort_by(|a, b| {
-            let (a, b) = if descending { (b, a) } else { (a, b) };
-            match request.sort_target() {
-                SortTarget::Key => a.key.cmp(&b.key),
-                SortTarget::Version => a.version.cmp(&b.version),
-                SortTarget::Create => a.create_revision.cmp(&b.create_revision),
-                SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
-                SortTarget::Value => a.value.cmp(&b.value),
-            }
-        });
-        if let Ok(limit @ 1..) = usize::try_from(request.limit) {
-            response.more = kvs.len() > limit;
-            kvs.truncate(limit);
-        }
-        response.kvs = kvs;
-        Ok(response)
-    }
+        RpcRequest::Txn(it) => (keys.txn(&it).map(|it| Txn(it.response)), Proposal::Txn(it)),
+        RpcRequest::Compact(it) => (keys.compact(&it).map(|_| Done), Proposal::Compaction(it)),
+        RpcRequest::LeaseGrant(it) => (keys.grant(&it).map(LeaseGrant), Proposal::LeaseGrant(it)),
+        RpcRequest::LeaseRevoke(it) => (keys.revoke(&it).map(|_| Done), Proposal::LeaseRevoke(it)),
+        _ => return None,
+    })
 }
 
 fn any_request() -> impl Strategy<Value = RangeRequest> {
@@ -172,31 +81,16 @@ fn any_request() -> impl Strategy<Value = RangeRequest> {
 /// Compares an image with the model at all revisions.
 fn compare(
     image: &KeyspaceImage,
-    model: &Model,
+    model: &KeyspaceModel,
+    moment: &Moment,
     requests: &[RangeRequest],
 ) -> Result<(), TestCaseError> {
-    prop_assert_eq!(image.revision(), model.revision);
-    prop_assert_eq!(image.compacted(), model.compacted);
-    for revision in -1..=model.revision + 1 {
+    prop_assert_eq!(model.difference(moment, image), None);
+    for revision in -1..=moment.revision + 1 {
         for request in requests {
             let request = RangeRequest { revision, ..request.clone() };
-            prop_assert_eq!(image.range(&request), model.range(&request), "{:?}", request);
+            prop_assert_eq!(image.range(&request), model.range(moment, &request), "{:?}", request);
         }
-    }
-    let retained = model.changes.iter().filter(|kv| kv.mod_revision >= model.compacted);
-    let changes = image.changes(model.compacted).map(|change| change.event(true));
-    for (event, kv) in changes.zip(retained.clone()) {
-        let before = model.changes.iter().take_while(|other| !core::ptr::eq(*other, kv));
-        let before = before.filter(|other| other.key == kv.key).last();
-        prop_assert_eq!(event.kv.as_ref(), Some(kv));
-        prop_assert_eq!(event.prev_kv.as_ref(), before.filter(|before| before.version > 0));
-    }
-    prop_assert_eq!(image.changes(model.compacted).count(), retained.count());
-    let leases: Vec<i64> = image.leases().map(Lease::id).collect();
-    prop_assert!(leases.iter().eq(&model.leases));
-    for lease in image.leases() {
-        let keys = model.at(i64::MAX).into_values().filter(|kv| kv.lease == lease.id());
-        prop_assert!(lease.keys().eq(keys.map(|kv| kv.key).collect::<Vec<_>>().iter()));
     }
     Ok(())
 }
@@ -207,19 +101,52 @@ proptest! {
     #[test]
     fn keyspace_matches_model(steps in many(any_op(), 0..60), requests in many(any_request(), 8)) {
         let mut keys = Keyspace::new();
-        let mut model = Model::new();
+        let mut model = KeyspaceModel::new();
         let mut versions = Vec::new();
         for (number, step) in steps.iter().enumerate() {
-            prop_assert_eq!(keys.apply_op(step), model.apply_op(step), "{:?}", step);
+            prop_assert_eq!(keys.apply_op(step), apply_op(&mut model, step), "{:?}", step);
             if number % 16 == 0 {
-                versions.push((keys.image(), model.clone()));
+                versions.push((keys.image(), model.now().clone()));
             }
         }
-        versions.push((keys.image(), model.clone()));
+        versions.push((keys.image(), model.now().clone()));
         // Later writes must not have affected earlier images.
-        for (image, model) in &versions {
-            compare(image, model, &requests)?;
+        for (image, moment) in &versions {
+            compare(image, &model, moment, &requests)?;
         }
+    }
+
+    #[test]
+    fn requests_of_every_shape_match_model(seed: u64, stable_keys in 0..40_u64) {
+        let rng = &mut Counter(seed);
+        let mut requests = Requests::new(stable_keys, 20);
+        let mut keys = Keyspace::new();
+        let mut model = KeyspaceModel::new();
+        let mut load = requests.load(0, rng).map(RpcRequest::Txn);
+        for _ in 0..100 {
+            let request = load.take().unwrap_or_else(|| requests.next(rng));
+            let verdict = check::fields(&request, &RequestLimits::default());
+            let expected = validate(&request);
+            prop_assert_eq!(verdict.map_err(|it| it.message), expected.map_err(Into::into));
+            if expected.is_err() {
+                continue;
+            }
+            if let RpcRequest::Range(range) = &request {
+                let response = keys.as_image().range(range);
+                prop_assert_eq!(&response, &model.range(model.now(), range), "{:?}", range);
+                response.iter().flat_map(|it| &it.kvs).for_each(|kv| requests.learn_key(kv));
+            }
+            if let Some((result, proposal)) = execute(&mut keys, request) {
+                prop_assert_eq!(&result, &model.apply(&proposal).unwrap(), "{:?}", proposal);
+                if let Ok(WriteOutcome::LeaseGrant(granted)) = result {
+                    requests.learn_lease(granted.id);
+                }
+            }
+            requests.learn_revision(model.now().revision);
+            requests.learn_compaction(model.now().compacted);
+            keys.sweep(2);
+        }
+        prop_assert_eq!(model.difference(model.now(), keys.as_image()), None);
     }
 
     #[test]
