@@ -76,6 +76,8 @@ pub mod lockstep;
 pub mod machine;
 mod members;
 mod migration;
+#[path = "../../core/models/mod.rs"]
+mod models;
 mod network;
 pub mod options;
 pub mod oracle;

@@ -3,6 +3,7 @@
 //! It has no threads, tasks or real clocks. Events are handled one at a time, ordered by simulated
 //! time and then by creation. A run is a function of its seed and options.
 
+mod bursts;
 mod clients;
 mod divergence;
 mod driver;

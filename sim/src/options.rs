@@ -8,6 +8,7 @@ mod migration;
 mod themes;
 mod transport;
 mod v3;
+mod wide;
 
 use std::fmt;
 
@@ -77,6 +78,10 @@ options! {
     ttl_writers,
     /// Clients that watch.
     watchers,
+    /// Clients that send v2 requests of every shape. With them, a model checks the v2 store.
+    v2_wide,
+    /// Requests of each API in a burst of wide clients; only in `lockstep`.
+    burst_size,
     /// Number of registers.
     keys,
     /// Mean delay between two requests of a client.
@@ -275,6 +280,16 @@ options! {
     v3_historians,
     /// v3 clients that watch.
     v3_watchers,
+    /// v3 clients that send calls of every shape. With them, a model checks the keyspace.
+    v3_wide,
+    /// Keys that those clients write once, and seldom change.
+    v3_stable_keys,
+    /// One of their calls in this many is a compaction; 0 for none.
+    v3_compaction_odds,
+    /// Whether they write a few values that are large enough to fragment a watch response.
+    v3_bulk,
+    /// Streams with several watches, which that model checks; only in `lockstep`.
+    v3_streams,
     /// Time without a renewal after which a lease is checkpointed; 0 for the default.
     v3_checkpoint_s,
     /// v3 clients that contend for a lock.
@@ -349,6 +364,7 @@ impl Options {
         options.draw_v3(rng);
         options.draw_checkpoints(rng);
         options.v3_lockers = if options.v3_leases > 1 { 3 } else { 0 };
+        options.draw_wide(seed);
         options.draw_members(seed);
         options.draw_v3_discovery(seed);
         options.draw_corruption_checks(seed);
@@ -526,6 +542,7 @@ impl Options {
         self.exact_moments = 1;
         self.manual_learners = 0;
         self.imported = 0;
+        self.shrink_wide_keyspace();
         self.divergence = 0;
         self.first_death_ms = 0;
         self.with_fewer_v2_clients()

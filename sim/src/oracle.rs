@@ -18,6 +18,7 @@ mod incarnations;
 pub mod index_history;
 pub mod leader_completeness;
 pub mod linearizability;
+mod log_follower;
 pub mod log_matching;
 pub mod membership;
 pub(crate) mod migration;
@@ -31,6 +32,7 @@ mod restarts;
 mod restores;
 mod snapshots;
 pub mod state_equality;
+mod store_model;
 mod swapped_directories;
 mod token;
 mod transfers;
@@ -60,6 +62,7 @@ pub use violation::{Kind, Violation};
 use crate::disk::FileSystem;
 use crate::machine::{Machine, ReadResponse};
 use crate::options::Options;
+use crate::workload::{Outcome, V2Op};
 
 /// The oracles of one run. A world reports each observation to the matching `on_*` method.
 #[derive(Debug)]
@@ -74,6 +77,7 @@ pub struct Oracles {
     indexes: index_history::IndexHistory,
     events: event_history::EventHistory,
     watches: watch::WatchOracle,
+    store_model: store_model::StoreOracle,
     ttl: ttl::TtlOracle,
     bootstrap: bootstrap::Bootstrap,
     membership: membership::Membership,
@@ -110,6 +114,7 @@ impl Oracles {
             indexes: index_history::IndexHistory::default(),
             events: event_history::EventHistory::new(members),
             watches: watch::WatchOracle::default(),
+            store_model: store_model::StoreOracle::new(members),
             ttl: ttl::TtlOracle::new(members),
             bootstrap: bootstrap::Bootstrap::new(members),
             membership: membership::Membership::new(members),
@@ -138,6 +143,8 @@ impl Oracles {
     /// Sets the clock drift and the election timeout from the options of the run.
     pub const fn set_options(&mut self, options: &Options) {
         self.ttl.set_drift(options.drift_ppm);
+        self.store_model.log.set_on(options.v2_wide > 0);
+        self.v3.model.log.set_on(options.v3_wide > 0);
         self.v3.set_drift(options.drift_ppm);
         self.v3.set_election_timeout(options.election_ms * 1_000_000);
         self.quorum_check.set_election_timeout(options.election_ms * 1_000_000);
@@ -170,9 +177,11 @@ impl Oracles {
                 }
                 self.completeness.on_elected(node, *term, machine, &self.committed_log)?;
             }
+            Note::Applied { last, .. } if !machine.has_log() => {
+                self.compare_with_models(node, last.index, machine)?;
+            }
             // These events can come while the member halts. Then there is no log to compare with.
-            Note::Committed { .. } | Note::Applied { .. } | Note::SnapshotInstalled { .. }
-                if !machine.has_log() => {}
+            Note::Committed { .. } | Note::SnapshotInstalled { .. } if !machine.has_log() => {}
             Note::Committed { last } => {
                 self.completeness.on_commit(node, *last)?;
                 self.durability.on_commit(node, *last, machine);
@@ -198,12 +207,14 @@ impl Oracles {
                         self.ttl.on_expire(node, self.time, entries, events, machine)?;
                     }
                 }
+                self.compare_with_models(node, last.index, machine)?;
             }
             Note::SnapshotInstalled { last } => {
                 self.ttl.on_start(node);
                 self.bootstrap.on_apply(node);
                 self.committed_log.on_install(node, *last)?;
                 self.state.compare(node, last.index, machine)?;
+                self.distrust(node);
                 membership::Membership::on_apply(
                     node,
                     machine,
@@ -224,6 +235,23 @@ impl Oracles {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Applies the log up to `index` to the models, and compares the member with them.
+    fn compare_with_models<M: Machine>(
+        &mut self,
+        node: usize,
+        index: u64,
+        machine: &M,
+    ) -> Result<(), Violation> {
+        self.store_model.on_apply(node, index, self.time, machine)?;
+        self.v3.model.on_apply(node, index, self.time, machine)
+    }
+
+    /// Makes the next comparison of a member with the models a full one.
+    fn distrust(&mut self, node: usize) {
+        self.store_model.log.distrust(node);
+        self.v3.model.log.distrust(node);
     }
 
     /// Checks a log event of a member that uses a discovery service. `own_id` returns the member
@@ -373,6 +401,7 @@ impl Oracles {
         self.committed_log.on_start(node);
         self.completeness.on_start(node);
         self.state.on_start(node);
+        self.distrust(node);
         self.bootstrap.on_start(node);
         self.membership.on_start(node);
         self.publications.on_start(node, self.committed_log.last_index());
@@ -492,6 +521,7 @@ impl Oracles {
         self.quorum_check.on_publish(node, view, self.time);
         self.restarts.on_publish(node, view);
         self.restores.on_publish(view);
+        self.v3.model.on_publish(view);
         self.v3.renewals.on_publish(node, view, self.time)?;
         self.swapped_directories.on_publish(node, view)?;
         self.incarnations.on_publish(node, &view.peers, self.committed_log.configurations())
@@ -657,6 +687,20 @@ impl Oracles {
         self.ttl.on_write(node, ttl_s, called, event)
     }
 
+    /// Compares the outcome of a v2 request that was sent at `called` with the model. Returns
+    /// whether the run has the model, and the outcome is a response.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_v2_outcome(
+        &mut self,
+        op: &V2Op,
+        called: u64,
+        outcome: &Outcome,
+    ) -> Result<bool, Violation> {
+        self.store_model.on_outcome(op, called, outcome)
+    }
+
     /// Records a client's watch request.
     pub fn on_watch(&mut self, client: usize, request: &Watch) {
         self.watches.on_request(client, request);
@@ -714,6 +758,8 @@ impl Oracles {
         }
         let index = self.committed_log.applied_index(node);
         self.v3.on_converged(node, index, machine)?;
+        self.distrust(node);
+        self.compare_with_models(node, index, machine)?;
         self.restores.on_converged()?;
         self.state.compare(node, index, machine)
     }

@@ -6,6 +6,8 @@
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
+use crate::models::requests::Random;
+
 /// The subsystem that draws numbers. The discriminant is the stream number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RngStream {
@@ -23,6 +25,12 @@ pub enum RngStream {
     Hosts = 6,
     /// The requests of v3 clients.
     V3 = 7,
+    /// The options of wide clients.
+    Wide = 26,
+    /// The requests and the pace of watch streams.
+    Streams = 27,
+    /// The times and hosts of bursts.
+    Bursts = 28,
     /// The options for bootstrap, member addition and followers with full disks. They have their
     /// own stream so that drawing them does not change the other options of a seed.
     Members = 9,
@@ -132,6 +140,12 @@ impl SimRng {
         for end in (1..items.len()).rev() {
             items.swap(end, self.index(end + 1));
         }
+    }
+}
+
+impl Random for SimRng {
+    fn below(&mut self, bound: u64) -> u64 {
+        Self::below(self, bound)
     }
 }
 

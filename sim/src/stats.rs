@@ -68,6 +68,10 @@ counters! {
     plain_reads,
     /// Events that watchers saw.
     watched,
+    /// v2 responses that were compared with the model.
+    checked_v2,
+    /// Bursts of requests at one member.
+    bursts,
     /// Watches refused because the requested events are no longer kept.
     cleared,
     /// Requests whose outcome the client never learned.
@@ -250,6 +254,12 @@ counters! {
     compactions,
     /// Events that v3 watchers saw.
     watched_v3,
+    /// v3 responses that were compared with the model.
+    checked_v3,
+    /// Events on streams with several watches.
+    streamed_v3,
+    /// Fragments of watch responses, other than the last.
+    fragments,
     /// v3 watches that resumed at another member.
     watches_moved,
     /// v3 watches that were canceled because their next events were compacted.
@@ -333,13 +343,14 @@ pub const WORLD_COUNTERS: &[&str] =
     &["gateway_responses", "watch_cancels", "progress_responses", "watcher_stalls"];
 
 /// The counters that only v3 clients increase.
-pub const V3_COUNTERS: [&str; 11] = [
+pub const V3_COUNTERS: [&str; 12] = [
     "written_v3",
     "read_v3",
     "refused_v3",
     "unknown_v3",
     "compactions",
     "watched_v3",
+    "checked_v3",
     "watches_moved",
     "watches_compacted",
     "leases_renewed",

@@ -7,6 +7,7 @@ mod ttl;
 mod unique;
 pub mod v3;
 mod watcher;
+mod wide;
 
 use std::fmt;
 
@@ -58,6 +59,11 @@ pub trait Workload: fmt::Debug + Send {
     /// Generates the client's next request.
     fn next(&mut self, client: usize, rng: &mut SimRng) -> V2Op;
 
+    /// Whether a world may add clients that send their requests in bursts.
+    fn allows_bursts(&self) -> bool {
+        false
+    }
+
     /// Checks the outcome of the client's last request, sent at `called` and completed at `now`.
     ///
     /// # Errors
@@ -105,7 +111,8 @@ pub fn all<C>(
         (Box::new(register::Registers::new(options)), options.registers),
         (Box::new(unique::Inserts::new(options.inserters)), options.inserters),
         (Box::new(ttl::TtlKeys::default()), options.ttl_writers),
-        (Box::new(watcher::Watchers::new(options.watchers)), options.watchers),
+        (Box::new(watcher::Watchers::new(options)), options.watchers),
+        (Box::new(wide::WideClients::default()), options.v2_wide),
     ];
     with_clients(workloads.into(), new)
 }

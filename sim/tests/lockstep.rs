@@ -73,6 +73,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
             matches!(name, "undecided" | "torn_tails" | "stranded" | "untold" | "unknown_dropped");
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
         // give up on a lost snapshot. Most corruption is found at startup, not by a running member.
+        // Fragments need a megabyte of values, which is too costly for many runs.
         // Few runs add members as learners, or end with a diverged member that recovers.
         let rare = matches!(
             name,
@@ -82,6 +83,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "shrunk_to_one"
                 | "snapshots_given_up"
                 | "damage_exits"
+                | "fragments"
                 | "back_in_service"
                 | "promotions"
                 | "promotions_refused"

@@ -17,10 +17,13 @@ const RUNS: u64 = 145;
 const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: inherently rare events, and those of `lockstep` only.
-const RARE_COUNTERS: [&str; 25] = [
+const RARE_COUNTERS: [&str; 28] = [
     "undecided",
     "torn_tails",
     "cleared",
+    "bursts",
+    "streamed_v3",
+    "fragments",
     "duplicated",
     "late_news",
     "stranded",

@@ -204,6 +204,12 @@ bugs! {
     SilentSnapshot,
     /// A nested v3 transaction evaluates its comparisons after the earlier operations' writes.
     CompareAfterWrites,
+    /// A v3 range applies its limit before it sorts the keys.
+    LimitBeforeSort,
+    /// A v3 watch that the client has canceled keeps its place in the stream, and gets events.
+    KeepCanceledWatch,
+    /// A v2 directory listing includes hidden keys.
+    ListHiddenKeys,
     /// A v3 delete does not get a revision of its own.
     DeleteWithoutRevision,
     /// The sweep after a compaction drops the newest record of a key.

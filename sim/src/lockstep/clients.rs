@@ -5,11 +5,12 @@ use quorate_core::base::id::ClientId;
 use quorate_core::interface::{self, IndexStamp, Input, RequestFailure, Response};
 use quorate_core::state::v2::store;
 
+use super::bursts::BURST_DELAY;
 use super::event::Event;
 use super::world::{MS, World};
 use crate::machine::Machine;
 use crate::record::{Actor, Traced};
-use crate::workload::{Outcome, V2Op};
+use crate::workload::{Outcome, V2Op, Workload};
 
 #[derive(Debug)]
 pub(super) struct Client {
@@ -19,6 +20,10 @@ pub(super) struct Client {
     /// How many requests the client has sent.
     seq: u64,
     pending: Option<InFlight>,
+    /// The last request, in runs whose responses are compared with the model.
+    op: Option<V2Op>,
+    /// Whether the client sends only in bursts.
+    is_bursty: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +45,15 @@ struct InFlight {
 impl Client {
     /// Client `number` of a workload.
     pub(super) const fn new(workload: usize, number: usize) -> Self {
-        Self { workload, number, seq: 0, pending: None }
+        Self { workload, number, seq: 0, pending: None, op: None, is_bursty: false }
+    }
+
+    /// Adds `count` clients for bursts, if the run has a workload that allows them.
+    pub(super) fn add_for_bursts(all: &mut Vec<Self>, workloads: &[Box<dyn Workload>], count: u64) {
+        let last = all.iter().rfind(|client| workloads[client.workload].allows_bursts());
+        let Some(&Self { workload, number, .. }) = last else { return };
+        let new = |extra| Self { is_bursty: true, ..Self::new(workload, number + extra) };
+        all.extend((1..=count as usize).map(new));
     }
 }
 
@@ -48,16 +61,29 @@ impl<M: Machine> World<M> {
     /// Sends a client's next request.
     pub(super) fn send_request(&mut self, number: usize) {
         let done = self.write_acknowledged && self.healthy.is_some();
-        if self.clients_paused || done || self.clients[number].pending.is_some() {
+        let client = &self.clients[number];
+        if self.clients_paused || done || client.pending.is_some() || client.is_bursty {
             return;
         }
         let index = self.rngs.clients.index(self.candidate_count());
-        let host = self.candidate(index);
+        self.send_request_to(number, self.candidate(index));
+    }
+
+    pub(super) fn send_v2_burst(&mut self, host: usize) {
+        for number in 0..self.clients.len() {
+            if self.clients[number].is_bursty && self.clients[number].pending.is_none() {
+                self.send_request_to(number, host);
+            }
+        }
+    }
+
+    fn send_request_to(&mut self, number: usize, host: usize) {
         let id = self.next_request_id();
         let client = &mut self.clients[number];
         let rng = &mut self.rngs.clients;
         let op = self.workloads[client.workload].next(client.number, rng);
         client.seq += 1;
+        client.op = (self.options.v2_wide > 0).then(|| op.clone());
         let seq = client.seq;
         let (watch, quorum, ttl_s) = match &op {
             V2Op::Keys(request) => (false, true, request.expiry.seconds()),
@@ -73,7 +99,7 @@ impl<M: Machine> World<M> {
         self.recorder.record(self.time, Actor::Client(number), || Traced::request(host, &op));
         let timeout = self.options.client_timeout_ms * if watch { 4 } else { 1 };
         self.queue.push(self.time + timeout * MS, Event::Timeout { client: number, seq });
-        let delay = self.client_delay();
+        let delay = if self.clients[number].is_bursty { BURST_DELAY } else { self.client_delay() };
         let op = Box::new(op);
         self.queue.push(self.time + delay, Event::Request { client: number, seq, host, op });
     }
@@ -246,7 +272,12 @@ impl<M: Machine> World<M> {
         let workload = &mut self.workloads[client.workload];
         let verdict = verdict
             .and_then(|()| workload.on_outcome(client.number, pending.called, self.time, outcome));
-        self.check(verdict);
+        let checked = verdict.and_then(|()| match &client.op {
+            Some(op) => self.oracles.on_v2_outcome(op, pending.called, outcome),
+            None => Ok(false),
+        });
+        self.stats.checked_v2 += u64::from(checked == Ok(true));
+        self.check(checked.map(drop));
         let think_ms = if self.healthy.is_some() { 50 } else { self.options.think_mean_ms };
         let delay = self.rngs.clients.exp_delay(think_ms * MS);
         self.queue.push(self.time + delay, Event::ClientSend(number));

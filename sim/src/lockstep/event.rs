@@ -56,6 +56,8 @@ pub(super) enum Event {
     WatchItem { client: usize, seq: u64, event: Box<quorate_core::state::v2::store::StoreEvent> },
     /// A client's request times out.
     Timeout { client: usize, seq: u64 },
+    /// Clients send a burst of requests to a host.
+    Burst(usize),
     /// An event of a v3 client.
     V3(V3Event),
     /// A crash that was delayed until a sync or an election.
@@ -108,6 +110,7 @@ impl Event {
                 digest.add(event.index);
             }
             Self::Timeout { client, .. } => add_event(digest, 13, *client),
+            Self::Burst(host) => add_event(digest, 46, *host),
             Self::Fault(event) => {
                 let (kind, subject) = event.digest_key();
                 add_event(digest, kind, subject);

@@ -19,6 +19,8 @@ fn options(seed: u64) -> Options {
     Options {
         watchers: 0,
         ttl_writers: 0,
+        v2_wide: 0,
+        burst_size: 0,
         full_mean_ms: 0,
         no_files_mean_ms: 0,
         dir_sync_error_ppm: 0,
@@ -63,6 +65,11 @@ fn correct_toy_passes_all_oracles() {
         "files_refused",
         "dir_sync_errors",
         "late_news",
+        // The toy has no wide clients.
+        "checked_v2",
+        "bursts",
+        "streamed_v3",
+        "fragments",
         // The toy has no limits.
         "held_back",
         "uncommitted_full",

@@ -2,6 +2,7 @@
 //! with a short timeout. Watchers follow the views of one member.
 
 mod calls;
+mod streams;
 mod watchers;
 
 use quorate_core::base::id::ClientId;
@@ -9,6 +10,7 @@ use quorate_core::interface::v3::{self, NodeError, NodeRequest, NodeResponse, Wr
 use quorate_core::interface::{Input, Request, Response};
 use quorate_core::proto::kv::{self, RangeRequest};
 
+use super::bursts::BURST_DELAY;
 use super::clients::has_no_effect;
 use super::event::Event;
 use super::world::{MS, World};
@@ -27,6 +29,7 @@ pub(super) struct V3Clients {
     clients: Vec<Client>,
     workloads: Vec<Box<dyn Workload>>,
     watchers: Vec<watchers::Watcher>,
+    streams: streams::Streams,
     rng: SimRng,
     /// Whether a write was both requested and acknowledged in the liveness phase.
     write_acknowledged: bool,
@@ -42,6 +45,8 @@ struct Client {
     /// How many requests the client has sent.
     seq: u64,
     pending: Option<InFlight>,
+    /// Whether the client sends only in bursts.
+    is_bursty: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -65,6 +70,8 @@ pub(super) enum V3Event {
     Timeout { client: usize, seq: u64 },
     /// The watcher is ready for more messages.
     PollWatcher(usize),
+    /// The client of a stream with several watches is ready for more messages.
+    PollStream(usize),
     /// A call that waits for a key checks it again.
     Wake(Box<PendingCall>),
 }
@@ -78,6 +85,7 @@ impl V3Event {
             Self::Response { client, .. } => 2000 + *client,
             Self::Timeout { client, .. } => 3000 + *client,
             Self::PollWatcher(watcher) => 4000 + *watcher,
+            Self::PollStream(stream) => 4500 + *stream,
             Self::Wake(_) => 5000,
         }
     }
@@ -85,12 +93,19 @@ impl V3Event {
 
 impl V3Clients {
     pub(super) fn new(options: &Options, seed: u64) -> Self {
-        let new = |workload, number| Client { workload, number, seq: 0, pending: None };
-        let (workloads, clients) = workload::all(options, new);
+        let new =
+            |workload, number| Client { workload, number, seq: 0, pending: None, is_bursty: false };
+        let (workloads, mut clients) = workload::all(options, new);
+        let last = clients.iter().rfind(|client| workloads[client.workload].allows_bursts());
+        if let Some(&Client { workload, number, .. }) = last {
+            let bursty = |extra| Client { is_bursty: true, ..new(workload, number + extra) };
+            clients.extend((1..=options.burst_size as usize).map(bursty));
+        }
         Self {
             clients,
             workloads,
             watchers: (0..options.v3_watchers).map(|_| watchers::Watcher::default()).collect(),
+            streams: streams::Streams::new(options, seed),
             rng: SimRng::new(seed, RngStream::V3),
             write_acknowledged: false,
             idle: false,
@@ -108,6 +123,7 @@ impl<M: Machine> World<M> {
             let at = self.v3.rng.below(3000 * MS);
             self.queue.push(at, Event::V3(V3Event::PollWatcher(watcher)));
         }
+        self.begin_streams();
     }
 
     pub(super) fn dispatch_v3(&mut self, event: V3Event) {
@@ -117,6 +133,7 @@ impl<M: Machine> World<M> {
             V3Event::Response { client, seq, outcome } => self.complete_v3(client, seq, &outcome),
             V3Event::Timeout { client, seq } => self.time_out_v3(client, seq),
             V3Event::PollWatcher(watcher) => self.poll_watcher(watcher),
+            V3Event::PollStream(stream) => self.poll_stream(stream),
             V3Event::Wake(call) => self.wake_call(*call),
         }
     }
@@ -131,10 +148,23 @@ impl<M: Machine> World<M> {
     fn send_v3(&mut self, number: usize) {
         let done = self.write_acknowledged && self.healthy.is_some() && !self.needs_v3_write();
         self.v3.idle |= done;
-        if self.clients_paused || done || self.v3.clients[number].pending.is_some() {
+        let client = &self.v3.clients[number];
+        if self.clients_paused || done || client.pending.is_some() || client.is_bursty {
             return;
         }
         let host = self.choose_host_v3();
+        self.send_v3_to(number, host);
+    }
+
+    pub(super) fn send_v3_burst(&mut self, host: usize) {
+        for number in 0..self.v3.clients.len() {
+            if self.v3.clients[number].is_bursty && self.v3.clients[number].pending.is_none() {
+                self.send_v3_to(number, host);
+            }
+        }
+    }
+
+    fn send_v3_to(&mut self, number: usize, host: usize) {
         let id = self.next_request_id();
         let V3Clients { clients, workloads, rng, .. } = &mut self.v3;
         let client = &mut clients[number];
@@ -150,8 +180,8 @@ impl<M: Machine> World<M> {
         self.v3.clients[number].pending = Some(InFlight { called: self.time, host, id, op });
         let deadline = self.time + self.options.client_timeout_ms * MS;
         self.queue.push(deadline, Event::V3(V3Event::Timeout { client: number, seq }));
-        let at = self.time + self.delay_v3();
-        self.queue.push(at, Event::V3(V3Event::Request { client: number, seq }));
+        let delay = if self.v3.clients[number].is_bursty { BURST_DELAY } else { self.delay_v3() };
+        self.queue.push(self.time + delay, Event::V3(V3Event::Request { client: number, seq }));
     }
 
     fn choose_host_v3(&mut self) -> usize {
@@ -348,6 +378,7 @@ impl<M: Machine> World<M> {
     /// Checks the client histories, and the final state of the healthy members once they converge.
     pub(super) fn finish_v3(&mut self, healthy: &[usize]) {
         self.stats.leases_expired = self.oracles.v3().expired_leases();
+        self.stats.checked_v3 = self.oracles.v3().checked_responses();
         if !healthy.is_empty() {
             self.drain_all_watches();
         }

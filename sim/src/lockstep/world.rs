@@ -108,7 +108,8 @@ impl<M: Machine> World<M> {
         let mut rngs = Rngs::new(seed);
         let host = |_| Host::new(Clock::random(&options, &mut rngs.hosts));
         let hosts = (0..host_count).map(host).collect();
-        let (workloads, clients) = workload::all(&options, Client::new);
+        let (workloads, mut clients) = workload::all(&options, Client::new);
+        Client::add_for_bursts(&mut clients, &workloads, options.burst_size);
         let mut world = Self {
             script: None,
             time: 0,
@@ -157,6 +158,7 @@ impl<M: Machine> World<M> {
             self.queue.push(at, Event::ClientSend(client));
         }
         self.begin_v3();
+        self.schedule_bursts(self.seed);
     }
 
     /// Runs to the end, or to the first violation. A panic of a member counts as a violation.
@@ -226,6 +228,7 @@ impl<M: Machine> World<M> {
             Event::Response { client, seq, outcome } => self.finish_request(client, seq, &outcome),
             Event::WatchItem { client, seq, event } => self.deliver_event(client, seq, &event),
             Event::Timeout { client, seq } => self.time_out(client, seq),
+            Event::Burst(host) => self.send_burst(host),
             Event::V3(event) => self.dispatch_v3(event),
             Event::Crash(process, crash) => self.fire_crash(process, crash),
             Event::Start(process) => self.start(process),

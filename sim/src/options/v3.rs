@@ -27,6 +27,7 @@ impl Options {
         self.v3_leases = 0;
         self.v3_historians = 0;
         self.v3_watchers = 0;
+        self.remove_wide_v3();
         self.v3_checkpoint_s = 0;
         self.v3_lockers = 0;
         self

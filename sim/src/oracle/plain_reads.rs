@@ -54,6 +54,12 @@ pub fn check_read(
     Err(Violation::safety(NAME, node, detail).at(index))
 }
 
+/// Whether a write is known to have left a node at `path`, which still existed at `index`.
+pub(super) fn was_written(path: &str, index: u64, history: &EventHistory) -> bool {
+    matches!(last_change(path, index, history), LastChange::Known(Some(event))
+        if !matches!(event.action, Action::Delete | Action::CompareAndDelete | Action::Expire))
+}
+
 enum LastChange<'a> {
     Known(Option<&'a StoreEvent>),
     Unknown,

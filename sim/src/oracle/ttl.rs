@@ -136,6 +136,7 @@ impl TtlOracle {
     ) -> Result<(), Violation> {
         let (ttl_s, expiry) = match (ttl_s, event.node.expiration) {
             (None, None) => return Ok(()),
+            _ if event.action == Action::Get => return Ok(()),
             (Some(ttl_s), Some(expiry)) => (ttl_s, expiry),
             (requested, expiry) => {
                 let path = &event.node.path;

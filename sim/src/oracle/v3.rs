@@ -4,27 +4,31 @@
 
 mod changes;
 mod keyspace_equality;
+mod keyspace_model;
 mod lease_expiry;
 pub(super) mod leases;
 mod renewals;
+mod streams;
 mod watches;
 
 use quorate_core::proto::kv::{Event, RangeRequest, RangeResponse};
 use quorate_core::proto::watch::{WatchCreateRequest, WatchResponse};
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
+pub use streams::StreamOracle;
+
 use super::Violation;
 use crate::machine::Machine;
 use crate::workload::v3::{Outcome, V3Op};
 
 #[cfg(feature = "world")]
-pub(crate) use changes::covers;
 
 /// The oracles of the v3 API in one run.
 #[derive(Debug)]
 pub struct V3Oracles {
     changes: changes::Revisions,
     equality: keyspace_equality::KeyspaceEquality,
+    pub(super) model: keyspace_model::KeyspaceOracle,
     leases: leases::LeaseOracle,
     expiry: lease_expiry::LeaseExpiry,
     pub(crate) renewals: renewals::Renewals,
@@ -36,6 +40,7 @@ impl V3Oracles {
         Self {
             changes: changes::Revisions::new(members),
             equality: keyspace_equality::KeyspaceEquality::new(members),
+            model: keyspace_model::KeyspaceOracle::new(members),
             leases: leases::LeaseOracle::default(),
             expiry: lease_expiry::LeaseExpiry::default(),
             renewals: renewals::Renewals::new(members),
@@ -133,7 +138,8 @@ impl V3Oracles {
         outcome: &Outcome,
     ) -> Result<(), Violation> {
         self.expiry.on_response(op, now, outcome);
-        self.leases.on_response(op, called, now, outcome)
+        self.leases.on_response(op, called, now, outcome)?;
+        self.model.on_response(op, called, now, outcome)
     }
 
     /// Checks the keys that a member serves from a view at `revision`.
@@ -198,6 +204,35 @@ impl V3Oracles {
     /// The violation that an oracle detected.
     pub fn on_watch_synced(&mut self, watcher: usize, revision: i64) -> Result<(), Violation> {
         self.watches.on_synced(watcher, revision, &self.changes)
+    }
+
+    /// Checks a message on a stream with several watches.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_stream_message(
+        &self,
+        stream: &mut StreamOracle,
+        message: &WatchResponse,
+    ) -> Result<(), Violation> {
+        stream.on_message(message, &self.model)
+    }
+
+    /// Checks such a stream when its member is at `revision`, and has nothing more to send.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_stream_idle(
+        &self,
+        stream: &mut StreamOracle,
+        revision: i64,
+    ) -> Result<(), Violation> {
+        stream.on_idle(revision, &self.model)
+    }
+
+    /// How many responses were compared with the model.
+    pub const fn checked_responses(&self) -> u64 {
+        self.model.checked
     }
 
     /// Describes a lease that should have expired long ago, in an idle cluster.

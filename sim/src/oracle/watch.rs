@@ -9,6 +9,7 @@ use quorate_core::state::v2::store::{StoreError, StoreErrorCode, StoreEvent, Wat
 
 use super::Violation;
 use super::event_history::{Delivery, EventHistory, delivery};
+use super::plain_reads::was_written;
 
 const NAME: &str = "watch";
 
@@ -73,8 +74,7 @@ impl WatchOracle {
     ) -> Result<(), Violation> {
         let Some(Some(watch)) = self.watches.get_mut(client) else { return Ok(()) };
         let index = event.node.modified_index;
-        let Watch { path, recursive, stream, .. } = &watch.request;
-        if watch.last_index > 0 && !stream {
+        if watch.last_index > 0 && !watch.request.stream {
             return Err(violation(watch, index, "got a second event, but asked for one"));
         }
         if index < watch.next {
@@ -86,7 +86,7 @@ impl WatchOracle {
             let detail = format!("got {event:?}, but the change was {expected:?}");
             return Err(violation(watch, index, &detail));
         }
-        if delivery(event, path, *recursive) == Delivery::Never {
+        if watch.delivery(event, history) == Delivery::Never {
             return Err(violation(watch, index, &format!("got {event:?}, which is not watched")));
         }
         if watch.next > 0
@@ -127,27 +127,36 @@ impl WatchOracle {
 }
 
 impl WatchState {
+    /// Whether the watcher is to receive an event. The rules for live events are stricter.
+    fn delivery(&self, event: &StoreEvent, history: &EventHistory) -> Delivery {
+        let Watch { path, recursive, .. } = &self.request;
+        let index = event.node.modified_index;
+        let delivery = delivery(event, path, *recursive);
+        if delivery != Delivery::May || self.began.is_none_or(|began| index <= began) {
+            return delivery;
+        }
+        match path.strip_prefix(&event.node.path) {
+            // The event is below the watched path, and hidden.
+            None => Delivery::Never,
+            Some(rest) if !rest.starts_with('/') => Delivery::Never,
+            // The event has removed a directory, and the watched node with it.
+            Some(_) if was_written(path, index - 1, history) => Delivery::Must,
+            Some(_) => Delivery::May,
+        }
+    }
+
     /// The first event before `end` that the watcher must receive next, if there is one.
     fn first_required(&self, history: &EventHistory, end: u64) -> Option<u64> {
-        let Watch { path, recursive, .. } = &self.request;
         (self.next..end).find(|index| {
             let event = history.event(*index);
-            event.is_some_and(|event| delivery(event, path, *recursive) == Delivery::Must)
+            event.is_some_and(|event| self.delivery(event, history) == Delivery::Must)
         })
     }
 }
 
 /// Whether a client got the reference event, in all fields that the response contains.
 fn is_same_event(expected: &StoreEvent, actual: &StoreEvent) -> bool {
-    let prev =
-        |event: &StoreEvent| event.prev.as_ref().map(|p| (p.modified_index, p.value.clone()));
-    expected.action == actual.action
-        && expected.node.path == actual.node.path
-        && expected.node.value == actual.node.value
-        && expected.node.dir == actual.node.dir
-        && expected.node.modified_index == actual.node.modified_index
-        && expected.node.created_index == actual.node.created_index
-        && prev(expected) == prev(actual)
+    (expected.action, &expected.node, &expected.prev) == (actual.action, &actual.node, &actual.prev)
 }
 
 fn violation(watch: &WatchState, index: u64, detail: &str) -> Violation {

@@ -5,6 +5,8 @@ mod history;
 mod leases;
 mod locks;
 mod registers;
+mod streams;
+mod wide;
 
 use std::fmt;
 
@@ -17,6 +19,8 @@ use quorate_core::proto::kv::{
 };
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
+
+pub use streams::StreamClient;
 
 use super::{decode_value, encode_value, with_clients};
 use crate::options::Options;
@@ -89,6 +93,11 @@ pub trait Workload: fmt::Debug + Send {
     /// Generates the client's next request.
     fn next(&mut self, client: usize, rng: &mut SimRng) -> V3Op;
 
+    /// Whether a world may add clients that send their requests in bursts.
+    fn allows_bursts(&self) -> bool {
+        false
+    }
+
     /// Whether the client sends its next request before all members have applied its last one.
     fn skips_delay(&self, _client: usize) -> bool {
         false
@@ -128,6 +137,7 @@ pub fn all<C>(
         (Box::new(registers::Registers::new(options)), options.v3_registers),
         (Box::new(counter::Counter::new(options)), options.v3_counters),
         (Box::new(leases::LeaseHolders::new(options.v3_leases)), options.v3_leases),
+        (Box::new(wide::WideClients::new(options)), options.v3_wide),
         (Box::new(history::HistoryReaders::new(options.v3_historians)), options.v3_historians),
         (Box::new(locks::Lockers::new(options.v3_lockers)), options.v3_lockers),
     ];

@@ -4,6 +4,7 @@
 use quorate_core::state::v2::store::{StoreEvent, Watch};
 
 use super::{Outcome, V2Op, Workload};
+use crate::options::Options;
 use crate::oracle::Violation;
 use crate::rng::SimRng;
 
@@ -18,8 +19,21 @@ const WATCH_PATHS: [(&str, bool); 7] = [
     ("/1/counter", false),
 ];
 
+/// The paths that are also watched in runs with wide clients.
+const WIDE_PATHS: [(&str, bool); 8] = [
+    ("/1/wide", true),
+    ("/1/wide", true),
+    ("/1/wide/a", true),
+    ("/1/wide/a", false),
+    ("/1/wide/a/a", false),
+    ("/1/wide/a/b", true),
+    ("/1/wide/_h", true),
+    ("/1/wide/a/_h", false),
+];
+
 #[derive(Debug)]
 pub(super) struct Watchers {
+    paths: Vec<(&'static str, bool)>,
     clients: Vec<Client>,
 }
 
@@ -31,8 +45,10 @@ struct Client {
 }
 
 impl Watchers {
-    pub(super) fn new(clients: u64) -> Self {
-        Self { clients: vec![Client::default(); clients as usize] }
+    pub(super) fn new(options: &Options) -> Self {
+        let wide = if options.v2_wide > 0 { &WIDE_PATHS[..] } else { &[] };
+        let clients = vec![Client::default(); options.watchers as usize];
+        Self { paths: [wide, &WATCH_PATHS].concat(), clients }
     }
 }
 
@@ -41,14 +57,14 @@ impl Workload for Watchers {
         let state = &mut self.clients[client];
         match rng.below(10) {
             0..2 => {
-                state.path_index = rng.index(WATCH_PATHS.len());
+                state.path_index = rng.index(self.paths.len());
                 state.next = state.next.saturating_sub(rng.below(50));
             }
             // After a short time, this is further back than the history reaches.
             2 => state.next = state.next.saturating_sub(rng.below(4000)).max(1),
             _ => {}
         }
-        let (path, recursive) = WATCH_PATHS[state.path_index];
+        let (path, recursive) = self.paths[state.path_index];
         let path = path.to_owned();
         V2Op::Watch(Watch { path, recursive, stream: rng.coin(), since: state.next })
     }

@@ -193,7 +193,10 @@ impl WorldState {
                 }
             }
         }
-        result.as_ref().map_or(Ok(()), |event| oracles.on_event(event))
+        result.as_ref().map_or(Ok(()), |event| oracles.on_event(event))?;
+        let checked = oracles.on_v2_outcome(&pending.op, pending.called, outcome)?;
+        self.stats.checked_v2 += u64::from(checked);
+        Ok(())
     }
 
     /// Describes a watch that has not received an event that its member has applied.

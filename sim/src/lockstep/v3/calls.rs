@@ -1,10 +1,13 @@
 //! Executes the v3 calls of clients at a member, step by step, as the driver does.
 
+use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, begin};
 use quorate_core::api::v3::caller::{Credentials, Identification};
+use quorate_core::api::v3::frame::FrameReader;
+use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::renewals::SessionRenewals;
-use quorate_core::api::v3::{Caller, RpcRequest, V3Settings};
+use quorate_core::api::v3::{Caller, RpcMethod, RpcRequest, RpcResponse, Status, V3Settings};
 use quorate_core::base::id::ClientId;
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Input, Request, Response};
@@ -200,6 +203,7 @@ impl<M: Machine> World<M> {
                     let stage = Stage::Running { caller, next };
                     return self.wake_call_later(PendingCall { origin, stage });
                 }
+                CallStep::List(range) => CallStep::Done(read_large_range(*range)),
                 CallStep::Compute(task, next) => next.computed(task.run(), context),
                 CallStep::Hash(password, next) => next.hashed(&fake_hash(&password), context),
                 CallStep::Verify(claim, next) => {
@@ -210,4 +214,14 @@ impl<M: Machine> World<M> {
             };
         }
     }
+}
+
+/// Encodes a streamed range as the driver does, and decodes it as a client does.
+fn read_large_range(mut range: LargeRange) -> Result<RpcResponse, Status> {
+    while range.measure() {}
+    let (len, chunks) = range.framed()?;
+    let mut frame = Bytes::from(chunks.collect::<Vec<_>>().concat());
+    assert_eq!(frame.len(), len, "a large range announces its length");
+    let message = FrameReader::new(usize::MAX).read(&mut frame)?.expect("the frame is complete");
+    RpcResponse::decode(RpcMethod::Range, message)
 }

@@ -11,6 +11,7 @@ use quorate_core::proto::kv::{Event, KeyValue, RangeRequest, RangeResponse};
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
+use crate::models::keyspace::covers;
 
 const NAME: &str = "revisions";
 
@@ -33,15 +34,6 @@ pub(super) struct Revisions {
     published: Vec<i64>,
     /// The revisions of acknowledged requests that have changed keys.
     written: BTreeSet<i64>,
-}
-
-/// Whether the range from `from` to `range_end`, as the API defines it, contains `key`.
-pub(crate) fn covers(from: &[u8], range_end: &[u8], key: &[u8]) -> bool {
-    match range_end {
-        [] => key == from,
-        [0] => key >= from,
-        _ => key >= from && key < range_end,
-    }
 }
 
 impl Revisions {

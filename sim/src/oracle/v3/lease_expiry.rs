@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_core::api::v3::RpcRequest;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
@@ -44,6 +45,8 @@ struct LeaseTimes {
     renewed: u64,
     /// Renewals without a response. They may take effect at any time.
     open_renewals: u64,
+    /// Whether a client has requested the ID a second time, so that it may name a later lease.
+    is_reused: bool,
 }
 
 impl LeaseExpiry {
@@ -54,6 +57,8 @@ impl LeaseExpiry {
     pub(super) fn on_request(&mut self, op: &V3Op) {
         if let V3Op::KeepAlive(id) = op {
             self.leases.entry(*id).or_default().open_renewals += 1;
+        } else if let V3Op::Call(RpcRequest::LeaseGrant(request)) = op {
+            self.leases.entry(request.id).and_modify(|lease| lease.is_reused = true).or_default();
         }
     }
 
@@ -99,7 +104,7 @@ impl LeaseExpiry {
             // Clocks drift by up to 2 %.
             let counted = worked / 100 * 97;
             let used = (ttl - left.min(ttl)).unsigned_abs() * SECOND;
-            if lease.open_renewals == 0 && counted > used + slack {
+            if lease.open_renewals == 0 && !lease.is_reused && counted > used + slack {
                 let id = stored.id();
                 let worked = worked / SECOND;
                 let detail = format!("lease {id} has {left} s of {ttl} s left after {worked} s");

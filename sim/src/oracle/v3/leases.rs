@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_core::api::v3::RpcRequest;
 use quorate_core::interface::v3::{self, LeaseTtl, NodeError};
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v3::keyspace::{KeyspaceError, KeyspaceImage};
@@ -53,7 +54,9 @@ impl LeaseOracle {
     }
 
     pub(in crate::oracle) fn on_request(&mut self, op: &V3Op) {
-        if let V3Op::Write(Proposal::LeaseRevoke(request)) = op {
+        if let V3Op::Write(Proposal::LeaseRevoke(request))
+        | V3Op::Call(RpcRequest::LeaseRevoke(request)) = op
+        {
             self.leases.entry(request.id).or_default().revoked = true;
         }
     }

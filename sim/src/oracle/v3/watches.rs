@@ -8,7 +8,8 @@ use quorate_core::proto::watch::{WatchCreateRequest, WatchResponse};
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
-use super::changes::{Revisions, covers};
+use super::changes::Revisions;
+use crate::models::keyspace::covers;
 
 const NAME: &str = "v3_watch";
 

@@ -1,7 +1,7 @@
 //! Builds the requests of the v2 API.
 
 use bytes::Bytes;
-use form_urlencoded::Serializer;
+use form_urlencoded::{Serializer, byte_serialize};
 use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{CONTENT_TYPE, HOST};
@@ -25,7 +25,9 @@ pub(super) fn build(host: usize, op: &V2Op) -> Request<Full<Bytes>> {
         V2Op::Watch(request) => (Verb::Get, &request.path, watch_form(request)),
     };
     let form = form.0.finish();
-    let key = path.strip_prefix("/1").unwrap_or(path);
+    let names = path.strip_prefix("/1").unwrap_or(path).split('/');
+    let names: Vec<String> = names.map(|name| byte_serialize(name.as_bytes()).collect()).collect();
+    let key = names.join("/");
     let request =
         Request::builder().method(method(verb)).header(HOST, format!("n{host}:{CLIENT_PORT}"));
     if matches!(verb, Verb::Put | Verb::Post) {

@@ -17,9 +17,11 @@ const UNUSED_LEASES: i64 = i64::MAX - 8;
 pub(super) fn requests(op: &V3Op, protocol: Protocol, rng: &mut SimRng) -> Vec<RpcRequest> {
     let mut range = |request: &RangeRequest, serializable| {
         let request = RangeRequest { serializable, ..request.clone() };
-        // `RangeStream` has no other order than that of the keys.
+        // `RangeStream` has no other order than that of the keys, and no filters.
         let is_sorted = request.sort_order != 0 || request.sort_target != 0;
-        match protocol == Protocol::Grpc && !is_sorted && rng.below(8) == 0 {
+        let modified = request.min_mod_revision | request.max_mod_revision;
+        let is_filtered = modified | request.min_create_revision | request.max_create_revision != 0;
+        match protocol == Protocol::Grpc && !is_sorted && !is_filtered && rng.below(8) == 0 {
             true => RpcRequest::RangeStream(request),
             false => RpcRequest::Range(request),
         }
@@ -32,6 +34,7 @@ pub(super) fn requests(op: &V3Op, protocol: Protocol, rng: &mut SimRng) -> Vec<R
         V3Op::TimeToLive(id) => {
             RpcRequest::LeaseTimeToLive(LeaseTimeToLiveRequest { id: *id, keys: false })
         }
+        V3Op::Call(RpcRequest::Range(request)) => range(request, request.serializable),
         V3Op::Call(request) | V3Op::CallAs(_, request) => request.clone(),
     }]
 }

@@ -14,7 +14,8 @@ use quorate_core::proto::kv::Event;
 use quorate_core::proto::watch::{WatchCreateRequest, WatchRequestUnion, WatchResponse};
 
 use super::headers::{CallStart, Headers};
-use crate::oracle::v3::{V3Oracles, covers};
+use crate::models::keyspace::covers;
+use crate::oracle::v3::V3Oracles;
 
 /// The watch ID in responses that belong to no watch, or to all watches.
 const NO_WATCH: i64 = -1;

@@ -317,7 +317,8 @@ impl StoreImage {
 
     fn list(&self, path: &str, node: &TreeNode, recursive: bool, levels: u32) -> Vec<NodeView> {
         let Some(id) = node.directory().filter(|_| levels > 0) else { return Vec::new() };
-        let visible = self.0.tree.children(id).iter().filter(|node| !path::is_hidden(node.name()));
+        let is_visible = |name| !path::is_hidden(name) || planted!(ListHiddenKeys);
+        let visible = self.0.tree.children(id).iter().filter(|node| is_visible(node.name()));
         let mut nodes = Vec::new();
         for node in visible {
             let mut view = node_view(path::join(path, node.name()), node);

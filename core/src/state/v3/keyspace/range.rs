@@ -150,6 +150,7 @@ impl KeyspaceState {
         let limit = limit.unwrap_or(usize::MAX);
         // Without a sort order or filter, etcd reads `limit + 1` keys and sorts only those.
         let sorts_all = request.sort_order() != SortOrder::None || is_filtered(request);
+        let sorts_all = sorts_all && !planted!(LimitBeforeSort);
         let max_records = if by_key || !sorts_all { limit.saturating_add(1) } else { usize::MAX };
         let mut records = Vec::new();
         let order = if by_key { request.sort_order() } else { SortOrder::Ascend };

@@ -219,7 +219,8 @@ impl WatchStream {
         id: i64,
         cancel_reason: String,
     ) -> bool {
-        let found = self.remove_watch(id);
+        let found =
+            planted!(KeepCanceledWatch) && self.watches.contains_key(&id) || self.remove_watch(id);
         if found {
             let response = new_response(id, image.revision());
             self.responses.push_back(WatchResponse { canceled: true, cancel_reason, ..response });
