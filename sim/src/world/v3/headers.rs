@@ -36,7 +36,7 @@ pub(super) struct CallStart {
     first: usize,
     /// The highest revision that clients had received from this host, and from any host.
     pub(super) received_here: i64,
-    pub(super) received_anywhere: i64,
+    received_anywhere: i64,
 }
 
 impl Headers {
@@ -66,6 +66,12 @@ impl Headers {
             received_here: self.received[host],
             received_anywhere: self.received.iter().copied().max().unwrap_or(0),
         }
+    }
+
+    /// The highest revision that clients have received, and the one that a host has compacted.
+    pub(super) fn revisions(&self, host: usize) -> [i64; 2] {
+        let compacted = self.published[host].last().map_or(0, |state| state.compacted);
+        [self.start(host).received_anywhere, compacted]
     }
 
     fn since(&self, start: &CallStart) -> &[Published] {

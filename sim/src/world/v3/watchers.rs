@@ -123,14 +123,16 @@ const fn message(request: WatchRequestUnion) -> RpcRequest {
     RpcRequest::Watch(WatchRequest { request_union: Some(request) })
 }
 
-/// Draws a valid watch. `seen` is the latest revision that clients know.
-fn draw_watch(rng: &mut SimRng, seen: i64) -> WatchCreateRequest {
+/// Draws a valid watch. It begins now, or near one of two revisions: the latest that clients know,
+/// and the compacted one.
+fn draw_watch(rng: &mut SimRng, [seen, compacted]: [i64; 2]) -> WatchCreateRequest {
     let (key, range_end) = WATCH_RANGES[rng.index(WATCH_RANGES.len())];
-    let offset = [None, None, Some(5), Some(0), Some(-1), Some(-10), Some(-100)][rng.index(7)];
+    let starts = [seen + 5, seen, seen - 1, seen - 10, seen - 100, compacted, compacted - 1];
+    let start = starts.get(rng.index(starts.len() + 2));
     WatchCreateRequest {
         key: Bytes::from(key),
         range_end: Bytes::from(range_end),
-        start_revision: offset.map_or(0, |offset| (seen + offset).max(1)),
+        start_revision: start.map_or(0, |start| (*start).max(1)),
         progress_notify: rng.below(4) == 0,
         // Filter out nothing, puts, or deletes.
         filters: [vec![], vec![], vec![0], vec![1]][rng.index(4)].clone(),
@@ -142,12 +144,12 @@ fn draw_watch(rng: &mut SimRng, seen: i64) -> WatchCreateRequest {
 }
 
 /// Draws the next requests on a stream with the watches `ids`.
-fn draw_requests(rng: &mut SimRng, ids: &[i64], seen: i64) -> Vec<WatchRequestUnion> {
+fn draw_requests(rng: &mut SimRng, ids: &[i64], revisions: [i64; 2]) -> Vec<WatchRequestUnion> {
     let create = WatchRequestUnion::CreateRequest;
     // One ID in the choice belongs to no watch.
     let watch_id = ids.get(rng.index(ids.len() + 1)).copied().unwrap_or(i64::MAX);
     let cancel = WatchRequestUnion::CancelRequest(WatchCancelRequest { watch_id });
-    let watch = draw_watch(rng, seen);
+    let watch = draw_watch(rng, revisions);
     match rng.below(20) {
         0..6 if ids.len() < MAX_WATCHES => vec![create(watch)],
         6 => vec![create(WatchCreateRequest { key: "b".into(), range_end: "b".into(), ..watch })],
@@ -169,7 +171,7 @@ impl WorldState {
         rng.shuffle(&mut watches);
         watches.truncate(MAX_WATCHES - 1);
         if watches.is_empty() || rng.below(4) == 0 {
-            watches.push(draw_watch(rng, start.received_anywhere));
+            watches.push(draw_watch(rng, self.v3.headers.revisions(host)));
         }
         self.record(self.watcher_actor(number), || Traced::Request {
             host,
@@ -246,11 +248,11 @@ impl WorldState {
             return Action::Read;
         }
         let rng = &mut self.v3.rng;
-        let seen = self.v3.headers.start(session.start.host).received_anywhere;
+        let revisions = self.v3.headers.revisions(session.start.host);
         match rng.below(40) {
             0 => Action::Close,
             1..3 => Action::Stall(rng.below(MAX_STALL)),
-            3..23 if can_send => Action::Send(draw_requests(rng, &ids, seen)),
+            3..23 if can_send => Action::Send(draw_requests(rng, &ids, revisions)),
             _ => Action::Read,
         }
     }
