@@ -189,6 +189,17 @@ impl Tcp {
         pipes.map(Pipe::last_due).max().unwrap_or(0)
     }
 
+    /// Whether a server has all its connections from the host `client` open, and nothing has been on
+    /// its way on them after the time `since`.
+    pub(super) fn is_idle(&self, client: usize, server: Process, since: u64) -> bool {
+        let connects =
+            |conn: &&Conn| conn.ends[0].owner.host == client && conn.ends[1].owner == server;
+        self.conns.values().filter(connects).all(|conn| {
+            conn.ends[1].state == EndState::Open
+                && conn.pipes.iter().all(|pipe| !pipe.window_sent && pipe.last_due() <= since)
+        })
+    }
+
     /// Drops everything, so that no task is woken any more.
     pub(super) fn clear(&mut self) {
         self.conns.clear();

@@ -1,7 +1,7 @@
 //! The v3 clients of `world`. They speak gRPC, or JSON to the gateway, through the real driver.
 //!
 //! - `clients` runs the workloads of `lockstep`, and `outcome` converts their requests and results.
-//! - `watchers` follows watch streams, whose messages `watch_stream` checks.
+//! - `watchers` follows watch streams, which `watch_stream` and `wakeups` check.
 //! - `rpc` makes a call by either protocol, with `grpc` and `gateway`. `status` parses its errors.
 //! - `headers` checks the header of each response, and `renewals` feeds the oracle of that name.
 
@@ -13,6 +13,7 @@ mod outcome;
 mod renewals;
 mod rpc;
 mod status;
+mod wakeups;
 mod watch_stream;
 mod watchers;
 

@@ -61,8 +61,7 @@ impl Headers {
     pub(super) fn start(&self, host: usize) -> CallStart {
         CallStart {
             host,
-            // The driver may not have passed the latest view to its readers yet.
-            first: self.published[host].len().saturating_sub(2),
+            first: self.published[host].len().saturating_sub(1),
             received_here: self.received[host],
             received_anywhere: self.received.iter().copied().max().unwrap_or(0),
         }

@@ -18,6 +18,7 @@ use super::super::sleep::Sleep;
 use super::super::state::{MS, World, WorldState};
 use super::headers::CallStart;
 use super::rpc::{Protocol, RpcClient, RpcFailure, RpcOptions, RpcStream};
+use super::wakeups::Silence;
 use super::watch_stream::WatchStream;
 use crate::oracle::Violation;
 use crate::record::{Actor, Traced, brief};
@@ -52,6 +53,7 @@ struct Session {
     stream: WatchStream,
     /// When the watcher gives up, if it still awaits a response.
     deadline: u64,
+    silence: Silence,
 }
 
 /// What a watcher does next.
@@ -184,8 +186,14 @@ impl WorldState {
         let requests = requests.map(message).collect();
         let timeout = self.watch_timeout();
         let (process, deadline) = (self.process_on(host), self.now() + timeout);
-        self.v3.watchers[number].session =
-            Some(Session { start, protocol, process, stream, deadline });
+        self.v3.watchers[number].session = Some(Session {
+            start,
+            protocol,
+            process,
+            stream,
+            deadline,
+            silence: Silence::default(),
+        });
         (options, requests, timeout)
     }
 
@@ -202,6 +210,7 @@ impl WorldState {
     }
 
     fn next_action(&mut self, number: usize) -> Action {
+        self.check_wakeup(number);
         let action = self.draw_action(number);
         let (now, timeout) = (self.now(), self.watch_timeout());
         let Some(session) = &mut self.v3.watchers[number].session else { return action };
@@ -235,6 +244,9 @@ impl WorldState {
         if session.stream.awaits_response() && now > session.deadline {
             return Action::Disconnect;
         }
+        if session.silence.is_suspect() {
+            return Action::Read;
+        }
         // The gateway takes no requests after the first ones.
         let can_send = session.protocol == Protocol::Grpc;
         if can_send && let Some(request) = session.stream.take_compacted() {
@@ -257,6 +269,26 @@ impl WorldState {
         }
     }
 
+    fn check_wakeup(&mut self, number: usize) {
+        let session = self.v3.watchers[number].session.as_ref().filter(|it| self.is_served(it));
+        let process = session.and_then(|session| session.process);
+        let Some(process) = process.filter(|it| self.is_idle_for_clients(*it)) else { return };
+        let Some(missing) = self.missing_watch_event(number) else { return };
+        let now = self.now();
+        if let Some(session) = &mut self.v3.watchers[number].session {
+            let verdict = session.silence.on_missing(process.host, now, &missing);
+            self.check(verdict);
+        }
+    }
+
+    /// Describes a change that a watcher's member has published, but not delivered.
+    fn missing_watch_event(&mut self, number: usize) -> Option<String> {
+        let Session { start, stream, .. } = self.v3.watchers[number].session.as_ref()?;
+        let revision = self.hosts[start.host].view()?.keys.revision();
+        let missing = stream.missing_event(revision, self.oracles.v3())?;
+        Some(format!("v3 watcher {number} at node {}: {missing}", start.host))
+    }
+
     /// Whether the process of a stream still runs, and stays healthy. A real client learns that
     /// from its keepalive pings.
     fn is_served(&self, session: &Session) -> bool {
@@ -273,6 +305,7 @@ impl WorldState {
         self.record(self.watcher_actor(number), || Traced::Output(brief(response)));
         let Some(session) = &mut self.v3.watchers[number].session else { return };
         session.deadline = now + timeout;
+        session.silence = Silence::default();
         let request = RpcRequest::Watch(WatchRequest::default());
         let verdict =
             self.v3.headers.on_response(&session.start, &request, header).and_then(|()| {
@@ -308,13 +341,11 @@ impl WorldState {
     pub(super) fn lagging_watcher(&mut self) -> Option<String> {
         (0..self.v3.watchers.len()).find_map(|number| {
             let session = self.v3.watchers[number].session.as_ref();
-            let session = session.filter(|it| self.is_served(it) && !it.stream.awaits_response());
-            let Some(Session { start, stream, .. }) = session else {
-                return Some(format!("v3 watcher {number} has no working stream"));
-            };
-            let revision = self.hosts[start.host].view()?.keys.revision();
-            let missing = stream.missing_event(revision, self.oracles.v3())?;
-            Some(format!("v3 watcher {number} at node {}: {missing}", start.host))
+            if session.is_some_and(|it| self.is_served(it) && !it.stream.awaits_response()) {
+                self.missing_watch_event(number)
+            } else {
+                Some(format!("v3 watcher {number} has no working stream"))
+            }
         })
     }
 
