@@ -21,8 +21,6 @@ use super::Violation;
 use crate::machine::Machine;
 use crate::workload::v3::{Outcome, V3Op};
 
-#[cfg(feature = "world")]
-
 /// The oracles of the v3 API in one run.
 #[derive(Debug)]
 pub struct V3Oracles {
