@@ -542,7 +542,7 @@ impl Options {
         self.exact_moments = 1;
         self.manual_learners = 0;
         self.imported = 0;
-        self.shrink_wide_keyspace();
+        self.adapt_wide_clients();
         self.divergence = 0;
         self.first_death_ms = 0;
         self.with_fewer_v2_clients()

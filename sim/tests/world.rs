@@ -17,11 +17,10 @@ const RUNS: u64 = 145;
 const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: inherently rare events, and those of `lockstep` only.
-const RARE_COUNTERS: [&str; 28] = [
+const RARE_COUNTERS: [&str; 27] = [
     "undecided",
     "torn_tails",
     "cleared",
-    "bursts",
     "streamed_v3",
     "fragments",
     "duplicated",

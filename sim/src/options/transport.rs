@@ -33,6 +33,19 @@ impl Options {
         self
     }
 
+    /// Adapts the wide clients to `world`. Its own watchers replace those of `v3_streams`, and only v3
+    /// clients send bursts.
+    pub(super) const fn adapt_wide_clients(&mut self) {
+        self.shrink_wide_keyspace();
+        if self.v3_streams > self.v3_watchers {
+            self.v3_watchers = self.v3_streams;
+        }
+        self.v3_streams = 0;
+        if self.v3_wide == 0 {
+            self.burst_size = 0;
+        }
+    }
+
     /// The flow-control window of each gRPC call, in bytes.
     pub fn stream_window(&self) -> u32 {
         let bytes = u32::try_from(self.v3_window_bytes).ok();

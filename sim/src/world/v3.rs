@@ -1,7 +1,7 @@
 //! The v3 clients of `world`. They speak gRPC, or JSON to the gateway, through the real driver.
 //!
 //! - `clients` runs the workloads of `lockstep`, and `outcome` converts their requests and results.
-//! - `watchers` follows watch streams, which `watch_stream` and `wakeups` check.
+//! - `watchers` sends `watch_requests` on streams, which `watch_stream` and `wakeups` check.
 //! - `rpc` makes a call by either protocol, with `grpc` and `gateway`. `status` parses its errors.
 //! - `headers` checks the header of each response, and `renewals` feeds the oracle of that name.
 
@@ -14,6 +14,7 @@ mod renewals;
 mod rpc;
 mod status;
 mod wakeups;
+mod watch_requests;
 mod watch_stream;
 mod watchers;
 
@@ -22,7 +23,7 @@ use crate::options::Options;
 use crate::oracle::v3::V3Oracles;
 use crate::record::Actor;
 use crate::rng::{RngStream, SimRng};
-use crate::workload::v3::{self as workload, Workload};
+use crate::workload::v3::{self as workload, StreamClient, Workload};
 use clients::Client;
 use grpc::Channels;
 use headers::Headers;
@@ -39,6 +40,8 @@ pub(super) struct V3Clients {
     clients: Vec<Client>,
     workloads: Vec<Box<dyn Workload>>,
     watchers: Vec<Watcher>,
+    /// The generator of watches on the keys of the wide workload, if the run has that.
+    wide_watches: Option<StreamClient>,
     pub(super) headers: Headers,
     rng: SimRng,
     /// The acknowledged writes that were requested in the liveness phase, after `writes_since`.
@@ -53,6 +56,7 @@ impl V3Clients {
             clients,
             workloads,
             watchers: (0..options.v3_watchers).map(|_| Watcher::default()).collect(),
+            wide_watches: (options.v3_wide > 0).then(|| StreamClient::new(options)),
             headers: Headers::new(options.hosts()),
             rng: SimRng::new(seed, RngStream::V3),
             writes: 0,
@@ -71,11 +75,16 @@ impl World {
     /// Starts the v3 clients and watchers. All share one gRPC connection to each member.
     pub(super) fn begin_v3(&self) {
         let Some(platform) = self.client_platform() else { return };
-        let state = self.lock();
+        let mut state = self.lock();
         let channels = Channels::new(platform.clone(), state.options().stream_window());
         let client = || RpcClient::new(platform.clone(), channels.clone());
         for number in 0..state.v3.clients.len() {
             drop(platform.spawner.spawn(clients::run(self.clone(), client(), number)));
+        }
+        let bursts = state.draw_bursts();
+        for number in state.add_burst_clients() {
+            let run = clients::run_bursts(self.clone(), client(), number, bursts);
+            drop(platform.spawner.spawn(run));
         }
         for number in 0..state.v3.watchers.len() {
             drop(platform.spawner.spawn(watchers::run(self.clone(), client(), number)));

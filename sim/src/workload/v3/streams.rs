@@ -58,7 +58,8 @@ impl StreamClient {
         self.requests.learn_compaction(message.compact_revision);
     }
 
-    fn watch(&self, rng: &mut SimRng) -> WatchCreateRequest {
+    /// Draws a watch, which may be invalid.
+    pub fn watch(&self, rng: &mut SimRng) -> WatchCreateRequest {
         let (key, range_end) = match rng.below(20) {
             0 => (Bytes::new(), rng.pick(&["", "\0", "~"]).into()),
             1..4 => {

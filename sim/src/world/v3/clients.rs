@@ -1,6 +1,7 @@
 //! The v3 clients that run workloads. Each makes one call at a time, to a random member, with a
-//! short timeout.
+//! short timeout. Extra clients of the wide workload call only in bursts: all at once, at one member.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use quorate_core::api::v3::{RpcRequest, RpcResponse};
@@ -9,13 +10,17 @@ use super::super::sleep::Sleep;
 use super::super::state::{MS, World, WorldState};
 use super::headers::CallStart;
 use super::rpc::{Protocol, RpcClient, RpcFailure, RpcOptions};
-use super::{gateway, outcome, status};
+use super::{V3Clients, gateway, outcome, status};
 use crate::oracle::Violation;
 use crate::record::{OpStatus, Traced, brief};
+use crate::rng::{RngStream, SimRng};
 use crate::workload::v3::{Outcome, V3Op};
 
 /// How often a client without work checks whether the liveness phase needs it again.
 const IDLE_INTERVAL: u64 = 200 * MS;
+
+/// The time and the host of each burst in a run.
+pub(super) type Bursts = [(u64, usize); 2];
 
 #[derive(Debug)]
 pub(super) struct Client {
@@ -56,35 +61,69 @@ impl Client {
 
 /// Runs a client.
 pub(super) async fn run(world: World, mut client: RpcClient, number: usize) {
-    let liveness = Arc::clone(&world.lock().liveness_began);
     let mut think_time = world.lock().v3.rng.below(3000 * MS);
     loop {
         Sleep::new(world.clone(), think_time).await;
-        let Some(call) = world.lock().next_call(number) else {
-            think_time = IDLE_INTERVAL;
-            continue;
-        };
-        let result = tokio::select! {
-            biased;
-            () = liveness.notified() => None,
-            result = client.call(&call.options, &call.requests) => Some(result),
-            () = Sleep::new(world.clone(), call.timeout) => None,
-        };
-        if result.is_none() && !call.cancels_early && call.options.protocol == Protocol::Grpc {
-            client.channels.forget(call.options.host);
-        }
-        think_time = world.lock().finish_call(number, result.unwrap_or(Err(RpcFailure::Lost)));
+        think_time = call(&world, &mut client, number, None).await;
     }
 }
 
+/// Runs a client that calls only in bursts.
+pub(super) async fn run_bursts(world: World, mut client: RpcClient, number: usize, bursts: Bursts) {
+    for (at, host) in bursts {
+        let Some(delay) = at.checked_sub(world.lock().now()) else { continue };
+        Sleep::new(world.clone(), delay).await;
+        call(&world, &mut client, number, Some(host)).await;
+    }
+}
+
+/// Makes a client's next call, at `host` or at a random one. Returns the delay before the next.
+async fn call(world: &World, client: &mut RpcClient, number: usize, host: Option<usize>) -> u64 {
+    let liveness = Arc::clone(&world.lock().liveness_began);
+    let Some(call) = world.lock().next_call(number, host) else { return IDLE_INTERVAL };
+    let result = tokio::select! {
+        biased;
+        () = liveness.notified() => None,
+        result = client.call(&call.options, &call.requests) => Some(result),
+        () = Sleep::new(world.clone(), call.timeout) => None,
+    };
+    if result.is_none() && !call.cancels_early && call.options.protocol == Protocol::Grpc {
+        client.channels.forget(call.options.host);
+    }
+    world.lock().finish_call(number, result.unwrap_or(Err(RpcFailure::Lost)))
+}
+
 impl WorldState {
+    /// Draws one burst in each half of the safety phase.
+    pub(super) fn draw_bursts(&self) -> Bursts {
+        let mut rng = SimRng::new(self.scenario.seed, RngStream::Bursts);
+        let half = self.options().safety_ms * MS / 2;
+        [0, half].map(|from| (from + rng.below(half), rng.index(self.member_hosts)))
+    }
+
+    /// Adds the clients for bursts, if a workload allows them. Returns their numbers.
+    pub(super) fn add_burst_clients(&mut self) -> Range<usize> {
+        let count = self.options().burst_size as usize;
+        let V3Clients { clients, workloads, .. } = &mut self.v3;
+        let first = clients.len();
+        let last = clients.iter().rfind(|client| workloads[client.workload].allows_bursts());
+        if let Some(&Client { workload, number, .. }) = last {
+            clients.extend((1..=count).map(|extra| Client::new(workload, number + extra)));
+        }
+        first..clients.len()
+    }
+
     /// Chooses a client's next call. Returns `None` while the liveness phase needs none.
-    fn next_call(&mut self, number: usize) -> Option<NextCall> {
+    fn next_call(&mut self, number: usize, host: Option<usize>) -> Option<NextCall> {
         if self.healthy.is_some() && self.write_acknowledged && !self.needs_v3_write() {
             return None;
         }
         let called = self.sync_time();
         let mut options = self.draw_rpc_options();
+        if let Some(host) = host {
+            options.host = self.host_states.next_occupied(host);
+            self.stats.bursts += u64::from(number + 1 == self.v3.clients.len());
+        }
         let v3 = &mut self.v3;
         let client = &mut v3.clients[number];
         let op = v3.workloads[client.workload].next(client.number, &mut v3.rng);

@@ -54,7 +54,10 @@ impl WatchStream {
     pub(super) fn on_request(&mut self, request: &WatchRequestUnion, start: CallStart) {
         match request {
             WatchRequestUnion::CreateRequest(create) => {
-                self.requests.push_back(Request::Create(create.clone(), start));
+                // An empty key stands for the lowest one.
+                let key = if create.key.is_empty() { "\0".into() } else { create.key.clone() };
+                let create = WatchCreateRequest { key, ..create.clone() };
+                self.requests.push_back(Request::Create(create, start));
             }
             WatchRequestUnion::CancelRequest(cancel) => {
                 self.requests.push_back(Request::Cancel(cancel.watch_id));
@@ -115,7 +118,7 @@ impl WatchStream {
         let id = response.watch_id;
         let is_empty = !matches!(*request.range_end, [] | [0]) && request.range_end <= request.key;
         let is_duplicate = request.watch_id != 0 && self.watches.contains_key(&request.watch_id);
-        if is_empty || is_duplicate {
+        if is_empty || is_duplicate || request.start_revision < 0 {
             let is_refused =
                 response.canceled && id == NO_WATCH && !response.cancel_reason.is_empty();
             return if is_refused { Ok(()) } else { Err(format!("{request:?} is invalid")) };

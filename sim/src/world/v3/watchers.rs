@@ -7,11 +7,8 @@
 
 use std::pin::pin;
 
-use bytes::Bytes;
 use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
-use quorate_core::proto::watch::{
-    WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchRequestUnion,
-};
+use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
 
 use super::super::Process;
 use super::super::sleep::Sleep;
@@ -19,13 +16,10 @@ use super::super::state::{MS, World, WorldState};
 use super::headers::CallStart;
 use super::rpc::{Protocol, RpcClient, RpcFailure, RpcOptions, RpcStream};
 use super::wakeups::Silence;
+use super::watch_requests::MAX_WATCHES;
 use super::watch_stream::WatchStream;
 use crate::oracle::Violation;
 use crate::record::{Actor, Traced, brief};
-use crate::rng::SimRng;
-use crate::workload::v3::WATCH_RANGES;
-
-const MAX_WATCHES: usize = 4;
 
 /// The mean time between two actions of a watcher.
 const ACTION_INTERVAL: u64 = 250 * MS;
@@ -125,42 +119,6 @@ const fn message(request: WatchRequestUnion) -> RpcRequest {
     RpcRequest::Watch(WatchRequest { request_union: Some(request) })
 }
 
-/// Draws a valid watch. It begins now, or near one of two revisions: the latest that clients know,
-/// and the compacted one.
-fn draw_watch(rng: &mut SimRng, [seen, compacted]: [i64; 2]) -> WatchCreateRequest {
-    let (key, range_end) = WATCH_RANGES[rng.index(WATCH_RANGES.len())];
-    let starts = [seen + 5, seen, seen - 1, seen - 10, seen - 100, compacted, compacted - 1];
-    let start = starts.get(rng.index(starts.len() + 2));
-    WatchCreateRequest {
-        key: Bytes::from(key),
-        range_end: Bytes::from(range_end),
-        start_revision: start.map_or(0, |start| (*start).max(1)),
-        progress_notify: rng.below(4) == 0,
-        // Filter out nothing, puts, or deletes.
-        filters: [vec![], vec![], vec![0], vec![1]][rng.index(4)].clone(),
-        prev_kv: rng.coin(),
-        // Chosen IDs collide with each other, and with those that the member assigns.
-        watch_id: [0, 0, 1, 2][rng.index(4)],
-        fragment: rng.coin(),
-    }
-}
-
-/// Draws the next requests on a stream with the watches `ids`.
-fn draw_requests(rng: &mut SimRng, ids: &[i64], revisions: [i64; 2]) -> Vec<WatchRequestUnion> {
-    let create = WatchRequestUnion::CreateRequest;
-    // One ID in the choice belongs to no watch.
-    let watch_id = ids.get(rng.index(ids.len() + 1)).copied().unwrap_or(i64::MAX);
-    let cancel = WatchRequestUnion::CancelRequest(WatchCancelRequest { watch_id });
-    let watch = draw_watch(rng, revisions);
-    match rng.below(20) {
-        0..6 if ids.len() < MAX_WATCHES => vec![create(watch)],
-        6 => vec![create(WatchCreateRequest { key: "b".into(), range_end: "b".into(), ..watch })],
-        7..11 if ids.len() > 1 => vec![cancel],
-        11..14 => vec![cancel, create(WatchCreateRequest { watch_id, ..watch })],
-        _ => vec![WatchRequestUnion::ProgressRequest(WatchProgressRequest {})],
-    }
-}
-
 impl WorldState {
     /// Chooses a watcher's next stream. Returns its options, its first requests, and the timeout for
     /// their responses in nanoseconds.
@@ -173,7 +131,7 @@ impl WorldState {
         rng.shuffle(&mut watches);
         watches.truncate(MAX_WATCHES - 1);
         if watches.is_empty() || rng.below(4) == 0 {
-            watches.push(draw_watch(rng, self.v3.headers.revisions(host)));
+            watches.push(self.v3.draw_watch(host));
         }
         self.record(self.watcher_actor(number), || Traced::Request {
             host,
@@ -259,12 +217,12 @@ impl WorldState {
         if self.healthy.is_some() {
             return Action::Read;
         }
+        let host = session.start.host;
         let rng = &mut self.v3.rng;
-        let revisions = self.v3.headers.revisions(session.start.host);
         match rng.below(40) {
             0 => Action::Close,
             1..3 => Action::Stall(rng.below(MAX_STALL)),
-            3..23 if can_send => Action::Send(draw_requests(rng, &ids, revisions)),
+            3..23 if can_send => Action::Send(self.v3.draw_watch_requests(host, &ids)),
             _ => Action::Read,
         }
     }
@@ -317,6 +275,9 @@ impl WorldState {
                 })
             });
         self.check(verdict);
+        if let Some(generator) = &mut self.v3.wide_watches {
+            generator.on_message(response);
+        }
         let stats = &mut self.stats;
         stats.watched_v3 += response.events.len() as u64;
         match (response.created, response.canceled) {
