@@ -254,6 +254,20 @@ bugs! {
     LockRevisionOfEntry,
     /// An abandoned lock request deletes the key that a later request relies on (as in etcd).
     AbandonSharedLock,
+    /// A client can proclaim a value after it has resigned.
+    ProclaimAfterResigning,
+    /// A snapshot loses the auth revision of each user's last password change.
+    LosePasswordRevision,
+    /// A range counts as permitted if its first key is.
+    IgnoreGapInPermissions,
+    /// A session stays valid after its user's password has changed.
+    KeepSessionOfOldPassword,
+    /// The alarm `NOSPACE` also refuses deletions.
+    RefuseDeletionWhenFull,
+    /// Periodic compaction discards the history up to the current revision.
+    CompactToLatestSample,
+    /// A leader raises the cluster version to its own, although a peer reports a lower one.
+    IgnorePeerVersions,
     /// A leader serves linearizable v3 reads without a quorum.
     ReadAtOldLeader,
     /// A compacted tombstone is missing from the checkpoint's list of dropped records, so it stays

@@ -132,7 +132,9 @@ impl Versions {
         match response.and_then(|response| parse_version(&response.body)) {
             Some(version) => {
                 let lowest = self.poll.lowest.map_or(version, |lowest| lowest.min(version));
-                self.poll.lowest = Some(lowest);
+                if !planted!(IgnorePeerVersions) {
+                    self.poll.lowest = Some(lowest);
+                }
             }
             None => self.poll.failed = true,
         }

@@ -85,6 +85,7 @@ impl Rules {
     pub(super) fn refuses_if_full(self, proposal: &Proposal) -> bool {
         match (self, proposal) {
             (Self::Etcd, Proposal::Txn(txn)) => has_put(txn, |_| true),
+            (_, Proposal::DeleteRange(_)) if planted!(RefuseDeletionWhenFull) => true,
             _ => may_grow(proposal),
         }
     }

@@ -62,7 +62,7 @@ pub struct UsersImage {
     is_provisional: bool,
 }
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 struct UsersState {
     enabled: bool,
     revision: u64,
@@ -73,7 +73,7 @@ struct UsersState {
 
 type Map<T> = RedBlackTreeMap<String, T, ArcTK>;
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 struct UserEntry {
     /// The password hash. If it is empty, no password matches.
     password: String,
@@ -153,6 +153,15 @@ impl UsersImage {
         (self.state.enabled, self.state.revision)
     }
 }
+
+impl PartialEq for UsersImage {
+    /// Compares the replicated state: the users, roles and sessions.
+    fn eq(&self, other: &Self) -> bool {
+        self.state == other.state
+    }
+}
+
+impl Eq for UsersImage {}
 
 impl fmt::Debug for UsersImage {
     /// Omits password hashes and tokens.

@@ -267,7 +267,10 @@ pub(super) fn proclaim(
 ) -> Result<CallStep, Status> {
     let LeaderKey { key, rev, lease, .. } = leader_key(request.leader)?;
     let put = PutRequest { key, value: request.value, lease, ..PutRequest::default() };
-    let txn = if_created(&put.key.clone(), rev, Operation::Put(put), None);
+    let mut txn = if_created(&put.key.clone(), rev, Operation::Put(put), None);
+    if planted!(ProclaimAfterResigning) {
+        txn.compare.clear();
+    }
     write(Proposal::Txn(txn), Awaiting::Written(WriteKind::HeaderIfLeader), context)
 }
 

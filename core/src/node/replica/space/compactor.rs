@@ -59,7 +59,7 @@ impl Compactor {
                 while let Some((_, old)) =
                     self.revisions.pop_front_if(|(at, _)| now.since(*at) >= time)
                 {
-                    target = Some(old);
+                    target = Some(if planted!(CompactToLatestSample) { revision } else { old });
                 }
                 target
             }

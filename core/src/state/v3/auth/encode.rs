@@ -86,7 +86,11 @@ impl UserRecord {
             password: user.password.clone(),
             roles: user.roles.clone(),
             options: Some(UserAddOptions { no_password: user.no_password }),
-            password_revision: user.password_revision,
+            password_revision: if planted!(LosePasswordRevision) {
+                0
+            } else {
+                user.password_revision
+            },
         }
     }
 }

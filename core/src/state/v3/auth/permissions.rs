@@ -363,6 +363,9 @@ impl UserPermissions<'_> {
             if range_to <= RangeEnd::Before(end) {
                 return true;
             }
+            if planted!(IgnoreGapInPermissions) {
+                return true;
+            }
             from = end;
         }
         false

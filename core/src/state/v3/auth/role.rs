@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::base::go_sort;
 use crate::proto::auth::{Permission, PermissionType};
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct RoleEntry {
     /// Sorted by key. Unless the cluster is migrating, also by range end, and without duplicates.
     permissions: Vec<Permission>,

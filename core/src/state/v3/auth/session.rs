@@ -46,7 +46,7 @@ pub fn login_index(token: &str) -> Option<u64> {
     index.parse().ok()
 }
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct Session {
     pub(super) token: String,
     pub(super) user: String,
@@ -73,6 +73,15 @@ impl Default for Sessions {
         }
     }
 }
+
+impl PartialEq for Sessions {
+    /// Omits `latest`, which only guides the sharing of tokens and may differ after a restart.
+    fn eq(&self, other: &Self) -> bool {
+        self.by_index == other.by_index && self.by_renewal == other.by_renewal
+    }
+}
+
+impl Eq for Sessions {}
 
 impl Sessions {
     pub(super) fn iter(&self) -> impl Iterator<Item = &Session> {
@@ -154,7 +163,8 @@ impl UsersImage {
         let session = self.state().sessions.by_index.get(&login_index(token)?)?;
         let user = self.state().users.get(&session.user)?;
         let is_live = now < expires_at(session.renewed, ttl);
-        let valid = is_live && session.auth_revision >= user.password_revision;
+        let is_current = session.auth_revision >= user.password_revision;
+        let valid = is_live && (is_current || planted!(KeepSessionOfOldPassword));
         (valid && constant_time_eq(&session.token, token)).then_some(session)
     }
 
