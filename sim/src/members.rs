@@ -1,5 +1,7 @@
 //! The members of a simulated cluster, with their names, URLs and settings.
 
+mod limits;
+
 use std::net::IpAddr;
 
 use quorate_core::Config;
@@ -228,7 +230,7 @@ pub(crate) fn config(
     let (_, token) = initial_cluster(options, first_start.wrong_list());
     let name = if options.addresses == 0 { "n" } else { ADDRESS_PREFIX };
     let advertised = format!("{}://{name}{host}:{PEER_PORT}", scheme(options));
-    Config {
+    let config = Config {
         name: format!("m{host}"),
         data_dir: format!("m{host}.quorate"),
         listen_peer_urls: vec![peer_url(options, at)],
@@ -262,5 +264,6 @@ pub(crate) fn config(
         snapshot_catch_up_entries: options.catch_up_entries,
         wal_segment_bytes: options.segment_bytes,
         entropy,
-    }
+    };
+    limits::with_limits(config, options)
 }

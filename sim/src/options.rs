@@ -4,6 +4,7 @@
 //! Each run enables a random subset of the faults at random rates (swarm testing): if everything
 //! failed at once, the faults would mask each other.
 
+mod features;
 mod migration;
 mod themes;
 mod transport;
@@ -294,6 +295,24 @@ options! {
     v3_checkpoint_s,
     /// v3 clients that contend for a lock.
     v3_lockers,
+    /// v3 clients that campaign in an election.
+    v3_candidates,
+    /// v3 clients that send requests of all kinds, allowed or not. They must be the only v3 clients.
+    v3_tenants,
+    /// Whether those clients create users and enable auth.
+    v3_users,
+    /// The TTL of an auth token; 0 for the default.
+    v3_session_s,
+    /// The lowest quota of a member. Others have up to twice as much; 0 for none.
+    quota_bytes,
+    /// The retention of periodic automatic compaction; 0 turns it off.
+    compaction_ms,
+    /// The retention of automatic compaction by revisions; 0 turns it off.
+    compaction_revisions,
+    /// Whether each process lowers its own random choice of internal limits.
+    mixed_limits,
+    /// Until when the first member reports an older release without v3; only in `lockstep`.
+    old_release_ms,
     /// Time between two corruption checks; 0 turns them off.
     corrupt_check_ms,
     /// What is damaged in one member after the liveness phase: 1 for a v2 key, 2 for a v3 key, 3 for
@@ -368,6 +387,7 @@ impl Options {
         options.draw_members(seed);
         options.draw_v3_discovery(seed);
         options.draw_corruption_checks(seed);
+        options.draw_features(seed);
         options.normalized()
     }
 
@@ -543,6 +563,9 @@ impl Options {
         self.manual_learners = 0;
         self.imported = 0;
         self.adapt_wide_clients();
+        self.old_release_ms = 0;
+        // A v2 client always writes in this world, and would starve in a full store.
+        self.quota_bytes = 0;
         self.divergence = 0;
         self.first_death_ms = 0;
         self.with_fewer_v2_clients()

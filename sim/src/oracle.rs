@@ -25,9 +25,12 @@ pub(crate) mod migration;
 pub mod monotonic;
 mod old_copies;
 pub mod plain_reads;
+mod proposals;
 mod publications;
 mod quorum_check;
+mod releases;
 pub mod repetition;
+mod replicated_state;
 mod restarts;
 mod restores;
 mod snapshots;
@@ -72,6 +75,8 @@ pub struct Oracles {
     completeness: leader_completeness::LeaderCompleteness,
     matching: log_matching::LogMatching,
     state: state_equality::StateEquality,
+    replicated: replicated_state::ReplicatedState,
+    pub(crate) releases: releases::Releases,
     durability: durability::Durability,
     monotonic: monotonic::MonotonicReads,
     indexes: index_history::IndexHistory,
@@ -109,6 +114,8 @@ impl Oracles {
             completeness: leader_completeness::LeaderCompleteness::default(),
             matching: log_matching::LogMatching::default(),
             state: state_equality::StateEquality::new(members),
+            replicated: replicated_state::ReplicatedState::new(members),
+            releases: releases::Releases::default(),
             durability: durability::Durability::new(members),
             monotonic: monotonic::MonotonicReads::new(members),
             indexes: index_history::IndexHistory::default(),
@@ -141,10 +148,12 @@ impl Oracles {
     }
 
     /// Sets the clock drift and the election timeout from the options of the run.
-    pub const fn set_options(&mut self, options: &Options) {
+    pub fn set_options(&mut self, options: &Options) {
         self.ttl.set_drift(options.drift_ppm);
         self.store_model.log.set_on(options.v2_wide > 0);
         self.v3.model.log.set_on(options.v3_wide > 0);
+        self.releases = releases::Releases::new(options);
+        self.v3.set_features(options);
         self.v3.set_drift(options.drift_ppm);
         self.v3.set_election_timeout(options.election_ms * 1_000_000);
         self.quorum_check.set_election_timeout(options.election_ms * 1_000_000);
@@ -186,6 +195,7 @@ impl Oracles {
                 self.completeness.on_commit(node, *last)?;
                 self.durability.on_commit(node, *last, machine);
                 self.committed_log.on_commit(node, *last, machine)?;
+                self.v3.admission.on_commit(last.index, machine, self.time)?;
             }
             Note::Applied { last, store_index } => {
                 self.bootstrap.on_apply(node);
@@ -193,6 +203,7 @@ impl Oracles {
                 self.committed_log.on_apply(node, *last, machine)?;
                 self.ttl.on_apply(node, self.time, last.index, machine);
                 self.state.on_apply(node, last.index, *store_index, machine)?;
+                self.v3.admission.on_commit(last.index, machine, self.time)?;
                 self.v3.on_apply(node, last.index, self.time, machine)?;
                 membership::Membership::on_apply(
                     node,
@@ -213,6 +224,7 @@ impl Oracles {
                 self.ttl.on_start(node);
                 self.bootstrap.on_apply(node);
                 self.committed_log.on_install(node, *last)?;
+                self.replicated.on_load(node);
                 self.state.compare(node, last.index, machine)?;
                 self.distrust(node);
                 membership::Membership::on_apply(
@@ -402,6 +414,8 @@ impl Oracles {
         self.completeness.on_start(node);
         self.state.on_start(node);
         self.distrust(node);
+        self.replicated.on_load(node);
+        self.releases.on_start(node);
         self.bootstrap.on_start(node);
         self.membership.on_start(node);
         self.publications.on_start(node, self.committed_log.last_index());
@@ -490,7 +504,11 @@ impl Oracles {
     ) -> Result<(), Violation> {
         self.committed_log.on_loop_iteration(node, machine)?;
         let configs = self.committed_log.configurations();
-        v3_enabled::on_loop_iteration(node, machine, configs)?;
+        if !self.releases.has_old_member() {
+            v3_enabled::on_loop_iteration(node, machine, configs)?;
+        }
+        self.releases.on_loop_iteration(node, machine, self.time)?;
+        self.v3.compaction.on_loop_iteration(node, machine, self.time)?;
         self.quorum_check.on_loop_iteration(
             node,
             self.membership.member(node),
@@ -522,6 +540,9 @@ impl Oracles {
         self.restarts.on_publish(node, view);
         self.restores.on_publish(view);
         self.v3.model.on_publish(view);
+        self.releases.on_publish(node, view);
+        self.replicated.on_publish(node, view)?;
+        self.v3.admission.on_publish(node, view, self.time)?;
         self.v3.renewals.on_publish(node, view, self.time)?;
         self.swapped_directories.on_publish(node, view)?;
         self.incarnations.on_publish(node, &view.peers, self.committed_log.configurations())
@@ -615,6 +636,7 @@ impl Oracles {
     /// The violation that an oracle detected.
     pub fn on_terminated<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         self.matching.check_log(node, machine)?;
+        self.v3.admission.end_view(node, self.time);
         self.durability.on_terminated(node, &self.committed_log);
         Ok(())
     }
@@ -761,7 +783,15 @@ impl Oracles {
         self.distrust(node);
         self.compare_with_models(node, index, machine)?;
         self.restores.on_converged()?;
+        self.replicated.on_converged()?;
         self.state.compare(node, index, machine)
+    }
+
+    /// Describes what a member with this `view` must still do by itself, once the `healthy` members
+    /// have converged.
+    pub fn overdue_task(&self, node: usize, view: &View, healthy: usize) -> Option<String> {
+        let alarm = self.v3.admission.overdue_alarm(node);
+        alarm.or_else(|| self.releases.missing_upgrade(view, healthy))
     }
 
     /// The oracles of the v3 API.

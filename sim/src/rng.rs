@@ -38,6 +38,10 @@ pub enum RngStream {
     Discovery = 12,
     /// The options of corruption checks.
     Corruption = 16,
+    /// The options for users, quotas, automatic compaction, elections, and members that differ.
+    Features = 23,
+    /// The limits of one process. Its entropy is the seed.
+    Limits = 24,
     /// The options of the `migration` world.
     Migration = 17,
     /// The route of the operator in that world.

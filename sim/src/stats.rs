@@ -252,6 +252,16 @@ counters! {
     unknown_v3,
     /// Compactions.
     compactions,
+    /// Compactions that leaders proposed by themselves.
+    auto_compactions,
+    /// Logins of v3 users.
+    logins,
+    /// v3 calls that were refused for lack of a permission.
+    denied,
+    /// v3 calls that were refused because of the quota or its alarm.
+    over_quota,
+    /// v3 elections that a client won.
+    campaigns_won,
     /// Events that v3 watchers saw.
     watched_v3,
     /// v3 responses that were compared with the model.
@@ -343,12 +353,17 @@ pub const WORLD_COUNTERS: &[&str] =
     &["gateway_responses", "watch_cancels", "progress_responses", "watcher_stalls"];
 
 /// The counters that only v3 clients increase.
-pub const V3_COUNTERS: [&str; 12] = [
+pub const V3_COUNTERS: [&str; 17] = [
     "written_v3",
     "read_v3",
     "refused_v3",
     "unknown_v3",
     "compactions",
+    "auto_compactions",
+    "logins",
+    "denied",
+    "over_quota",
+    "campaigns_won",
     "watched_v3",
     "checked_v3",
     "watches_moved",
@@ -433,9 +448,10 @@ impl Stats {
     }
 
     /// Counts the outcome of a v3 request.
-    pub(crate) const fn count_v3(&mut self, op: &v3::V3Op, outcome: &v3::Outcome) {
+    pub(crate) fn count_v3(&mut self, op: &v3::V3Op, outcome: &v3::Outcome) {
         match outcome {
             v3::Outcome::Written { .. } => self.written_v3 += 1,
+            v3::Outcome::Answered(_) if outcome.is_write() => self.written_v3 += 1,
             v3::Outcome::Read { .. } if matches!(op, v3::V3Op::Read(_)) => self.read_v3 += 1,
             v3::Outcome::Read { .. } => self.plain_reads += 1,
             v3::Outcome::Lease(Some(_)) if matches!(op, v3::V3Op::KeepAlive(_)) => {

@@ -223,6 +223,7 @@ impl<M: Machine> World<M> {
             Output::Publish(view) => {
                 let verdict = self.oracles.on_publish(process.host, &view);
                 self.check(verdict);
+                let view = self.oracles.releases.as_reported(process.host, view, self.time);
                 if let Some(running) = self.hosts[process.host].process(process) {
                     running.view = Some(view);
                 }

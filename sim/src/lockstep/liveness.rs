@@ -114,7 +114,11 @@ impl<M: Machine> World<M> {
     /// Describes the first liveness condition that the quorum does not meet yet.
     fn unmet_condition(&mut self, healthy: &[usize]) -> Option<String> {
         if !self.clients_paused {
-            return liveness::unmet_condition(self, healthy).or_else(|| self.unmet_v3(healthy));
+            let unmet = liveness::unmet_condition(self, healthy).or_else(|| self.unmet_v3(healthy));
+            let overdue = |host: &usize| {
+                self.oracles.overdue_task(*host, self.hosts[*host].view()?, healthy.len())
+            };
+            return unmet.or_else(|| healthy.iter().find_map(overdue));
         }
         let quorum = liveness::statuses(self, healthy);
         Some(format!("no leader has committed an entry without requests of clients: {quorum:?}"))

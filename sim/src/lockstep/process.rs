@@ -32,6 +32,7 @@ impl<M: Machine> World<M> {
         if let Some(other) = host.named_after {
             config.name = format!("m{other}");
         }
+        self.oracles.v3().admission.on_config(process.host, &config);
         let call_server = CallServer::new(&config);
         let machine = M::new(config, seed, host.clock.now(self.time));
         let host_state = &self.host_states[process.host];

@@ -309,7 +309,7 @@ impl<M: Machine> World<M> {
             Traced::Response { status, response: brief(outcome) }
         });
         self.stats.count_v3(&op, outcome);
-        let is_write = matches!(outcome, Outcome::Written { .. });
+        let is_write = outcome.is_write();
         self.v3.write_acknowledged |=
             is_write && self.healthy.is_some() && called >= self.liveness_since;
         let now = self.time;
@@ -377,6 +377,7 @@ impl<M: Machine> World<M> {
 
     /// Checks the client histories, and the final state of the healthy members once they converge.
     pub(super) fn finish_v3(&mut self, healthy: &[usize]) {
+        self.stats.auto_compactions = self.oracles.v3().auto_compactions();
         self.stats.leases_expired = self.oracles.v3().expired_leases();
         self.stats.checked_v3 = self.oracles.v3().checked_responses();
         if !healthy.is_empty() {

@@ -22,6 +22,7 @@ impl Options {
         if !self.writes_v2() {
             self.registers = self.v3_registers;
         }
+        self.remove_v3_features();
         self.v3_registers = 0;
         self.v3_counters = 0;
         self.v3_leases = 0;
@@ -40,6 +41,7 @@ impl Options {
 
     /// Whether the run has v3 clients that write.
     pub(crate) const fn writes_v3(&self) -> bool {
-        self.v3_registers + self.v3_counters + self.v3_leases + self.v3_lockers > 0
+        self.v3_registers + self.v3_counters + self.v3_leases + self.v3_lockers + self.v3_tenants
+            > 0
     }
 }

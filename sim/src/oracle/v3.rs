@@ -2,6 +2,8 @@
 //!
 //! They observe the applied keyspace of each member, and the responses that clients receive.
 
+mod admission;
+mod auto_compaction;
 mod changes;
 mod keyspace_equality;
 mod keyspace_model;
@@ -19,11 +21,14 @@ pub use streams::StreamOracle;
 
 use super::Violation;
 use crate::machine::Machine;
+use crate::options::Options;
 use crate::workload::v3::{Outcome, V3Op};
 
 /// The oracles of the v3 API in one run.
 #[derive(Debug)]
 pub struct V3Oracles {
+    pub(crate) admission: admission::Admission,
+    pub(super) compaction: auto_compaction::AutoCompaction,
     changes: changes::Revisions,
     equality: keyspace_equality::KeyspaceEquality,
     pub(super) model: keyspace_model::KeyspaceOracle,
@@ -36,6 +41,8 @@ pub struct V3Oracles {
 impl V3Oracles {
     pub(super) fn new(members: usize) -> Self {
         Self {
+            admission: admission::Admission::default(),
+            compaction: auto_compaction::AutoCompaction::default(),
             changes: changes::Revisions::new(members),
             equality: keyspace_equality::KeyspaceEquality::new(members),
             model: keyspace_model::KeyspaceOracle::new(members),
@@ -44,6 +51,12 @@ impl V3Oracles {
             renewals: renewals::Renewals::new(members),
             watches: watches::V3WatchOracle::default(),
         }
+    }
+
+    /// Turns on the oracles of the features that the run uses.
+    pub(super) fn set_features(&mut self, options: &Options) {
+        self.admission = admission::Admission::new(options);
+        self.compaction = auto_compaction::AutoCompaction::new(options);
     }
 
     /// Sets how far monotonic clocks may drift, in parts per million.
@@ -97,6 +110,7 @@ impl V3Oracles {
 
     pub(super) fn on_start(&mut self, node: usize) {
         self.equality.on_start(node);
+        self.compaction.on_start(node);
         self.renewals.on_start(node);
     }
 
@@ -135,6 +149,7 @@ impl V3Oracles {
         now: u64,
         outcome: &Outcome,
     ) -> Result<(), Violation> {
+        self.admission.on_response(op, called, outcome)?;
         self.expiry.on_response(op, now, outcome);
         self.leases.on_response(op, called, now, outcome)?;
         self.model.on_response(op, called, now, outcome)
@@ -236,6 +251,11 @@ impl V3Oracles {
     /// Describes a lease that should have expired long ago, in an idle cluster.
     pub fn overdue(keys: &KeyspaceImage) -> Option<String> {
         leases::overdue(keys)
+    }
+
+    /// How many compactions leaders have proposed by themselves.
+    pub const fn auto_compactions(&self) -> u64 {
+        self.compaction.proposed()
     }
 
     /// How many leases have expired.

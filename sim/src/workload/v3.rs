@@ -1,11 +1,13 @@
 //! The v3 workloads: each generates client requests and checks the responses.
 
 mod counter;
+mod elections;
 mod history;
 mod leases;
 mod locks;
 mod registers;
 mod streams;
+mod tenants;
 mod wide;
 
 use std::fmt;
@@ -27,6 +29,7 @@ use crate::options::Options;
 use crate::oracle::Violation;
 use crate::rng::SimRng;
 use crate::stats::Stats;
+pub(crate) use tenants::{COMPACTION_KEY, PASSWORDS, TENANT_RANGES};
 
 /// A client's request.
 #[derive(Clone, Debug)]
@@ -86,6 +89,18 @@ impl Outcome {
             Err(status) => Self::Failed(status),
         }
     }
+
+    /// Whether this acknowledges a request that went through the log.
+    pub fn is_write(&self) -> bool {
+        use RpcResponse::{Compaction, DeleteRange, LeaseGrant, LeaseRevoke, Put};
+        match self {
+            Self::Answered(response) => matches!(
+                **response,
+                Put(_) | DeleteRange(_) | Compaction(_) | LeaseGrant(_) | LeaseRevoke(_)
+            ),
+            other => matches!(other, Self::Written { .. }),
+        }
+    }
 }
 
 /// The requests and the checks of one kind of client.
@@ -140,6 +155,8 @@ pub fn all<C>(
         (Box::new(wide::WideClients::new(options)), options.v3_wide),
         (Box::new(history::HistoryReaders::new(options.v3_historians)), options.v3_historians),
         (Box::new(locks::Lockers::new(options.v3_lockers)), options.v3_lockers),
+        (Box::new(elections::Candidates::new(options.v3_candidates)), options.v3_candidates),
+        (Box::new(tenants::Tenants::new(options)), options.v3_tenants),
     ];
     with_clients(workloads.into(), new)
 }

@@ -42,17 +42,19 @@ impl World {
         if let millis @ 1.. = state.scenario.options.v3_progress_ms {
             config.v3.progress_interval = Duration::from_millis(millis);
         }
+        state.oracles.v3().admission.on_config(process.host, &config);
         let queues = match state.scenario.options.queue as usize {
             0 => QueueSizes::default(),
             queue => QueueSizes { inputs: queue, stream: queue, pipeline: queue },
         };
         let options = DriverOptions { queues, ..DriverOptions::of(&config) };
+        let exposure = config.exposure();
         let node = Arc::new(Mutex::new(Node::new(config, seed, host.clock.now(time))));
         state.runtime.restart(host.id);
         let Some(spawner) = state.runtime.get_node(host.id) else { return };
         let platform = SimPlatform::new(self.clone(), process, spawner.clone());
         let machine = ObservedNode { world: self.clone(), process, node: Arc::clone(&node) };
-        let driver = Driver::new(platform, machine, options);
+        let driver = Driver::new(platform, machine, options).with_exposure(exposure);
         let host_state = &state.host_states[process.host];
         let reasons = ExitReasons::new(host_state, &host.files);
         host.running = Some(LiveProcess::new(node, driver.stopper(), reasons));

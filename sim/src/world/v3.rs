@@ -148,6 +148,7 @@ impl WorldState {
 
     /// Checks the client histories, and the final state of the healthy members once they converge.
     pub(super) fn finish_v3(&mut self, healthy: &[usize]) {
+        self.stats.auto_compactions = self.oracles.v3().auto_compactions();
         self.stats.leases_expired = self.oracles.v3().expired_leases();
         self.stats.checked_v3 = self.oracles.v3().checked_responses();
         let view = healthy.first().and_then(|host| self.hosts[*host].view());

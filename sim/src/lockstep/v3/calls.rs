@@ -94,6 +94,9 @@ impl<M: Machine> World<M> {
         if let Some(request) = identified.renews.and_then(|login| renewals.add(login, time, ttl)) {
             self.ask_node(origin, request, Stage::Renewing);
         }
+        let admission = &mut self.oracles.v3().admission;
+        let verdict = admission.on_identify(origin.process.host, token, &view, now, &identified);
+        self.check(verdict);
         Some(identified)
     }
 

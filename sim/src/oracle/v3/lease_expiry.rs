@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use quorate_core::api::v3::RpcRequest;
+use quorate_core::proto::lease::LeaseKeepAliveRequest;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
@@ -55,7 +56,10 @@ impl LeaseExpiry {
     }
 
     pub(super) fn on_request(&mut self, op: &V3Op) {
-        if let V3Op::KeepAlive(id) = op {
+        if let V3Op::KeepAlive(id)
+        | V3Op::Call(RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id }))
+        | V3Op::CallAs(_, RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id })) = op
+        {
             self.leases.entry(*id).or_default().open_renewals += 1;
         } else if let V3Op::Call(RpcRequest::LeaseGrant(request)) = op {
             self.leases.entry(request.id).and_modify(|lease| lease.is_reused = true).or_default();

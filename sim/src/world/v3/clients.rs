@@ -181,7 +181,7 @@ impl WorldState {
             Traced::Response { status, response }
         });
         self.stats.count_v3(&pending.op, &outcome);
-        let is_write = matches!(outcome, Outcome::Written { .. });
+        let is_write = outcome.is_write();
         let is_demanded = self.healthy.is_some() && pending.called >= self.v3.writes_since;
         self.v3.writes += u64::from(is_write && is_demanded);
         let verdict = self.check_outcome(&pending, now, &outcome);

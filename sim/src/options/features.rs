@@ -1,0 +1,59 @@
+//! The options for users, quotas, automatic compaction, elections, and members that differ.
+
+use super::Options;
+use crate::rng::{RngStream, SimRng};
+
+impl Options {
+    /// Draws these options from their own stream. The other v3 clients must be drawn before.
+    pub(super) fn draw_features(&mut self, seed: u64) {
+        let rng = &mut SimRng::new(seed, RngStream::Features);
+        self.mixed_limits = u64::from(rng.below(5) == 0);
+        if self.v3_leases == 1 && self.log_bytes + self.v3_wide == 0 {
+            self.v3_candidates = 3;
+        }
+        // An import may begin a migration, which has other rules. Large values are for v2 clients.
+        if !self.writes_v3() && self.imported == 0 {
+            if self.value_bytes + self.v2_wide == 0 && rng.below(4) > 0 {
+                self.draw_tenants(rng);
+            } else if rng.coin() {
+                self.old_release_ms = rng.between(10_000, 50_000);
+            }
+        }
+        match rng.below(6) {
+            _ if !self.writes_v3() => {}
+            0 => self.compaction_ms = [500, 2000, 5000][rng.index(3)],
+            1 => self.compaction_revisions = [1, 10, 50][rng.index(3)],
+            _ => {}
+        }
+    }
+
+    /// Replaces v2 clients with tenants, who have users, a quota, or both.
+    fn draw_tenants(&mut self, rng: &mut SimRng) {
+        self.v3_tenants = 4;
+        self.registers = 0;
+        self.counters = 0;
+        let kind = rng.below(4);
+        self.v3_users = u64::from(kind > 0);
+        self.v3_session_s = [0, 2, 5][rng.index(3)];
+        if kind < 2 {
+            self.quota_bytes = [16_000, 24_000][rng.index(2)];
+            // No client would free the space that v2 keys take.
+            self.inserters = 0;
+            self.ttl_writers = 0;
+        }
+    }
+
+    /// Turns off the features that only v3 clients use.
+    pub(super) const fn remove_v3_features(&mut self) {
+        if self.v3_tenants > 0 {
+            self.registers = self.v3_tenants;
+        }
+        self.v3_tenants = 0;
+        self.v3_users = 0;
+        self.v3_session_s = 0;
+        self.v3_candidates = 0;
+        self.quota_bytes = 0;
+        self.compaction_ms = 0;
+        self.compaction_revisions = 0;
+    }
+}
