@@ -33,8 +33,15 @@ pub(crate) struct KeyspaceModel {
 pub(crate) struct Moment {
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
-    /// The granted TTL of each lease.
-    pub(crate) leases: Arc<BTreeMap<i64, i64>>,
+    pub(crate) leases: Arc<BTreeMap<i64, Ttls>>,
+}
+
+/// The TTLs of a lease, in seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Ttls {
+    pub(crate) granted: i64,
+    /// What the checkpoints in the log have left of it; 0 without a checkpoint.
+    remaining: i64,
 }
 
 /// Whether the range from `from` to `range_end`, as the API defines it, contains `key`.
@@ -84,7 +91,7 @@ impl KeyspaceModel {
         attached.map(|kv| kv.key.clone()).collect()
     }
 
-    /// Applies a request from the log. Returns `None` if it concerns neither keys nor leases.
+    /// Applies a request from the log. Returns `None` unless it is a client's write of keys or leases.
     pub(crate) fn apply(
         &mut self,
         proposal: &Proposal,
@@ -103,8 +110,23 @@ impl KeyspaceModel {
             Proposal::Compaction(request) => self.compact(request.revision),
             Proposal::LeaseGrant(request) => self.grant(*request),
             Proposal::LeaseRevoke(request) => self.revoke(request.id),
+            Proposal::LeaseCheckpoint(request) => {
+                request.checkpoints.iter().for_each(|it| self.checkpoint(it.id, it.remaining_ttl));
+                return None;
+            }
             _ => return None,
         })
+    }
+
+    /// Sets the remaining TTL of a lease. The ID 0 counts down all that have one, to at least 1.
+    fn checkpoint(&mut self, id: i64, seconds: i64) {
+        for (lease, ttls) in Arc::make_mut(&mut self.now.leases) {
+            if id == *lease {
+                ttls.remaining = seconds;
+            } else if id == 0 && ttls.remaining > 0 {
+                ttls.remaining = (ttls.remaining - seconds).max(1);
+            }
+        }
     }
 
     fn compact(&mut self, revision: i64) -> Result<WriteOutcome, KeyspaceError> {
@@ -125,7 +147,7 @@ impl KeyspaceModel {
         } else if self.now.leases.contains_key(&id) {
             return Err(KeyspaceError::LeaseExists);
         }
-        Arc::make_mut(&mut self.now.leases).insert(id, ttl);
+        Arc::make_mut(&mut self.now.leases).insert(id, Ttls { granted: ttl, remaining: 0 });
         Ok(WriteOutcome::LeaseGrant(LeaseGrantResponse { id, ttl, ..Default::default() }))
     }
 
@@ -312,7 +334,12 @@ impl KeyspaceModel {
             image.range(&all) == self.range(at, &all)
         };
         let history = image.changes(at.compacted).map(|change| change.event(true));
-        let leases = image.leases().map(|lease| (lease.id(), lease.granted_ttl()));
+        let leases = image.leases().map(|lease| {
+            (
+                lease.id(),
+                Ttls { granted: lease.granted_ttl(), remaining: image.remaining_ttl(lease) },
+            )
+        });
         let has_same_attachments = || {
             let mut all = self.keys(b"", b"\0", at.revision);
             all.retain(|kv| kv.lease != 0);
@@ -328,7 +355,7 @@ impl KeyspaceModel {
             Some("the oldest readable keys")
         } else if !history.eq(self.events(at.compacted, at.revision).iter().cloned()) {
             Some("the history")
-        } else if !leases.eq(at.leases.iter().map(|(id, ttl)| (*id, *ttl))) {
+        } else if !leases.eq(at.leases.iter().map(|(id, ttls)| (*id, *ttls))) {
             Some("the leases")
         } else if !has_same_attachments() {
             Some("the keys of the leases")

@@ -42,10 +42,10 @@ impl Options {
         self.v3_historians = 0;
         match rng.below(8) {
             // With frequent snapshots, a large keyspace would cost too much.
-            _ if self.snapshot_count < 100 => {}
-            0 | 1 => self.v3_bulk = 1,
+            _ if self.snapshot_count < 50 => {}
+            0..3 => self.v3_bulk = 1,
             // More keys than a range response buffers.
-            2 => self.v3_stable_keys = 2100,
+            3 => self.v3_stable_keys = 2100,
             _ => {}
         }
     }

@@ -97,10 +97,12 @@ impl KeyspaceOracle {
             Proposal::Alarm(it) if it.action() == AlarmAction::Activate => self.log.set_on(false),
             _ => {}
         }
-        let Some(result) = self.model.apply(&proposal) else { return };
+        let result = self.model.apply(&proposal);
         let moment = self.model.now();
-        let result = result.map(|outcome| (outcome, moment.revision));
-        self.writes.push(now, Write { proposal, result });
+        if let Some(result) = result {
+            let result = result.map(|outcome| (outcome, moment.revision));
+            self.writes.push(now, Write { proposal, result });
+        }
         if self.states.last().is_none_or(|last| last.moment != *moment) {
             self.states.push(State { index: entry.index, time: now, moment: moment.clone() });
         }

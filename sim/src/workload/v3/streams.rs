@@ -14,26 +14,34 @@ use crate::rng::SimRng;
 /// With more watches, the client only cancels.
 const MAX_WATCHES: usize = 6;
 
+/// The watch of the large values. The client never cancels it.
+const BULK_WATCH: i64 = 100;
+
 /// The client of a stream. What it has learned outlives the stream.
 #[derive(Debug)]
 pub struct StreamClient {
     requests: Requests,
-    has_bulk: bool,
+    /// In runs with large values: the revision at which their watch resumes.
+    next_bulk_revision: Option<i64>,
 }
 
 impl StreamClient {
     /// Creates a client for the keys of a run.
     pub fn new(options: &Options) -> Self {
-        Self { requests: Requests::new(options.v3_stable_keys, 0), has_bulk: options.v3_bulk > 0 }
+        Self {
+            requests: Requests::new(options.v3_stable_keys, 0),
+            next_bulk_revision: (options.v3_bulk > 0).then_some(1),
+        }
     }
 
     /// The first requests of a new stream.
     pub fn open(&self, rng: &mut SimRng) -> Vec<WatchRequestUnion> {
         let mut watches: Vec<_> = (0..rng.between(1, 4)).map(|_| self.watch(rng)).collect();
-        watches.extend(self.has_bulk.then(|| WatchCreateRequest {
+        watches.extend(self.next_bulk_revision.map(|start_revision| WatchCreateRequest {
             key: "|bulk/".into(),
             range_end: "|bulk0".into(),
-            start_revision: self.requests.revision(rng),
+            start_revision,
+            watch_id: BULK_WATCH,
             prev_kv: true,
             fragment: true,
             ..WatchCreateRequest::default()
@@ -41,9 +49,10 @@ impl StreamClient {
         watches.into_iter().map(WatchRequestUnion::CreateRequest).collect()
     }
 
-    /// The next request of a stream that has these watches.
+    /// The next request of a stream that has these watches, in order.
     pub fn next(&self, watch_ids: &[i64], rng: &mut SimRng) -> WatchRequestUnion {
         let cancel = |watch_id| WatchRequestUnion::CancelRequest(WatchCancelRequest { watch_id });
+        let watch_ids = watch_ids.strip_suffix(&[BULK_WATCH]).unwrap_or(watch_ids);
         match rng.below(10) {
             0..3 => WatchRequestUnion::ProgressRequest(WatchProgressRequest {}),
             3 => cancel(rng.below(8).cast_signed()),
@@ -54,8 +63,12 @@ impl StreamClient {
 
     /// Learns revisions from a message, for later watches to start at.
     pub fn on_message(&mut self, message: &WatchResponse) {
-        self.requests.learn_revision(message.header.map_or(0, |header| header.revision));
+        let revision = message.header.map_or(0, |header| header.revision);
+        self.requests.learn_revision(revision);
         self.requests.learn_compaction(message.compact_revision);
+        if message.watch_id == BULK_WATCH && !message.created && !message.fragment {
+            self.next_bulk_revision = Some(message.compact_revision.max(revision + 1));
+        }
     }
 
     /// Draws a watch, which may be invalid.

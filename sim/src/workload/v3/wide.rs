@@ -84,7 +84,7 @@ impl Workload for WideClients {
     ) -> Result<(), Violation> {
         match (self.purposes[client], outcome) {
             (Purpose::Load(keys), Outcome::Answered(_) | Outcome::Unknown) => self.loaded += keys,
-            (Purpose::Bulk, Outcome::Answered(_) | Outcome::Unknown) => drop(self.bulk.pop()),
+            (Purpose::Bulk, Outcome::Answered(_)) => drop(self.bulk.pop()),
             (Purpose::Compact(revision), Outcome::Answered(_)) => {
                 self.requests.learn_compaction(revision);
             }

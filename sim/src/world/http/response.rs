@@ -28,6 +28,11 @@ pub(super) fn outcome(response: &Response<Bytes>) -> Result<Outcome, String> {
     let stamp = stamp(response.headers());
     if response.status().is_success() {
         let event = read_event(&body, stamp.store_index)?;
+        let is_created =
+            event.action == Action::Create || event.action == Action::Set && event.prev.is_none();
+        if response.status() != if is_created { 201 } else { 200 } {
+            return Err(format!("the status {} with {body}", response.status()));
+        }
         return Ok(Outcome::Answered { result: Ok(event), stamp });
     }
     let number = body["errorCode"].as_u64().ok_or_else(|| format!("no error code in {body}"))?;
@@ -36,7 +41,9 @@ pub(super) fn outcome(response: &Response<Bytes>) -> Result<Outcome, String> {
         let refused = REFUSAL_CAUSES.iter().any(|text| cause.contains(text));
         return Ok(if refused { Outcome::Refused } else { Outcome::Unknown });
     }
-    let code = code(number).ok_or_else(|| format!("an unexpected error in {body}"))?;
+    let (code, ..) = store_error(number)
+        .filter(|(_, status, message)| response.status() == *status && body["message"] == *message)
+        .ok_or_else(|| format!("an unexpected error {} in {body}", response.status()))?;
     let index = body["index"].as_u64().unwrap_or_default();
     let result = Err(StoreError { code, cause: cause.to_owned(), index });
     Ok(Outcome::Answered { result, stamp })
@@ -70,16 +77,21 @@ pub(super) fn stamp(headers: &HeaderMap) -> IndexStamp {
     }
 }
 
-const fn code(number: u64) -> Option<StoreErrorCode> {
+/// The store error with this number, and the status and message that etcd sends with it.
+const fn store_error(number: u64) -> Option<(StoreErrorCode, u16, &'static str)> {
     Some(match number {
-        100 => StoreErrorCode::KeyNotFound,
-        101 => StoreErrorCode::CompareFailed,
-        102 => StoreErrorCode::NotAFile,
-        104 => StoreErrorCode::NotADirectory,
-        105 => StoreErrorCode::KeyExists,
-        107 => StoreErrorCode::RootReadOnly,
-        108 => StoreErrorCode::DirectoryNotEmpty,
-        401 => StoreErrorCode::EventIndexCleared,
+        100 => (StoreErrorCode::KeyNotFound, 404, "Key not found"),
+        101 => (StoreErrorCode::CompareFailed, 412, "Compare failed"),
+        102 => (StoreErrorCode::NotAFile, 403, "Not a file"),
+        104 => (StoreErrorCode::NotADirectory, 400, "Not a directory"),
+        105 => (StoreErrorCode::KeyExists, 412, "Key already exists"),
+        107 => (StoreErrorCode::RootReadOnly, 400, "Root is read only"),
+        108 => (StoreErrorCode::DirectoryNotEmpty, 403, "Directory not empty"),
+        401 => (
+            StoreErrorCode::EventIndexCleared,
+            400,
+            "The event in requested index is outdated and cleared",
+        ),
         _ => return None,
     })
 }

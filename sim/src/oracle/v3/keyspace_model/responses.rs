@@ -178,7 +178,8 @@ impl KeyspaceOracle {
             return Err("it must get the TTLs".to_owned());
         };
         let states = self.states_since(called);
-        let mut granted = states.iter().map(|state| state.moment.leases.get(&id).copied());
+        let mut granted =
+            states.iter().map(|state| state.moment.leases.get(&id).map(|it| it.granted));
         let is_found = (got.ttl, got.granted_ttl) != (-1, 0);
         // Clocks drift, and the remaining TTL is rounded down.
         let max_used = (now / SECOND * 2 + 2).cast_signed();
