@@ -8,7 +8,9 @@ impl Options {
     pub(super) fn draw_features(&mut self, seed: u64) {
         let rng = &mut SimRng::new(seed, RngStream::Features);
         self.mixed_limits = u64::from(rng.below(5) == 0);
-        if self.v3_leases == 1 && self.log_bytes + self.v3_wide == 0 {
+        // Candidates join the runs that have few other v3 clients.
+        let has_room = self.v3_leases == 1 || self.v3_leases == 2 && self.v3_counters == 0;
+        if has_room && self.log_bytes + self.v3_wide == 0 {
             self.v3_candidates = 3;
         }
         // An import may begin a migration, which has other rules. Large values are for v2 clients.
