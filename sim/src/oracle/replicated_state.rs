@@ -100,6 +100,7 @@ impl ReplicatedState {
     }
 }
 
+#[allow(clippy::needless_pass_by_value, reason = "most parts are numbers or references")]
 fn same<T: PartialEq + Debug>(part: &str, here: T, there: T) -> Result<(), String> {
     if here == there { Ok(()) } else { Err(format!("{part}: {here:?} here, and {there:?}")) }
 }
