@@ -564,8 +564,6 @@ impl Options {
         self.imported = 0;
         self.adapt_wide_clients();
         self.old_release_ms = 0;
-        // A v2 client always writes in this world, and would starve in a full store.
-        self.quota_bytes = 0;
         self.divergence = 0;
         self.first_death_ms = 0;
         self.with_fewer_v2_clients()

@@ -18,7 +18,7 @@ const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: inherently rare events, and those of `lockstep` only.
 const RARE_COUNTERS: [&str; 28] = [
-    // Members have no quota in this world, so only the alarms of clients refuse writes.
+    // Few of these short runs fill their quota.
     "over_quota",
     "undecided",
     "torn_tails",

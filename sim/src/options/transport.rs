@@ -21,12 +21,14 @@ impl Options {
         self
     }
 
-    /// Makes room for the v3 clients of a run in `world`, which replace most v2 clients. One of
-    /// those always writes.
+    /// Makes room for the v3 clients of a run in `world`, which replace some v2 clients. Two of
+    /// those always write.
     pub(super) const fn with_fewer_v2_clients(mut self) -> Self {
         if self.writes_v3() {
-            self.registers = 1;
-            self.inserters = (self.inserters > 0) as u64;
+            self.registers = 2;
+            if self.inserters > 2 {
+                self.inserters = 2;
+            }
             self.counters = 0;
             self.watchers = (self.watchers > 0) as u64;
         }

@@ -119,6 +119,8 @@ impl WorldState {
     /// Prepares the v3 clients for the liveness phase, which begins now.
     pub(super) fn begin_liveness_v3(&mut self) {
         self.v3.demand_writes(self.liveness_since);
+        // A full store may refuse all writes of v2 clients.
+        self.write_acknowledged |= self.options().quota_bytes > 0;
         self.mark_delayed_watchers();
     }
 
@@ -142,6 +144,10 @@ impl WorldState {
         }
         let views = || healthy.iter().filter_map(|host| self.hosts[*host].view());
         let overdue = views().find_map(|view| V3Oracles::overdue(&view.keys));
+        let overdue_task = |host: &usize| {
+            self.oracles.overdue_task(*host, self.hosts[*host].view()?, healthy.len())
+        };
+        let overdue = overdue.or_else(|| healthy.iter().find_map(overdue_task));
         let has_v3 = views().any(|view| view.has_v3);
         overdue.or_else(|| has_v3.then(|| self.lagging_watcher()).flatten())
     }
