@@ -1,7 +1,7 @@
 //! The network between hosts: which directions are cut, and how long messages take.
 
 use crate::options::Options;
-use crate::rng::SimRng;
+use crate::rng::MessageRng;
 
 /// The maximum random delay of a message, in nanoseconds. By then, both ends of a connection have
 /// timed out.
@@ -84,7 +84,7 @@ impl Network {
     }
 
     /// Draws the delay of a message, and whether it is a slow outlier.
-    pub(crate) fn delay(&self, rng: &mut SimRng) -> (u64, bool) {
+    pub(crate) fn delay(&self, rng: &mut MessageRng) -> (u64, bool) {
         let slow = rng.hit_ppm(self.link.slow_ppm);
         let mean = if slow { self.link.mean * 1000 } else { self.link.mean };
         (self.link.min + rng.exp_delay(mean).min(MAX_DELAY), slow)

@@ -3,10 +3,14 @@
 //! Only integers are drawn, so that no platform's floating-point library can change a run. Each
 //! subsystem has its own stream: one more draw in a stream does not change the others.
 
+mod links;
+
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
 use crate::models::requests::Random;
+
+pub(crate) use links::{LinkRngs, MessageRng, Traffic, mix};
 
 /// The subsystem that draws numbers. The discriminant is the stream number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +57,7 @@ pub enum RngStream {
 /// The random streams that a world draws from during a run.
 #[derive(Debug)]
 pub(crate) struct Rngs {
-    pub(crate) network: SimRng,
+    pub(crate) network: LinkRngs,
     pub(crate) disk: SimRng,
     pub(crate) clients: SimRng,
     pub(crate) hosts: SimRng,
@@ -62,7 +66,7 @@ pub(crate) struct Rngs {
 impl Rngs {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            network: SimRng::new(seed, RngStream::Network),
+            network: LinkRngs::new(seed),
             disk: SimRng::new(seed, RngStream::Disk),
             clients: SimRng::new(seed, RngStream::Clients),
             hosts: SimRng::new(seed, RngStream::Hosts),
@@ -70,9 +74,21 @@ impl Rngs {
     }
 }
 
+/// A source of random words.
+pub trait Generator {
+    /// 64 random bits.
+    fn next_word(&mut self) -> u64;
+}
+
+impl Generator for ChaCha8Rng {
+    fn next_word(&mut self) -> u64 {
+        self.next_u64()
+    }
+}
+
 /// A deterministic random number generator.
 #[derive(Clone, Debug)]
-pub struct SimRng(ChaCha8Rng);
+pub struct SimRng<G = ChaCha8Rng>(G);
 
 impl SimRng {
     /// Creates the generator of `stream` for `seed`.
@@ -81,10 +97,12 @@ impl SimRng {
         rng.set_stream(stream as u64);
         Self(rng)
     }
+}
 
+impl<G: Generator> SimRng<G> {
     /// 64 random bits.
     pub fn next_u64(&mut self) -> u64 {
-        self.0.next_u64()
+        self.0.next_word()
     }
 
     /// A number in `0..bound`; 0 if `bound` is 0.

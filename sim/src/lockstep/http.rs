@@ -15,6 +15,7 @@ use crate::lease_calls::{lease_query, renewal_batch, renewed_leases};
 use crate::machine::{Machine, PeerReply};
 use crate::members::{DISCOVERY_HOST, host_number};
 use crate::renewal_batch::BatchedRenewal;
+use crate::rng::{MessageRng, Traffic};
 
 fn is_discovery(request: &Call) -> bool {
     request.url.split('/').nth(2).is_some_and(|address| address.starts_with(DISCOVERY_HOST))
@@ -31,7 +32,8 @@ impl<M: Machine> World<M> {
         let host_count = self.hosts.len();
         let base = request.url.splitn(4, '/').take(3).collect::<Vec<_>>().join("/");
         let to = Url::parse(&base).ok().and_then(|url| host_number(url.host(), host_count));
-        let (delay, _) = self.network.delay(&mut self.rngs.network);
+        let rng = &mut self.rngs.network.next(process.host, to, Traffic::Call);
+        let (delay, _) = self.network.delay(rng);
         if is_members_call(&request) {
             self.oracles.on_members_call(process.host, call);
         } else if request.url.ends_with("/version") {
@@ -56,20 +58,22 @@ impl<M: Machine> World<M> {
         call: CallId,
         request: &Call,
     ) {
-        let (delay, _) = self.network.delay(&mut self.rngs.network);
+        let rng = &mut self.rngs.network.next(to, from.host, Traffic::Call);
+        let (delay, _) = self.network.delay(rng);
         let timeout = u64::try_from(request.timeout.as_nanos()).unwrap_or(u64::MAX / 4);
-        let lost = self.is_call_lost();
+        let lost = self.is_call_lost(rng);
         let cut = to.is_some_and(|to| self.network.is_cut(from.host, to))
             || to.is_some_and(|to| self.network.is_cut(to, from.host));
         let resets = lost && is_discovery(request) && delay <= timeout;
-        let (result, delay) = if resets && self.rngs.network.coin() {
+        let (result, delay) = if resets && rng.coin() {
             self.stats.http_failed += 1;
             (Err("connection reset".to_owned()), delay)
         } else if lost || cut || delay > timeout {
             self.stats.http_failed += 1;
             (Err("timed out".to_owned()), timeout)
         } else if is_discovery(request) {
-            return self.serve_discovery(from, call, request, delay);
+            let is_response_lost = self.is_call_lost(rng);
+            return self.serve_discovery(from, call, request, delay, is_response_lost);
         } else {
             match self.serve_at(from, to, call, request) {
                 Err(cause) => (Err(cause), delay),
@@ -93,14 +97,20 @@ impl<M: Machine> World<M> {
         self.queue.push(self.time + delay, Event::Input(caller, input));
     }
 
-    fn is_call_lost(&mut self) -> bool {
-        self.healthy.is_none() && self.rngs.network.hit_ppm(self.options.http_fail_ppm)
+    fn is_call_lost(&self, rng: &mut MessageRng) -> bool {
+        self.healthy.is_none() && rng.hit_ppm(self.options.http_fail_ppm)
     }
 
-    /// Delivers a call to the discovery service.
-    fn serve_discovery(&mut self, from: Process, call: CallId, request: &Call, delay: u64) {
+    /// Delivers a call to the discovery service. If `lost`, the response does not arrive.
+    fn serve_discovery(
+        &mut self,
+        from: Process,
+        call: CallId,
+        request: &Call,
+        delay: u64,
+        lost: bool,
+    ) {
         let timeout = u64::try_from(request.timeout.as_nanos()).unwrap_or(u64::MAX / 4);
-        let lost = self.is_call_lost();
         let (result, result_delay) = match self.discovery.serve(request) {
             Handled::Ready(response, late_ms) if !lost && delay + late_ms * MS <= timeout => {
                 (Ok(response), delay + late_ms * MS)
@@ -197,8 +207,9 @@ impl<M: Machine> World<M> {
                 M::serve_confirmed(&view, response)
             }
         };
-        let (delay, _) = self.network.delay(&mut self.rngs.network);
-        if !self.is_call_lost() && !self.network.is_cut(responder.host, from.host) {
+        let rng = &mut self.rngs.network.next(responder.host, from.host, Traffic::Call);
+        let (delay, _) = self.network.delay(rng);
+        if !self.is_call_lost(rng) && !self.network.is_cut(responder.host, from.host) {
             self.finish_call(from, call, Ok(reply), delay);
         }
     }
@@ -210,7 +221,8 @@ impl<M: Machine> World<M> {
             running.exit_reasons.on_lookup(wrong);
         }
         self.stats.names_wrong += u64::from(wrong);
-        let (delay, _) = self.network.delay(&mut self.rngs.network);
+        let rng = &mut self.rngs.network.next(process.host, None, Traffic::Lookup);
+        let (delay, _) = self.network.delay(rng);
         let latency = self.dns.latency(process.host, delay);
         let input = Box::new(Input::Dns { call, answer });
         self.queue.push(self.time + latency, Event::Input(process, input));

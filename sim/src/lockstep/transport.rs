@@ -16,6 +16,7 @@ use super::world::{MS, World};
 use crate::machine::Machine;
 use crate::members::host_number;
 use crate::record::{Actor, Traced};
+use crate::rng::{MessageRng, Traffic};
 
 /// One in this many messages passes through the wire encoding.
 const RECODE_ONE_IN: u64 = 4;
@@ -121,7 +122,8 @@ impl<M: Machine> World<M> {
             let Some(process) = self.process_on(other) else { continue };
             let running = self.hosts[other].process(process);
             if running.and_then(|running| running.link(to)).is_some_and(|link| link.up) {
-                let (after, _) = self.network.delay(&mut self.rngs.network);
+                let rng = &mut self.rngs.network.next(host, other, Traffic::Failure);
+                let (after, _) = self.network.delay(rng);
                 self.link_event(process, to, LinkEvent::Closed, after);
             }
         }
@@ -170,8 +172,9 @@ impl<M: Machine> World<M> {
         // An existing connection has already passed its handshake.
         let reached = self.is_reachable(process.host, to)
             && (is_up || self.handshake(process.host, to).is_ok());
-        let lost = self.rngs.network.hit_ppm(self.network.link.loss_ppm);
-        let (delay, slow) = self.network.delay(&mut self.rngs.network);
+        let rng = &mut self.rngs.network.next(process.host, to, Traffic::Message);
+        let lost = rng.hit_ppm(self.network.link.loss_ppm);
+        let (delay, slow) = self.network.delay(rng);
         let sent = self.time;
         let mut arrival = sent + delay;
         let in_order = self.network.link.in_order;
@@ -193,9 +196,9 @@ impl<M: Machine> World<M> {
         }
         self.stats.slow += u64::from(slow);
         let never_duplicated = matches!(message.body, Body::Propose { .. } | Body::Snapshot(_));
-        if !never_duplicated && self.rngs.network.hit_ppm(self.network.link.duplicate_ppm) {
+        if !never_duplicated && rng.hit_ppm(self.network.link.duplicate_ppm) {
             self.stats.duplicated += 1;
-            let (extra_delay, _) = self.network.delay(&mut self.rngs.network);
+            let (extra_delay, _) = self.network.delay(rng);
             let message = message.clone();
             let copy = Event::Deliver { from: process, to, sent, message, intro: intro.clone() };
             self.queue.push(arrival + extra_delay, copy);
@@ -229,27 +232,28 @@ impl<M: Machine> World<M> {
             message: Box::new(message.clone()),
         });
         let peer = PeerAddr { peer: message.to, host: to };
+        let rng = &mut self.rngs.network.next(to, process.host, Traffic::Failure);
         if matches!(message.body, Body::Snapshot(_))
-            && let Some(delay) = self.snapshot_failure_delay()
+            && let Some(delay) = self.snapshot_failure_delay(rng)
         {
             self.link_event(process, peer, LinkEvent::SnapshotFailed, delay);
         }
         if noticed {
             self.stats.unreachable += 1;
-            let (delay, _) = self.network.delay(&mut self.rngs.network);
+            let (delay, _) = self.network.delay(rng);
             self.link_event(process, peer, LinkEvent::Unreachable, delay);
         }
     }
 
     /// The delay until the sender of a lost snapshot learns of the loss; `None` if it never does.
-    fn snapshot_failure_delay(&mut self) -> Option<u64> {
+    fn snapshot_failure_delay(&mut self, rng: &mut MessageRng) -> Option<u64> {
         let mean = self.options.snapshot_news_ms;
         if mean == 0 || self.healthy.is_some() {
             return Some(200 * MS);
         }
         self.stats.late_news += 1;
-        let never = self.options.snapshot_checks > 0 && self.rngs.network.coin();
-        (!never).then(|| self.rngs.network.exp_delay(mean * MS).min(MAX_FAILURE_DELAY))
+        let never = self.options.snapshot_checks > 0 && rng.coin();
+        (!never).then(|| rng.exp_delay(mean * MS).min(MAX_FAILURE_DELAY))
     }
 
     /// Delivers a message to a host. It is lost if the link was cut in the meantime. It is refused

@@ -17,6 +17,7 @@ use super::world::{Event, World};
 use crate::etcd::EtcdInput;
 use crate::lockstep::to_response;
 use crate::renewal_batch::BatchedRenewal;
+use crate::rng::Traffic;
 
 /// A request to the peer port that waits for the node.
 pub(super) enum PendingRoute {
@@ -62,18 +63,29 @@ fn parse_call(call: &Call) -> Option<(&str, RequestHead)> {
 
 impl World {
     pub(super) fn send_call(&mut self, caller: Process, call: CallId, request: Call) {
-        let Some((_, RequestHead { path, .. })) = parse_call(&request) else { return };
+        let Some((url, RequestHead { path, .. })) = parse_call(&request) else { return };
+        let server = self.listener_at(url);
         let id = self.next_request_id();
         self.calls.insert(id, OpenCall { caller, call, path });
         let timeout = u64::try_from(request.timeout.as_nanos()).unwrap_or(u64::MAX / 4);
         self.schedule(timeout, Event::CallResult(id, Box::new(Err("timed out".to_owned()))));
-        let (delay, _) = self.network.delay(&mut self.rngs.network);
+        let rng = &mut self.rngs.network.next(caller.host, server, Traffic::Call);
+        let (delay, _) = self.network.delay(rng);
         self.schedule(delay, Event::Call(id, Box::new(request)));
     }
 
+    /// The host that listens at a peer URL.
+    fn listener_at(&self, url: &str) -> Option<usize> {
+        self.hosts.iter().position(|host| {
+            let installation = host.installation.as_ref().filter(|_| host.is_listening());
+            installation.is_some_and(|it| it.member.peer_urls[0].as_str() == url)
+        })
+    }
+
     fn is_call_lost(&mut self, from: usize, to: usize) -> bool {
+        let rng = &mut self.rngs.network.next(from, to, Traffic::Failure);
         let is_lost = self.network.is_cut(from, to)
-            || self.has_faults() && self.rngs.network.hit_ppm(self.options.http_fail_ppm);
+            || self.has_faults() && rng.hit_ppm(self.options.http_fail_ppm);
         self.stats.http_failed += u64::from(is_lost);
         is_lost
     }
@@ -81,11 +93,7 @@ impl World {
     pub(super) fn deliver_call(&mut self, id: ClientId, request: &Call) {
         let Some(caller) = self.calls.get(&id).map(|open| open.caller) else { return };
         let Some((url, head)) = parse_call(request) else { return };
-        let to = self.hosts.iter().position(|host| {
-            let installation = host.installation.as_ref().filter(|_| host.is_listening());
-            installation.is_some_and(|it| it.member.peer_urls[0].as_str() == url)
-        });
-        let Some(to) = to else {
+        let Some(to) = self.listener_at(url) else {
             return self.finish_call(id, Err("connection refused".to_owned()));
         };
         if !self.is_call_lost(caller.host, to) {
@@ -115,7 +123,8 @@ impl World {
             }
         }
         if !self.is_call_lost(server.host, caller) {
-            let (delay, _) = self.network.delay(&mut self.rngs.network);
+            let rng = &mut self.rngs.network.next(server.host, caller, Traffic::Call);
+            let (delay, _) = self.network.delay(rng);
             self.schedule(delay, Event::CallResult(id, Box::new(Ok(response))));
         }
     }

@@ -16,6 +16,7 @@ use super::host::Implementation::Quorate;
 use super::host::Process;
 use super::transport::Envelope;
 use super::world::World;
+use crate::rng::Traffic;
 
 /// A snapshot that is being streamed to a node.
 pub(super) struct Download {
@@ -99,7 +100,8 @@ impl World {
         };
         let receiver = message.to;
         let encoded = encode_message(&message);
-        let (start, rest) = database.split_at(self.rngs.network.index(database.len() + 1));
+        let rng = &mut self.rngs.network.next(sender.host, process.host, Traffic::Chunk);
+        let (start, rest) = database.split_at(rng.index(database.len() + 1));
         let mut decoder = SnapshotDecoder::new();
         decoder.push(&[&(encoded.len() as u64).to_be_bytes()[..], &encoded, start].concat());
         let Some((message, start)) = decoder.take_streamed(intro) else {
@@ -113,7 +115,7 @@ impl World {
             TransferRequest::Begin { id, message, intro },
             TransferRequest::Chunk { id, bytes: start },
         ]);
-        let is_aborted = self.has_faults() && self.rngs.network.hit_ppm(self.options.http_fail_ppm);
+        let is_aborted = self.has_faults() && rng.hit_ppm(self.options.http_fail_ppm);
         if is_aborted {
             steps.push_back(TransferRequest::Abort { id, cause: "connection reset".to_owned() });
         } else {

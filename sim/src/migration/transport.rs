@@ -14,6 +14,7 @@ use super::world::{Event, MS, World};
 use crate::etcd::EtcdInput;
 use crate::plan::Crash;
 use crate::record::{Actor, Traced};
+use crate::rng::Traffic;
 
 /// `X-Min-Cluster-Version` of etcd 3.5 and 3.6.
 const MIN_CLUSTER_VERSION: Version = Version::new(3, 0, 0);
@@ -155,18 +156,19 @@ impl World {
         let intro = self.introduction(from.host, peer);
         let packet = Box::new(Packet { from, sent: self.time, intro, envelope });
         let model = self.network.link;
-        if self.rngs.network.hit_ppm(model.loss_ppm) {
+        let rng = &mut self.rngs.network.next(from.host, to, Traffic::Message);
+        if rng.hit_ppm(model.loss_ppm) {
             self.stats.lost += 1;
             return self.drop_packet(&packet);
         }
-        let mut arrival = self.time + self.network.delay(&mut self.rngs.network).0;
+        let mut arrival = self.time + self.network.delay(rng).0;
         if let Some(link) = self.link(from, peer).filter(|_| model.in_order) {
             arrival = arrival.max(link.last_at + 1);
             link.last_at = arrival;
         }
-        if may_repeat && self.rngs.network.hit_ppm(model.duplicate_ppm) {
+        if may_repeat && rng.hit_ppm(model.duplicate_ppm) {
             self.stats.duplicated += 1;
-            let (delay, _) = self.network.delay(&mut self.rngs.network);
+            let (delay, _) = self.network.delay(rng);
             self.queue.push(arrival + delay, Event::Packet(packet.clone()));
         }
         self.queue.push(arrival, Event::Packet(packet));

@@ -19,6 +19,7 @@ use super::sleep::Sleep;
 use super::state::{World, WorldState};
 use super::tcp::{SimIncoming, SimListener, SimStream};
 use crate::members::{DISCOVERY_HOST, host_address, host_number};
+use crate::rng::Traffic;
 
 /// The machine, as one process sees it.
 #[derive(Clone)]
@@ -160,7 +161,8 @@ impl WorldState {
             running.exit_reasons.on_lookup(wrong);
         }
         self.stats.names_wrong += u64::from(wrong);
-        let (delay, _) = self.network.delay(&mut self.rngs.network);
+        let rng = &mut self.rngs.network.next(process.host, None, Traffic::Lookup);
+        let (delay, _) = self.network.delay(rng);
         (answer, self.dns.latency(process.host, delay))
     }
 }

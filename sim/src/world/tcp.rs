@@ -32,7 +32,7 @@ use super::Process;
 use super::event::Event;
 use super::scheduler::Scheduler;
 use crate::network::Network;
-use crate::rng::SimRng;
+use crate::rng::{LinkRngs, MessageRng, Traffic};
 use crate::stats::Stats;
 use pipe::Pipe;
 
@@ -130,29 +130,35 @@ pub(super) struct Wire<'a> {
     pub(super) now: u64,
     pub(super) scheduler: &'a mut Scheduler,
     pub(super) network: &'a Network,
-    pub(super) rng: &'a mut SimRng,
+    pub(super) rng: &'a mut LinkRngs,
     pub(super) stats: &'a mut Stats,
     /// The probability, in parts per million, that a middlebox resets a connection.
     pub(super) reset_ppm: u64,
 }
 
 impl Wire<'_> {
-    /// Draws the delay from one host to another.
-    fn delay(&mut self) -> u64 {
-        let (delay, slow) = self.network.delay(self.rng);
+    /// The generator of the next segment from one host to another.
+    fn segment(&mut self, (from, to): (usize, impl Into<Option<usize>>)) -> MessageRng {
+        self.rng.next(from, to, Traffic::Segment)
+    }
+
+    /// Draws the delay of a segment.
+    fn delay(&mut self, segment: &mut MessageRng) -> u64 {
+        let (delay, slow) = self.network.delay(segment);
         self.stats.slow += u64::from(slow);
         delay
     }
 
-    fn is_lost(&mut self) -> bool {
-        let lost = self.rng.hit_ppm(self.network.link.loss_ppm);
+    fn is_lost(&mut self, segment: &mut MessageRng) -> bool {
+        let lost = segment.hit_ppm(self.network.link.loss_ppm);
         self.stats.lost += u64::from(lost);
         lost
     }
 
     /// Draws how many of `max` bytes a read or write takes.
-    fn partial_len(&mut self, max: usize) -> usize {
-        if max > 1 && self.rng.hit_ppm(PARTIAL_PPM) { 1 + self.rng.index(max) } else { max }
+    fn partial_len(&mut self, (from, to): (usize, usize), max: usize) -> usize {
+        let mut rng = self.rng.next(from, to, Traffic::Chunk);
+        if max > 1 && rng.hit_ppm(PARTIAL_PPM) { 1 + rng.index(max) } else { max }
     }
 
     fn schedule(&mut self, at: u64, event: TcpEvent) {
@@ -218,6 +224,11 @@ impl Conn {
             writer: None,
         });
         Self { ends, pipes: Default::default(), reset_after: None }
+    }
+
+    /// The host of one side, and that of the other.
+    const fn link(&self, side: usize) -> (usize, usize) {
+        (self.ends[side].owner.host, self.ends[1 - side].owner.host)
     }
 
     /// Whether no process holds either end.

@@ -24,6 +24,7 @@ use super::super::state::{MS, World, WorldState};
 use super::super::tcp::SimListener;
 use crate::external::discovery::{Discovery, Handled};
 use crate::members::CLIENT_PORT;
+use crate::rng::Traffic;
 
 /// The model, and the state that HTTP needs.
 #[derive(Debug)]
@@ -134,8 +135,8 @@ impl WorldState {
     }
 
     fn is_call_lost(&mut self) -> bool {
-        let lost =
-            self.healthy.is_none() && self.rngs.network.hit_ppm(self.options().http_fail_ppm);
+        let rng = &mut self.rngs.network.next(None, None, Traffic::Call);
+        let lost = self.healthy.is_none() && rng.hit_ppm(self.options().http_fail_ppm);
         self.stats.http_failed += u64::from(lost);
         lost
     }

@@ -29,7 +29,9 @@ impl Tcp {
 
     /// Sends a reset to an end. A lost reset is not sent again.
     pub(super) fn send_reset(&mut self, wire: &mut Wire<'_>, socket: Socket) {
-        let at = wire.now + wire.delay();
+        let Some(conn) = self.conns.get(&socket.conn) else { return };
+        let segment = &mut wire.segment(conn.link(1 - socket.side));
+        let at = wire.now + wire.delay(segment);
         wire.schedule(at, TcpEvent::Reset(socket));
     }
 

@@ -45,7 +45,8 @@ impl Tcp {
         let rto = SYN_RTO;
         let dial = Dial { from, to, port, tls, rto, outcome: None, complete: false, waker: None };
         self.dials.insert(id, dial);
-        let at = wire.now + wire.delay();
+        let segment = &mut wire.segment((from.host, to));
+        let at = wire.now + wire.delay(segment);
         wire.schedule(at, TcpEvent::Syn(id));
         id
     }
@@ -90,13 +91,14 @@ impl Tcp {
         wire.stats.unreachable += u64::from(cut);
         let listener = to.and_then(|to| self.listeners.get_mut(&(to, dial.port)));
         let full = listener.as_ref().is_some_and(|l| l.queue.len() >= BACKLOG);
-        if cut || full || wire.is_lost() {
+        let segment = &mut wire.segment((from, to));
+        if cut || full || wire.is_lost(segment) {
             let at = wire.now + dial.rto;
             dial.rto *= 2;
             wire.schedule(at, TcpEvent::Syn(id));
             return;
         }
-        let reply_at = wire.now + wire.delay();
+        let reply_at = wire.now + wire.delay(segment);
         dial.outcome = Some(match listener {
             None => Err(ErrorKind::ConnectionRefused),
             Some(listener) if listener.tls != dial.tls => Err(ErrorKind::InvalidData),
@@ -104,8 +106,8 @@ impl Tcp {
                 self.last_id += 1;
                 let mut conn = Conn::new([dial.from, listener.owner]);
                 conn.pipes[1].hold_until(reply_at);
-                if wire.rng.hit_ppm(wire.reset_ppm) {
-                    conn.reset_after = Some(wire.rng.below(MAX_RESET_SEGMENTS));
+                if segment.hit_ppm(wire.reset_ppm) {
+                    conn.reset_after = Some(segment.below(MAX_RESET_SEGMENTS));
                 }
                 self.conns.insert(self.last_id, conn);
                 let socket = Socket { conn: self.last_id, side: 0 };

@@ -10,7 +10,6 @@ use tokio::io::ReadBuf;
 use super::pipe::WINDOW;
 use super::*;
 use crate::options::Options;
-use crate::rng::RngStream;
 
 const MS: u64 = 1_000_000;
 const CLIENT: Process = Process { host: 0, boot: 0 };
@@ -30,7 +29,7 @@ struct Harness {
     tcp: Tcp,
     scheduler: Scheduler,
     network: Network,
-    rng: SimRng,
+    rng: LinkRngs,
     stats: Stats,
     reset_ppm: u64,
 }
@@ -42,7 +41,7 @@ impl Harness {
             tcp: Tcp::new(2),
             scheduler: Scheduler::default(),
             network: Network::new(2, options),
-            rng: SimRng::new(1, RngStream::Network),
+            rng: LinkRngs::new(1),
             stats: Stats::default(),
             reset_ppm: 0,
         }

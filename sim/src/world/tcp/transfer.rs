@@ -19,6 +19,7 @@ impl Tcp {
         waker: &Waker,
     ) -> Poll<io::Result<usize>> {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return not_open() };
+        let link = conn.link(socket.side);
         let end = &mut conn.ends[socket.side];
         let pipe = &conn.pipes[socket.side];
         if let Some(kind) = end.error {
@@ -35,7 +36,7 @@ impl Tcp {
             end.writer = Some(waker.clone());
             return Poll::Pending;
         }
-        let count = wire.partial_len(offered.min(pipe.window()));
+        let count = wire.partial_len(link, offered.min(pipe.window()));
         let mut bytes = BytesMut::with_capacity(count);
         for slice in slices {
             let left = count - bytes.len();
@@ -56,9 +57,10 @@ impl Tcp {
 
     fn send(&mut self, wire: &mut Wire<'_>, socket: Socket, payload: Payload) {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return };
-        let mut due = wire.now + wire.delay();
+        let segment = &mut wire.segment(conn.link(socket.side));
+        let mut due = wire.now + wire.delay(segment);
         let mut rto = SEGMENT_RTO;
-        while wire.is_lost() {
+        while wire.is_lost(segment) {
             due += rto;
             rto *= 2;
         }
@@ -120,14 +122,16 @@ impl Tcp {
         waker: &Waker,
     ) -> Poll<io::Result<()>> {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return not_open() };
+        let link = conn.link(socket.side);
         let pipe = &mut conn.pipes[1 - socket.side];
         let max = pipe.readable().min(buffer.remaining());
         if max > 0 {
-            pipe.read(buffer, wire.partial_len(max));
+            pipe.read(buffer, wire.partial_len(link, max));
             let writer_blocked = conn.ends[1 - socket.side].writer.is_some();
             if writer_blocked && !pipe.window_sent && pipe.window() >= WINDOW / 4 {
                 pipe.window_sent = true;
-                let at = wire.now + wire.delay();
+                let segment = &mut wire.segment(link);
+                let at = wire.now + wire.delay(segment);
                 wire.schedule(at, TcpEvent::Window(socket.peer()));
             }
             return Poll::Ready(Ok(()));
