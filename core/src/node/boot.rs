@@ -129,6 +129,13 @@ impl Boot {
                 fx.log_all(forming.report(now));
             }
             BootStage::RequestingMemberAdd(enroll) => enroll.wake(now, fx),
+            BootStage::Joining(join) if join.must_announce() => {
+                if let BootStage::Joining(join) =
+                    core::mem::replace(&mut self.stage, BootStage::Finished)
+                {
+                    self.advance(now, BootPath::Announce(join), fx)?;
+                }
+            }
             BootStage::Joining(join) => join.wake(now, fx),
             BootStage::Discovering(discovering) => discovering.wake(now, fx),
             BootStage::SearchingSrv(srv, _) => srv.wake(now, fx),
@@ -361,7 +368,10 @@ impl Boot {
             (ProbeResult::Dir(disk), _) => match (table::decide(disk, &self.config)?, &path) {
                 (
                     BootPlan::First(_),
-                    BootPath::Form(_) | BootPath::Join(_) | BootPath::Discover(_),
+                    BootPath::Form(_)
+                    | BootPath::Join(_)
+                    | BootPath::Announce(_)
+                    | BootPath::Discover(_),
                 )
                 | (BootPlan::Proxy, BootPath::Proxy(_)) => true,
                 (BootPlan::First(bootstrap), BootPath::Proxy(_)) => {

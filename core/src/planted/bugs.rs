@@ -345,6 +345,10 @@ bugs! {
     CountResponseForUrl,
     /// A member does not report its ID while it joins.
     HideIdWhileJoining,
+    /// A voter that starts with `existing` binds its ports only once all its peers have accepted it.
+    JoinWithoutListening,
+    /// A member that has found itself in a cluster never queries the members that are added later.
+    KeepFoundPeers,
     /// A joining voter waits for the confirmation of peers that have no data.
     AwaitEmptyPeers,
     /// A leader stays in mixed mode until each member has connected to it.

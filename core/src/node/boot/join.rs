@@ -4,11 +4,14 @@
 //! A response must match that list, and show that this member has never started. The cluster
 //! version must be supported.
 //! A lagging peer may not know yet that this member was added, so the start is refused only if no
-//! response matches. Nothing is written until then, so a refusal leaves no trace.
+//! response matches. Nothing is written until then, so such a refusal leaves no trace.
 //!
 //! A lagging peer may also not know that this member has started before and lost its data since. So
 //! each peer asks a quorum to confirm that its member list is current (see `round`). This member
 //! retries until the responses suffice.
+//!
+//! A voter needs the responses of all other voters, which may be joining too. So a voter that has to
+//! wait *announces* itself: it binds its ports, locks its directory, and reports that it has no data.
 
 mod locator;
 mod response;
@@ -68,14 +71,23 @@ impl JoinInfo {
         identity: Identity,
         config: &Config,
     ) -> Result<(), Refusal> {
-        if planted!(AcceptWiped) {
-            return Ok(());
-        }
-        if self.known.iter().all(|known| *known == identity.incarnation) {
-            return Ok(());
-        }
-        Err(refusals::already_bootstrapped(self.owner, &config.name, &config.data_dir))
+        check_incarnation(self.owner, &self.known, identity, config)
     }
+}
+
+fn check_incarnation(
+    owner: LogOwner,
+    known: &[Incarnation],
+    identity: Identity,
+    config: &Config,
+) -> Result<(), Refusal> {
+    if planted!(AcceptWiped) {
+        return Ok(());
+    }
+    if known.iter().all(|known| *known == identity.incarnation) {
+        return Ok(());
+    }
+    Err(refusals::already_bootstrapped(owner, &config.name, &config.data_dir))
 }
 
 /// A join in progress.
@@ -83,13 +95,17 @@ impl JoinInfo {
 pub(super) struct ClusterJoin {
     locator: MemberLocator,
     data_dir: String,
-    /// The peer URLs of the other members, by name or ID.
+    /// The peer URLs of the members that this round queries, by name or ID.
     peers: BTreeMap<String, Vec<Url>>,
     /// The requests in flight, each with the peer's name and the URL.
     calls: BTreeMap<CallId, (String, String)>,
     /// The responses still to be compared with the list, each with the peer's name.
     responses: VecDeque<(String, ClusterInfo)>,
     round: JoinRound,
+    /// The IDs of this member, once a response has listed it as a voter.
+    voter: Option<LogOwner>,
+    /// The IDs that this member publishes to its peers.
+    announced: Option<LogOwner>,
     /// The incarnations by which the peers know this member.
     known_incarnations: Vec<Incarnation>,
     /// When the next round begins.
@@ -133,7 +149,11 @@ impl ClusterJoin {
     pub(super) fn begin_found(config: &Config, joined: JoinInfo, fx: &mut Effects<'_>) -> Self {
         let JoinInfo { owner, members, known } = joined;
         let locator = MemberLocator::Found { owner, name: config.name.clone(), members };
-        Self { known_incarnations: known, ..Self::start(locator, config, fx) }
+        Self {
+            known_incarnations: known,
+            announced: Some(owner),
+            ..Self::start(locator, config, fx)
+        }
     }
 
     /// The member ID and cluster ID, if already known. This member publishes them while it joins,
@@ -142,10 +162,27 @@ impl ClusterJoin {
         if planted!(HideIdWhileJoining) {
             return None;
         }
-        match &self.locator {
-            MemberLocator::Found { owner, .. } => Some(*owner),
-            MemberLocator::Listed { .. } => None,
+        self.announced
+    }
+
+    /// Whether this member is a voter that waits between two rounds, and has not announced itself.
+    pub(super) fn must_announce(&self) -> bool {
+        if planted!(JoinWithoutListening) {
+            return false;
         }
+        self.retry_at.is_some() && self.voter.is_some() && self.announced.is_none()
+    }
+
+    /// Publishes the IDs from now on. The ports must be bound, and the identity written.
+    ///
+    /// # Errors
+    /// A peer knows this member by another incarnation, so it has lost its data.
+    pub(super) fn announce(&mut self, identity: Identity, config: &Config) -> Result<(), Refusal> {
+        if let Some(owner) = self.voter {
+            check_incarnation(owner, &self.known_incarnations, identity, config)?;
+        }
+        self.announced = self.voter;
+        Ok(())
     }
 
     /// The cluster version, if this join is a migration from etcd. Known once all checks pass.
@@ -156,12 +193,14 @@ impl ClusterJoin {
 
     fn start(locator: MemberLocator, config: &Config, fx: &mut Effects<'_>) -> Self {
         let mut join = Self {
-            peers: locator.peers(),
+            peers: BTreeMap::new(),
             locator,
             data_dir: config.data_dir.clone(),
             calls: BTreeMap::new(),
             responses: VecDeque::new(),
             round: JoinRound::default(),
+            voter: None,
+            announced: None,
             known_incarnations: Vec::new(),
             retry_at: None,
             step: JoinStep::Querying,
@@ -173,6 +212,7 @@ impl ClusterJoin {
     fn query_peers(&mut self, fx: &mut Effects<'_>) {
         self.retry_at = None;
         self.round.begin_round();
+        self.peers = self.locator.peers();
         for (peer, urls) in &self.peers {
             for url in urls {
                 let url = format!("{url}/members");
@@ -278,7 +318,11 @@ impl ClusterJoin {
                     let name = self.locator.name();
                     return Err(refusals::already_bootstrapped(owner, name, &self.data_dir));
                 }
+                self.locator.learn_members(&running.members);
                 self.known_incarnations.extend(running.incarnation_of(local.id));
+                if !local.learner {
+                    self.voter = Some(owner);
+                }
                 if !self.round.record_match(&peer, local, &running) {
                     return self.advance(now, fx);
                 }

@@ -74,6 +74,8 @@ pub(super) enum BootPath {
     Form(NewCluster),
     /// Join a running cluster.
     Join(JoinInfo),
+    /// Tell the peers that this voter has no data, and continue to wait for their responses.
+    Announce(Box<ClusterJoin>),
     /// Become a proxy of these members or, if the list is empty, of the cluster in the flags.
     Proxy(InitialCluster),
     /// Register with a discovery service, and form a new cluster of the registered members.

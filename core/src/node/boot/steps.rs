@@ -159,6 +159,10 @@ impl Boot {
                 let file = join_members::write(&joined.members, self.join_version, fx.ops);
                 BootStage::WritingJoinedMembers(file, identity, joined)
             }
+            (BootPath::Announce(mut join), Some(identity)) => {
+                join.announce(identity, &self.config)?;
+                BootStage::Joining(join)
+            }
             (BootPath::Discover(discovering), Some(_)) => {
                 BootStage::Discovering(discovering.register(now, fx))
             }

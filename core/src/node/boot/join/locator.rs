@@ -43,6 +43,18 @@ impl MemberLocator {
         }
     }
 
+    /// Learns the `current` members from a response, because a voter needs to hear from all of them.
+    /// None is dropped: the responder may lag. A list must match instead, so it never changes.
+    pub(super) fn learn_members(&mut self, current: &[Member]) {
+        if planted!(KeepFoundPeers) {
+            return;
+        }
+        if let Self::Found { members, .. } = self {
+            members.retain(|known| current.iter().all(|member| member.id != known.id));
+            members.extend_from_slice(current);
+        }
+    }
+
     /// The host names that must be resolved to compare the list with `members`.
     pub(super) fn hosts_to_compare(&self, members: &[Member]) -> BTreeSet<String> {
         match self {
