@@ -10,6 +10,7 @@ mod faults;
 pub(crate) mod liveness;
 mod membership;
 mod quorum;
+mod triggers;
 
 use std::ops::{Index, IndexMut};
 
@@ -18,6 +19,7 @@ use quorate_core::base::note::Note;
 use quorate_core::base::url::Url;
 use quorate_core::interface::Exit;
 
+use crate::branches::BootObserver;
 use crate::disk::FileSystem;
 use crate::members::{FirstStart, initial_id};
 use crate::options::Options;
@@ -31,6 +33,7 @@ pub(crate) use faults::{FaultEvent, Hosts, Injector, PendingCrash, WorldParts};
 pub(crate) use membership::ChangeResult;
 
 use membership::ChangeRequest;
+use triggers::Triggers;
 
 /// How long the supervisor waits before it restarts a process that has exited.
 pub(crate) const RESTART_DELAY_US: u64 = 1_000_000;
@@ -76,6 +79,8 @@ pub(crate) struct HostState {
     impersonates: Option<usize>,
     /// The member ID that the last process on this host reported.
     pub(crate) member: Option<MemberId>,
+    /// Observes how the last process on this host starts.
+    pub(crate) boot: BootObserver,
     /// A data loss that may prevent every later start.
     permanent_loss: Option<DataLoss>,
     /// The error in the `-initial-cluster` list that the host starts with.
@@ -110,6 +115,7 @@ pub(crate) struct HostStates {
     swapped: Option<(usize, usize)>,
     /// Whether members are added as learners.
     manual_learners: bool,
+    triggers: Triggers,
 }
 
 impl Index<usize> for HostStates {
@@ -205,7 +211,13 @@ impl HostStates {
         };
         let all = (0..options.hosts()).map(new_state).collect();
         let manual_learners = options.manual_learners > 0;
-        Self { all, operations: Vec::new(), swapped: None, manual_learners }
+        Self {
+            all,
+            operations: Vec::new(),
+            swapped: None,
+            manual_learners,
+            triggers: Triggers::default(),
+        }
     }
 
     /// How many hosts there are.
@@ -229,6 +241,8 @@ impl HostStates {
     ) -> (usize, FirstStart) {
         // The process must identify itself again, because its directory may be a different one.
         self[host].member = None;
+        self[host].boot = BootObserver::default();
+        self.triggers.on_start(host);
         if let Some(impersonated) = self[host].impersonates {
             stats.twins += 1;
             return (impersonated, FirstStart::Bootstrap);

@@ -64,6 +64,7 @@ compile_error!(
     "sim needs --cfg madsim, which .cargo/config.toml sets: a RUSTFLAGS variable has overridden it"
 );
 
+pub mod branches;
 mod clock;
 mod convergence;
 pub mod digests;

@@ -8,6 +8,7 @@ mod features;
 mod migration;
 mod themes;
 mod transport;
+mod triggers;
 mod v3;
 mod wide;
 
@@ -127,6 +128,12 @@ options! {
     pause_mean_ms,
     /// Mean length of a pause.
     pause_length_ms,
+    /// Faults that wait for an event.
+    triggers,
+    /// Mean length of such a fault.
+    trigger_length_ms,
+    /// Whether further such faults are aimed at rare branches of boot.
+    aimed_triggers,
     /// Maximum drift of a monotonic clock.
     drift_ppm,
     /// Maximum initial skew of a wall clock.
@@ -385,6 +392,7 @@ impl Options {
         options.v3_lockers = if options.v3_leases > 1 { 3 } else { 0 };
         options.draw_wide(seed);
         options.draw_members(seed);
+        options.draw_triggers(seed);
         options.draw_v3_discovery(seed);
         options.draw_corruption_checks(seed);
         options.draw_features(seed);
@@ -553,6 +561,7 @@ impl Options {
         self.change_mean_ms /= 3;
         self.dns_mean_ms /= 3;
         self.power_mean_ms /= 2;
+        self.triggers /= 2;
         self.old_copy_mean_ms /= 3;
         self.extra = 0;
         // The parity of a drawn length serves as a random bit, which saves a new draw.

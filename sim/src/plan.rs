@@ -1,13 +1,16 @@
 //! The fault plan of a run: all faults of its safety phase, and the members that stay healthy
-//! afterwards. The plan is complete before the run begins.
+//! afterwards. The plan is complete before the run begins. A fault happens at its time, or waits
+//! for an event from then on.
 //!
 //! A world executes the plan and adds no faults. Only the fate of individual messages and disk
 //! operations is drawn during the run. So a plan can be printed, rendered as a timeline, stored in
 //! a file, and shrunk entry by entry. For that, a plan stays valid whatever is removed from it: an
 //! entry that cannot apply does nothing, for example if its host is already down or does not exist.
 
+mod aimed;
 mod display;
 mod draw;
+mod triggered;
 
 #[cfg(test)]
 mod tests;
@@ -16,6 +19,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::disk::rot::Rot;
 use crate::external::{certificates, discovery, dns::DnsFault};
+
+pub use triggered::{Effect, EventKinds, TriggeredFault};
 
 /// All faults of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,6 +119,15 @@ pub enum Fault {
         /// Until it has space again.
         length_us: u64,
     },
+    /// A disk completes no operation for the running process.
+    Stall {
+        /// The host.
+        host: usize,
+        /// Until it continues.
+        length_us: u64,
+    },
+    /// A fault begins to wait for an event.
+    Triggered(TriggeredFault),
     /// A process can open no more files and connections. Its successor on the host can, unless the
     /// whole system has run out of descriptors.
     NoFiles {
@@ -317,6 +331,7 @@ impl Fault {
             | Self::CrashAll { .. }
             | Self::Swap { .. }
             | Self::Service { .. }
+            | Self::Triggered(_)
             | Self::Change { .. } => None,
             Self::Isolate { host, .. }
             | Self::Crash { host, .. }
@@ -324,6 +339,7 @@ impl Fault {
             | Self::Pause { host, .. }
             | Self::Jump { host, .. }
             | Self::Full { host, .. }
+            | Self::Stall { host, .. }
             | Self::NoFiles { host, .. }
             | Self::Rot { host, .. }
             | Self::Misread { host, .. }

@@ -105,6 +105,8 @@ pub enum Traced {
     },
     /// A fault of the plan begins.
     Fault(Fault),
+    /// An event of this kind has triggered a fault.
+    Trigger(String),
     /// A step of a script is complete.
     Step(String),
     /// The safety phase ends; these members stay healthy.

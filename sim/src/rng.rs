@@ -46,6 +46,10 @@ pub enum RngStream {
     Features = 23,
     /// The limits of one process. Its entropy is the seed.
     Limits = 24,
+    /// The options of triggered faults.
+    Triggers = 31,
+    /// The triggered faults themselves.
+    TriggeredFaults = 32,
     /// The options of the `migration` world.
     Migration = 17,
     /// The route of the operator in that world.

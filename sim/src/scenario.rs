@@ -30,7 +30,8 @@ impl Scenario {
     /// The scenario of a seed with these options. Options that exclude each other are turned off.
     pub fn with(seed: u64, options: Options) -> Self {
         let options = options.normalized();
-        let plan = Plan::draw(&options, &mut SimRng::new(seed, RngStream::Faults));
+        let mut plan = Plan::draw(&options, &mut SimRng::new(seed, RngStream::Faults));
+        plan.add_triggered(&options, seed);
         Self { seed, options, plan }
     }
 

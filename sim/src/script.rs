@@ -77,6 +77,10 @@ pub(crate) enum Action {
     Each(HostAction, Vec<Role>),
     /// Cuts the links between two groups, in both directions.
     Cut(Vec<Role>, Vec<Role>),
+    /// Keeps the Raft messages from one group to another from arriving.
+    Hold(Vec<Role>, Vec<Role>),
+    /// Delivers those messages at once, and ends the hold.
+    Release(Vec<Role>, Vec<Role>),
     /// Restores all links.
     Heal,
     /// Swaps the data directories of two hosts.
@@ -123,6 +127,8 @@ pub(crate) enum HostAction {
     Elect,
     /// The host gets concurrent writes of new v2 keys.
     Put(Writes),
+    /// The host gets a quorum read.
+    Get,
 }
 
 /// Concurrent writes.

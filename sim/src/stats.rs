@@ -10,6 +10,7 @@ use quorate_core::config::BoundsReached;
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v2::store::Action;
 
+use crate::branches::BranchCounts;
 use crate::disk::CrashDamage;
 use crate::oracle::committed_log::CommittedLog;
 use crate::plan::Fault;
@@ -21,18 +22,21 @@ macro_rules! counters {
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct Stats {
             $($(#[doc = $doc])+ pub $name: u64,)+
+            /// The branches of boot and recovery that were taken.
+            pub branches: BranchCounts,
         }
 
         impl Stats {
             /// Adds the counters of another run.
             pub fn add(&mut self, other: &Self) {
                 $(self.$name += other.$name;)+
+                self.branches.add(&other.branches);
             }
 
             /// Caps each counter at 1. The sum over many runs then counts the runs with each event.
             #[must_use]
             pub fn seen(&self) -> Self {
-                Self { $($name: self.$name.min(1),)+ }
+                Self { $($name: self.$name.min(1),)+ branches: self.branches.seen() }
             }
 
             /// The names and the values.
@@ -110,6 +114,8 @@ counters! {
     restarts,
     /// Processes paused.
     pauses,
+    /// Faults that an event has triggered.
+    triggered,
     /// Jumps of wall clocks.
     jumps,
     /// Stalls of disks.

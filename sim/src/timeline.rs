@@ -131,7 +131,8 @@ impl TimelineBuilder {
             Fault::Full { host, length_us } | Fault::NoFiles { host, length_us } => {
                 self.lanes.span(*host, "full", at, at + length_us, text);
             }
-            Fault::Partition { .. } | Fault::OneWay { .. } => {}
+            // A trigger is drawn as the fault that it causes.
+            Fault::Partition { .. } | Fault::OneWay { .. } | Fault::Triggered(_) => {}
             other => {
                 for host in 0..self.lanes.len() {
                     if other.host().is_none_or(|target| target == host) {

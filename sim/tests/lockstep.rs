@@ -1,6 +1,7 @@
 //! Swarm testing: thousands of short runs of the core with random faults. None may have a
 //! violation. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
 
+use sim::branches::Branch;
 use sim::report::Report;
 use sim::rng::parse_seed;
 use sim::runner::{FailedRun, run_checked};
@@ -96,6 +97,14 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         too_rare.extend((seen < min).then_some((name, seen)));
     }
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
+    let required = Branch::ALL.iter().filter(|branch| branch.exemption().is_none());
+    let untested: Vec<_> = required
+        .map(|branch| (branch, runs_with(&|s| s.branches.get(*branch) > 0)))
+        .filter(|(_, seen)| *seen < percent(1))
+        .collect();
+    assert!(untested.is_empty(), "too few runs took these branches: {untested:?}");
+    let unnamed = runs_with(&|s| s.branches.get(Branch::RefuseOther) > 0);
+    assert_eq!(unnamed, 0, "these runs had a refusal that needs a branch of its own");
     let undecided = runs_with(&|s| s.undecided > 0);
     assert!(undecided <= percent(1), "{undecided} histories exceeded the checker's budget");
     let undetected_losses = runs_with(&|s| s.untold > 0);

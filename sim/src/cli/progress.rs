@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use sim::branches::{Branch, BranchCounts};
 use sim::stats::Stats;
 
 const STYLE: &str = "{prefix} {wide_bar} {pos}/{len} runs, {msg} simulated s/s, {eta} left";
@@ -59,6 +60,21 @@ impl RunProgress {
         for ((name, sum), (_, run_count)) in self.stats.values().zip(self.runs_with.values()) {
             let percent = run_count * 100 / runs.max(1);
             println!("  {name:<20} {sum:>14}   in {percent:>3} % of the runs");
+        }
+        if self.stats.branches == BranchCounts::default() {
+            return;
+        }
+        println!("branches of boot and recovery:");
+        for branch in Branch::ALL {
+            let permille = self.runs_with.branches.get(*branch) * 1000 / runs.max(1);
+            let remark = match branch.exemption() {
+                Some(reason) => format!(": {reason}"),
+                None if permille < 10 => ": untested".to_owned(),
+                None => String::new(),
+            };
+            let name = format!("{branch:?}");
+            let (percent, tenth) = (permille / 10, permille % 10);
+            println!("  {name:<33}   in {percent:>3}.{tenth} % of the runs{remark}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Injects the faults of the plan at their scheduled times, in both worlds.
 
-use quorate_core::interface::MembersRequest;
+use quorate_core::interface::{Input, MembersRequest, Output};
 
 use crate::disk::{FdExhaustion, FileSystem};
 use crate::external::{certificates::Certificates, discovery, dns::Dns};
@@ -8,9 +8,11 @@ use crate::network::Network;
 use crate::options::Options;
 use crate::oracle::{Oracles, Violation};
 use crate::plan::{Change, Crash, Fault, Moment, Plan};
+use crate::record::Traced;
 use crate::stats::Stats;
 
 use super::membership::{self, ChangeResult};
+use super::triggers::{Firing, HostEvent};
 use super::{HostStates, data};
 
 /// A crash that is armed for a particular [`Moment`].
@@ -21,10 +23,12 @@ pub(crate) struct PendingCrash {
 }
 
 /// A scheduled event that starts or ends a fault.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum FaultEvent {
     /// Injects the fault with this index in the plan.
     Inject(usize),
+    /// Injects a fault that an event has triggered.
+    Fire(Box<Fault>),
     /// A network cut heals.
     Heal(u64),
     /// A disk has space again.
@@ -49,9 +53,10 @@ pub(crate) enum FaultEvent {
 
 impl FaultEvent {
     /// Identifies the event in the digest of a run: a kind, and the host or fault concerned.
-    pub(crate) const fn digest_key(self) -> (u64, usize) {
-        match self {
+    pub(crate) const fn digest_key(&self) -> (u64, usize) {
+        match *self {
             Self::Inject(fault) => (14, fault),
+            Self::Fire(_) => (32, 0),
             Self::Heal(_) => (15, 0),
             Self::FreeSpace(host) => (19, host),
             Self::FixList(host) => (23, host),
@@ -84,8 +89,8 @@ pub(crate) struct WorldParts<'a> {
 pub(crate) trait Hosts {
     fn parts(&mut self) -> WorldParts<'_>;
 
-    /// Adds an injected fault to the trace.
-    fn record_fault(&self, fault: &Fault);
+    /// Adds an event of the world to the trace.
+    fn record_fault(&self, event: impl FnOnce() -> Traced);
 
     /// Schedules an event after a delay.
     fn schedule_fault(&mut self, after_us: u64, event: FaultEvent);
@@ -115,6 +120,9 @@ pub(crate) trait Hosts {
 
     /// Pauses the process of a host.
     fn pause(&mut self, host: usize, length_us: u64);
+
+    /// Stalls the disk for the process of a host.
+    fn stall(&mut self, host: usize, length_us: u64);
 
     /// Sets the wall clock of a host forward or back.
     fn jump_clock(&mut self, host: usize, by_ms: i64);
@@ -155,6 +163,7 @@ pub(crate) trait Injector: Hosts + Sized {
     fn handle_fault_event(&mut self, event: FaultEvent) {
         match event {
             FaultEvent::Inject(number) => self.inject(number),
+            FaultEvent::Fire(fault) => self.apply_fault(*fault),
             FaultEvent::Heal(number) => self.parts().network.heal(number),
             FaultEvent::FreeSpace(host) => {
                 self.set_full(host, false);
@@ -183,7 +192,7 @@ pub(crate) trait Injector: Hosts + Sized {
         if parts.in_liveness || unknown_host {
             return;
         }
-        self.record_fault(&fault);
+        self.record_fault(|| Traced::Fault(fault.clone()));
         match fault {
             Fault::Partition { length_us, .. }
             | Fault::OneWay { length_us, .. }
@@ -208,6 +217,8 @@ pub(crate) trait Injector: Hosts + Sized {
                     self.schedule_fault(length_us, FaultEvent::FreeSpace(host));
                 }
             }
+            Fault::Stall { host, length_us } => self.stall(host, length_us),
+            Fault::Triggered(fault) => self.parts().host_states.triggers.arm(fault),
             Fault::NoFiles { host, length_us } => {
                 let anywhere = self.parts().options.no_files_anywhere > 0;
                 if anywhere || self.is_running(host) {
@@ -252,6 +263,18 @@ pub(crate) trait Injector: Hosts + Sized {
             Fault::Copy { host } => data::back_up(self, host),
             Fault::Restore { host, down_us } => data::restore(self, host, down_us),
         }
+    }
+
+    /// Passes an input of a host's node to the triggers, and to the count of branches.
+    fn observe_input(&mut self, host: usize, input: &Input) {
+        let WorldParts { host_states, stats, .. } = self.parts();
+        host_states[host].boot.on_input(input, &mut stats.branches);
+        observe(self, host, || HostEvent::of_input(input));
+    }
+
+    /// Passes an output of a host's node to the triggers.
+    fn observe_output(&mut self, host: usize, output: &Output) {
+        observe(self, host, || HostEvent::of_output(output));
     }
 
     /// Requests a membership change from the member on `via`. Returns false if it cannot apply.
@@ -306,3 +329,20 @@ pub(crate) trait Injector: Hosts + Sized {
 }
 
 impl<W: Hosts> Injector for W {}
+
+/// Schedules the faults that an event of a host triggers.
+fn observe<'a>(world: &mut impl Hosts, host: usize, event: impl FnOnce() -> Option<HostEvent<'a>>) {
+    let WorldParts { host_states, in_liveness, .. } = world.parts();
+    if in_liveness || !host_states.triggers.is_active() {
+        return;
+    }
+    let Some(event) = event() else { return };
+    let hosts = host_states.count();
+    for Firing { fault, cause, .. } in host_states.triggers.on_event(host, &event) {
+        world.parts().stats.triggered += 1;
+        world.record_fault(|| Traced::Trigger(format!("n{host} {cause}")));
+        let leader = (0..hosts).find(|host| fault.hits_leader && world.is_leader(*host));
+        let event = FaultEvent::Fire(Box::new(fault.fault_at(leader.unwrap_or(host))));
+        world.schedule_fault(fault.delay_us, event);
+    }
+}

@@ -108,6 +108,7 @@ impl<M: Machine> World<M> {
             self.recorder
                 .record(self.time, Actor::Node(process.host), || Traced::Input(brief(&input)));
         }
+        self.observe_input(process.host, &input);
         match &input {
             Input::Http { call, result } => {
                 self.oracles.on_call_end(process.host, *call, result.is_ok());
@@ -147,6 +148,8 @@ impl<M: Machine> World<M> {
         }
         let mut outputs = std::mem::take(&mut self.outputs);
         running.machine.handle(now, input, &mut outputs);
+        let branches = &mut self.stats.branches;
+        self.host_states[process.host].boot.on_outputs(&running.machine, &outputs, branches);
         self.check_outputs(process.host, &outputs);
         for output in outputs.drain(..) {
             if self.violation.is_none() {
@@ -200,6 +203,7 @@ impl<M: Machine> World<M> {
 
     fn execute(&mut self, process: Process, output: Output) {
         self.record_output(process.host, &output);
+        self.observe_output(process.host, &output);
         match output {
             Output::Send(message) => self.send(process, message),
             Output::Reply { id, response, last } => self.handle_reply(process, id, *response, last),
@@ -281,8 +285,8 @@ impl<M: Machine> World<M> {
         if let Some(number) = running.member_changes.remove(&id) {
             return self.on_change_result(number, change_result(&response));
         }
-        if let Some(write) = running.script_writes.remove(&id) {
-            return self.finish_script_write(process.host, write, &response);
+        if let Some(request) = running.script_requests.remove(&id) {
+            return self.finish_script_request(process.host, request, &response);
         }
         if let Some(call) = running.peer_calls.remove(&id) {
             return self.reply_to_peer(call, process, &response);

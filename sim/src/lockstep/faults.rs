@@ -15,7 +15,7 @@ use crate::hosts::{
 };
 use crate::machine::Machine;
 use crate::oracle::Violation;
-use crate::plan::{Crash, Fault, Moment};
+use crate::plan::{Crash, Moment};
 use crate::record::{Actor, Traced};
 
 impl<M: Machine> Hosts for World<M> {
@@ -33,8 +33,8 @@ impl<M: Machine> Hosts for World<M> {
         }
     }
 
-    fn record_fault(&self, fault: &Fault) {
-        self.recorder.record(self.time, Actor::World, || Traced::Fault(fault.clone()));
+    fn record_fault(&self, event: impl FnOnce() -> Traced) {
+        self.recorder.record(self.time, Actor::World, event);
     }
 
     fn schedule_fault(&mut self, after_us: u64, event: FaultEvent) {
@@ -97,6 +97,15 @@ impl<M: Machine> Hosts for World<M> {
         }
     }
 
+    fn stall(&mut self, host: usize, length_us: u64) {
+        let Some(process) = self.process_on(host) else { return };
+        let end = self.time + length_us * 1000;
+        if self.hosts[host].process(process).is_some_and(|running| running.disk_free_at < end) {
+            self.stats.stalls += 1;
+            self.complete_disk_at(process, end);
+        }
+    }
+
     fn jump_clock(&mut self, host: usize, by_ms: i64) {
         self.hosts[host].clock.jump(by_ms * MS as i64);
     }
@@ -144,6 +153,16 @@ impl<M: Machine> Hosts for World<M> {
 }
 
 impl<M: Machine> World<M> {
+    /// Lets the queued disk operations of a process complete at `end`, and later ones after that.
+    pub(super) fn complete_disk_at(&mut self, process: Process, end: u64) {
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        running.disk_free_at = end;
+        for queued in &mut running.disk_queue {
+            queued.end = end;
+        }
+        self.queue.push(end, Event::DiskDone(process));
+    }
+
     /// Schedules a crash that was armed for the member's next vote or election.
     pub(super) fn on_election(&mut self, process: Process) {
         let Some(running) = self.hosts[process.host].process(process) else { return };

@@ -51,8 +51,8 @@ pub(super) struct LiveProcess<M> {
     pub(super) call_server: CallServer,
     /// The numbers of the pending membership changes.
     pub(super) member_changes: BTreeMap<ClientId, usize>,
-    /// The pending writes of a script.
-    pub(super) script_writes: BTreeMap<ClientId, ScriptWrite>,
+    /// The pending requests of a script.
+    pub(super) script_requests: BTreeMap<ClientId, ScriptRequest>,
     /// Pending calls from other members.
     pub(super) peer_calls: BTreeMap<ClientId, PeerCall>,
     /// If an operator requested a stop: the delay until the next start, in microseconds.
@@ -64,11 +64,17 @@ pub(super) struct LiveProcess<M> {
     pub(super) leader_term: Option<u64>,
 }
 
-/// A write of a script that waits for the node's response.
+/// A request of a script that waits for the node's response.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ScriptWrite {
-    pub(super) called: u64,
-    pub(super) ttl_s: Option<u64>,
+pub(super) enum ScriptRequest {
+    Write {
+        called: u64,
+        ttl_s: Option<u64>,
+    },
+    /// A quorum read, and the highest store index that any member had served before it.
+    Read {
+        min_index: u64,
+    },
 }
 
 /// A call from another member that waits for the node's response.
@@ -124,7 +130,7 @@ impl<M> LiveProcess<M> {
             calls_v3: BTreeMap::new(),
             call_server,
             member_changes: BTreeMap::new(),
-            script_writes: BTreeMap::new(),
+            script_requests: BTreeMap::new(),
             peer_calls: BTreeMap::new(),
             downtime_after_stop_us: None,
             exit_reasons: reasons,

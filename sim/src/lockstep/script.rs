@@ -7,7 +7,7 @@ mod actions;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::event::Event;
 use super::world::{MS, World};
@@ -37,6 +37,8 @@ pub(super) struct ScriptRun {
     fired: Vec<Role>,
     /// The hosts that the script keeps down.
     down: BTreeSet<usize>,
+    /// The links that hold their messages, by sender and receiver, with the deliveries that wait.
+    held: BTreeMap<(usize, usize), Vec<Event>>,
 }
 
 impl ScriptRun {
@@ -50,6 +52,7 @@ impl ScriptRun {
             since: None,
             fired: Vec::new(),
             down: BTreeSet::new(),
+            held: BTreeMap::new(),
             script,
         }
     }
@@ -63,6 +66,19 @@ impl ScriptRun {
 
     fn hosts_of(&mut self, roles: &[Role]) -> Vec<usize> {
         roles.iter().map(|role| self.host(*role)).collect()
+    }
+
+    /// The directed links from one group to another.
+    fn links(&mut self, senders: &[Role], receivers: &[Role]) -> Vec<(usize, usize)> {
+        let receivers = self.hosts_of(receivers);
+        let to_each = |from| receivers.iter().map(move |to| (from, *to));
+        self.hosts_of(senders).into_iter().flat_map(to_each).collect()
+    }
+
+    /// Where an event must wait, if it delivers a message over a held link.
+    pub(super) fn hold_for(&mut self, event: &Event) -> Option<&mut Vec<Event>> {
+        let Event::Deliver { from, to, .. } = event else { return None };
+        self.held.get_mut(&(from.host, *to))
     }
 
     fn is_free(&self, host: usize) -> bool {
@@ -108,7 +124,7 @@ impl<M: Machine> World<M> {
             run.since = None;
             run.fired.clear();
         }
-        self.finish_script(&run);
+        self.finish_script(run);
     }
 
     /// Returns whether the step is complete. Consumes the `events` up to that moment.
@@ -174,7 +190,7 @@ impl<M: Machine> World<M> {
         let last = leader.machine.last().index;
         processes.all(|running| {
             running.is_some_and(|running| {
-                running.script_writes.is_empty()
+                running.script_requests.is_empty()
                     && running.member_changes.is_empty()
                     && running.view.as_ref().is_some_and(|view| view.ready && view.applied == last)
             })
@@ -182,8 +198,11 @@ impl<M: Machine> World<M> {
     }
 
     /// Begins the liveness phase. The hosts that the script has left down stay down.
-    fn finish_script(&mut self, run: &ScriptRun) {
+    fn finish_script(&mut self, run: ScriptRun) {
         self.recorder.observe(false);
+        for event in run.held.into_values().flatten() {
+            self.queue.push(self.time, event);
+        }
         let up: Vec<usize> = (0..self.hosts.len()).filter(|h| !run.down.contains(h)).collect();
         for host in &up {
             self.unstall_disk(*host);

@@ -210,6 +210,9 @@ impl<M: Machine> World<M> {
     }
 
     fn dispatch(&mut self, event: Event) {
+        if let Some(held) = self.script.as_mut().and_then(|script| script.hold_for(&event)) {
+            return held.push(event);
+        }
         match event {
             Event::Deadline(process) => self.check_deadline(process),
             Event::BatchEnd(process) => self.end_batch(process),

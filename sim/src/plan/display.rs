@@ -43,6 +43,10 @@ impl fmt::Display for Fault {
             Self::Full { host, length_us } => {
                 write!(f, "the disk of n{host} is full {}", for_us(*length_us))
             }
+            Self::Stall { host, length_us } => {
+                write!(f, "the disk of n{host} stalls {}", for_us(*length_us))
+            }
+            Self::Triggered(fault) => fault.fmt(f),
             Self::NoFiles { host, length_us } => {
                 write!(f, "n{host} cannot open files {}", for_us(*length_us))
             }

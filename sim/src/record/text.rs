@@ -10,6 +10,7 @@
 //! | `note` | a log event of the node: elections, commits, snapshots, errors |
 //! | `ask` `answer` | a request; its outcome: `done`, `failed`, `refused`, `unknown` |
 //! | `fault` `calm` | a fault of the plan begins; the liveness phase begins |
+//! | `trigger` | the kind of event that triggers the next fault |
 //! | `step` | a step of a script is complete |
 
 use std::fmt;
@@ -62,6 +63,7 @@ impl Traced {
             Self::Request { .. } => "ask",
             Self::Response { .. } => "answer",
             Self::Fault(_) => "fault",
+            Self::Trigger(_) => "trigger",
             Self::Step(_) => "step",
             Self::LivenessBegin(_) => "calm",
         }
@@ -79,6 +81,7 @@ impl fmt::Display for Traced {
             | Self::Input(text)
             | Self::Disk(text)
             | Self::Output(text)
+            | Self::Trigger(text)
             | Self::Step(text)
             | Self::Halt(text) => f.write_str(text),
             Self::Note(note) => write!(f, "{note:?}"),

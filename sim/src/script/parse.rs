@@ -89,6 +89,8 @@ impl Script {
             ("settle", _, [], ..) => return Ok(Step::Settle(roles)),
             ("sleep", [], [time], ..) => return parse_millis(time).map(Step::Sleep),
             ("cut", [_, ..], ["from", ..], [_, ..], []) => Action::Cut(roles, others),
+            ("hold", [_, ..], ["to", ..], [_, ..], []) => Action::Hold(roles, others),
+            ("release", [_, ..], ["to", ..], [_, ..], []) => Action::Release(roles, others),
             ("heal", [], [], ..) => Action::Heal,
             ("swap", &[a, b], [], ..) => Action::Swap(a, b),
             ("swap-back", [], [], ..) => Action::SwapBack,
@@ -130,6 +132,7 @@ fn parse_host_action(verb: &str, arguments: &[&str]) -> Result<Option<HostAction
             Some(time) => -parse_millis(time)?.cast_signed(),
             None => parse_millis(time)?.cast_signed(),
         }),
+        ("get", []) => HostAction::Get,
         ("put", settings) => HostAction::Put(parse_writes(settings)?),
         _ => return Ok(None),
     }))

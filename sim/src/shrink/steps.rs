@@ -2,7 +2,7 @@
 
 use super::Shrinker;
 use crate::options::Options;
-use crate::plan::Fault;
+use crate::plan::{Fault, TriggeredFault};
 
 /// Faults shorter than this stay as they are.
 const MIN_LENGTH_US: u64 = 100_000;
@@ -159,6 +159,8 @@ fn halve(fault: &mut Fault) {
         | Fault::Isolate { length_us, .. }
         | Fault::Pause { length_us, .. }
         | Fault::Full { length_us, .. }
+        | Fault::Stall { length_us, .. }
+        | Fault::Triggered(TriggeredFault { length_us, .. })
         | Fault::Names { length_us, .. }
         | Fault::Certificate { length_us, .. }
         | Fault::Swap { length_us, .. }

@@ -12,7 +12,7 @@ use crate::hosts::{
     ELECTION_WINDOW_US, FaultEvent, Hosts, Injector as _, PendingCrash, WorldParts,
 };
 use crate::oracle::Violation;
-use crate::plan::{Crash, Fault, Moment};
+use crate::plan::{Crash, Moment};
 use crate::record::{Actor, Traced};
 
 /// How long an operator waits for a graceful stop.
@@ -34,8 +34,8 @@ impl Hosts for WorldState {
         }
     }
 
-    fn record_fault(&self, fault: &Fault) {
-        self.record(Actor::World, || Traced::Fault(fault.clone()));
+    fn record_fault(&self, event: impl FnOnce() -> Traced) {
+        self.record(Actor::World, event);
     }
 
     fn schedule_fault(&mut self, after_us: u64, event: FaultEvent) {
@@ -99,6 +99,14 @@ impl Hosts for WorldState {
             self.runtime.pause(self.hosts[host].id);
             self.record(Actor::Node(host), || Traced::Pause);
             self.schedule(length_us * 1000, Event::Resume(process));
+        }
+    }
+
+    fn stall(&mut self, host: usize, length_us: u64) {
+        let end = self.now() + length_us * 1000;
+        if let Some(running) = &mut self.hosts[host].running {
+            running.stalled_until = running.stalled_until.max(end);
+            self.stats.stalls += 1;
         }
     }
 
@@ -169,6 +177,9 @@ impl WorldState {
             self.stats.stalls += 1;
             latency += self.rngs.disk.exp_delay(options.stall_ms * MS);
         }
+        let now = self.now();
+        latency +=
+            self.running(process).map_or(0, |running| running.stalled_until.saturating_sub(now));
         let armed_crash = self.running(process).and_then(|running| {
             let is_leader = running.is_leader;
             running.armed_crash.take_if(|(moment, _)| sync && moment.is_at_sync(is_leader))

@@ -15,6 +15,7 @@ use quorate_core::state::cluster::json;
 
 use super::Process;
 use super::state::{World, WorldState};
+use crate::hosts::Injector as _;
 use crate::members::{host_number, initial_id};
 use crate::oracle::{Oracles, Violation};
 use crate::record::{Actor, Traced, brief};
@@ -54,6 +55,7 @@ impl WorldState {
             other => Traced::Input(brief(other)),
         });
         self.track_renewal_input(host, node, input);
+        self.observe_input(host, input);
         match input {
             Input::Disk(done) => {
                 if let Some(running) = self.running(process) {
@@ -116,6 +118,7 @@ impl WorldState {
     fn on_outputs(&mut self, process: Process, node: &Node, outputs: &[Output], woken: bool) {
         self.sync_time();
         let host = process.host;
+        self.host_states[host].boot.on_outputs(node, outputs, &mut self.stats.branches);
         let halts = outputs.iter().any(|output| matches!(output, Output::Halt(_)));
         let must_halt = self.running(process).is_some_and(|running| {
             running.halted |= halts;
@@ -155,6 +158,7 @@ impl WorldState {
             self.on_output(process, output);
             let verdict = self.track_renewal_output(host, node, output);
             self.check(verdict);
+            self.observe_output(host, output);
         }
         if woken && !halts {
             let verdict = self.oracles.on_loop_iteration(host, node);

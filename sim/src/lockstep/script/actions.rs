@@ -9,9 +9,10 @@ use super::ScriptRun;
 use crate::disk::rot::{Corruption, FileKind, Rot};
 use crate::hosts::{FaultEvent, Hosts as _, Injector as _};
 use crate::lockstep::event::{Event, Process};
-use crate::lockstep::host::ScriptWrite;
+use crate::lockstep::host::ScriptRequest;
 use crate::lockstep::world::World;
 use crate::machine::Machine;
+use crate::oracle::Violation;
 use crate::plan::{Change, Crash, Fault, Moment};
 use crate::script::{Action, HostAction, Writes};
 use crate::workload::{TTL_DIR, request};
@@ -27,10 +28,22 @@ impl<M: Machine> World<M> {
                 run.hosts_of(roles).into_iter().all(|host| self.act_on(run, host, action))
             }
             Action::Cut(ref these, ref those) => {
-                let those = run.hosts_of(those);
-                let both_ways = |a| those.iter().flat_map(move |b| [(a, *b), (*b, a)]);
-                let directions = run.hosts_of(these).into_iter().flat_map(both_ways).collect();
+                let both_ways = |(a, b)| [(a, b), (b, a)];
+                let directions = run.links(these, those).into_iter().flat_map(both_ways).collect();
                 self.apply_fault(Fault::OneWay { directions, length_us: FOREVER_US });
+                true
+            }
+            Action::Hold(ref senders, ref receivers) => {
+                let links = run.links(senders, receivers);
+                links.into_iter().all(|link| run.held.insert(link, Vec::new()).is_none())
+            }
+            Action::Release(ref senders, ref receivers) => {
+                for link in run.links(senders, receivers) {
+                    let Some(held) = run.held.remove(&link) else { return false };
+                    for event in held {
+                        self.queue.push(self.time, event);
+                    }
+                }
                 true
             }
             Action::Heal => self.network.heal_all(),
@@ -89,10 +102,7 @@ impl<M: Machine> World<M> {
                 self.schedule_start(host, 0);
                 return run.down.remove(&host);
             }
-            (HostAction::Stall, Some(process)) => {
-                self.complete_disk_at(process, self.time + FOREVER_US * 1000);
-                return true;
-            }
+            (HostAction::Stall, Some(_)) => Fault::Stall { host, length_us: FOREVER_US },
             (HostAction::Unstall, _) => return self.unstall_disk(host),
             (HostAction::Free, _) => return self.set_full(host, false),
             (HostAction::FailSync(path), _) => {
@@ -102,6 +112,10 @@ impl<M: Machine> World<M> {
             (HostAction::Elect, _) => return self.transfer_leadership(host).is_some(),
             (HostAction::Put(writes), Some(process)) => {
                 self.put(process, *writes);
+                return true;
+            }
+            (HostAction::Get, Some(process)) => {
+                self.get(process);
                 return true;
             }
             _ => return false,
@@ -121,16 +135,6 @@ impl<M: Machine> World<M> {
         is_stalled
     }
 
-    /// Lets the queued disk operations of a process complete at `end`, and later ones after that.
-    fn complete_disk_at(&mut self, process: Process, end: u64) {
-        let Some(running) = self.hosts[process.host].process(process) else { return };
-        running.disk_free_at = end;
-        for queued in &mut running.disk_queue {
-            queued.end = end;
-        }
-        self.queue.push(end, Event::DiskDone(process));
-    }
-
     fn transfer_leadership(&mut self, to: usize) -> Option<ClientId> {
         let leader = (0..self.hosts.len()).find(|host| *host != to && self.is_leader(*host))?;
         let request = NodeRequest::MoveLeader(self.host_states[to].member?);
@@ -143,10 +147,24 @@ impl<M: Machine> World<M> {
         for _ in 0..count {
             let key = format!("{TTL_DIR}/script{}", self.last_request_id);
             let command = Command { expiry, ..request(Verb::Put, &key, &value) };
-            let id = self.submit(process, Request::Keys(command));
-            if let Some(running) = self.hosts[process.host].process(process) {
-                running.script_writes.insert(id, ScriptWrite { called: self.time, ttl_s });
-            }
+            self.submit_command(
+                process,
+                command,
+                ScriptRequest::Write { called: self.time, ttl_s },
+            );
+        }
+    }
+
+    fn get(&mut self, process: Process) {
+        let served = (0..self.hosts.len()).map(|host| self.oracles.last_read_index(host));
+        let read = ScriptRequest::Read { min_index: served.max().unwrap_or(0) };
+        self.submit_command(process, request(Verb::Get, TTL_DIR, ""), read);
+    }
+
+    fn submit_command(&mut self, process: Process, command: Command, pending: ScriptRequest) {
+        let id = self.submit(process, Request::Keys(command));
+        if let Some(running) = self.hosts[process.host].process(process) {
+            running.script_requests.insert(id, pending);
         }
     }
 
@@ -156,17 +174,26 @@ impl<M: Machine> World<M> {
         id
     }
 
-    /// Passes the response to a script's write to the oracles.
-    pub(in crate::lockstep) fn finish_script_write(
+    /// Passes the response to a script's request to the oracles.
+    pub(in crate::lockstep) fn finish_script_request(
         &mut self,
         host: usize,
-        write: ScriptWrite,
+        request: ScriptRequest,
         response: &Response,
     ) {
-        if let Response::Keys { result: Ok(event), stamp } = response {
-            self.oracles.on_ack(host, stamp);
-            let verdict = self.oracles.on_write(host, write.ttl_s, write.called, event);
-            self.check(verdict);
-        }
+        let Response::Keys { result, stamp } = response else { return };
+        self.oracles.on_ack(host, stamp);
+        let verdict = match (request, result) {
+            (ScriptRequest::Write { called, ttl_s }, Ok(event)) => {
+                self.oracles.on_write(host, ttl_s, called, event)
+            }
+            (ScriptRequest::Read { min_index }, _) if stamp.store_index < min_index => {
+                let index = stamp.store_index;
+                let detail = format!("serves a quorum read at index {index}, after {min_index}");
+                Err(Violation::safety("linearizability", host, detail))
+            }
+            _ => Ok(()),
+        };
+        self.check(verdict);
     }
 }
