@@ -164,6 +164,8 @@ branches! {
     TakeOver: "only the world `migration` has such directories",
     /// A start is refused: files are missing, misnamed, or from different directories.
     RefuseMixedFiles: "faults change the content of files, or replace whole directories",
+    /// A join is refused: the cluster has an unsupported version, or reports none.
+    RefuseIncompatible: "all members report supported versions",
     /// A start is refused: a file has a later format.
     RefuseLaterFormat: "all members write the same formats",
     /// Any other refusal, such as those of flags, ports, `-wal-dir` and `quorate join`.

@@ -561,7 +561,8 @@ impl Options {
         self.change_mean_ms /= 3;
         self.dns_mean_ms /= 3;
         self.power_mean_ms /= 2;
-        self.triggers /= 2;
+        self.triggers /= 4;
+        self.aimed_triggers = 0;
         self.old_copy_mean_ms /= 3;
         self.extra = 0;
         // The parity of a drawn length serves as a random bit, which saves a new draw.

@@ -32,6 +32,7 @@ const REFUSALS: &[(&str, Branch)] = &[
     ("had another data directory", Branch::RefuseReplaced),
     ("discovery", Branch::RefuseDiscovery),
     ("DNS under", Branch::RefuseAfterSrvTimeout),
+    ("incompatible with", Branch::RefuseIncompatible),
     ("version", Branch::RefuseLaterFormat),
     (WAL, Branch::RefuseMixedFiles),
 ];

@@ -78,7 +78,8 @@ pub enum Effect {
 }
 
 impl Plan {
-    /// Adds the triggered faults of a seed. A fourth of them is armed from the start, for the boot.
+    /// Adds the triggered faults of a seed. A fourth of them is for the boot: these are armed from
+    /// the start, and short.
     ///
     /// They replace the timed outages at the beginning of the run. A cluster forms only while all
     /// its members are up, so with both kinds, too many would never form.
@@ -89,9 +90,13 @@ impl Plan {
             self.faults.retain(|timed| timed.at_us > safety_us / 5 || !is_outage(&timed.fault));
         }
         for number in 0..options.triggers {
-            let at_us = if number.is_multiple_of(4) { 0 } else { rng.below(safety_us) };
-            let fault = Fault::Triggered(TriggeredFault::draw(options, rng));
-            self.faults.push(TimedFault { at_us, fault });
+            let mut fault = TriggeredFault::draw(options, rng);
+            let mut at_us = rng.below(safety_us);
+            if number.is_multiple_of(4) {
+                at_us = 0;
+                fault.length_us /= 10;
+            }
+            self.faults.push(TimedFault { at_us, fault: Fault::Triggered(fault) });
         }
         if options.aimed_triggers > 0 {
             let aimed = aimed::draw(options, rng).into_iter().map(Fault::Triggered);
@@ -101,7 +106,7 @@ impl Plan {
     }
 }
 
-/// Whether a fault makes members unreachable.
+/// Whether a fault makes members unreachable, or keeps them from starting.
 const fn is_outage(fault: &Fault) -> bool {
     matches!(
         fault,
@@ -112,12 +117,16 @@ const fn is_outage(fault: &Fault) -> bool {
             | Fault::CrashAll { .. }
             | Fault::Stop { .. }
             | Fault::Pause { .. }
+            | Fault::Full { .. }
+            | Fault::NoFiles { .. }
     )
 }
 
 impl TriggeredFault {
     fn draw(options: &Options, rng: &mut SimRng) -> Self {
         use Effect::{Full, Isolate, Kill, Pause, Power, Stall, Stop};
+        // Oracles may rely on a run without full disks.
+        let disk = if options.full_mean_ms > 0 { Full } else { Stall };
         let max_count = [RARE / 4, RARE, RARE, RARE * 8, u32::MAX][rng.index(5)];
         // The operations of one output take effect one by one, within about the time of a sync.
         let mean_delay_us = [0, 0, options.disk_sync_us, options.delay_mean_us][rng.index(4)];
@@ -127,7 +136,7 @@ impl TriggeredFault {
             later: [0, 0, 0, 1, 2, 4, 8][rng.index(7)],
             delay_us: rng.exp_delay(mean_delay_us),
             hits_leader: rng.below(5) == 0,
-            effect: [Kill, Kill, Power, Power, Power, Stop, Pause, Isolate, Stall, Full]
+            effect: [Kill, Kill, Power, Power, Power, Stop, Pause, Isolate, Stall, disk]
                 [rng.index(10)],
             length_us: rng.exp_delay(options.trigger_length_ms * 1000),
         }
