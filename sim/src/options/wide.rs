@@ -15,7 +15,7 @@ impl Options {
         if rng.below(4) == 0 && self.writes_v2() {
             self.v2_wide = 2;
             self.registers = self.registers.min(2);
-            self.inserters = self.inserters.min(1);
+            self.watchers = self.watchers.max(1);
         }
         if rng.coin() && self.writes_v3() {
             self.draw_wide_v3(rng);
