@@ -255,6 +255,8 @@ impl Raft {
             Body::Held { index } => self.handle_non_quorum_ack(from, index),
             Body::AppendRejected { index, hint } => self.handle_append_rejected(from, index, hint),
             Body::Vote { pre, last, .. } => self.handle_vote(now, from, term, pre, last),
+            // A late grant of an earlier pre-vote could depose the leader elected since then.
+            Body::VoteResponse { pre: true, granted: true } if term != self.term + 1 => {}
             Body::VoteResponse { pre, granted } => {
                 self.handle_vote_response(now, from, pre, granted);
             }

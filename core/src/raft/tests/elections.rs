@@ -46,6 +46,22 @@ fn vote_is_not_sent_before_it_is_durable() {
 }
 
 #[test]
+fn late_grant_of_earlier_pre_vote_starts_no_election() {
+    let mut net = Network::new(3);
+    net.elect(1);
+    let (now, term) = (net.now, net.raft(2).term());
+    let grant = |term| {
+        let body = Body::VoteResponse { pre: true, granted: true };
+        Message { from: id(3), to: id(2), term, body }
+    };
+    net.raft(2).campaign(now);
+    net.raft(2).step(now, grant(term));
+    assert_eq!(net.raft(2).term(), term, "the grant is from before the last election");
+    net.raft(2).step(now, grant(term + 1));
+    assert_eq!(net.raft(2).term(), term + 1);
+}
+
+#[test]
 fn member_votes_for_one_candidate_per_term() {
     let mut net = Network::new(3);
     let vote_request = |from| Message {
