@@ -150,6 +150,10 @@ impl Replica {
         replica.replay_log(clock_updates, now, fx);
         let cx = &mut replica.cx;
         refuse_swapped_directory(cx);
+        // A snapshot may have replaced the entry that removed this member.
+        if cx.is_removed() && !planted!(IgnoreRemovalInSnapshot) {
+            replica.lifecycle.stop.mark_removed(now.mono);
+        }
         if start == Start::Restart {
             fx.out.extend(
                 cx.config.environment_proxy.bypass_note(cx.other_members()).map(Output::Note),

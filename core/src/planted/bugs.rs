@@ -381,10 +381,10 @@ bugs! {
     DistrustEarlierBoots,
     /// A leader verifies a snapshot file that it has not read yet.
     VerifyUnreadSnapshot,
+    /// A removed member keeps running if it restarts from a snapshot that has its removal.
+    IgnoreRemovalInSnapshot,
     /// A member does not record the incarnations of the peers with which it forms the cluster.
     ForgetFoundingPeers,
-    /// Heartbeats carry the context of a read index request, which a retry uses again.
-    EchoRequestContext,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug`].
