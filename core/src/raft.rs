@@ -384,13 +384,18 @@ impl Raft {
     }
 
     /// Whether a snapshot from the leader is being installed.
-    pub(crate) const fn is_installing(&self) -> bool {
+    pub const fn is_installing(&self) -> bool {
         self.installing
     }
 
     /// Takes the outgoing messages, in order.
     pub fn take_messages(&mut self) -> impl Iterator<Item = Outgoing> {
         self.outbox.drain(..)
+    }
+
+    /// The messages that [`Raft::take_messages`] would return.
+    pub(crate) fn outbox(&self) -> impl Iterator<Item = &Message> {
+        self.outbox.iter().map(|outgoing| &outgoing.message)
     }
 
     /// Takes the events for logs and metrics, in order.

@@ -97,6 +97,11 @@ pub trait Machine: Sized {
     /// The Raft status; `None` without a log to inspect.
     fn raft_status(&self) -> Option<RaftStatus>;
 
+    /// The core's node, if this is one. The rule oracles check only that.
+    fn as_node(&self) -> Option<&quorate_core::Node> {
+        None
+    }
+
     /// An independent copy of the running member, if one can be made now.
     fn fork(&self) -> Option<Self> {
         None

@@ -33,6 +33,7 @@ pub mod repetition;
 mod replicated_state;
 mod restarts;
 mod restores;
+mod rules;
 mod snapshots;
 pub mod state_equality;
 mod store_model;
@@ -50,11 +51,12 @@ mod fake;
 
 use std::collections::BTreeSet;
 
+use quorate_core::Config;
 use quorate_core::base::id::{CallId, LogId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::time::Now;
 use quorate_core::base::transfer::TransferStatus;
-use quorate_core::interface::{Exit, IndexStamp, Task, View};
+use quorate_core::interface::{Exit, IndexStamp, Input, Output, Task, View};
 use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::identity::Introduction;
@@ -92,6 +94,8 @@ pub struct Oracles {
     swapped_directories: swapped_directories::SwappedDirectories,
     incarnations: incarnations::Incarnations,
     repetition: repetition::Repetition,
+    /// `None` in runs that do not check rules.
+    rules: Option<rules::Rules>,
     transfers: transfers::Transfers,
     full_disk: full_disk::FullDisk,
     restarts: restarts::Restarts,
@@ -131,6 +135,7 @@ impl Oracles {
             swapped_directories: swapped_directories::SwappedDirectories::new(members),
             incarnations: incarnations::Incarnations::new(members),
             repetition: repetition::Repetition::new(members),
+            rules: None,
             transfers: transfers::Transfers::default(),
             full_disk: full_disk::FullDisk::new(members),
             restarts: restarts::Restarts::default(),
@@ -426,6 +431,38 @@ impl Oracles {
         self.full_disk.on_start(node);
         self.restarts.on_start(node);
         self.v3.on_start(node);
+    }
+
+    /// Records the configuration of a process that starts on one of the run's hosts.
+    pub fn on_config(&mut self, node: usize, options: &Options, config: &Config) {
+        if options.rule_checks > 0 {
+            self.rules
+                .get_or_insert_with(|| rules::Rules::new(options.hosts()))
+                .on_start(node, config);
+        }
+    }
+
+    /// Records an input that a member is about to handle.
+    pub fn on_input<M: Machine>(&mut self, node: usize, machine: &M, now: Now, input: &Input) {
+        if let (Some(rules), Some(member)) = (&mut self.rules, machine.as_node()) {
+            rules.on_input(node, member, now.mono, input, self.committed_log.last_index());
+        }
+    }
+
+    /// Checks the decisions that a member has made about the input of [`on_input`](Self::on_input).
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_outputs<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+        outputs: &[Output],
+    ) -> Result<(), Violation> {
+        match (&mut self.rules, machine.as_node()) {
+            (Some(rules), Some(member)) => rules.on_outputs(node, member, outputs, self.time),
+            _ => Ok(()),
+        }
     }
 
     /// Records that the faults have ended.

@@ -200,6 +200,7 @@ fn default_options() -> Options {
         liveness_ms: 40_000,
         heartbeat_ms: 100,
         election_ms: 1000,
+        rule_checks: 1,
         snapshot_count: 10_000,
         catch_up_entries: 1000,
         segment_bytes: 65_536,

@@ -3,7 +3,7 @@
 use super::{Node, NodePhase};
 use crate::config::BoundsReached;
 use crate::interface::progress::Progress;
-use crate::raft::Raft;
+use crate::raft::{Message, Raft};
 use crate::state::cluster::Cluster;
 use crate::state::v2::store::StoreImage;
 use crate::state::v3::keyspace;
@@ -38,6 +38,15 @@ impl Node {
                 reached: replica.cx.bounds_reached(),
             }),
             NodePhase::Booting(..) | NodePhase::Proxying(_) | NodePhase::Halted(None) => None,
+        }
+    }
+
+    /// The Raft messages that wait for a sync or for the next wake, oldest first. `None` unless
+    /// this is a running member.
+    pub fn unsent_messages(&self) -> Option<impl Iterator<Item = &Message>> {
+        match &self.phase {
+            NodePhase::Running(replica) => Some(replica.unsent_messages()),
+            _ => None,
         }
     }
 

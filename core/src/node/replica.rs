@@ -41,7 +41,7 @@ use crate::config::Config;
 use crate::interface::progress::Progress;
 use crate::interface::{Effects, Output, View};
 use crate::node::boot::{BootOutcome, RestoredSnapshot};
-use crate::raft::{Body, InitialState, Raft, RaftSettings};
+use crate::raft::{Body, InitialState, Message, Raft, RaftSettings};
 use crate::state::cluster::boots::AckPosition;
 use crate::state::cluster::identity::Introduction;
 use crate::state::entry::redactor::Redactor;
@@ -182,6 +182,9 @@ impl Replica {
         // After all phases that propose, so that their entries share one write and one message.
         self.flush_raft(fx);
         self.expiry.tick(&self.cx, &self.peers, now);
+        if planted!(RespondBeforeView) {
+            fx.out.append(&mut self.cx.replies);
+        }
         // The view precedes the responses, so that a client can read its own write.
         self.publish_view(fx);
         fx.out.append(&mut self.cx.replies);
@@ -420,6 +423,11 @@ impl Replica {
     /// The replication progress of all members, if this member leads.
     pub(crate) fn progress(&self) -> Option<Progress> {
         promote::progress(&self.cx)
+    }
+
+    /// The messages that wait for a sync, then those that wait for the next wake.
+    pub(crate) fn unsent_messages(&self) -> impl Iterator<Item = &Message> {
+        self.log.durability.held().map(|(_, message)| message).chain(self.cx.raft.outbox())
     }
 
     /// Whether a state snapshot and the serialized replica together restore this member exactly.

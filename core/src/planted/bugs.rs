@@ -102,6 +102,24 @@ bugs! {
     TruncateOnOldAppend,
     /// A lost append is never sent again.
     NeverSendAgain,
+    /// A follower grants votes although it hears from its leader.
+    VoteDespiteLeader,
+    /// The election timer can expire after half of the election timeout.
+    CampaignEarly,
+    /// A rejection of an append does not say where the logs may match.
+    RejectWithoutHint,
+    /// A leader has one append more in flight than the limit allows.
+    ExceedInflight,
+    /// A leader steps down as soon as one voter is silent.
+    RequireAllVoters,
+    /// A leader tells the target of a transfer to campaign before it has the whole log.
+    TransferBeforeCatchUp,
+    /// Heartbeats carry the context of a read index request, which a retry uses again.
+    EchoRequestContext,
+    /// A member responds to clients before it publishes the view with their writes.
+    RespondBeforeView,
+    /// A member retains no applied entries for lagging followers.
+    RetainNoEntries,
     /// A second configuration change is accepted before the first is applied.
     TwoChangesAtOnce,
     /// A removed member still counts toward the quorum.

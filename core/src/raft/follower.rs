@@ -73,7 +73,10 @@ impl Raft {
                 if self.integrity == Integrity::Behind {
                     self.acknowledge(from, self.commit);
                 }
-                let hint = self.log.find_conflict_by_term(prev.index, prev.term);
+                let mut hint = self.log.find_conflict_by_term(prev.index, prev.term);
+                if planted!(RejectWithoutHint) {
+                    hint = LogId { term: 0, index: prev.index - 1 };
+                }
                 let rejection = Body::AppendRejected { index: prev.index, hint };
                 self.send(from, Gate::HardState, rejection);
             }

@@ -35,6 +35,9 @@ impl Inflight {
     }
 
     pub(super) fn is_full(&self, limits: &RaftLimits) -> bool {
+        if planted!(ExceedInflight) {
+            return self.appends.len() > limits.inflight || self.bytes >= limits.inflight_bytes;
+        }
         self.appends.len() >= limits.inflight || self.bytes >= limits.inflight_bytes
     }
 

@@ -230,7 +230,10 @@ impl Raft {
             **id == self_id || leader.progress.get(*id).is_some_and(|p| p.active && p.in_quorum)
         };
         let count = self.conf.voters.iter().filter(is_active).count();
-        let quorum = count >= quorum::majority(self.conf.voters.len());
+        let mut quorum = count >= quorum::majority(self.conf.voters.len());
+        if planted!(RequireAllVoters) {
+            quorum = count == self.conf.voters.len();
+        }
         for (id, progress) in &mut leader.progress {
             let inactive = !core::mem::take(&mut progress.active);
             if let ProgressState::Snapshot { checks, .. } = &mut progress.state {
@@ -299,7 +302,10 @@ impl Raft {
         let RaftRole::Leader(leader) = &mut self.role else { return };
         let Some(transfer) = &mut leader.transfer else { return };
         let to = transfer.to;
-        let ready = leader.progress.get(&to).is_some_and(|p| p.is_caught_up(last));
+        let mut ready = leader.progress.get(&to).is_some_and(|p| p.is_caught_up(last));
+        if planted!(TransferBeforeCatchUp) {
+            ready = true;
+        }
         if ready && !transfer.timeout_now_sent {
             transfer.timeout_now_sent = true;
             self.send(to, Gate::HardState, Body::TimeoutNow);

@@ -56,6 +56,7 @@ impl Raft {
     /// Sets the election timer to a random time between one and two election timeouts.
     pub(super) fn reset_election_timer(&mut self, now: Instant) {
         let timeout = self.settings.election_timeout;
+        let timeout = if planted!(CampaignEarly) { timeout / 2 } else { timeout };
         self.election_at = now + timeout + self.random_delay(timeout);
     }
 
@@ -67,6 +68,9 @@ impl Raft {
     /// Whether this member ignores candidates, because it leads or has heard from its leader within
     /// the election timeout.
     pub(super) fn in_lease(&self, now: Instant) -> bool {
+        if planted!(VoteDespiteLeader) {
+            return self.leads();
+        }
         let has_live_leader = self.leader.is_some()
             && !self.leader_closed
             && now.since(self.leader_contact) < self.settings.election_timeout;

@@ -146,6 +146,7 @@ impl<M: Machine> World<M> {
         {
             self.oracles.v3().renewals.on_gone_during_boot(process.host, id);
         }
+        self.oracles.on_input(process.host, &running.machine, now, &input);
         let mut outputs = std::mem::take(&mut self.outputs);
         running.machine.handle(now, input, &mut outputs);
         let branches = &mut self.stats.branches;
@@ -198,6 +199,7 @@ impl<M: Machine> World<M> {
             });
         }
         verdict = verdict.and_then(|()| self.oracles.on_handled(host, &running.machine));
+        verdict = verdict.and_then(|()| self.oracles.on_outputs(host, &running.machine, outputs));
         self.check(verdict);
     }
 

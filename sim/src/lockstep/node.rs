@@ -115,6 +115,10 @@ impl Machine for Node {
         })
     }
 
+    fn as_node(&self) -> Option<&Self> {
+        Some(self)
+    }
+
     fn fork(&self) -> Option<Self> {
         self.copy().map(Self::from)
     }

@@ -34,6 +34,7 @@ impl<M: Machine> World<M> {
         }
         self.oracles.v3().admission.on_config(process.host, &config);
         let call_server = CallServer::new(&config);
+        self.oracles.on_config(process.host, &self.options, &config);
         let machine = M::new(config, seed, host.clock.now(self.time));
         let host_state = &self.host_states[process.host];
         let reasons = ExitReasons::new(host_state, host.disk.files());

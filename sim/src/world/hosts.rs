@@ -43,6 +43,7 @@ impl World {
             config.v3.progress_interval = Duration::from_millis(millis);
         }
         state.oracles.v3().admission.on_config(process.host, &config);
+        state.oracles.on_config(process.host, &state.scenario.options, &config);
         let queues = match state.scenario.options.queue as usize {
             0 => QueueSizes::default(),
             queue => QueueSizes { inputs: queue, stream: queue, pipeline: queue },

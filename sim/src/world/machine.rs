@@ -36,6 +36,7 @@ impl quorate_shell::StateMachine for ObservedNode {
         if !woken {
             self.world.lock().on_input(process, &node, &input);
         }
+        self.world.lock().oracles.on_input(process.host, &*node, now, &input);
         node.handle(now, input, out);
         self.world.lock().on_outputs(process, &node, &out[before..], woken);
     }
@@ -153,6 +154,7 @@ impl WorldState {
             });
         }
         verdict = verdict.and_then(|()| self.oracles.on_handled(host, node));
+        verdict = verdict.and_then(|()| self.oracles.on_outputs(host, node, outputs));
         self.check(verdict);
         for output in outputs {
             self.on_output(process, output);

@@ -58,7 +58,10 @@ impl Snapshots {
         let due_index = last.saturating_add(cx.config.snapshot_count);
         self.retention = LogRetention { due_index, applied_bytes: self.applied_bytes };
 
-        let by_count = last.saturating_sub(cx.config.snapshot_catch_up_entries);
+        let mut by_count = last.saturating_sub(cx.config.snapshot_catch_up_entries);
+        if planted!(RetainNoEntries) {
+            by_count = last;
+        }
         let by_bytes = compaction_index(cx.raft.log(), by_count, last, bytes);
         cx.bounds_reached.catch_up_bytes |= by_bytes > by_count;
         cx.raft.compact(self.log_needed_after(cx).map_or(by_bytes, |needed| needed.min(by_bytes)));

@@ -1,0 +1,163 @@
+//! The `leadership_transfer` oracle: why and how a leader hands over to another voter.
+//!
+//! - A leader transfers only if a client or peer asks for that, or if it stops, is being removed, has
+//!   a full disk or is out of service.
+//! - The target is another voter. It gets `TimeoutNow` as soon as it has the whole log and counts for
+//!   the quorum, and not before.
+//! - The leader appends nothing for an election timeout, or the target would fall behind again.
+//! - A member that is asked to stop exits at once, but a leader first tries for an election timeout
+//!   to transfer. A removed member exits after a second, in which its peers can learn of the commit.
+
+use quorate_core::Node;
+use quorate_core::base::id::MemberId;
+use quorate_core::base::note::Note;
+use quorate_core::base::time::{Duration, Instant};
+use quorate_core::interface::v3::NodeRequest;
+use quorate_core::interface::{Exit, Input, LinkEvent, MembersRequest, Output, Request};
+use quorate_core::raft::{Body, Entry, EntryKind};
+use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
+
+use super::Violation;
+use super::observer::Observer;
+use super::step::Step;
+
+const NAME: &str = "leadership_transfer";
+
+const REMOVAL_GRACE: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct LeadershipTransfer {
+    /// Whether the member was asked to transfer.
+    is_asked: bool,
+    /// When the member was asked to stop, and when it learned of its removal.
+    stopped_at: Option<Instant>,
+    removed_at: Option<Instant>,
+    /// The members whose removal was requested from this member.
+    removals: Vec<MemberId>,
+    /// The term in which the member has led since the previous wake.
+    led_term: Option<u64>,
+    /// The target of the transfer, and the earliest time at which that may have begun.
+    transfer: Option<(MemberId, Instant)>,
+    /// The target and the time of the last `TimeoutNow`.
+    timeout_now: Option<(MemberId, Instant)>,
+}
+
+impl LeadershipTransfer {
+    pub(super) fn on_input(&mut self, process: &Observer, input: &Input) {
+        match input {
+            Input::Stop => self.stopped_at = self.stopped_at.or(Some(process.now)),
+            Input::Link { event: LinkEvent::SaysRemoved, .. } if process.state.is_some() => {
+                self.removed_at = self.removed_at.or(Some(process.now));
+            }
+            Input::Client { request: Request::V3(request), .. } => {
+                self.is_asked |= matches!(**request, NodeRequest::MoveLeader(_));
+            }
+            Input::Client { request: Request::Members(MembersRequest::Remove { id }), .. } => {
+                self.removals.push(*id);
+            }
+            Input::Peer { message, .. } => match &message.body {
+                Body::TransferLeader => self.is_asked = true,
+                Body::Propose { entries } => self.removals.extend(entries.iter().flat_map(removal)),
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    /// Checks whether a member exits, or keeps running.
+    pub(super) fn check_stop(
+        &mut self,
+        process: &Observer,
+        node: &Node,
+        outputs: &[Output],
+    ) -> Result<(), Violation> {
+        let Some(member) = node.inspect() else { return Ok(()) };
+        let (raft, now) = (member.raft, process.now);
+        let has_applied = process.state.is_none_or(|it| it.applied != raft.applied_index());
+        if has_applied && member.cluster.removed.contains(&raft.id()) {
+            self.removed_at = self.removed_at.or(Some(now));
+        }
+        let stops = match outputs.last() {
+            Some(Output::Halt(Exit::Stopped { .. })) => true,
+            _ if process.is_wake() && node.unsent_messages().is_some() => false,
+            _ => return Ok(()),
+        };
+        let is_valid = match (self.removed_at, self.stopped_at) {
+            (Some(at), _) => stops == (now >= at + REMOVAL_GRACE),
+            (_, Some(at)) if raft.leads() && now < at + process.settings.election_timeout => {
+                let can_lead = |id: &MemberId| {
+                    raft.follower_status(*id).is_some_and(|status| status.heard && status.counts)
+                };
+                let is_healthy =
+                    process.view.as_ref().is_some_and(|it| !it.corruption().has_mismatch());
+                !(stops && is_healthy && raft.conf().voters.iter().any(can_lead))
+            }
+            (_, at) => stops == at.is_some(),
+        };
+        let action = if stops { "exits" } else { "keeps running" };
+        ensure!(process, is_valid, "{action} at {now:?}, with {self:?}");
+        Ok(())
+    }
+
+    pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), Violation> {
+        let (before, after) = (&step.before, &step.after);
+        if self.led_term != after.led_term() {
+            (self.led_term, self.transfer) = (None, None);
+        }
+        if after.led_term().is_none() {
+            return Ok(());
+        }
+        let is_caught_up = |id| {
+            let status = step.member.raft.follower_status(id);
+            status.is_some_and(|status| status.counts && status.matched == after.last.index)
+        };
+        for message in step.decided.iter().filter(|message| message.body == Body::TimeoutNow) {
+            let to = message.to;
+            ensure!(
+                step,
+                step.is_opaque || step.changes_conf || is_caught_up(to),
+                "sends TimeoutNow to {to}, which does not have the whole log"
+            );
+            self.timeout_now = Some((to, step.now));
+        }
+        self.transfer.take_if(|(to, since)| {
+            step.now >= *since + step.settings.election_timeout || !step.voters().contains(to)
+        });
+        if let Some((to, since)) = self.transfer {
+            ensure!(step, before.last == after.last, "appends during the transfer to {to}");
+            let is_told = self.timeout_now.is_some_and(|(id, at)| id == to && at >= since);
+            ensure!(step, is_told || !is_caught_up(to), "sends no TimeoutNow to {to}");
+        }
+        if step.is_wake() {
+            self.check_start(step)?;
+            self.led_term = after.led_term().filter(|_| step.view.is_some());
+        }
+        Ok(())
+    }
+
+    /// Checks the transfers that have begun since the previous wake.
+    fn check_start(&mut self, step: &Step<'_>) -> Result<(), Violation> {
+        let Some(since) = step.last_wake.filter(|_| self.led_term.is_some()) else { return Ok(()) };
+        for note in step.notes() {
+            let Note::Transferring { to } = *note else { continue };
+            let leaves =
+                self.stopped_at.or(self.removed_at).is_some() || self.removals.contains(&step.id());
+            ensure!(
+                step,
+                self.is_asked || leaves || step.may_be_full || step.may_be_ineligible,
+                "transfers its leadership to {to} without a reason"
+            );
+            let is_voter = step.conf.is_voter(to) || step.voters().contains(&to);
+            ensure!(step, is_voter && to != step.id(), "transfers its leadership to {to}");
+            self.transfer = Some((to, since));
+        }
+        Ok(())
+    }
+}
+
+/// The member that an entry removes, if any.
+fn removal(entry: &Entry) -> Option<MemberId> {
+    let entry = Some(entry).filter(|entry| entry.kind == EntryKind::ConfChange)?;
+    let change = ConfChange::decode(entry.data.clone()).ok()?;
+    (change.kind == ConfChangeKind::RemoveNode).then_some(change.node)
+}

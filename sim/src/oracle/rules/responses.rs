@@ -1,0 +1,227 @@
+//! The `responses` oracle: every request gets exactly one final response, in time and after the view.
+//!
+//! - A request fails when its timeout expires, and not before. A timer wakes the member for that.
+//! - A timeout blames a lost connection if, and only if, the member knows no leader.
+//! - A member that stops responds to all waiting requests.
+//! - Each wake publishes the applied state and the leader, before any response that reflects them.
+
+use std::collections::BTreeMap;
+
+use quorate_core::Node;
+use quorate_core::base::id::ClientId;
+use quorate_core::base::time::{Duration, Instant};
+use quorate_core::interface::v3::{NodeRequest, NodeResponse};
+use quorate_core::interface::{
+    Exit, IndexStamp, Input, Output, Request, RequestFailure, Response, View,
+};
+
+use super::Violation;
+use super::observer::Observer;
+
+const NAME: &str = "responses";
+
+/// The timeout of a request is this plus two election timeouts, as in etcd.
+const BASE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The timeout of a joining member's request for a confirmed member list.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Default)]
+pub(super) struct Responses {
+    pending: BTreeMap<ClientId, Pending>,
+    /// The requests that need no further response, but may get one.
+    optional: BTreeMap<ClientId, Pending>,
+    /// No request is near its timeout before this time.
+    next_check: Instant,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Pending {
+    kind: Kind,
+    arrived: Instant,
+    /// When the timeout began. `None` while the request waits for the boot, or for v3 to be enabled.
+    since: Option<Instant>,
+    timeout: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// A watch or a step of a transfer, which has no timeout.
+    Stream,
+    V3Write,
+    /// A request about a lease. It may pass through several queues, and time out at a later wake.
+    Lease,
+    MoveLeader,
+    Other,
+}
+
+impl Responses {
+    pub(super) fn on_input(&mut self, process: &Observer, input: &Input) {
+        match input {
+            Input::Client { id, request } => {
+                let kind = match request {
+                    Request::Watch(_) | Request::Transfer(_) => Kind::Stream,
+                    Request::V3(request) => match **request {
+                        NodeRequest::Write(_) => Kind::V3Write,
+                        NodeRequest::MoveLeader(_) => Kind::MoveLeader,
+                        NodeRequest::Latest => Kind::Other,
+                        _ => Kind::Lease,
+                    },
+                    _ => Kind::Other,
+                };
+                let elections = process.settings.election_timeout * 2;
+                let timeout = match request {
+                    Request::Confirm => CONFIRM_TIMEOUT,
+                    _ if kind == Kind::MoveLeader => elections,
+                    _ => BASE_TIMEOUT + elections,
+                };
+                let arrived = process.now;
+                let since = is_admitted(process, kind).then_some(arrived);
+                self.pending.insert(*id, Pending { kind, arrived, since, timeout });
+                let check_at = since.map_or(arrived, |since| since + timeout / 2);
+                self.next_check = self.next_check.min(check_at);
+            }
+            Input::Gone { id } => self.optional.extend(self.pending.remove_entry(id)),
+            _ => {}
+        }
+    }
+
+    pub(super) fn check(
+        &mut self,
+        process: &Observer,
+        node: &Node,
+        outputs: &[Output],
+    ) -> Result<(), Violation> {
+        let mut has_responded = false;
+        for output in outputs {
+            match output {
+                Output::Reply { id, response, last } => {
+                    has_responded = process.state.is_some();
+                    self.check_response(process, node, *id, response, *last)?;
+                }
+                Output::Publish(view) => {
+                    ensure!(process, !has_responded, "responds before it publishes its view");
+                    check_view(process, node, view)?;
+                }
+                Output::Halt(exit) => {
+                    let waiting = self.pending.values().next();
+                    let is_orderly = matches!(exit, Exit::Stopped { .. });
+                    ensure!(process, !is_orderly || waiting.is_none(), "stops with {waiting:?}");
+                    return Ok(());
+                }
+                _ => {}
+            }
+        }
+        let Some(member) = node.inspect().filter(|_| process.is_wake()) else { return Ok(()) };
+        if let Some(view) = &process.view {
+            let published = (view.applied, view.leader);
+            let actual = (member.raft.applied_index(), member.raft.leader());
+            ensure!(
+                process,
+                published == actual && (member.ready || !view.ready),
+                "has published the applied index and leader {published:?} instead of {actual:?}"
+            );
+        }
+        if process.now >= self.next_check { self.check_timeouts(process, node) } else { Ok(()) }
+    }
+
+    fn check_response(
+        &mut self,
+        process: &Observer,
+        node: &Node,
+        id: ClientId,
+        response: &Response,
+        last: bool,
+    ) -> Result<(), Violation> {
+        let requests =
+            if self.pending.contains_key(&id) { &mut self.pending } else { &mut self.optional };
+        let request = if last { requests.remove(&id) } else { requests.get(&id).copied() };
+        ensure!(
+            process,
+            request.is_some_and(|request| last || request.kind == Kind::Stream),
+            "sends {response:?} (last: {last}) for {request:?}"
+        );
+        let (Some(request), Some(member)) = (request, node.inspect()) else { return Ok(()) };
+        if matches!(response, Response::Event(_)) {
+            // As in etcd, a stream that begins with an event from the history is not registered.
+            self.optional.extend(self.pending.remove_entry(&id));
+        }
+        let is_published = match (response, &process.view) {
+            (Response::Keys { stamp, .. }, Some(view)) => {
+                stamp.store_index <= view.stamp.store_index
+                    && stamp.raft_term <= view.stamp.raft_term
+                    && (process.state.map_or(0, |it| it.applied)..=member.raft.commit())
+                        .contains(&stamp.raft_index)
+            }
+            (Response::V3(NodeResponse::Written { revision, .. }), Some(view)) => {
+                *revision <= view.keys.revision()
+            }
+            _ => true,
+        };
+        ensure!(process, is_published, "sends {response:?}, which its view does not reflect");
+        if let Response::Failed(
+            failure @ (RequestFailure::TimedOut
+            | RequestFailure::TimedOutLeaderFailure
+            | RequestFailure::TimedOutConnectionLost),
+        ) = response
+        {
+            let waited = process.now.since(request.arrived);
+            ensure!(process, waited >= request.timeout, "times out {request:?} after {waited:?}");
+            let blames_connection = *failure == RequestFailure::TimedOutConnectionLost;
+            let leader = member.raft.leader();
+            let is_settled = request.since.is_some() && request.kind != Kind::MoveLeader;
+            ensure!(
+                process,
+                !is_settled || process.may_be_ineligible || blames_connection == leader.is_none(),
+                "reports {failure:?} with the leader {leader:?}"
+            );
+        }
+        Ok(())
+    }
+
+    fn check_timeouts(&mut self, process: &Observer, node: &Node) -> Result<(), Violation> {
+        let now = process.now;
+        let wake_at = node.deadline().map(|(at, _)| at);
+        self.next_check = now + BASE_TIMEOUT;
+        for request in self.pending.values_mut().filter(|it| it.kind != Kind::Stream) {
+            if request.since.is_none() && is_admitted(process, request.kind) {
+                request.since = Some(now);
+            }
+            let Some(since) = request.since else {
+                self.next_check = now;
+                continue;
+            };
+            let due = since + request.timeout;
+            ensure!(process, now < due, "has not responded to {request:?} at {now:?}");
+            ensure!(
+                process,
+                request.kind == Kind::Lease || wake_at.is_some_and(|at| at <= due),
+                "sleeps until {wake_at:?}, beyond the timeout of {request:?}"
+            );
+            // One more look at the timer, shortly before it is due.
+            let near = since + request.timeout * 9 / 10;
+            self.next_check = self.next_check.min(if now < near { near } else { due });
+        }
+        Ok(())
+    }
+}
+
+/// Checks the indexes and terms in a new view.
+fn check_view(process: &Observer, node: &Node, view: &View) -> Result<(), Violation> {
+    let Some(member) = node.inspect().filter(|_| process.state.is_some()) else { return Ok(()) };
+    let raft = member.raft;
+    let stamp = IndexStamp {
+        store_index: member.store.index(),
+        raft_index: raft.commit(),
+        raft_term: raft.log().term_at(raft.applied_index()).unwrap_or(0),
+    };
+    let (actual, expected) = ((view.term, view.stamp), (raft.term(), stamp));
+    ensure!(process, actual == expected, "publishes {actual:?} instead of {expected:?}");
+    Ok(())
+}
+
+/// Whether the timeout of a request runs. It starts again after the boot, and once v3 is enabled.
+fn is_admitted(process: &Observer, kind: Kind) -> bool {
+    process.state.is_some()
+        && (kind != Kind::V3Write || process.view.as_ref().is_some_and(|view| view.has_v3))
+}
