@@ -91,7 +91,7 @@ impl Rules {
         oracles.responses.on_input(observer, input);
         oracles.reads.on_input(observer, input, committed);
         oracles.transfer.on_input(observer, input);
-        oracles.voting.on_input(input);
+        oracles.voting.on_input(observer, input);
         oracles.following.on_input(input);
         oracles.housekeeping.on_input(input);
     }
@@ -109,10 +109,13 @@ impl Rules {
         oracles.responses.check(observer, node, outputs)?;
         oracles.transfer.check_stop(observer, node, outputs)?;
         let Some(step) = observer.step(node, outputs) else { return Ok(()) };
-        let verdict = self.disturbance.check(&step, time).and_then(|()| oracles.check(&step));
+        if !step.is_idle() {
+            self.disturbance.check(&step, time)?;
+            oracles.check(&step)?;
+        }
         let summary = step.summary();
         observer.finish_step(node, summary);
-        verdict
+        Ok(())
     }
 }
 

@@ -175,14 +175,16 @@ impl Observer {
         let unsent = unsent.inspect(|message| {
             counts = (counts.0 + 1, counts.1 + usize::from(!is_ack(message)));
         });
-        let decided: Vec<&Message> = match self.cause {
+        let mut decided = Vec::new();
+        let add = |message| decided.push(message);
+        match self.cause {
             // Acknowledgements wait for a later sync. All other messages leave in order.
             Cause::Wake => {
                 let all = super::step::sent(outputs).chain(unsent);
-                all.filter(|message| !is_ack(message)).skip(self.unsent.1).collect()
+                all.filter(|message| !is_ack(message)).skip(self.unsent.1).for_each(add);
             }
-            _ => unsent.skip(self.unsent.0).collect(),
-        };
+            _ => unsent.skip(self.unsent.0).for_each(add),
+        }
         let after = RaftState::of(member.raft);
         let before = self.state.unwrap_or(after);
         let may_change_conf = self.state.is_none() || after.applied != before.applied;
@@ -221,11 +223,13 @@ impl Observer {
         self.unsent = step.unsent;
     }
 
+    #[inline]
     pub(super) const fn is_wake(&self) -> bool {
         matches!(self.cause, Cause::Wake)
     }
 
     /// Whether the input is this event of the link to `peer`.
+    #[inline]
     pub(super) fn is_link_event(&self, peer: MemberId, event: LinkEvent) -> bool {
         matches!(self.cause, Cause::Link(from, actual) if (from, actual) == (peer, event))
     }
@@ -236,6 +240,7 @@ impl Observer {
     }
 
     /// Whether the member surely leads, or has heard its leader within the election timeout.
+    #[inline]
     pub(super) fn has_lease(&self) -> bool {
         self.is_in_lease(self.sure_contact)
     }
@@ -245,12 +250,14 @@ impl Observer {
         self.is_in_lease(self.possible_contact)
     }
 
+    #[inline]
     fn is_in_lease(&self, contact: Option<Instant>) -> bool {
         let is_recent = contact.is_some_and(|at| self.now < at + self.settings.election_timeout);
         self.state.is_some_and(|it| it.role == Role::Leader || it.leader.is_some() && is_recent)
     }
 }
 
+#[inline]
 const fn is_ack(message: &Message) -> bool {
     matches!(message.body, Body::Appended { .. } | Body::Held { .. })
 }

@@ -100,7 +100,9 @@ impl ReadIndex {
             |index| index < after.base || step.log().term_at(index) == Some(after.term);
         match step.received().map(|message| (message, &message.body)) {
             Some((message, Body::HeartbeatResponse { context })) if message.term == after.term => {
-                if let Some(&round) = self.rounds.get(context) {
+                if !context.is_empty()
+                    && let Some(&round) = self.rounds.get(context)
+                {
                     let confirmed = self.confirmed.entry(message.from).or_default();
                     *confirmed = round.max(*confirmed);
                 }

@@ -59,6 +59,7 @@ pub(super) struct RaftState {
 }
 
 impl RaftState {
+    #[inline]
     pub(super) fn of(raft: &Raft) -> Self {
         let role = match (raft.leads(), raft.campaigns()) {
             (true, _) => Role::Leader,
@@ -81,6 +82,7 @@ impl RaftState {
     }
 
     /// The term in which the member leads.
+    #[inline]
     pub(super) fn led_term(&self) -> Option<u64> {
         (self.role == Role::Leader).then_some(self.term)
     }
@@ -138,6 +140,7 @@ impl Received {
     }
 
     /// Whether only a leader sends such a message.
+    #[inline]
     pub(super) const fn is_from_leader(&self) -> bool {
         matches!(self.body, Body::Append { .. } | Body::Heartbeat { .. } | Body::Snapshot(_))
     }
@@ -177,30 +180,36 @@ pub(super) struct StepSummary {
 impl Deref for Step<'_> {
     type Target = Observer;
 
+    #[inline]
     fn deref(&self) -> &Observer {
         self.process
     }
 }
 
 impl Step<'_> {
+    #[inline]
     pub(super) const fn id(&self) -> MemberId {
         self.member.raft.id()
     }
 
+    #[inline]
     pub(super) const fn log(&self) -> &Log {
         self.member.raft.log()
     }
 
     /// The voters after the step.
+    #[inline]
     pub(super) const fn voters(&self) -> &BTreeSet<MemberId> {
         &self.member.raft.conf().voters
     }
 
     /// The entries after the index `after`, up to `last`, that the log still has.
+    #[inline]
     pub(super) fn entries(&self, after: u64, last: u64) -> impl Iterator<Item = &Entry> {
         (after.max(self.after.base) + 1..=last).filter_map(|index| self.log().get(index))
     }
 
+    #[inline]
     pub(super) fn notes(&self) -> impl Iterator<Item = &Note> {
         self.outputs.iter().filter_map(|output| match output {
             Output::Note(note) => Some(note),
@@ -209,6 +218,7 @@ impl Step<'_> {
     }
 
     /// The message that has arrived. Raft may have got it now, may get it later, or never.
+    #[inline]
     pub(super) const fn received(&self) -> Option<&Received> {
         match &self.process.cause {
             Cause::Message(message) => Some(message),
@@ -217,27 +227,40 @@ impl Step<'_> {
     }
 
     /// The message that Raft has surely handled, and that alone explains the step.
+    #[inline]
     pub(super) fn handled(&self) -> Option<&Received> {
         self.received().filter(|it| !self.is_opaque && (it.is_certain || self.has_effect))
     }
 
+    /// Whether the input has had no effect on Raft, and needs none.
+    pub(super) const fn is_idle(&self) -> bool {
+        matches!(self.process.cause, Cause::Other)
+            && !self.has_effect
+            && !self.is_opaque
+            && self.outputs.is_empty()
+    }
+
     /// Whether the member has surely heard the leader of its term.
+    #[inline]
     pub(super) fn hears_leader(&self) -> bool {
         self.handled().is_some_and(|it| it.is_from_leader() && it.term == self.after.term)
     }
 
+    #[inline]
     pub(super) fn may_hear_leader(&self) -> bool {
         let is_current = |it: &Received| it.is_from_leader() && it.term >= self.after.term;
         self.is_opaque || self.received().is_some_and(is_current)
     }
 
     /// Whether the leader of this follower has closed its connection.
+    #[inline]
     pub(super) fn closes_leader(&self) -> bool {
         let leader = self.before.leader.filter(|_| self.before.role == Role::Follower);
         leader.is_some_and(|leader| self.is_link_event(leader, LinkEvent::Closed))
     }
 
     /// Whether the member has begun a pre-vote. The first wake logs the pre-vote of the boot.
+    #[inline]
     pub(super) fn begins_pre_vote(&self) -> bool {
         if self.state.is_none() {
             return self.after.role == Role::Candidate;
@@ -247,15 +270,18 @@ impl Step<'_> {
     }
 
     /// Whether the member has voted for itself in a new term.
+    #[inline]
     pub(super) fn begins_election(&self) -> bool {
         self.after.term > self.before.term && self.after.vote == Some(self.id())
     }
 
     /// Whether the member has replaced its log with a snapshot.
+    #[inline]
     pub(super) fn installs_snapshot(&self) -> bool {
         self.before.is_installing && !self.is_wake() && self.after.base > self.before.base
     }
 
+    #[inline]
     pub(super) fn summary(&self) -> StepSummary {
         StepSummary {
             after: self.after,
@@ -269,6 +295,7 @@ impl Step<'_> {
 }
 
 /// The messages that leave the member.
+#[inline]
 pub(super) fn sent(outputs: &[Output]) -> impl Iterator<Item = &Message> {
     outputs.iter().filter_map(|output| match output {
         Output::Send(message) => Some(message),

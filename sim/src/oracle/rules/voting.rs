@@ -19,6 +19,7 @@ use quorate_core::interface::Input;
 use quorate_core::raft::{Body, Integrity, Message};
 
 use super::Violation;
+use super::observer::Observer;
 use super::step::{RaftState, Received, Step};
 
 const NAME: &str = "voting";
@@ -32,9 +33,10 @@ pub(super) struct Voting {
 }
 
 impl Voting {
-    pub(super) fn on_input(&mut self, input: &Input) {
+    pub(super) fn on_input(&mut self, process: &Observer, input: &Input) {
         if let Input::Met { peer, .. } | Input::Peer { message: Message { from: peer, .. }, .. } =
             input
+            && process.now < self.wait_until
         {
             self.contacted.insert(*peer);
         }
