@@ -60,6 +60,12 @@ impl Disturbance {
     /// Checks a step at the true `time`.
     pub(super) fn check(&mut self, step: &Step<'_>, time: u64) -> Result<(), Violation> {
         let (before, after) = (&step.before, &step.after);
+        if step.state.is_none() {
+            // The member's directory may have moved from another host.
+            for standing in &mut self.hosts {
+                standing.loyalty.take_if(|loyalty| loyalty.member == step.id());
+            }
+        }
         let standing = &mut self.hosts[step.host];
         let is_loyal =
             step.has_lease() && (before.term, before.leader) == (after.term, after.leader);

@@ -57,7 +57,8 @@ impl Following {
             && matches!(message.body, Body::Append { .. })
             && (!message.fits || step.handled().is_none())
         {
-            self.buffered = self.buffered.max((message.term, message.tail.index));
+            let (term, index) = self.buffered;
+            self.buffered = (term.max(message.term), index.max(message.tail.index));
         }
         if step.is_opaque {
             return Ok(());

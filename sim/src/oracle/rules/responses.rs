@@ -76,7 +76,10 @@ impl Responses {
                     _ => BASE_TIMEOUT + elections,
                 };
                 let arrived = process.now;
-                let since = is_admitted(process, kind).then_some(arrived);
+                // A promotion moves to the queue of changes at the next wake.
+                let is_queued =
+                    is_admitted(process, kind) && !matches!(request, Request::Members(_));
+                let since = is_queued.then_some(arrived);
                 self.pending.insert(*id, Pending { kind, arrived, since, timeout });
                 let check_at = since.map_or(arrived, |since| since + timeout / 2);
                 self.next_check = self.next_check.min(check_at);
@@ -195,7 +198,9 @@ impl Responses {
             ensure!(process, now < due, "has not responded to {request:?} at {now:?}");
             ensure!(
                 process,
-                request.kind == Kind::Lease || wake_at.is_some_and(|at| at <= due),
+                request.kind == Kind::Lease
+                    || process.view.is_none()
+                    || wake_at.is_some_and(|at| at <= due),
                 "sleeps until {wake_at:?}, beyond the timeout of {request:?}"
             );
             // One more look at the timer, shortly before it is due.

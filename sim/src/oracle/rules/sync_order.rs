@@ -27,8 +27,8 @@ pub(super) struct SyncOrder {
     changes: VecDeque<(u64, u64)>,
     /// The same for the index of an installed snapshot.
     snapshot: Option<(u64, u64)>,
-    /// Whether the log was truncated since it was last durable as a whole. Raft's durable index
-    /// then ignores the writes from before.
+    /// Whether the log may have been truncated since it was last durable as a whole. Raft's durable
+    /// index then ignores the writes from before.
     is_truncated: bool,
 }
 
@@ -70,9 +70,7 @@ impl SyncOrder {
         while self.changes.pop_front_if(|(at, _)| *at <= synced).is_some() {}
         self.snapshot.take_if(|(at, _)| *at <= synced);
         self.is_truncated = after.durable < after.last.index
-            && (self.is_truncated
-                || step.received().is_some_and(|it| it.conflicts)
-                || step.is_opaque);
+            && (self.is_truncated || before.last.term != after.last.term);
     }
 
     fn check_message(&self, step: &Step<'_>, message: &Message) -> Result<(), Violation> {
