@@ -9,7 +9,7 @@ use clap::{Parser, Subcommand};
 use sim::runner::find_failure;
 use sim::worlds::WorldKind;
 use sim_planted::planted::{
-    BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, parse_bug, search_bug, seeds_by_world,
+    BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, Search, TABLE_HEADER, parse_bug, seeds_by_world,
 };
 
 /// Looks for each planted bug with ordinary random runs, from ten unrelated bases, and prints how
@@ -61,7 +61,7 @@ fn search(Arguments { bugs, budget, bases, jobs, .. }: Arguments) -> ExitCode {
     println!("{TABLE_HEADER}");
     let mut searches: Vec<BugSearch> = Vec::new();
     for bug in bugs {
-        let search = search_bug(bug, bases, budget, jobs);
+        let search = Search { bases, budget, jobs, hints: &[], oracle: None }.run(bug);
         println!("{search}");
         searches.push(search);
     }

@@ -68,9 +68,9 @@ pub fn seeds_by_world(searches: &[BugSearch]) -> BTreeMap<&'static str, u64> {
 pub struct Detection {
     /// The oracle that fired; `None` if the budget was spent.
     pub oracle: Option<&'static str>,
-    /// How many seeds ran, including the one that found the bug.
+    /// The position of the seed that found the bug; the base has position 1.
     pub seeds: u64,
-    /// The simulated time of these runs, in milliseconds.
+    /// The simulated time of the search, in milliseconds.
     pub simulated_ms: u64,
 }
 
@@ -133,40 +133,60 @@ pub fn check_regression(script: &Script, seeds: Range<u64>) -> Vec<String> {
     failures
 }
 
-/// Searches for a bug from each of `bases`, on `jobs` threads, with at most `budget` seeds each.
-pub fn search_bug(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearch {
-    with_bug(Some(bug), || search_bases(bug, bases, budget, jobs))
+/// How to search for a bug.
+#[derive(Clone, Copy, Debug)]
+pub struct Search<'a> {
+    /// The first seeds of independent searches.
+    pub bases: &'a [u64],
+    /// The maximum number of seeds from each base.
+    pub budget: u64,
+    /// The number of threads.
+    pub jobs: usize,
+    /// For each base, the [`Detection::seeds`] of an earlier search. That seed runs first.
+    pub hints: &'a [u64],
+    /// Count only the runs in which this oracle fires. The rule checks are then off, because they
+    /// would fire before it.
+    pub oracle: Option<&'a str>,
 }
 
-fn search_bases(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearch {
-    let next = AtomicUsize::new(0);
-    let detections = Mutex::new(vec![None; bases.len()]);
-    thread::scope(|scope| {
-        for _ in 0..jobs.max(1) {
-            scope.spawn(|| {
-                while let at = next.fetch_add(1, Ordering::Relaxed)
-                    && let Some(base) = bases.get(at)
-                {
-                    let detection = search_from(world_of(bug), *base, budget);
-                    detections.lock().expect("no holder of this lock panics")[at] = Some(detection);
-                }
-            });
-        }
-    });
-    let detections = detections.into_inner().expect("no holder of this lock panics");
-    BugSearch { bug, detections: detections.into_iter().flatten().collect() }
-}
-
-fn search_from(world: WorldKind, base: u64, budget: u64) -> Detection {
-    let mut detection = Detection { oracle: None, seeds: 0, simulated_ms: 0 };
-    while detection.oracle.is_none() && detection.seeds < budget {
-        let seed = base.wrapping_add(detection.seeds);
-        let report = world.run(&world.scenario(seed), false);
-        detection.seeds += 1;
-        detection.simulated_ms += report.stats.simulated_ms;
-        detection.oracle = report.violation.map(|(_, violation)| violation.oracle);
+impl Search<'_> {
+    /// Searches for a bug from each base.
+    pub fn run(&self, bug: Bug) -> BugSearch {
+        let next = AtomicUsize::new(0);
+        let detections = Mutex::new(vec![None; self.bases.len()]);
+        let work = || {
+            while let at = next.fetch_add(1, Ordering::Relaxed)
+                && let Some(base) = self.bases.get(at)
+            {
+                let detection = self.run_from(world_of(bug), *base, self.hints.get(at).copied());
+                detections.lock().expect("no holder of this lock panics")[at] = Some(detection);
+            }
+        };
+        with_bug(Some(bug), || {
+            thread::scope(|scope| (0..self.jobs.max(1)).for_each(|_| drop(scope.spawn(work))));
+        });
+        let detections = detections.into_inner().expect("no holder of this lock panics");
+        BugSearch { bug, detections: detections.into_iter().flatten().collect() }
     }
-    detection
+
+    fn run_from(&self, world: WorldKind, base: u64, hint: Option<u64>) -> Detection {
+        let positions = 1..=self.budget;
+        let hint = hint.filter(|hint| positions.contains(hint));
+        let mut simulated_ms = 0;
+        for seeds in hint.into_iter().chain(positions) {
+            let mut scenario = world.scenario(base.wrapping_add(seeds - 1));
+            if self.oracle.is_some() {
+                scenario.options.rule_checks = 0;
+            }
+            let report = world.run(&scenario, false);
+            simulated_ms += report.stats.simulated_ms;
+            let oracle = report.violation.map(|(_, violation)| violation.oracle);
+            if oracle.is_some_and(|oracle| self.oracle.is_none_or(|wanted| wanted == oracle)) {
+                return Detection { oracle, seeds, simulated_ms };
+            }
+        }
+        Detection { oracle: None, seeds: self.budget, simulated_ms }
+    }
 }
 
 impl BugSearch {
