@@ -1,6 +1,6 @@
 //! Deterministic simulation of Quorate clusters.
 //!
-//! `docs/testing.md` has the commands. This page lists what the simulator models and what it omits.
+//! `docs/simulation.md` has the commands. This page lists what the simulator models and what it omits.
 //! There are three *worlds*: [`lockstep`] drives the core alone, `world` also runs the driver, and
 //! `migration` runs the core among models of etcd members. The faults of a run come from a random
 //! [`plan`], or from a [`script`].
@@ -25,13 +25,16 @@
 //!   service also restarts, compacts its history, lets logins expire, and has a dead endpoint.
 //! - **Operators**: wrong member lists and tokens; wiped, swapped and restored data directories; a
 //!   second process with a member's flags; conflicting membership changes.
-//! - **Clients**: they lose responses, time out, and continue at another member. `world` has
-//!   no v3 clients.
+//! - **Clients**: they lose responses, time out, and continue at another member.
+//! - **Unequal members**: quotas, request limits and internal limits differ between processes. In
+//!   `lockstep`, one member may report an older release for a while.
+//! - **Triggers**: crashes, pauses, isolations and disk faults at, or just after, any kind of note,
+//!   message, call or disk operation. [`branches`] counts the paths of boot and recovery.
 //!
 //! `lockstep` also duplicates and reorders messages, but never duplicates proposals or snapshots:
 //! peers use TCP, which duplicates nothing, and Raft could not detect the copy. `world` models TCP
 //! as programs see it: retransmission timeouts, resets, half-closed connections, partial reads and
-//! writes.
+//! writes. Its v3 clients use gRPC with small flow-control windows, and the JSON gateway.
 //!
 //! # In `migration`
 //! - **etcd 3.5 and 3.6**: their entries, apply rules, leases, tokens, peer routes, corruption
@@ -49,7 +52,10 @@
 //!
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs.
-//! - In `world`: several threads; TLS for clients; v3 clients.
+//! - In `world`: several threads; TLS for clients; v3 discovery; WebSockets, gzip and `Snapshot`
+//!   streams; fragments of watch responses; members of older releases.
+//! - v2 users, JWTs, client certificates, `Observe`, the memory limit of the store, v2 writes to a
+//!   full store, malformed v2 forms; wide clients together with tenants.
 //! - In `migration`: failing, full or damaged disks; lost data; TLS, JWTs, watches and v2 clients;
 //!   etcd's own Raft, its lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.
 //! - Members that lose their data before the cluster has formed, or before the log has their name;
