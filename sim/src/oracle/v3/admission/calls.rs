@@ -14,7 +14,7 @@ use quorate_core::proto::lease::{
 };
 use quorate_core::proto::log::{Proposal, RequestHeader};
 use quorate_core::proto::maintenance::{HashKvResponse, HeaderResponse, StatusResponse};
-use quorate_core::state::v3::keyspace::Lease;
+use quorate_core::state::v3::keyspace::{KvHash, Lease};
 
 use super::state::grows;
 use super::users::{login_index, operations, require};
@@ -47,6 +47,8 @@ struct Call<'a> {
     header: Option<ResponseHeader>,
     /// The index of the last v3 entry that was committed before the call.
     committed: u64,
+    /// The checksum that a member may have kept from a compaction at the requested revision.
+    kept_hash: Option<KvHash>,
 }
 
 impl Admission {
@@ -83,7 +85,8 @@ impl Admission {
         let (before, during) =
             self.entries.split_at(self.entries.partition_point(|it| it.committed < called));
         let committed = before.last().map_or(0, |entry| entry.index);
-        let call = Call { request, proposal: as_proposal(request), result, header, committed };
+        let (proposal, kept_hash) = (as_proposal(request), self.kept_hash(request, &result));
+        let call = Call { request, proposal, result, header, committed, kept_hash };
         let all_views = self
             .hosts
             .iter()
@@ -104,6 +107,28 @@ impl Admission {
         let last = views.first().map(|view| call.respond(view, &identities[0]));
         let entry = during.iter().rfind(|entry| call.is_logged_as(entry)).map(|it| &it.result);
         fail(format!(" as one of {identities:?}; a view gives {last:?}, and the log {entry:?}"))
+    }
+
+    /// The checksum from before a compaction at the revision of a `HashKV` call, if there was one.
+    fn kept_hash(
+        &self,
+        request: &RpcRequest,
+        result: &Result<RpcResponse, RpcError>,
+    ) -> Option<KvHash> {
+        let (RpcRequest::HashKv(request), Ok(RpcResponse::HashKv(response))) = (request, result)
+        else {
+            return None;
+        };
+        let (revision, compacted) = (request.revision, response.compact_revision);
+        let images = || self.entries.iter().map(|entry| entry.after.keys.as_image());
+        images().find(|keys| keys.compacted() == revision && revision > compacted.max(0))?;
+        // If a member saw two compactions at once, no state of the model has its checksum.
+        let before = images().rfind(|keys| keys.compacted() == compacted)?;
+        Some(before.hash_kv(revision).unwrap_or(KvHash {
+            hash: response.hash,
+            revision,
+            compacted,
+        }))
     }
 
     /// The identities that members may have given a client. Never empty.
@@ -337,7 +362,8 @@ impl Call<'_> {
             (RpcRequest::Status(_), _) => StatusResponse::default().into(),
             (RpcRequest::HashKv(request), _) => {
                 allow(rights.is_admin())?;
-                let hashed = keys.hash_kv(request.revision)?;
+                let kept = self.kept_hash.filter(|kept| kept.revision <= keys.compacted());
+                let hashed = kept.map_or_else(|| keys.hash_kv(request.revision), Ok)?;
                 let (compact_revision, hash_revision) = (hashed.compacted, hashed.revision);
                 HashKvResponse { header, hash: hashed.hash, compact_revision, hash_revision }.into()
             }
