@@ -114,6 +114,8 @@ branches! {
     ResumeRecovery,
     /// A member rejoins the quorum after a data loss.
     Recover,
+    /// A member restarts with `-force-new-cluster`.
+    ForceNewCluster,
     /// A starting process is asked to stop.
     StopWhileBooting,
     /// A start is refused: the disk is full.
@@ -158,8 +160,6 @@ branches! {
     LoseCommittedEntries: "every message comes with its sender's record, which reveals the loss first",
     /// A start is refused: the SRV records stay incomplete, or keep differing.
     RefuseAfterSrvTimeout: "members wait for records longer than a run lasts",
-    /// A member restarts with `-force-new-cluster`.
-    ForceNewCluster: "no operator gives up committed entries",
     /// A member takes over a directory of etcd.
     TakeOver: "only the world `migration` has such directories",
     /// A start is refused: files are missing, misnamed, or from different directories.

@@ -13,6 +13,7 @@ mod host;
 mod http;
 mod liveness;
 mod node;
+mod operations;
 mod process;
 mod queue;
 mod script;

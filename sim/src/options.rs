@@ -329,6 +329,9 @@ options! {
     divergence,
     /// Whether that member is the leader.
     leader_diverges,
+    /// Random requests of an operator after the liveness phase, unless a member diverges; only in
+    /// `lockstep`.
+    operations,
     /// The minor release of the etcd members: 5 or 6. This option and the next ones apply only in
     /// `migration`.
     etcd_minor,
@@ -428,6 +431,7 @@ impl Options {
             self.change_mean_ms = 0;
             self.spares = 0;
         }
+        self.normalize_features();
         self
     }
 
@@ -578,6 +582,7 @@ impl Options {
         self.adapt_wide_clients();
         self.old_release_ms = 0;
         self.divergence = 0;
+        self.operations = 0;
         self.first_death_ms = 0;
         self.with_fewer_v2_clients()
     }

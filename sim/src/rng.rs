@@ -50,6 +50,8 @@ pub enum RngStream {
     Triggers = 31,
     /// The triggered faults themselves.
     TriggeredFaults = 32,
+    /// The requests of the operations phase.
+    Operations = 33,
     /// The options of the `migration` world.
     Migration = 17,
     /// The route of the operator in that world.

@@ -17,7 +17,7 @@ const RUNS: u64 = 145;
 const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: inherently rare events, and those of `lockstep` only.
-const RARE_COUNTERS: [&str; 28] = [
+const RARE_COUNTERS: [&str; 29] = [
     // Few of these short runs fill their quota.
     "over_quota",
     "undecided",
@@ -45,6 +45,7 @@ const RARE_COUNTERS: [&str; 28] = [
     "taken_out",
     "back_in_service",
     "disputes",
+    "operations",
     "promotions",
     "promotions_refused",
 ];

@@ -179,6 +179,14 @@ bugs! {
     PromoteUnstarted,
     /// A member that was added as a learner is promoted without a client's request.
     PromoteUnasked,
+    /// The leader approves no promotion that a follower has forwarded.
+    RefuseForwardedPromotion,
+    /// A change of a peer's history is written only along with a new peer.
+    SkipLazyWrite,
+    /// `-force-new-cluster` does not commit the removals that it appends.
+    ForceWithoutCommit,
+    /// The permission for one v2 key also allows recursive requests.
+    IgnoreRecursion,
     /// A cluster imported from etcd 3.5 keeps that version, and joining members refuse it.
     KeepImportedVersion,
     /// A new cluster enables the v3 API only once its leader has heard from every member.

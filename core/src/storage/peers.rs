@@ -53,7 +53,7 @@ fn encode(peers: &PeerRecords) -> Vec<u8> {
 }
 
 /// Decodes the file. Fails if it is damaged or was written by a later release.
-pub(crate) fn decode(file: &[u8]) -> Result<PeerRecords, Refusal> {
+pub fn decode(file: &[u8]) -> Result<PeerRecords, Refusal> {
     let content = FILE.decode(file)?;
     let size = if FILE.has_version(file, 1) { V1_RECORD_LEN } else { RECORD_LEN };
     content.chunks(size).map(decode_record).collect::<Option<_>>().ok_or_else(|| FILE.damaged())

@@ -29,8 +29,8 @@ const PREEMPTED: &[(&str, Bug)] = &[("event_history", Bug::LoseCreatedIndex)];
 const PROVEN_ELSEWHERE: [&str; 2] = ["election_safety", "repetition"];
 
 /// The oracles without a file of their own.
-const BUILT_IN_ORACLES: [&str; 5] =
-    ["explained_exit", "fault_halts", "liveness", "no_panic", "progress"];
+const BUILT_IN_ORACLES: [&str; 6] =
+    ["explained_exit", "fault_halts", "liveness", "no_panic", "operations", "progress"];
 
 #[test]
 fn swarm_finds_every_planted_bug_and_nothing_else() {

@@ -169,7 +169,11 @@ pub(super) fn on_result(world: &mut impl Hosts, number: usize, result: ChangeRes
 }
 
 /// Schedules an operator's request to promote a learner, possibly before the learner has started.
+/// Some learners are left for the operations phase.
 fn schedule_promotion(world: &mut impl Hosts, change: Change, id: MemberId) {
+    if world.parts().options.operations > 0 && world.random_index(3) == 0 {
+        return;
+    }
     let number = world.parts().host_states.add_operation(change, MembersRequest::Promote { id });
     let after_us = world.random_index(2 * MAX_START_DELAY_US as usize) as u64;
     world.schedule_fault(after_us, FaultEvent::RetryChange(number));

@@ -63,6 +63,7 @@ impl<M: Machine> World<M> {
         running.machine = diverged;
         self.stats.divergences = 1;
         self.clients_paused = true;
+        self.oracles_ended = true;
         self.divergence = Some(DivergencePhase {
             oracle: Divergence::new(host, member, damage, others >= 2 && others > voters / 2),
             hosts: healthy.to_vec(),

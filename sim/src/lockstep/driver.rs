@@ -162,7 +162,7 @@ impl<M: Machine> World<M> {
 
     /// Passes a node's outputs to the oracles, before they take effect.
     fn check_outputs(&mut self, host: usize, outputs: &[Output]) {
-        if self.divergence.is_some() {
+        if self.oracles_ended {
             return self.check_diverged_outputs(host, outputs);
         }
         let Some(running) = &self.hosts[host].running else { return };
@@ -280,6 +280,10 @@ impl<M: Machine> World<M> {
     fn handle_reply(&mut self, process: Process, id: ClientId, response: Response, last: bool) {
         let verdict = self.oracles.v3().renewals.on_reply(process.host, id, &response, self.time);
         self.check(verdict);
+        if let Some((_, awaited)) = self.operator_request.as_mut().filter(|it| it.0 == id) {
+            *awaited = Some(response);
+            return;
+        }
         let Some(running) = self.hosts[process.host].process(process) else { return };
         if let Some(call) = running.calls_v3.remove(&id) {
             return self.continue_call(call, response);

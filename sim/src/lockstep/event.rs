@@ -70,8 +70,8 @@ pub(super) enum Event {
     StopDeadline(Process),
     /// A fault starts or ends.
     Fault(FaultEvent),
-    /// A step of the script may have waited long enough.
-    ScriptTimer,
+    /// The script or the operator may have waited long enough.
+    Timer,
     /// The faults end.
     BeginLiveness,
     /// Time to check whether the healthy quorum has converged.
@@ -118,7 +118,7 @@ impl Event {
             Self::Start(p) => add_event(digest, 16, p.host),
             Self::Resume(p) => add_event(digest, 17, p.host),
             Self::StopDeadline(p) => add_event(digest, 18, p.host),
-            Self::ScriptTimer => add_event(digest, 31, 0),
+            Self::Timer => add_event(digest, 31, 0),
             Self::BeginLiveness => add_event(digest, 20, 0),
             Self::CheckLiveness => add_event(digest, 21, 0),
             Self::Crash(process, _) => add_event(digest, 22, process.host),

@@ -25,6 +25,8 @@ pub(super) struct Host<M> {
     pub(super) full: bool,
     /// The host whose `-name` a script has given to this one.
     pub(super) named_after: Option<usize>,
+    /// Whether the next process starts with `-force-new-cluster`.
+    pub(super) forces_new_cluster: bool,
 }
 
 /// The volatile state of a running process.
@@ -149,6 +151,7 @@ impl<M> Host<M> {
             disk: Disk::default(),
             full: false,
             named_after: None,
+            forces_new_cluster: false,
         }
     }
 

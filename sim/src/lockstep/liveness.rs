@@ -93,7 +93,10 @@ impl<M: Machine> World<M> {
             None => {
                 liveness::finish(self, &healthy);
                 self.finish_v3(&healthy);
-                self.done = self.done || !self.begin_divergence(&healthy);
+                if !self.done && !self.begin_divergence(&healthy) {
+                    self.run_operations(&healthy);
+                    self.done = true;
+                }
             }
             Some(why) if self.time > self.liveness_since + self.options.liveness_ms * MS => {
                 self.fail(liveness::timeout_violation(&healthy, &why));

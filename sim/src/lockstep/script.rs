@@ -171,7 +171,7 @@ impl<M: Machine> World<M> {
     /// Whether the current step has lasted this long. The first call sets a timer for that moment.
     fn has_waited(&mut self, run: &mut ScriptRun, duration: u64) -> bool {
         let since = *run.since.get_or_insert_with(|| {
-            self.queue.push(self.time + duration, Event::ScriptTimer);
+            self.queue.push(self.time + duration, Event::Timer);
             self.time
         });
         self.time >= since + duration

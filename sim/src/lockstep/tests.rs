@@ -133,6 +133,7 @@ fn correct_toy_passes_all_oracles() {
         "taken_out",
         "back_in_service",
         "disputes",
+        "operations",
     ];
     for (name, value) in stats.values() {
         // The toy has no v3 API.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use quorate_core::base::id::CallId;
-use quorate_core::interface::Output;
+use quorate_core::base::id::{CallId, ClientId};
+use quorate_core::interface::{Output, Response};
 
 use super::clients::Client;
 use super::divergence::DivergencePhase;
@@ -42,7 +42,7 @@ const MAX_EVENTS_PER_SECOND: u64 = 250_000;
 /// The state of one `lockstep` run.
 #[derive(Debug)]
 pub struct World<M> {
-    seed: u64,
+    pub(super) seed: u64,
     pub(super) options: Options,
     pub(super) plan: Plan,
     /// The script that replaces the plan, until it has ended.
@@ -73,6 +73,10 @@ pub struct World<M> {
     pub(super) write_acknowledged: bool,
     /// The last phase of some runs, once it has begun.
     pub(super) divergence: Option<DivergencePhase>,
+    /// The operator's last request, and its response once that has arrived.
+    pub(super) operator_request: Option<(ClientId, Option<Response>)>,
+    /// Whether the run has broken an assumption of the oracles on purpose, in its last phase.
+    pub(super) oracles_ended: bool,
     pub(super) violation: Option<Violation>,
     pub(super) done: bool,
     /// The current simulated second, and the number of its events so far.
@@ -133,6 +137,8 @@ impl<M: Machine> World<M> {
             clients_paused: false,
             write_acknowledged: false,
             divergence: None,
+            operator_request: None,
+            oracles_ended: false,
             violation: None,
             done: false,
             event_rate: (0, 0),
@@ -238,7 +244,7 @@ impl<M: Machine> World<M> {
             Event::Resume(process) => self.resume(process),
             Event::StopDeadline(process) => self.on_stop_timeout(process),
             Event::Fault(event) => self.handle_fault_event(event),
-            Event::ScriptTimer => {}
+            Event::Timer => {}
             Event::BeginLiveness => self.begin_liveness(),
             Event::CheckLiveness if self.divergence.is_some() => self.check_divergence(),
             Event::CheckLiveness => self.check_liveness(),
@@ -267,8 +273,7 @@ impl<M: Machine> World<M> {
     }
 
     pub(super) fn check(&mut self, result: Result<(), Violation>) {
-        // These oracles assume that no member has diverged.
-        if let (Err(violation), None) = (result, &self.divergence) {
+        if let (Err(violation), false) = (result, self.oracles_ended) {
             self.fail(violation);
         }
     }

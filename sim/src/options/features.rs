@@ -27,6 +27,7 @@ impl Options {
             1 => self.compaction_revisions = [1, 10, 50][rng.index(3)],
             _ => {}
         }
+        self.operations = if rng.below(3) == 0 || self.manual_learners > 0 { 80 } else { 0 };
     }
 
     /// Replaces v2 clients with tenants, who have users, a quota, or both.
@@ -43,6 +44,21 @@ impl Options {
             self.inserters = 0;
             self.ttl_writers = 0;
         }
+    }
+
+    /// Turns off the features whose oracles do not fit the other options.
+    pub(super) fn normalize_features(&mut self) {
+        let writers = self.v3_registers + self.v3_counters + self.v3_leases + self.v3_lockers;
+        let others = self.v3_candidates + self.v3_historians + self.v3_wide;
+        if writers + others + self.imported > 0 {
+            self.v3_tenants = 0;
+        }
+        if self.v3_tenants == 0 {
+            (self.v3_users, self.v3_session_s, self.quota_bytes) = (0, 0, 0);
+        }
+        let allows_old_release = !self.writes_v3() && others + self.imported == 0;
+        self.old_release_ms =
+            self.old_release_ms.min(self.safety_ms) * u64::from(allows_old_release);
     }
 
     /// Turns off the features that only v3 clients use.

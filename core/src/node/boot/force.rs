@@ -65,6 +65,9 @@ impl ForceNewCluster {
         loaded.hard.commit = loaded.log.last().index;
         let batch = wal::WalBatch { hard_state: Some(loaded.hard), entries: &tail, mark: None };
         let ticket = loaded.wal.append(&batch, ops);
+        if planted!(ForceWithoutCommit) {
+            loaded.hard.commit -= removed.len() as u64;
+        }
         Ok(Self { loaded, ticket, removed })
     }
 

@@ -221,6 +221,9 @@ impl KnownPeers {
         removed: &BTreeSet<MemberId>,
     ) -> Option<PeerRecords> {
         self.pending.retain(|peer, _| !removed.contains(peer));
+        if planted!(SkipLazyWrite) {
+            self.write_due = None;
+        }
         let due = self.write_due.is_some_and(|due| due <= now);
         if !matches!(self.file, PeersFile::Idle) || self.pending.is_empty() && !due {
             return None;

@@ -58,6 +58,9 @@ pub(super) fn encode_approved(cx: &Context, change: ConfChange) -> Bytes {
 
 /// Approves the promotions that other members have forwarded.
 pub(super) fn approve_forwarded(cx: &Context, entries: &mut [Entry]) {
+    if planted!(RefuseForwardedPromotion) {
+        return;
+    }
     for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::ConfChange) {
         if let Ok(change) = ConfChange::decode(entry.data.clone())
             && change.node == UNAPPROVED

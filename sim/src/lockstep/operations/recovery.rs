@@ -1,0 +1,97 @@
+//! What members must have on disk after a quiet time, and the recovery of one of them after all
+//! others are lost.
+
+use quorate_core::interface::{MembersRequest, Request, Response};
+use quorate_core::state::v2::store::Verb;
+use quorate_core::storage::disk_state::PEERS;
+use quorate_core::storage::peers;
+
+use super::{Failure, Operator, expect};
+use crate::hosts::Hosts as _;
+use crate::lockstep::world::MS;
+use crate::machine::Machine;
+use crate::members::peer_url_at;
+use crate::plan::{Crash, Fault};
+use crate::workload::request;
+
+/// Longer than a member may delay a write of its peer records.
+const QUIET_TIME: u64 = 7000 * MS;
+
+impl<M: Machine> Operator<'_, M> {
+    /// Checks that members write what they know about their peers, even if nothing else happens.
+    pub(super) fn check_lazy_writes(&mut self) -> Result<(), Failure> {
+        let views: Result<Vec<_>, _> = self.hosts.iter().map(|host| self.view(*host)).collect();
+        self.sleep(QUIET_TIME)?;
+        for (host, view) in self.hosts.clone().into_iter().zip(views?) {
+            let file = self.world.hosts[host].disk.files().peek(PEERS);
+            // The simulator may have corrupted the file.
+            let Some(Ok(stored)) = file.as_deref().map(peers::decode) else { continue };
+            let latest = self.view(host)?;
+            let members = view.peers.iter().filter(|it| latest.cluster.members.contains_key(it.0));
+            for (peer, known) in members {
+                let boots = [Some(known), latest.peers.get(peer)].map(|it| Some(it?.past.boot));
+                let is_written = stored.get(peer).is_some_and(|stored| {
+                    stored.past.acked >= known.past.acked && boots.contains(&Some(stored.past.boot))
+                });
+                expect(("is written", host, known, stored.get(peer)), &is_written, &true)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Destroys all members but one, which restarts with `-force-new-cluster`, and then without it.
+    /// Each time, it must serve alone, with all acknowledged writes.
+    pub(super) fn force_new_cluster(&mut self) -> Result<(), Failure> {
+        // A member that finds damaged files may refuse to start.
+        if self.world.stats.rotten > 0 {
+            return Ok(());
+        }
+        let host = self.pick(&self.hosts.clone());
+        let mut keys = vec!["/1/ops/before"];
+        self.send_key(host, Verb::Put, keys[0])?;
+        let before = self.view(host)?;
+        self.leave_uncommitted_entries(host)?;
+        self.world.oracles_ended = true;
+        for other in 0..self.world.hosts.len() {
+            self.world.kill_process(other, Crash::Power);
+            // This cancels a start that is scheduled.
+            self.world.hosts[other].boot += 1;
+        }
+        (self.hosts, self.epochs) = Default::default();
+        for (is_forced, key) in [(true, "/1/ops/forced"), (false, "/1/ops/restarted")] {
+            self.world.hosts[host].forces_new_cluster = is_forced;
+            self.world.kill_process(host, Crash::Power);
+            self.world.schedule_start(host, 0);
+            self.wait_until("the last member to serve", |world| {
+                world.hosts[host].view().is_some_and(|view| view.ready && view.leader.is_some())
+            })?;
+            self.send_key(host, Verb::Put, key)?;
+            keys.push(key);
+            keys.iter().try_for_each(|key| self.send_key(host, Verb::Get, key))?;
+            let view = self.view(host)?;
+            let members: Vec<_> = view.cluster.members.keys().copied().collect();
+            expect("the members", &members, &Vec::from_iter(before.member))?;
+            expect("the v2 users", &view.auth, &before.auth)?;
+            let revision = view.keys.revision();
+            expect("the revision", &revision, &revision.max(before.keys.revision()))?;
+        }
+        Ok(())
+    }
+
+    /// Cuts off a member, and sends it requests that it appends to its log if it leads.
+    fn leave_uncommitted_entries(&mut self, host: usize) -> Result<(), Failure> {
+        let isolation = Fault::Isolate { host, length_us: 0 };
+        self.world.network.cut(isolation.directions(self.world.hosts.len()));
+        let peer_urls = vec![peer_url_at(&self.world.options, "vacant")];
+        self.submit(host, Request::Members(MembersRequest::Add { peer_urls }));
+        self.submit(host, Request::Keys(request(Verb::Put, "/1/ops/unknown", "x")));
+        let delay = self.rng.below(20 * MS);
+        self.sleep(delay)
+    }
+
+    fn send_key(&mut self, host: usize, verb: Verb, key: &str) -> Result<(), Failure> {
+        let response = self.request(host, Request::Keys(request(verb, key, "")))?;
+        let is_ok = matches!(response, Response::Keys { result: Ok(_), .. });
+        expect((verb, key, response), &is_ok, &true)
+    }
+}
