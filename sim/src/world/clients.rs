@@ -79,7 +79,7 @@ pub(super) async fn run_client(platform: SimPlatform, number: usize) {
 impl WorldState {
     /// Chooses a client's next request. Returns `None` once its work is done.
     fn next_request(&mut self, number: usize) -> Option<NextRequest> {
-        if self.write_acknowledged && self.healthy.is_some() {
+        if !self.needs_requests() {
             return None;
         }
         let called = self.now();

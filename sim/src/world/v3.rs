@@ -124,6 +124,11 @@ impl WorldState {
         self.mark_delayed_watchers();
     }
 
+    /// Whether the clients of both APIs continue. They stop once the liveness phase has its writes.
+    pub(super) fn needs_requests(&self) -> bool {
+        self.healthy.is_none() || !self.write_acknowledged || self.needs_v3_write()
+    }
+
     /// Whether v3 writes must still be acknowledged in the liveness phase. The cluster enables v3
     /// only once the leader has heard from all members.
     fn needs_v3_write(&self) -> bool {

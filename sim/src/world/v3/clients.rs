@@ -115,7 +115,7 @@ impl WorldState {
 
     /// Chooses a client's next call. Returns `None` while the liveness phase needs none.
     fn next_call(&mut self, number: usize, host: Option<usize>) -> Option<NextCall> {
-        if self.healthy.is_some() && self.write_acknowledged && !self.needs_v3_write() {
+        if !self.needs_requests() {
             return None;
         }
         let called = self.sync_time();
