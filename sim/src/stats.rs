@@ -248,7 +248,7 @@ counters! {
     back_in_service,
     /// Divergences that were only reported, because no majority had equal digests.
     disputes,
-    /// HTTP requests of the operations phase.
+    /// Requests of the operations phase.
     operations,
     /// Completed v3 requests that went through the log.
     written_v3,

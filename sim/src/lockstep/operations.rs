@@ -1,5 +1,5 @@
 //! The operations phase, which follows the liveness phase in some runs: an operator administers the
-//! converged cluster through its HTTP API, and finally recovers one member with
+//! converged cluster through both APIs, and finally recovers one member with
 //! `-force-new-cluster`.
 //!
 //! Among faults, a member may refuse almost any request. Here it has no excuse, so each request has
@@ -8,11 +8,15 @@
 
 mod http;
 mod members;
+mod observer;
 mod recovery;
+mod rpc;
+mod tokens;
 mod users;
 
 use std::sync::Arc;
 
+use quorate_core::base::time::Now;
 use quorate_core::interface::{Input, Request, Response, View};
 use quorate_core::state::v2::auth::PasswordCache;
 
@@ -99,7 +103,17 @@ impl<M: Machine> Operator<'_, M> {
         self.check_health()?;
         self.change_members()?;
         self.change_users()?;
+        // The oracles assume that they know all v3 clients, and that a quorum survives.
+        self.world.oracles_ended = true;
+        if self.view(self.hosts[0])?.has_v3 {
+            self.observe_election()?;
+            self.use_tokens()?;
+        }
         self.force_new_cluster()
+    }
+
+    fn now(&self, host: usize) -> Now {
+        self.world.hosts[host].clock.now(self.world.time)
     }
 
     fn view(&self, host: usize) -> Result<Arc<View>, Failure> {

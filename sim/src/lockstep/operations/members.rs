@@ -20,8 +20,8 @@ type Members = BTreeMap<MemberId, Member>;
 /// An ID that no member has ever had.
 const UNKNOWN: MemberId = MemberId(7);
 
-/// Host names at which no member starts.
-const VACANT_HOSTS: [&str; 3] = ["vacant-a", "vacant-b", "vacant-c"];
+/// Fewer learners than a cluster may have.
+const MAX_LEARNERS: usize = 6;
 
 impl<M: Machine> Operator<'_, M> {
     /// Promotes the learners that wait for a request. They have caught up, so none is refused.
@@ -64,15 +64,20 @@ impl<M: Machine> Operator<'_, M> {
     /// Adds, updates and removes members that never start.
     pub(super) fn change_members(&mut self) -> Result<(), Failure> {
         let mut ids = vec![UNKNOWN];
-        for _ in 0..self.world.options.operations / 8 {
+        for step in 0..self.world.options.operations / 8 {
             let view = self.view(self.hosts[0])?;
             let mut members = view.cluster.members.clone();
-            let name = self.pick(&VACANT_HOSTS);
-            let url = peer_url_at(&self.world.options, name);
+            // A member's ID derives from its first URL, so a free URL is never used twice.
+            let mut url = peer_url_at(&self.world.options, &format!("vacant{step}"));
+            let taken: Vec<_> = view.cluster.iter().flat_map(|member| &member.peer_urls).collect();
+            if self.rng.below(3) == 0 {
+                url = self.pick(&taken).clone();
+            }
+            let has_room = members.values().filter(|it| it.learner).count() < MAX_LEARNERS;
             let id = self.pick(&ids);
             let missing = if view.cluster.removed.contains(&id) { 410 } else { 404 };
             match self.rng.below(5) {
-                0 | 1 => ids.extend(self.add_member(&mut members, url)?),
+                0 | 1 if has_room => ids.extend(self.add_member(&mut members, url)?),
                 2 => self.update_member(&mut members, id, url, missing)?,
                 3 => {
                     let status = if members.remove(&id).is_some() { 204 } else { missing };

@@ -51,7 +51,6 @@ impl<M: Machine> Operator<'_, M> {
         self.send_key(host, Verb::Put, keys[0])?;
         let before = self.view(host)?;
         self.leave_uncommitted_entries(host)?;
-        self.world.oracles_ended = true;
         for other in 0..self.world.hosts.len() {
             self.world.kill_process(other, Crash::Power);
             // This cancels a start that is scheduled.

@@ -183,7 +183,7 @@ impl Model {
 }
 
 impl<M: Machine> Operator<'_, M> {
-    /// Sets up users, and then mixes changes with key requests.
+    /// Sets up users, mixes changes with key requests, and finally disables auth.
     pub(super) fn change_users(&mut self) -> Result<(), Failure> {
         let mut model = Model::default();
         let mut setup = USERS.map(|user| Change::SetPassword(user, PASSWORDS[0])).to_vec();
@@ -204,7 +204,10 @@ impl<M: Machine> Operator<'_, M> {
         let request = HttpRequest::new(Method::Put, format!("/v2/keys/ops/a?{query}"));
         let error = self.call(&request, 400)?;
         expect(request, &error["errorCode"], &json!(code))?;
-        self.check_roles(&model)
+        self.check_roles(&model)?;
+        let mut request = Change::SetEnabled(false).request();
+        request.credentials = root_credentials(&model);
+        self.call(&request, model.apply(Change::SetEnabled(false))).map(drop)
     }
 
     fn permission(&mut self) -> (Name, Name) {

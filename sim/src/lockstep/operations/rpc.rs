@@ -1,0 +1,88 @@
+//! Serves the operator's v3 calls with the core's functions, at members that issue JWTs.
+
+use quorate_core::api::v3::call::{CallContext, CallStep, begin};
+use quorate_core::api::v3::caller::Credentials;
+use quorate_core::api::v3::{RpcRequest, RpcResponse, Status, V3Settings};
+use quorate_core::base::time::Duration;
+use quorate_core::interface::Request;
+use quorate_core::state::v3::auth::jwt::{
+    HashAlgorithm, JwtAlgorithm, JwtOptions, KeyFamily, UnverifiedJwt,
+};
+
+use super::{Failure, Operator};
+use crate::etcd::fake_hash;
+use crate::machine::Machine;
+
+/// The TTL of a token, in seconds.
+pub(super) const TOKEN_TTL_S: u64 = 2;
+
+const ALGORITHM: JwtAlgorithm =
+    JwtAlgorithm { family: KeyFamily::Hmac, digest: HashAlgorithm::Sha256 };
+
+/// Signing is the driver's job, so a checksum stands in for it.
+fn sign(text: &str) -> [u8; 4] {
+    crc32fast::hash(text.as_bytes()).to_be_bytes()
+}
+
+impl<M: Machine> Operator<'_, M> {
+    /// Makes a call at a random voter, which must succeed.
+    pub(super) fn rpc(
+        &mut self,
+        token: Option<&str>,
+        request: &RpcRequest,
+    ) -> Result<RpcResponse, Failure> {
+        let host = self.any_voter();
+        let result = self.rpc_at(host, token, request)?;
+        result.map_err(|status| Failure::Wrong(format!("{request:?} failed: {status:?}")))
+    }
+
+    /// Makes a call at a host. Returns the result once all members have applied its effect.
+    pub(super) fn rpc_at(
+        &mut self,
+        host: usize,
+        token: Option<&str>,
+        request: &RpcRequest,
+    ) -> Result<Result<RpcResponse, Status>, Failure> {
+        self.world.stats.operations += 1;
+        let ttl = Duration::from_secs(TOKEN_TTL_S);
+        let signed_tokens = Some(JwtOptions { algorithm: ALGORITHM, ttl, issues: true });
+        let settings = V3Settings { signed_tokens, ..V3Settings::default() };
+        let jwt = token.and_then(|token| UnverifiedJwt::read(token, ALGORITHM));
+        let claims = jwt.filter(|jwt| jwt.signature == sign(jwt.signed)).and_then(|it| it.claims());
+        let credentials = Credentials { token, signed: claims.as_ref(), ..Credentials::default() };
+        let mut view = self.view(host)?;
+        let caller = credentials.identify(&view, self.now(host), ttl).caller;
+        let chance = self.rng.next_u64();
+        macro_rules! context {
+            () => {
+                CallContext {
+                    view: &view,
+                    settings: &settings,
+                    needs_leader: false,
+                    chance,
+                    caller: &caller,
+                }
+            };
+        }
+        let mut step = begin(request.clone(), context!());
+        loop {
+            step = match step {
+                CallStep::Done(result) => return self.await_replication(host).map(|()| result),
+                CallStep::Ask(request, next) => {
+                    let response = self.request(host, Request::V3(request))?;
+                    view = self.view(host)?;
+                    next.answered(response, context!())
+                }
+                CallStep::Hash(password, next) => next.hashed(&fake_hash(&password), context!()),
+                CallStep::Verify(claim, next) => {
+                    let is_valid = claim.hash == fake_hash(&claim.password);
+                    next.verified(is_valid, self.rng.seed(), self.now(host), context!())
+                }
+                CallStep::Sign(text, next) => next.signed(Some(&sign(&text)), context!()),
+                other => {
+                    return Err(Failure::Wrong(format!("{request:?} takes the step {other:?}")));
+                }
+            };
+        }
+    }
+}
