@@ -63,18 +63,17 @@ struct Operator<'a, M> {
 }
 
 impl<M: Machine> World<M> {
-    /// Runs the phase, if the options ask for it and v2 clients may write.
+    /// Runs the phase, if the options ask for it. Users and quotas of tenants would interfere.
     pub(super) fn run_operations(&mut self, healthy: &[usize]) {
         let is_open = |host: &usize| {
             self.hosts[*host].view().is_some_and(|view| {
                 view.cluster.nonce.is_some()
                     && view.cluster.version.is_some()
                     && !view.store.is_migrating()
-                    && !view.users.enabled()
             })
         };
-        let has_quota = self.options.quota_bytes > 0;
-        if self.options.operations == 0 || has_quota || !healthy.iter().all(is_open) {
+        let has_tenants = self.options.v3_tenants > 0;
+        if self.options.operations == 0 || has_tenants || !healthy.iter().all(is_open) {
             return;
         }
         self.clients_paused = true;

@@ -30,17 +30,21 @@ impl Options {
         self.operations = if rng.below(3) == 0 || self.manual_learners > 0 { 80 } else { 0 };
     }
 
-    /// Replaces v2 clients with tenants, who have users, a quota, or both.
+    /// Replaces some v2 clients with tenants, who have users, a quota, or both.
     fn draw_tenants(&mut self, rng: &mut SimRng) {
         self.v3_tenants = 4;
-        self.registers = 0;
+        self.registers = 1;
         self.counters = 0;
         let kind = rng.below(4);
         self.v3_users = u64::from(kind > 0);
         self.v3_session_s = [0, 2, 5][rng.index(3)];
         if kind < 2 {
-            self.quota_bytes = [16_000, 24_000][rng.index(2)];
+            self.quota_bytes = [16_000, 24_000][rng.index(2)] + 8000 * self.v3_users;
+            // A full store refuses most requests, so the clients send more.
+            self.think_mean_ms = 20;
+            self.client_timeout_ms = 1000;
             // No client would free the space that v2 keys take.
+            self.registers = 0;
             self.inserters = 0;
             self.ttl_writers = 0;
         }

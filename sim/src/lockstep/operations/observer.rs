@@ -63,6 +63,6 @@ impl<M: Machine> Operator<'_, M> {
             }
             RpcRequest::Put(PutRequest { key, value, ..PutRequest::default() })
         };
-        self.rpc(None, &request).map(drop)
+        self.rpc(&request).map(drop)
     }
 }

@@ -26,13 +26,9 @@ fn sign(text: &str) -> [u8; 4] {
 
 impl<M: Machine> Operator<'_, M> {
     /// Makes a call at a random voter, which must succeed.
-    pub(super) fn rpc(
-        &mut self,
-        token: Option<&str>,
-        request: &RpcRequest,
-    ) -> Result<RpcResponse, Failure> {
+    pub(super) fn rpc(&mut self, request: &RpcRequest) -> Result<RpcResponse, Failure> {
         let host = self.any_voter();
-        let result = self.rpc_at(host, token, request)?;
+        let result = self.rpc_at(host, None, request)?;
         result.map_err(|status| Failure::Wrong(format!("{request:?} failed: {status:?}")))
     }
 

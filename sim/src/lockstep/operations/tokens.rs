@@ -28,37 +28,29 @@ struct Token {
 impl<M: Machine> Operator<'_, M> {
     /// Enables v3 auth, and uses tokens while users change and time passes.
     pub(super) fn use_tokens(&mut self) -> Result<(), Failure> {
-        USERS.iter().try_for_each(|user| self.add_user(None, user))?;
-        self.rpc(None, &RpcRequest::AuthEnable(EmptyRequest {}))?;
-        let mut tokens = vec![self.log_in(ROOT)?];
+        for request in USERS.into_iter().flat_map(add_user) {
+            self.rpc(&request)?;
+        }
+        self.rpc(&RpcRequest::AuthEnable(EmptyRequest {}))?;
+        let host = self.any_voter();
+        let mut tokens = vec![self.log_in(host, ROOT)?];
         for _ in 0..self.world.options.operations / 4 {
-            let user = self.pick(&USERS);
+            let (host, user) = (self.any_voter(), self.pick(&USERS));
             match self.rng.below(8) {
-                0 | 1 => tokens.push(self.log_in(user)?),
+                0 | 1 => tokens.push(self.log_in(host, user)?),
                 2 => {
-                    self.revoke_tokens(user)?;
+                    self.revoke_tokens(host, user)?;
                     tokens.iter_mut().for_each(|token| token.is_revoked |= token.user == user);
                 }
                 3 => self.sleep(TOKEN_TTL_S * 500 * MS)?,
                 _ => {
                     let recent = &tokens[tokens.len().saturating_sub(3)..];
                     let token = &recent[self.rng.index(recent.len())];
-                    self.use_token(token)?;
+                    self.use_token(host, token)?;
                 }
             }
         }
         Ok(())
-    }
-
-    fn add_user(&mut self, token: Option<&str>, user: &str) -> Result<(), Failure> {
-        let add = UserAddRequest {
-            name: user.into(),
-            password: PASSWORD.into(),
-            ..UserAddRequest::default()
-        };
-        self.rpc(token, &RpcRequest::UserAdd(add))?;
-        let grant = UserGrantRoleRequest { user: user.into(), role: ROOT.into() };
-        self.rpc(token, &RpcRequest::UserGrantRole(grant)).map(drop)
     }
 
     /// The time by which a member checks tokens, in Unix seconds.
@@ -66,8 +58,7 @@ impl<M: Machine> Operator<'_, M> {
         Ok(self.view(host)?.clock.read(self.now(host)).unix_nanos().div_euclid(1_000_000_000))
     }
 
-    fn log_in(&mut self, user: &'static str) -> Result<Token, Failure> {
-        let host = self.any_voter();
+    fn log_in(&mut self, host: usize, user: &'static str) -> Result<Token, Failure> {
         let expiry = self.cluster_time(host)? + TOKEN_TTL_S.cast_signed();
         let login = AuthenticateRequest { name: user.into(), password: PASSWORD.into() };
         match self.rpc_at(host, None, &RpcRequest::Authenticate(login))? {
@@ -79,23 +70,28 @@ impl<M: Machine> Operator<'_, M> {
     }
 
     /// Sets the password of a user again, or replaces the user.
-    fn revoke_tokens(&mut self, user: &str) -> Result<(), Failure> {
-        let root = self.log_in(ROOT)?.text;
-        let name = user.to_owned();
-        if user == ROOT || self.rng.coin() {
-            let change = UserChangePasswordRequest {
-                name,
-                password: PASSWORD.into(),
-                ..UserChangePasswordRequest::default()
-            };
-            return self.rpc(Some(&root), &RpcRequest::UserChangePassword(change)).map(drop);
+    fn revoke_tokens(&mut self, host: usize, user: &str) -> Result<(), Failure> {
+        let (name, password) = (user.to_owned(), PASSWORD.to_owned());
+        let requests = if user == ROOT || self.rng.coin() {
+            let change = UserChangePasswordRequest { name, password, ..Default::default() };
+            vec![RpcRequest::UserChangePassword(change)]
+        } else {
+            [RpcRequest::UserDelete(UserRequest { name })]
+                .into_iter()
+                .chain(add_user(user))
+                .collect()
+        };
+        for request in requests {
+            // The clock of another member may be past the token's expiry.
+            let root = self.log_in(host, ROOT)?;
+            let error = self.rpc_at(host, Some(&root.text), &request)?.err();
+            expect(request, &error, &None)?;
         }
-        self.rpc(Some(&root), &RpcRequest::UserDelete(UserRequest { name }))?;
-        self.add_user(Some(&root), user)
+        Ok(())
     }
 
-    fn use_token(&mut self, token: &Token) -> Result<(), Failure> {
-        let (host, key) = (self.any_voter(), "ops".into());
+    fn use_token(&mut self, host: usize, token: &Token) -> Result<(), Failure> {
+        let key = "ops".into();
         let request = if self.rng.coin() {
             RpcRequest::Put(PutRequest { key, ..PutRequest::default() })
         } else {
@@ -106,4 +102,10 @@ impl<M: Machine> Operator<'_, M> {
         let error = self.rpc_at(host, Some(&token.text), &request)?.err();
         expect((&token.text, request), &error, &expected)
     }
+}
+
+fn add_user(user: &str) -> [RpcRequest; 2] {
+    let add = UserAddRequest { name: user.into(), password: PASSWORD.into(), ..Default::default() };
+    let grant = UserGrantRoleRequest { user: user.into(), role: ROOT.into() };
+    [RpcRequest::UserAdd(add), RpcRequest::UserGrantRole(grant)]
 }
