@@ -402,6 +402,10 @@ impl Options {
         options.draw_v3_discovery(seed);
         options.draw_corruption_checks(seed);
         options.draw_features(seed);
+        // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
+        if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
+            options.think_mean_ms = options.think_mean_ms.min(50) / 2;
+        }
         options.normalized()
     }
 
