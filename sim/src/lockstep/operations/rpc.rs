@@ -6,7 +6,7 @@ use quorate_core::api::v3::{RpcRequest, RpcResponse, Status, V3Settings};
 use quorate_core::base::time::Duration;
 use quorate_core::interface::Request;
 use quorate_core::state::v3::auth::jwt::{
-    HashAlgorithm, JwtAlgorithm, JwtOptions, KeyFamily, UnverifiedJwt,
+    Claims, HashAlgorithm, JwtAlgorithm, JwtOptions, KeyFamily, UnverifiedJwt,
 };
 
 use super::{Failure, Operator};
@@ -22,6 +22,11 @@ const ALGORITHM: JwtAlgorithm =
 /// Signing is the driver's job, so a checksum stands in for it.
 fn sign(text: &str) -> [u8; 4] {
     crc32fast::hash(text.as_bytes()).to_be_bytes()
+}
+
+/// The claims of a token with a valid signature.
+pub(super) fn verify(token: &str) -> Option<Claims> {
+    UnverifiedJwt::read(token, ALGORITHM).filter(|jwt| jwt.signature == sign(jwt.signed))?.claims()
 }
 
 impl<M: Machine> Operator<'_, M> {
@@ -43,8 +48,7 @@ impl<M: Machine> Operator<'_, M> {
         let ttl = Duration::from_secs(TOKEN_TTL_S);
         let signed_tokens = Some(JwtOptions { algorithm: ALGORITHM, ttl, issues: true });
         let settings = V3Settings { signed_tokens, ..V3Settings::default() };
-        let jwt = token.and_then(|token| UnverifiedJwt::read(token, ALGORITHM));
-        let claims = jwt.filter(|jwt| jwt.signature == sign(jwt.signed)).and_then(|it| it.claims());
+        let claims = token.and_then(verify);
         let credentials = Credentials { token, signed: claims.as_ref(), ..Credentials::default() };
         let mut view = self.view(host)?;
         let caller = credentials.identify(&view, self.now(host), ttl).caller;

@@ -8,7 +8,7 @@ use quorate_core::proto::auth::{
 };
 use quorate_core::proto::kv::{PutRequest, RangeRequest};
 
-use super::rpc::TOKEN_TTL_S;
+use super::rpc::{TOKEN_TTL_S, verify};
 use super::{Failure, Operator, expect};
 use crate::lockstep::world::MS;
 use crate::machine::Machine;
@@ -59,14 +59,17 @@ impl<M: Machine> Operator<'_, M> {
     }
 
     fn log_in(&mut self, host: usize, user: &'static str) -> Result<Token, Failure> {
-        let expiry = self.cluster_time(host)? + TOKEN_TTL_S.cast_signed();
+        let earliest = self.cluster_time(host)?;
         let login = AuthenticateRequest { name: user.into(), password: PASSWORD.into() };
-        match self.rpc_at(host, None, &RpcRequest::Authenticate(login))? {
-            Ok(RpcResponse::Authenticate(response)) => {
-                Ok(Token { text: response.token, user, expiry, is_revoked: false })
-            }
-            other => Err(Failure::Wrong(format!("the login of {user} got {other:?}"))),
-        }
+        let text = match self.rpc_at(host, None, &RpcRequest::Authenticate(login))? {
+            Ok(RpcResponse::Authenticate(response)) => response.token,
+            other => return Err(Failure::Wrong(format!("the login of {user} got {other:?}"))),
+        };
+        let expiry = verify(&text).and_then(|claims| claims.end).unwrap_or_default();
+        let issued = expiry - TOKEN_TTL_S.cast_signed();
+        let is_current = (earliest..=self.cluster_time(host)?).contains(&issued);
+        expect(("was issued during the login", &text), &is_current, &true)?;
+        Ok(Token { text, user, expiry, is_revoked: false })
     }
 
     /// Sets the password of a user again, or replaces the user.
