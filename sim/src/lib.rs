@@ -54,15 +54,16 @@
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs.
 //! - In `world`: several threads; TLS for clients; v3 discovery; WebSockets, gzip and `Snapshot`
 //!   streams; fragments of watch responses; members of older releases.
-//! - v2 users, JWTs, client certificates, `Observe`, the memory limit of the store, v2 writes to a
-//!   full store, malformed v2 forms; wide clients together with tenants.
+//! - Client certificates, the memory limit of the store, v2 writes to a full store; wide clients
+//!   together with tenants. v2 users, JWTs, `Observe` and `-force-new-cluster` run only without
+//!   faults, in the operations phase of `lockstep`.
 //! - In `migration`: failing, full or damaged disks; lost data; TLS, JWTs, watches and v2 clients;
 //!   etcd's own Raft, its lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.
 //! - Members that lose their data before the cluster has formed, or before the log has their name;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum
 //!   is left without them.
-//! - Media errors; `-force-new-cluster`, backups, `quorate join` and `-initial-cluster-form
-//!   majority`. Tests of the core and of real processes cover those.
+//! - Media errors; backups, `quorate join`, `-wal-dir`, `-strict-reconfig-check` and
+//!   `-initial-cluster-form majority`. Tests of the core and of real processes cover those.
 //! - A file system that makes a name durable together with its file.
 
 #[cfg(all(feature = "world", not(madsim)))]
