@@ -538,7 +538,7 @@ impl Options {
         let mut rng = SimRng::new(seed, RngStream::Members);
         let mut one_in = |runs| rng.below(runs) == 0;
         let grows = self.change_mean_ms > 0 && self.spares > 0;
-        self.manual_learners = u64::from(one_in(4) && grows);
+        self.manual_learners = u64::from(one_in(3) && grows);
         self.imported = u64::from(one_in(6) && grows);
         self.first_death_ms = if one_in(12) && self.members > 2 { 3000 } else { 0 };
         // The log fills while the disk is full. It then has space for a client's short entry, but

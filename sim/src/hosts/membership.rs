@@ -171,7 +171,7 @@ pub(super) fn on_result(world: &mut impl Hosts, number: usize, result: ChangeRes
 /// Schedules an operator's request to promote a learner, possibly before the learner has started.
 /// Some learners are left for the operations phase.
 fn schedule_promotion(world: &mut impl Hosts, change: Change, id: MemberId) {
-    if world.parts().options.operations > 0 && world.random_index(3) == 0 {
+    if world.parts().options.operations > 0 && world.random_index(2) == 0 {
         return;
     }
     let number = world.parts().host_states.add_operation(change, MembersRequest::Promote { id });

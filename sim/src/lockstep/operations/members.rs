@@ -31,7 +31,10 @@ impl<M: Machine> Operator<'_, M> {
                 continue;
             };
             self.check_probes(host)?;
-            let via = self.any_voter();
+            // A follower, if there is one, forwards the request.
+            let is_follower = |it: &usize| !self.is_learner(*it) && !self.world.is_leader(*it);
+            let via =
+                self.hosts.iter().copied().find(is_follower).unwrap_or_else(|| self.any_voter());
             let response = self.request(via, Request::Members(MembersRequest::Promote { id }))?;
             self.await_replication(via)?;
             expect(("is a learner", id, response), &self.is_learner(host), &false)?;
