@@ -82,6 +82,11 @@ impl Admission {
             _ => return Ok(()),
         };
         let header = result.as_mut().ok().and_then(take_header).filter(|_| has_header(request));
+        // A process describes itself even before it knows which member it is.
+        let is_about_itself = matches!(request, RpcRequest::Status(_) | RpcRequest::MemberList(_));
+        if is_about_itself && header.is_some_and(|header| header.member_id == 0) {
+            return Ok(());
+        }
         let (before, during) =
             self.entries.split_at(self.entries.partition_point(|it| it.committed < called));
         let committed = before.last().map_or(0, |entry| entry.index);
