@@ -104,6 +104,7 @@ pub(crate) enum HostAction {
     PowerOff,
     Start,
     Restart,
+    Stop,
     Isolate,
     /// The disk completes no operation.
     Stall,

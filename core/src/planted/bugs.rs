@@ -355,6 +355,8 @@ bugs! {
     OmitLeaseHeader,
 
     @regressions
+    /// After each quorum check, a leader regards all followers as silent until they respond again.
+    ForgetFollowersAtCheck,
     /// Entries that do not fit into the log's segment do not make the log prepare the next one.
     NeverMakeRoom,
     /// A first start waits forever if the disk has no space for the first log segment.

@@ -235,7 +235,7 @@ impl Raft {
             quorum = count == self.conf.voters.len();
         }
         for (id, progress) in &mut leader.progress {
-            let inactive = !core::mem::take(&mut progress.active);
+            progress.was_active = core::mem::take(&mut progress.active);
             if let ProgressState::Snapshot { checks, .. } = &mut progress.state {
                 *checks += 1;
                 if *checks > self.limits.snapshot_checks {
@@ -243,7 +243,7 @@ impl Raft {
                     leader.needs_snapshot.remove(id);
                     progress.become_probe(progress.matched + 1);
                 }
-            } else if inactive {
+            } else if !progress.was_active {
                 progress.snapshot_index = 0;
             }
         }
@@ -269,10 +269,11 @@ impl Raft {
         let can_lead = |(id, progress): &(&MemberId, &Progress)| {
             self.conf.is_voter(**id)
                 && self.is_eligible(**id)
-                && progress.active
+                && progress.is_heard()
                 && progress.in_quorum
         };
-        let best = leader.progress.iter().filter(can_lead).max_by_key(|(_, p)| p.matched);
+        let candidates = leader.progress.iter().filter(can_lead);
+        let best = candidates.max_by_key(|(_, progress)| (progress.active, progress.matched));
         let Some((&to, _)) = best else { return false };
         self.transfer_to(now, to);
         true

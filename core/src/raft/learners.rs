@@ -13,7 +13,7 @@ pub struct FollowerStatus {
     pub behind: u64,
     /// How the leader replicates to the follower.
     pub feed: ReplicationMode,
-    /// Whether the follower has responded since the last quorum check.
+    /// Whether the follower has responded since the last quorum check but one.
     pub heard: bool,
     /// Whether the follower's acknowledgements count towards a commit.
     pub counts: bool,
@@ -65,7 +65,7 @@ impl Raft {
             matched: progress.matched,
             behind: self.log.last().index.saturating_sub(progress.matched),
             feed,
-            heard: progress.active,
+            heard: progress.is_heard(),
             counts: progress.in_quorum,
         })
     }

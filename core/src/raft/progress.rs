@@ -17,6 +17,8 @@ pub(super) struct Progress {
     pub(super) state: ProgressState,
     /// Whether the follower has responded since the last quorum check.
     pub(super) active: bool,
+    /// The value of `active` at that check.
+    pub(super) was_active: bool,
     /// Whether the follower's acknowledgements count towards a commit.
     pub(super) in_quorum: bool,
     /// The index of the snapshot that the follower is catching up from; 0 if there is none.
@@ -51,11 +53,21 @@ impl Progress {
             next,
             state: ProgressState::Probe { waiting: false },
             active: false,
+            was_active: false,
             in_quorum: true,
             snapshot_index: 0,
             backoff: ResendBackoff::new(heartbeat_interval),
             regression: None,
         }
+    }
+
+    /// Whether the follower has responded within the last one or two election timeouts. `active`
+    /// alone is false for all followers just after a quorum check.
+    pub(super) fn is_heard(&self) -> bool {
+        if planted!(ForgetFollowersAtCheck) {
+            return self.active;
+        }
+        self.active || self.was_active
     }
 
     /// The inclusive, possibly empty range of entries to send now, if the log ends at `last`.

@@ -117,6 +117,7 @@ fn parse_host_action(verb: &str, arguments: &[&str]) -> Result<Option<HostAction
         ("power-off", []) => HostAction::PowerOff,
         ("start", []) => HostAction::Start,
         ("restart", []) => HostAction::Restart,
+        ("stop", []) => HostAction::Stop,
         ("isolate", []) => HostAction::Isolate,
         ("stall", []) => HostAction::Stall,
         ("unstall", []) => HostAction::Unstall,

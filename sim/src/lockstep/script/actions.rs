@@ -87,6 +87,7 @@ impl<M: Machine> World<M> {
                 crash(by, FOREVER_US)
             }
             (HostAction::Restart, Some(_)) => crash(Crash::Kill, 0),
+            (HostAction::Stop, Some(_)) => Fault::Stop { host, down_us: 0 },
             (HostAction::Isolate, _) => Fault::Isolate { host, length_us: FOREVER_US },
             (HostAction::Fill, _) => Fault::Full { host, length_us: FOREVER_US },
             (HostAction::Copy, _) => Fault::Copy { host },
