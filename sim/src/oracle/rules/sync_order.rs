@@ -3,6 +3,7 @@
 //! - A message leaves only once its term is durable, and a vote or a vote request once that vote is.
 //! - An acknowledgement leaves only once its entries, or the mark of its snapshot, are durable.
 //! - An entry is applied only once it is durable, and a configuration change once its commit is.
+//! - An entry that replaces a durable one is not durable yet.
 //!
 //! Any sync counts that was submitted after the change, so the oracle needs no knowledge of files.
 
@@ -37,6 +38,16 @@ impl SyncOrder {
         self.update(step);
         let after = &step.after;
         ensure!(step, after.applied <= after.durable, "applies entries before a sync: {after:?}");
+        let replaced = step.before.last;
+        let term = step.member.raft.log().term_at(replaced.index);
+        ensure!(
+            step,
+            after.durable < replaced.index
+                || term == Some(replaced.term)
+                || after.base >= replaced.index,
+            "counts the index {} as durable, although it has just replaced that entry",
+            replaced.index
+        );
         if let Some(&(_, index)) = self.changes.front() {
             ensure!(
                 step,
