@@ -62,6 +62,8 @@ options! {
     election_ms,
     /// Whether the rule oracles check each decision of a member.
     rule_checks,
+    /// Whether the oracle `replicated_state` is off, so that others see the harm of a difference.
+    skips_views,
     /// Applied entries between two snapshots.
     snapshot_count,
     /// Entries that stay in the log although a snapshot covers them.

@@ -155,6 +155,7 @@ impl Oracles {
     /// Sets the clock drift and the election timeout from the options of the run.
     pub fn set_options(&mut self, options: &Options) {
         self.ttl.set_drift(options.drift_ppm);
+        self.replicated.is_off = options.skips_views > 0;
         self.store_model.log.set_on(options.v2_wide > 0);
         self.v3.model.log.set_on(options.v3_wide > 0);
         self.releases = releases::Releases::new(options);

@@ -144,8 +144,8 @@ pub struct Search<'a> {
     pub jobs: usize,
     /// For each base, the [`Detection::seeds`] of an earlier search. That seed runs first.
     pub hints: &'a [u64],
-    /// Count only the runs in which this oracle fires. The rule checks are then off, because they
-    /// would fire before it.
+    /// Count only the runs in which this oracle fires. The rule oracles and `replicated_state` are
+    /// then off, because they would fire before it.
     pub oracle: Option<&'a str>,
 }
 
@@ -177,6 +177,7 @@ impl Search<'_> {
             let mut scenario = world.scenario(base.wrapping_add(seeds - 1));
             if self.oracle.is_some() {
                 scenario.options.rule_checks = 0;
+                scenario.options.skips_views = 1;
             }
             let report = world.run(&scenario, false);
             simulated_ms += report.stats.simulated_ms;

@@ -21,7 +21,11 @@ const BASE_COUNT: usize = 3;
 
 /// Oracles that seldom find a bug first, each with a bug that it finds. They get a search of their
 /// own.
-const PREEMPTED: &[(&str, Bug)] = &[("event_history", Bug::LoseCreatedIndex)];
+const PREEMPTED: &[(&str, Bug)] = &[
+    ("event_history", Bug::LoseCreatedIndex),
+    ("no_panic", Bug::CommitOutOfRange),
+    ("old_copies", Bug::CountBehind),
+];
 
 /// Oracles that other tests prove to fire. Other oracles detect a leader without a majority before
 /// `election_safety` does, so `lockstep/tests.rs` covers it with a toy node. `repetition` needs

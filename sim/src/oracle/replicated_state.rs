@@ -25,6 +25,7 @@ const FULL_INTERVAL: u64 = 2048;
 
 #[derive(Debug)]
 pub(super) struct ReplicatedState {
+    pub(super) is_off: bool,
     /// The first view that was published at each recent index.
     views: BTreeMap<u64, FirstView>,
     /// For each host, the number of its current state, which changes whenever a state is loaded.
@@ -42,7 +43,12 @@ struct FirstView {
 
 impl ReplicatedState {
     pub(super) fn new(members: usize) -> Self {
-        Self { views: BTreeMap::new(), loads: (0..members).collect(), due: vec![0; members] }
+        Self {
+            is_off: false,
+            views: BTreeMap::new(),
+            loads: (0..members).collect(),
+            due: vec![0; members],
+        }
     }
 
     /// Records that a member starts, or has installed a snapshot.
@@ -58,7 +64,7 @@ impl ReplicatedState {
     pub(super) fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
         let (index, load) = (view.applied, self.loads[node]);
         // Among etcd, each member times its sessions and leases by itself.
-        if index == 0 || view.store.is_migrating() {
+        if self.is_off || index == 0 || view.store.is_migrating() {
             return Ok(());
         }
         let Some(first) = self.views.get(&index) else {
