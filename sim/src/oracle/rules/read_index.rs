@@ -64,10 +64,10 @@ impl ReadIndex {
                 let needs_round = process.view.as_ref().is_some_and(|it| it.said.nonce.is_some());
                 self.reads.insert(*id, Arrival { needs_round, ..arrival });
             }
-            Input::Client { id, request: Request::V3(request) } => {
-                if !matches!(**request, NodeRequest::Write(_) | NodeRequest::MoveLeader(_)) {
-                    self.reads.insert(*id, arrival);
-                }
+            Input::Client { id, request: Request::V3(request) }
+                if !matches!(**request, NodeRequest::Write(_) | NodeRequest::MoveLeader(_)) =>
+            {
+                self.reads.insert(*id, arrival);
             }
             _ => {}
         }

@@ -112,7 +112,7 @@ impl JsonStream {
             }
             match self.body.frame().await {
                 Some(Ok(frame)) => {
-                    self.text.extend_from_slice(&frame.into_data().unwrap_or_default())
+                    self.text.extend_from_slice(&frame.into_data().unwrap_or_default());
                 }
                 Some(Err(error)) => return Err(transport_failure(&error)),
                 None if self.text.is_empty() => return Ok(None),
