@@ -9,7 +9,7 @@ use rustix::process::{Pid, kill_process};
 
 pub(crate) use rustix::process::Signal;
 
-use super::wait::wait_for;
+use super::wait::{wait_for, wait_until};
 
 /// How many lines of the log are shown when a test fails.
 const LOG_TAIL_LINES: usize = 60;
@@ -46,8 +46,20 @@ impl Process {
         pid.expect("a process has an ID")
     }
 
+    /// Sends a signal. After `STOP`, waits until it has taken effect: the other threads keep running
+    /// until one of them gets the CPU time to handle it.
     pub(crate) fn signal(&self, signal: Signal) {
         kill_process(self.pid(), signal).expect("sending a signal failed");
+        if signal == Signal::STOP {
+            wait_until("all threads are stopped", || self.is_stopped());
+        }
+    }
+
+    /// Whether no thread runs. Without `/proc`, that is assumed.
+    fn is_stopped(&self) -> bool {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.id())).into_iter().flatten();
+        let statuses = threads.flatten().map(|it| fs::read_to_string(it.path().join("status")));
+        statuses.flatten().all(|status| status.contains("State:\tT"))
     }
 
     /// Returns the process ID as a plain number.
