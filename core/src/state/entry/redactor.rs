@@ -245,7 +245,9 @@ impl Redactor {
                 let start = found + SCHEME_END.len();
                 userinfo_len(&bytes[start..]).map(|len| start..start + len)
             } else {
-                is_bcrypt_hash(rest).then(|| found + BCRYPT_HEADER_LEN..found + BCRYPT_LEN)
+                let hash = found + BCRYPT_HEADER_LEN..found + BCRYPT_LEN;
+                // An installed snapshot is scrubbed twice: as a state, and among the events.
+                (is_bcrypt_hash(rest) && !is_replacement(&bytes[hash.clone()])).then_some(hash)
             };
             if let Some(secret) = secret {
                 let letters = self.replace_with_letters(&bytes[secret.clone()]);
@@ -311,6 +313,11 @@ fn is_bcrypt_hash(bytes: &[u8]) -> bool {
     head[3] == b'$' && head[6] == b'$' && rest.iter().all(is_base64)
 }
 
+/// Whether a hash has only the letters of a replacement. For a real one, the odds are 1 in 2^106.
+fn is_replacement(hash: &[u8]) -> bool {
+    hash.iter().all(|byte| (b'a'..=b'p').contains(byte))
+}
+
 /// The length of the userinfo in the text after a `://`, if it has any.
 fn userinfo_len(rest: &[u8]) -> Option<usize> {
     let is_delimiter = |byte: &u8| !byte.is_ascii_graphic() || b"/?#,;\"'\\".contains(byte);
@@ -349,6 +356,16 @@ mod tests {
 
     fn contains(bytes: &[u8], text: &str) -> bool {
         bytes.windows(text.len()).any(|part| part == text.as_bytes())
+    }
+
+    #[test]
+    fn scrubbed_hash_is_not_changed_again() {
+        let mut once = PASSWORD.as_bytes().to_vec();
+        SECRETS_ONLY.scrub(&mut once);
+        assert_ne!(once, PASSWORD.as_bytes());
+        let mut twice = once.clone();
+        SECRETS_ONLY.scrub(&mut twice);
+        assert_eq!(twice, once);
     }
 
     #[test]
