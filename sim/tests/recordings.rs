@@ -65,6 +65,8 @@ struct RecordingWrapper {
 thread_local! {
     /// How many files were replayed, and how many loop iterations in them.
     static REPLAYED: Cell<(u64, u64)> = const { Cell::new((0, 0)) };
+    /// Whether the run has only ranges and comparisons that redacted keys and values preserve.
+    static MAY_REDACT: Cell<bool> = const { Cell::new(false) };
 }
 
 impl RecordingWrapper {
@@ -74,9 +76,9 @@ impl RecordingWrapper {
     /// Begins a file, and replays the one before it.
     fn begin(&mut self, node: &Node, now: Now, copy: MemberCopy) {
         let (files, iterations) = REPLAYED.get();
-        // Half of the members redact keys and values.
-        let redactor =
-            self.redactor.get_or_insert_with(|| Redactor::new([7; 32], files % 2 == 1)).clone();
+        // Half of the members redact keys and values, if they may.
+        let redacts = MAY_REDACT.get() && files % 2 == 1;
+        let redactor = self.redactor.get_or_insert_with(|| Redactor::new([7; 32], redacts)).clone();
         let head = RecordingHeader {
             release: RELEASE.to_owned(),
             name: String::new(),
@@ -139,6 +141,7 @@ impl NodeWrapper for RecordingWrapper {
 fn assert_same_runs<W: NodeWrapper>(seeds: Range<u64>) {
     for seed in seeds {
         let scenario = Scenario::draw(seed);
+        MAY_REDACT.set(scenario.options.v3_wide + scenario.options.v3_tenants == 0);
         let expected = run::<Node>(&scenario, false);
         let wrapped = run::<WrappedNode<W>>(&scenario, false);
         assert!(wrapped.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, wrapped));

@@ -219,7 +219,23 @@ fn commit_without_quorum_is_detected() {
 
 #[test]
 fn quorum_read_served_locally_is_detected() {
-    assert_detected(toy::READS_LOCALLY, &["linearizability"]);
+    assert_detected(toy::READS_LOCALLY, &["monotonic_reads"]);
+    // A client that sends few requests cannot notice by itself that it has read an old value.
+    let few_requests = |seed| Options {
+        registers: 30,
+        inserters: 0,
+        counters: 0,
+        keys: 1,
+        think_mean_ms: 20_000,
+        safety_ms: 8000,
+        isolate_mean_ms: 2000,
+        ..options(seed)
+    };
+    let is_detected = |seed| {
+        let report = runner::run::<Toy>(&Scenario::with(seed, few_requests(seed)), false);
+        report.violation.is_some_and(|(_, violation)| violation.oracle == "linearizability")
+    };
+    assert!((0..200).any(is_detected));
 }
 
 #[test]
