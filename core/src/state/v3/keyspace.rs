@@ -283,7 +283,8 @@ impl KeyspaceImage {
         let last = || self.changes(compacted).take_while(|change| change.revision() == compacted);
         let in_index = |record: &KeyRecord| record.bytes() - record.disk_bytes();
         let deletions = last().map(KeyChange::after).filter(|after| !after.is_live());
-        (last().filter_map(KeyChange::before).map(in_index).sum(), deletions.map(in_index).sum())
+        let overwritten = last().filter_map(KeyChange::before).filter(|before| before.is_live());
+        (overwritten.map(in_index).sum(), deletions.map(in_index).sum())
     }
 
     /// Returns the changes from `revision` on, in order. Changes before the compacted revision are

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::change::KeyChange;
 use super::record::{KeyRecord, RecordId};
 use super::{Keyspace, KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::proto::kv::{CompactionRequest, CompactionResponse};
@@ -92,7 +93,7 @@ impl KeyspaceImage {
     pub(crate) fn unreadable_bytes(&self) -> u64 {
         let compacted = self.compacted();
         let last = self.changes(compacted).take_while(|change| change.revision() == compacted);
-        last.map(|change| change.before().map_or(0, |before| before.bytes())).sum()
+        last.filter_map(KeyChange::before).filter(|it| it.is_live()).map(KeyRecord::bytes).sum()
     }
 
     pub(crate) fn needs_sweep(&self) -> bool {
@@ -111,12 +112,11 @@ impl KeyspaceState {
         assert!(change.revision() < self.compacted, "only compacted changes are swept");
         self.history.pop_front();
         self.swept_revision = change.revision();
-        if let Some(before) = change.before() {
+        // A tombstone is dropped with its own change, even if a later one still points to it. So the
+        // size equals that of a keyspace that is loaded from a snapshot.
+        if let Some(before) = change.before().filter(|before| before.is_live()) {
             self.size.remove(before);
-            // A tombstone was already reported when its own change was swept.
-            if before.is_live() {
-                on_drop(DroppedRecord::of(before));
-            }
+            on_drop(DroppedRecord::of(before));
         }
         let after = change.after();
         if planted!(KeepSweptDeletion) {
@@ -124,12 +124,14 @@ impl KeyspaceState {
         } else if change.is_deletion() {
             on_drop(DroppedRecord::of(after));
         }
+        if change.is_deletion() {
+            self.size.remove(after);
+        }
         // A tombstone stays in the tree until its change is swept.
         let is_removed = if planted!(SweepNewest) { true } else { change.is_deletion() };
         let is_latest = |latest: &KeyRecord| latest.position == after.position;
         if is_removed && self.keys.get(change.raw_key()).is_some_and(is_latest) {
             self.keys.remove(change.raw_key());
-            self.size.remove(after);
         }
     }
 }

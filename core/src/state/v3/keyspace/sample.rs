@@ -24,15 +24,10 @@ impl KeyspaceImage {
         let first = state.history.position_of(i64::MIN);
         let changes = strata(state.history.len_since(i64::MIN), limit);
         let history = changes.flat_map(move |(offset, width)| {
-            // Each superseded record precedes exactly one change. That leaves the tombstones of
-            // the keys that were not written again.
+            // Each superseded value precedes exactly one change, and each tombstone follows one.
             let change = state.history.get(first + offset);
-            let is_last_tombstone = |record: &&KeyRecord| {
-                let latest = || state.keys.get(record.key());
-                !record.is_live() && latest().is_some_and(|it| it.position == record.position)
-            };
-            let superseded = change.and_then(KeyChange::before);
-            let tombstone = change.map(KeyChange::after).filter(is_last_tombstone);
+            let superseded = change.and_then(KeyChange::before).filter(|it| it.is_live());
+            let tombstone = change.map(KeyChange::after).filter(|it| !it.is_live());
             superseded.into_iter().chain(tombstone).map(move |record| sample(record, width, true))
         });
         live.chain(history)

@@ -195,6 +195,8 @@ proptest! {
         while keys.sweep(3) {}
         prop_assert_eq!(before.encode(), keys.as_image().encode());
         prop_assert_eq!(before.hash_kv(0), keys.as_image().hash_kv(0));
+        let loaded = KeyspaceImage::decode(&before.encode()).unwrap();
+        prop_assert_eq!(loaded.bytes(), keys.as_image().bytes());
         // Deleting and compacting everything must free all memory.
         let all = Operation::DeleteRange(DeleteRangeRequest {
             key: "\0".into(),
