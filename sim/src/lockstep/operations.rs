@@ -33,8 +33,8 @@ const TIMEOUT: u64 = 30_000 * MS;
 
 /// Why the phase ends early.
 enum Failure {
-    /// The run has ended for another reason.
-    RunEnded,
+    /// The run has ended for another reason, or a request has lost its result.
+    Inconclusive,
     /// The cluster did not behave as it must.
     Wrong(String),
 }
@@ -149,7 +149,7 @@ impl<M: Machine> Operator<'_, M> {
                 return Err(Failure::Wrong(format!("timed out waiting for {subject}")));
             }
             if !self.world.run_event() {
-                return Err(Failure::RunEnded);
+                return Err(Failure::Inconclusive);
             }
         }
         Ok(())
@@ -172,11 +172,19 @@ impl<M: Machine> Operator<'_, M> {
 
     /// Sends a request to a node, and returns the response.
     fn request(&mut self, host: usize, request: Request) -> Result<Response, Failure> {
+        let installed = self.world.stats.snapshots_installed;
         self.submit(host, request);
         self.wait_until("a response", |world| {
             matches!(world.operator_request, Some((_, Some(_))))
         })?;
-        self.world.operator_request.take().and_then(|(_, it)| it).ok_or(Failure::RunEnded)
+        let response = self.world.operator_request.take().and_then(|(_, it)| it);
+        // A member that receives its own entry within a snapshot never learns the result.
+        let may_be_lost = self.world.stats.snapshots_installed > installed;
+        match response {
+            Some(Response::Failed(_) | Response::Members(Err(_))) if may_be_lost => None,
+            response => response,
+        }
+        .ok_or(Failure::Inconclusive)
     }
 
     /// Waits until all members have published what the member on `host` has.
