@@ -110,6 +110,8 @@ impl Responses {
                     let waiting = self.pending.values().next();
                     let is_orderly = matches!(exit, Exit::Stopped { .. });
                     ensure!(process, !is_orderly || waiting.is_none(), "stops with {waiting:?}");
+                    // The driver may still wake the member at the end of this batch.
+                    self.pending.clear();
                     return Ok(());
                 }
                 _ => {}
