@@ -378,6 +378,7 @@ impl Oracles {
         machine: &M,
         message: &Message,
     ) -> Result<(), Violation> {
+        self.bootstrap.on_send(node);
         self.election.on_send(node, message)?;
         self.full_disk.on_send(node, message)?;
         self.matching.on_send(node, machine, message)?;

@@ -43,6 +43,8 @@ struct BootState {
     identity: Option<(MemberId, ClusterId)>,
     /// Whether the directory holds a durable log.
     has_data: bool,
+    /// Whether only a restart has seen that data, and may have read writes that were never synced.
+    is_tentative: bool,
     /// Whether the process impersonates another host's member.
     impostor: bool,
     /// The responses that this process has received; `in_flight` has those still on their way.
@@ -84,8 +86,15 @@ impl Bootstrap {
         let others = self.members.iter().filter(|boot| boot.has_data && !boot.impostor);
         let had_data = others.filter_map(|boot| Some(boot.identity?.0)).collect();
         let boot = &mut self.members[node];
-        let BootState { identity, has_data, impostor, .. } = *boot;
-        *boot = BootState { identity, has_data, impostor, had_data, ..BootState::default() };
+        let BootState { identity, has_data, is_tentative, impostor, .. } = *boot;
+        *boot = BootState {
+            identity,
+            has_data,
+            is_tentative,
+            impostor,
+            had_data,
+            ..BootState::default()
+        };
     }
 
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
@@ -148,13 +157,19 @@ impl Bootstrap {
         restart: bool,
     ) -> Result<(), Violation> {
         let boot = &mut self.members[node];
-        if boot.has_data && !restart {
+        if boot.has_data && !boot.is_tentative && !restart {
             let detail = format!("{member} starts as a new member, but its directory holds a log");
             return Err(Violation::safety(NAME, node, detail));
         }
         boot.identity = Some((member, cluster));
-        boot.has_data |= restart;
+        boot.is_tentative = restart && (boot.is_tentative || !boot.has_data);
+        boot.has_data = restart;
         Ok(())
+    }
+
+    /// Records that a member sends a message. Peers now rely on its log.
+    pub(super) fn on_send(&mut self, node: usize) {
+        self.members[node].is_tentative = false;
     }
 
     /// Checks a member that has formed the cluster by making its bootstrap entries durable.
