@@ -19,7 +19,7 @@ mod writer;
 
 pub(crate) use super::catalog::Catalog;
 pub use crate::compat::storage::checkpoint::*;
-pub(crate) use files::{SegmentEvent, SegmentFiles, SegmentWriter};
+pub(crate) use files::{SegmentEvent, SegmentFiles, SegmentWriter, StagedSegment};
 pub(crate) use load::{LoadedSnapshot, listed_segments, load};
 pub(crate) use verifier::SegmentVerifier;
 pub use work::{CheckpointResult, CheckpointTask};

@@ -81,6 +81,13 @@ impl SegmentFiles {
         }
     }
 
+    /// Gives a complete file its final name, in place of any earlier file of that segment.
+    pub(crate) fn add(&mut self, staged: StagedSegment, ops: &mut DiskOps) {
+        let StagedSegment { id, len } = staged;
+        ops.push(Op::Rename { from: temp_path(id).into(), to: id.path().into() });
+        self.present.insert(id, len);
+    }
+
     pub(super) fn remove(&mut self, id: SegmentId, ops: &mut DiskOps) {
         self.present.remove(&id);
         ops.push(Op::Remove { path: id.path().into() });
@@ -116,7 +123,8 @@ impl SegmentFiles {
         self.present.keys().copied().collect()
     }
 
-    fn is_listed(&self, id: SegmentId) -> bool {
+    /// Whether one of the last two checkpoints needs the segment.
+    pub(crate) fn is_listed(&self, id: SegmentId) -> bool {
         self.newest.contains(&id) || self.previous.contains(&id)
     }
 
@@ -131,7 +139,21 @@ fn ids(catalog: Option<&Catalog>) -> BTreeSet<SegmentId> {
     catalog.into_iter().flat_map(Catalog::files).map(|(id, _)| id).collect()
 }
 
-/// Writes segments one chunk at a time. A file gets its final name once its content is durable.
+/// A segment whose content is durable in a temporary file, until it is [added](SegmentFiles::add).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StagedSegment {
+    pub(crate) id: SegmentId,
+    len: u64,
+}
+
+impl StagedSegment {
+    /// Removes the temporary file.
+    pub(crate) fn discard(self, ops: &mut DiskOps) {
+        ops.push(Op::Remove { path: temp_path(self.id).into() });
+    }
+}
+
+/// Writes segments to temporary files, one chunk at a time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SegmentWriter {
     open: Option<OpenSegment>,
@@ -151,8 +173,8 @@ struct OpenSegment {
 pub(crate) enum SegmentEvent {
     /// There is nothing to report, or the operation is unrelated.
     Nothing,
-    /// The segment is complete, and has its final name.
-    Added(SegmentId),
+    /// The segment is complete.
+    Staged(StagedSegment),
     /// The disk failed. The caller must [abort](SegmentWriter::abort) the writer.
     Failed(DiskError),
 }
@@ -196,12 +218,7 @@ impl SegmentWriter {
         self.syncs.extend(sync_dirs(&dirs, ops));
     }
 
-    pub(crate) fn handle(
-        &mut self,
-        done: &OpResult,
-        files: &mut SegmentFiles,
-        ops: &mut DiskOps,
-    ) -> SegmentEvent {
+    pub(crate) fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> SegmentEvent {
         let Some(at) = self.syncs.iter().position(|ticket| *ticket == done.ticket) else {
             return SegmentEvent::Nothing;
         };
@@ -217,9 +234,7 @@ impl SegmentWriter {
             return SegmentEvent::Nothing;
         };
         ops.push(Op::Close { file });
-        ops.push(Op::Rename { from: temp_path(id).into(), to: id.path().into() });
-        files.present.insert(id, len);
-        SegmentEvent::Added(id)
+        SegmentEvent::Staged(StagedSegment { id, len })
     }
 
     /// Removes the incomplete segment, if there is one.
@@ -231,6 +246,6 @@ impl SegmentWriter {
     }
 }
 
-fn temp_path(id: SegmentId) -> String {
+pub(super) fn temp_path(id: SegmentId) -> String {
     id.path() + TEMP_SUFFIX
 }

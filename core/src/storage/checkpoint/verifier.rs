@@ -1,9 +1,11 @@
 //! Reads the segments of a checkpoint and verifies their checksums in parallel.
 
 use alloc::collections::{BTreeMap, VecDeque};
+use alloc::string::String;
 
 use bytes::Bytes;
 
+use super::files::{StagedSegment, temp_path};
 use super::{CheckpointIo, Completion, ResultKind, SegmentError, TaskKind};
 use crate::base::disk::{DiskErrorKind, Op, OpOutput, Ticket};
 use crate::base::id::CallId;
@@ -30,6 +32,13 @@ impl SegmentVerifier {
         Self { relocates: Some(keys), ..Self::default() }
     }
 
+    /// Starts to verify the temporary file of a segment.
+    pub(crate) fn of_staged(staged: StagedSegment, io: &mut impl CheckpointIo) -> Self {
+        let mut verifier = Self::default();
+        verifier.read(staged.id, temp_path(staged.id), io);
+        verifier
+    }
+
     /// Queues segments, and starts as many reads as allowed.
     pub(crate) fn add(
         &mut self,
@@ -41,10 +50,14 @@ impl SegmentVerifier {
         while self.reading.len() + self.verifying.len() < max_parallel
             && let Some(id) = self.queue.pop_front()
         {
-            let ticket = io.disk_ops().ticket();
-            io.disk_ops().push(Op::Read { path: id.path().into(), ticket });
-            self.reading.insert(ticket, id);
+            self.read(id, id.path(), io);
         }
+    }
+
+    fn read(&mut self, id: SegmentId, path: String, io: &mut impl CheckpointIo) {
+        let ticket = io.disk_ops().ticket();
+        io.disk_ops().push(Op::Read { path: path.into(), ticket });
+        self.reading.insert(ticket, id);
     }
 
     /// Whether all segments so far are verified.

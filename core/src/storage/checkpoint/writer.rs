@@ -110,9 +110,12 @@ impl CheckpointWriter {
             (
                 CheckpointStage::Writing { .. } | CheckpointStage::SyncingDirs,
                 Completion::Disk(done),
-            ) => match self.disk.handle(done, files, io.disk_ops()) {
+            ) => match self.disk.handle(done, io.disk_ops()) {
                 SegmentEvent::Failed(error) => return Err(SegmentError::Disk(error)),
-                SegmentEvent::Added(_) => self.next_segment(io),
+                SegmentEvent::Staged(staged) => {
+                    files.add(staged, io.disk_ops());
+                    self.next_segment(io);
+                }
                 SegmentEvent::Nothing => {}
             },
             (

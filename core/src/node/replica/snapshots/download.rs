@@ -1,7 +1,8 @@
 //! Fetches the leader's checkpoint on a follower: the missing segments, then the snapshot file.
 //!
 //! One chunk is in flight while the previous one is written, so the slower of network and disk sets
-//! the pace. Failed requests are retried. Each segment is verified as soon as it is on disk.
+//! the pace. Failed requests are retried. Each segment is verified as soon as it is on disk. One that
+//! replaces a file of the follower's own checkpoint is verified before it gets that file's name.
 
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -24,7 +25,7 @@ use crate::state::cluster::identity::Incarnation;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::{
     CheckpointIo as _, Completion, LoadedSnapshot, ResultKind, SegmentError, SegmentEvent,
-    SegmentFiles, SegmentVerifier, SegmentWriter, TaskKind,
+    SegmentFiles, SegmentVerifier, SegmentWriter, StagedSegment, TaskKind,
 };
 use crate::storage::snap::{self, SaveEvent, SnapshotCopier};
 
@@ -70,6 +71,8 @@ pub(super) struct Download {
     /// The chunks that wait for the disk.
     arrived: VecDeque<(DownloadFile, Bytes)>,
     segments: SegmentWriter,
+    /// A complete segment that replaces a suspect file, if it proves intact.
+    replacement: Option<(StagedSegment, SegmentVerifier)>,
     verifier: SegmentVerifier,
     snapshot_file: Option<SnapshotCopier>,
     stage: DownloadStage,
@@ -139,6 +142,7 @@ impl Download {
             pacer: Pacer::new(now, source.min_chunk, source.timeout),
             arrived: VecDeque::new(),
             segments: SegmentWriter::begin(fx.ops),
+            replacement: None,
             verifier,
             snapshot_file: None,
             stage: DownloadStage::Fetching,
@@ -232,6 +236,12 @@ impl Download {
         fx: &mut Effects<'_>,
     ) -> Result<Option<(Snapshot, LoadedSnapshot)>, DownloadError> {
         self.verifier.handle(completion, fx)?;
+        if let Some((_, verifier)) = &mut self.replacement {
+            verifier.handle(completion, fx)?;
+        }
+        if let Some((staged, _)) = self.replacement.take_if(|(_, verifier)| verifier.is_done()) {
+            self.add_segment(staged, files, fx);
+        }
         match (&self.stage, completion) {
             (DownloadStage::Fetching, Completion::Disk(done)) => {
                 self.handle_written(done, files, fx)?;
@@ -271,6 +281,9 @@ impl Download {
         fx: &mut Effects<'_>,
     ) -> TransferReport {
         self.segments.abort(fx.ops);
+        if let Some((staged, _)) = self.replacement.take() {
+            staged.discard(fx.ops);
+        }
         if let Some(file) = &mut self.snapshot_file {
             file.abort(fx.ops);
         }
@@ -308,6 +321,7 @@ impl Download {
 
     fn write_arrived(&mut self, fx: &mut Effects<'_>) {
         let is_idle = self.segments.is_idle()
+            && self.replacement.is_none()
             && self.snapshot_file.as_ref().is_none_or(SnapshotCopier::wants_chunk);
         let Some((file, chunk)) = self.arrived.pop_front_if(|_| is_idle) else { return };
         if let Some(id) = file.segment {
@@ -328,9 +342,13 @@ impl Download {
         files: &mut SegmentFiles,
         fx: &mut Effects<'_>,
     ) -> Result<(), DownloadError> {
-        match self.segments.handle(done, files, fx.ops) {
+        match self.segments.handle(done, fx.ops) {
             SegmentEvent::Nothing => {}
-            SegmentEvent::Added(id) => self.verifier.add([id], fx),
+            // The suspect file may be intact after all, and a restart needs it.
+            SegmentEvent::Staged(staged) if files.is_listed(staged.id) => {
+                self.replacement = Some((staged, SegmentVerifier::of_staged(staged, fx)));
+            }
+            SegmentEvent::Staged(staged) => self.add_segment(staged, files, fx),
             SegmentEvent::Failed(error) => return Err(DownloadError::Disk(error)),
         }
         match self.snapshot_file.as_mut().map(|file| file.handle(done, fx.ops)) {
@@ -343,6 +361,16 @@ impl Download {
             Some(SaveEvent::Progress | SaveEvent::Unrelated) | None => {}
         }
         Ok(())
+    }
+
+    fn add_segment(
+        &mut self,
+        staged: StagedSegment,
+        files: &mut SegmentFiles,
+        fx: &mut Effects<'_>,
+    ) {
+        files.add(staged, fx.ops);
+        self.verifier.add([staged.id], fx);
     }
 
     /// The name under which the leader offers a segment, or the data of the snapshot file.
@@ -377,3 +405,6 @@ impl fmt::Display for DownloadError {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
