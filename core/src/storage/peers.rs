@@ -52,7 +52,10 @@ fn encode(peers: &PeerRecords) -> Vec<u8> {
     content
 }
 
-/// Decodes the file. Fails if it is damaged or was written by a later release.
+/// Decodes the file.
+///
+/// # Errors
+/// It is damaged, or a later release wrote it.
 pub fn decode(file: &[u8]) -> Result<PeerRecords, Refusal> {
     let content = FILE.decode(file)?;
     let size = if FILE.has_version(file, 1) { V1_RECORD_LEN } else { RECORD_LEN };
