@@ -24,6 +24,8 @@ pub mod membership;
 pub(crate) mod migration;
 pub mod monotonic;
 mod old_copies;
+mod on_clients;
+mod on_hosts;
 pub mod plain_reads;
 mod proposals;
 mod publications;
@@ -51,23 +53,20 @@ mod fake;
 
 use std::collections::BTreeSet;
 
-use quorate_core::Config;
 use quorate_core::base::id::{CallId, LogId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::time::Now;
 use quorate_core::base::transfer::TransferStatus;
-use quorate_core::interface::{Exit, IndexStamp, Input, Output, Task, View};
+use quorate_core::interface::{Input, Output, Task, View};
 use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::identity::Introduction;
-use quorate_core::state::v2::store::{Command, StoreError, StoreEvent, Watch};
 
 pub use violation::{Kind, Violation};
 
 use crate::disk::FileSystem;
-use crate::machine::{Machine, ReadResponse};
+use crate::machine::Machine;
 use crate::options::Options;
-use crate::workload::{Outcome, V2Op};
 
 /// The oracles of one run. A world reports each observation to the matching `on_*` method.
 #[derive(Debug)]
@@ -414,36 +413,6 @@ impl Oracles {
         self.undetected_loss
     }
 
-    /// Records that a member starts.
-    pub fn on_start(&mut self, node: usize) {
-        self.ttl.on_start(node);
-        self.committed_log.on_start(node);
-        self.completeness.on_start(node);
-        self.state.on_start(node);
-        self.distrust(node);
-        self.replicated.on_load(node);
-        self.releases.on_start(node);
-        self.bootstrap.on_start(node);
-        self.membership.on_start(node);
-        self.publications.on_start(node, self.committed_log.last_index());
-        self.quorum_check.on_start(node);
-        self.old_copies.on_start(node);
-        self.swapped_directories.on_start(node);
-        self.repetition.on_start(node);
-        self.full_disk.on_start(node);
-        self.restarts.on_start(node);
-        self.v3.on_start(node);
-    }
-
-    /// Records the configuration of a process that starts on one of the run's hosts.
-    pub fn on_config(&mut self, node: usize, options: &Options, config: &Config) {
-        if options.rule_checks > 0 {
-            self.rules
-                .get_or_insert_with(|| rules::Rules::new(options.hosts()))
-                .on_start(node, config);
-        }
-    }
-
     /// Records an input that a member is about to handle.
     pub fn on_input<M: Machine>(&mut self, node: usize, machine: &M, now: Now, input: &Input) {
         if let (Some(rules), Some(member)) = (&mut self.rules, machine.as_node()) {
@@ -470,11 +439,6 @@ impl Oracles {
     /// Records that the faults have ended.
     pub const fn end_faults(&mut self) {
         self.repetition.end_faults();
-    }
-
-    /// Records that a process resumes after a pause.
-    pub fn on_resume(&mut self, node: usize) {
-        self.quorum_check.on_resume(node, self.time);
     }
 
     /// Records a message that is about to reach a member with this `view`. The member holds back
@@ -606,206 +570,6 @@ impl Oracles {
     pub fn on_call_end(&mut self, node: usize, call: CallId, received: bool) {
         self.bootstrap.on_call_end(node, call, received);
         self.v3.renewals.on_call_end(node, call);
-    }
-
-    /// Checks the exit of a member that halts by itself.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_exit(&mut self, node: usize, exit: &Exit) -> Result<(), Violation> {
-        self.membership.on_exit(node, exit, self.committed_log.configurations())?;
-        self.bootstrap.on_exit(node, exit)
-    }
-
-    /// Records that a member's directory now holds other data, or none. This is the common step
-    /// before [`on_rollback`](Self::on_rollback) and [`on_wipe`](Self::on_wipe).
-    pub fn on_data_replaced(&mut self, node: usize) {
-        self.bootstrap.on_replace(node);
-        self.incarnations.on_replace(node);
-    }
-
-    /// Records that a member's directory was replaced by an older copy.
-    pub fn on_rollback(&mut self, node: usize) {
-        self.old_copies.on_replace(node);
-        self.durability.on_replace(node);
-    }
-
-    /// Forgets all about the member of a host. The host is empty, and can run a new member.
-    pub fn on_host_reset(&mut self, node: usize) {
-        self.committed_log.on_host_reset(node);
-        self.state.on_start(node);
-        self.durability.on_host_reset(node);
-        self.monotonic.on_host_reset(node);
-        self.events.on_host_reset(node);
-        self.bootstrap.on_host_reset(node);
-        self.membership.on_host_reset(node);
-        self.old_copies.on_host_reset(node);
-        self.swapped_directories.on_host_reset(node);
-        self.v3.on_host_reset(node);
-        self.incarnations.on_replace(node);
-    }
-
-    /// Records that two hosts swapped directories, and with them their durability obligations.
-    pub fn on_swap(&mut self, a: usize, b: usize) {
-        self.committed_log.on_swap(a, b);
-        self.durability.on_swap(a, b);
-        self.monotonic.on_swap(a, b);
-        self.events.on_swap(a, b);
-        self.bootstrap.on_swap(a, b);
-        self.old_copies.on_swap(a, b);
-        self.swapped_directories.on_swap(a, b);
-        self.incarnations.on_swap(a, b);
-        self.v3.on_swap(a, b);
-    }
-
-    /// Records that the next process on this host impersonates another host's member.
-    pub fn on_impostor(&mut self, node: usize) {
-        self.bootstrap.on_impostor(node);
-    }
-
-    /// Records that all data of a member is lost. Unlike after
-    /// [`on_host_reset`](Self::on_host_reset), the host restarts with the flags of that member.
-    pub fn on_wipe(&mut self, node: usize) {
-        self.durability.on_wipe(node);
-    }
-
-    /// Checks the log of a member whose process terminates, for any reason.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_terminated<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
-        self.matching.check_log(node, machine)?;
-        self.v3.admission.end_view(node, self.time);
-        self.durability.on_terminated(node, &self.committed_log);
-        Ok(())
-    }
-
-    /// Checks a member's response to a non-quorum v2 read.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_read(
-        &mut self,
-        node: usize,
-        request: &Command,
-        response: &ReadResponse,
-    ) -> Result<(), Violation> {
-        self.monotonic.on_read(node, &response.stamp)?;
-        plain_reads::check_read(node, &request.path, response, &self.events)
-    }
-
-    /// The highest store index that a member has served or acknowledged.
-    pub fn last_read_index(&self, node: usize) -> u64 {
-        self.monotonic.last(node)
-    }
-
-    /// Checks a response to a non-quorum read that others may have overtaken. `index_at_request` is
-    /// the member's [`last_read_index`](Self::last_read_index) when the client sent the request.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_concurrent_read(
-        &mut self,
-        node: usize,
-        index_at_request: u64,
-        request: &Command,
-        response: &ReadResponse,
-    ) -> Result<(), Violation> {
-        self.monotonic.on_concurrent_read(node, index_at_request, &response.stamp)?;
-        plain_reads::check_read(node, &request.path, response, &self.events)
-    }
-
-    /// Records a member's response to a write or quorum read.
-    pub fn on_ack(&mut self, node: usize, stamp: &IndexStamp) {
-        self.monotonic.on_ack(node, stamp);
-    }
-
-    /// Checks the response that a client receives; `quorum` says whether it came through the log.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_response(
-        &mut self,
-        client: usize,
-        quorum: bool,
-        stamp: &IndexStamp,
-    ) -> Result<(), Violation> {
-        self.monotonic.on_response(client, quorum, stamp)
-    }
-
-    /// Checks the response to a write. `ttl_s` is the requested TTL in seconds, and `called` the
-    /// true time of the request.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_write(
-        &mut self,
-        node: usize,
-        ttl_s: Option<u64>,
-        called: u64,
-        event: &StoreEvent,
-    ) -> Result<(), Violation> {
-        self.ttl.on_write(node, ttl_s, called, event)
-    }
-
-    /// Compares the outcome of a v2 request that was sent at `called` with the model. Returns
-    /// whether the run has the model, and the outcome is a response.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_v2_outcome(
-        &mut self,
-        op: &V2Op,
-        called: u64,
-        outcome: &Outcome,
-    ) -> Result<bool, Violation> {
-        self.store_model.on_outcome(op, called, outcome)
-    }
-
-    /// Records a client's watch request.
-    pub fn on_watch(&mut self, client: usize, request: &Watch) {
-        self.watches.on_request(client, request);
-    }
-
-    /// Records that a client's watch has begun, at a member whose store index is `at`.
-    pub fn on_watch_begin(&mut self, client: usize, at: u64) {
-        self.watches.on_begin(client, at);
-    }
-
-    /// Checks an event that a client's watch receives.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_watch_event(&mut self, client: usize, event: &StoreEvent) -> Result<(), Violation> {
-        self.watches.on_event(client, event, &self.events)
-    }
-
-    /// Checks the store error with which a client's watch is refused.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_watch_error(&mut self, client: usize, error: &StoreError) -> Result<(), Violation> {
-        self.watches.on_error(client, error)
-    }
-
-    /// Records that a client's watch has ended, for any reason.
-    pub fn on_watch_end(&mut self, client: usize) {
-        self.watches.on_end(client);
-    }
-
-    /// Describes an event that the client's watch should have received by now from a member at the
-    /// store index `reached`, if there is one.
-    pub fn missing_event(&self, client: usize, reached: u64) -> Option<String> {
-        let index = self.watches.missing(client, reached, &self.events)?;
-        Some(format!("client {client} has not received the watched event at index {index}"))
-    }
-
-    /// Checks an event that a client received, in a response or from a watch.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_event(&mut self, event: &StoreEvent) -> Result<(), Violation> {
-        self.indexes.on_event(event)
     }
 
     /// Compares the logs and states of members that should be equal by now.
