@@ -52,8 +52,12 @@ impl FileSystem {
         let segments = self.names.keys().filter_map(|path| Some((id(path)?, path)));
         let mut unlisted: BTreeMap<u64, &Arc<str>> = segments.collect();
         let snapshot = self.peek(path).filter(|_| !unlisted.is_empty()).unwrap_or_default();
+        // A lookup in the map for every offset would take 3 % of a run.
+        let mut ends_an_id = vec![false; 1 << 16];
+        unlisted.keys().for_each(|id| ends_an_id[usize::from(*id as u16)] = true);
         let numbers = snapshot.array_windows().map(|bytes| u64::from_le_bytes(*bytes));
-        numbers.filter_map(|id| unlisted.remove(&id)).collect::<Vec<_>>().into_iter()
+        let candidates = numbers.filter(|number| ends_an_id[usize::from(*number as u16)]);
+        candidates.filter_map(|id| unlisted.remove(&id)).collect::<Vec<_>>().into_iter()
     }
 
     fn is_corrupt(&self, inode: Inode) -> bool {
