@@ -12,6 +12,9 @@ use sim_planted::planted::{
     BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, Search, TABLE_HEADER, parse_bug, seeds_by_world,
 };
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Looks for each planted bug with ordinary random runs, from ten unrelated bases, and prints how
 /// many seeds it took: the median, and the most in brackets. Then runs as many seeds of each base
 /// with the core as it ships. Exit status: 0 if all bugs were found, and nothing else.

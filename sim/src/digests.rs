@@ -58,4 +58,13 @@ mod tests {
             assert!(check(line).is_err(), "{line}");
         }
     }
+
+    /// The gate builds unit tests without optimization, and `sim/planted` has only the other worlds.
+    #[test]
+    #[cfg(feature = "world")]
+    fn driver_has_the_recorded_digests_in_this_build() {
+        let lines = include_str!("../tests/digests.txt").lines();
+        let lines: Vec<&str> = lines.filter(|line| line.starts_with("world ")).collect();
+        assert_eq!(check(&lines.join("\n")), Ok(super::SEEDS.count()));
+    }
 }

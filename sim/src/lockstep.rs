@@ -23,8 +23,6 @@ mod world;
 
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod toy;
 
 pub(crate) use node::to_response;
 pub(crate) use queue::EventQueue;

@@ -2,7 +2,10 @@
 
 use sim::digests;
 
-/// CI checks the same file with a release build.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// `sim/planted` and a unit test check the same file in other builds.
 #[test]
 fn runs_match_the_recorded_digests() {
     let runs = digests::check(include_str!("digests.txt")).unwrap_or_else(|message| {

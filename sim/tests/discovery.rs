@@ -9,6 +9,9 @@ use sim::runner::run_checked;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const RUNS: u64 = 200;
 const V3_RUNS: u64 = 48;
 const WORLD_RUNS: u64 = 40;

@@ -9,6 +9,9 @@ use sim::scenario::Scenario;
 use sim::stats::{MIGRATION_COUNTERS, Stats, WORLD_COUNTERS};
 use sim::worlds::WorldKind;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const RUNS: u64 = 1000;
 /// The quick test runs a prefix of the seeds that CI runs.
 const FEW_RUNS: u64 = 60;

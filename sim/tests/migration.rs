@@ -9,6 +9,9 @@ use sim::scenario::Scenario;
 use sim::stats::MIGRATION_COUNTERS;
 use sim::worlds::WorldKind;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const WORLD: WorldKind = WorldKind::Migration;
 
 const RUNS: u64 = 150;

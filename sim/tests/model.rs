@@ -36,6 +36,9 @@ use quorate_core::raft::MemberChange;
 use scope::Scope;
 use stateright::{Checker, Expectation, HasDiscoveries, Model as _};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Explores a scope completely. Every invariant must hold, and everything that the scope is meant
 /// to cover must have happened.
 fn explore(name: &str, scope: Scope) {

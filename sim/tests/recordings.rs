@@ -17,6 +17,9 @@ use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
 use wrapped::{NodeWrapper, WrappedNode};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const RELEASE: &str = "this one";
 
 /// Replaces the member by a copy of itself now and then.

@@ -5,6 +5,9 @@ use std::path::Path;
 
 use sim::script::{REGRESSION_SEEDS, Script, script_files};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[test]
 fn regression_scripts_are_clean() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");

@@ -13,6 +13,9 @@ use sim::scenario::Scenario;
 use sim::stats::{MIGRATION_COUNTERS, Stats};
 use sim::worlds::WorldKind;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const RUNS: u64 = 145;
 const FEW_RUNS: u64 = 10;
 

@@ -16,6 +16,9 @@ use sim_planted::planted::{
     BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, Search, TABLE_HEADER, seeds_by_world,
 };
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// How many of the base seeds are tried here, to save time.
 const BASE_COUNT: usize = 3;
 
@@ -28,7 +31,7 @@ const PREEMPTED: &[(&str, Bug)] = &[
 ];
 
 /// Oracles that other tests prove to fire. Other oracles detect a leader without a majority before
-/// `election_safety` does, so `lockstep/tests.rs` covers it with a toy node. `repetition` needs
+/// `election_safety` does, so `sim/tests/toy` covers it with a toy node. `repetition` needs
 /// more seeds than fit here, so its unit tests cover it.
 const PROVEN_ELSEWHERE: [&str; 2] = ["election_safety", "repetition"];
 
@@ -37,7 +40,7 @@ const BUILT_IN_ORACLES: [&str; 6] =
     ["explained_exit", "fault_halts", "liveness", "no_panic", "operations", "progress"];
 
 #[test]
-fn swarm_finds_every_planted_bug_and_nothing_else() {
+fn random_runs_find_every_planted_bug_and_nothing_else() {
     let jobs = thread::available_parallelism().map_or(1, usize::from);
     let bases = &BASE_SEEDS[..BASE_COUNT];
     let hints_path = Path::new(env!("CARGO_MANIFEST_DIR")).join("hints.txt");

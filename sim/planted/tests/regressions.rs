@@ -4,8 +4,20 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use sim_planted::planted::{Bug, check_regression};
+use sim_planted::digests;
+use sim_planted::planted::{Bug, check_regression, with_bug};
 use sim_planted::script::{REGRESSION_SEEDS, Script, script_files};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// This build also differs from the production core's in its optimization.
+#[test]
+fn disabled_bugs_leave_the_recorded_digests_unchanged() {
+    let lines = include_str!("../../tests/digests.txt").lines();
+    let lines: Vec<&str> = lines.filter(|line| !line.starts_with("world ")).collect();
+    assert_eq!(with_bug(None, || digests::check(&lines.join("\n"))), Ok(16));
+}
 
 #[test]
 fn each_regression_finds_its_bugs_and_nothing_else() {

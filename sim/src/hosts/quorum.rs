@@ -119,7 +119,7 @@ impl HostStates {
         (0..1_u32 << may_change.len()).all(|subset| {
             let mut voters = voters.clone();
             for (at, id) in may_change.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1) {
-                debug_assert!(at < 32, "few hosts");
+                assert!(at < 32, "few hosts");
                 if !voters.remove(id) {
                     voters.insert(*id);
                 }

@@ -83,7 +83,7 @@ impl Workload for Registers {
     }
 
     fn finish(&mut self, stats: &mut Stats, read: ReadFn<'_>) -> Result<(), Violation> {
-        debug_assert!(!self.set.has_pending(), "a client's request has no outcome");
+        assert!(!self.set.has_pending(), "a client's request has no outcome");
         self.set.check(stats, |path| {
             let response = read(&request(Verb::Get, path, ""));
             response.map(|response| to_result(RegOp::Read, &response.result)).transpose()

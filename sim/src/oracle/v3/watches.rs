@@ -130,7 +130,7 @@ impl Watch {
         let WatchCreateRequest { key, range_end, filters, .. } = &self.request;
         // The numbers of filters are those of the kinds of events that they leave out.
         let filtered = filters.contains(&event.r#type);
-        debug_assert!(event.r#type <= EventType::Delete as i32);
+        assert!(event.r#type <= EventType::Delete as i32);
         !filtered && event.kv.as_ref().is_some_and(|kv| covers(key, range_end, &kv.key))
     }
 

@@ -25,7 +25,7 @@ use quorate_core::raft::{Entry, Message};
 use quorate_core::state::cluster::list::InitialCluster;
 use quorate_core::state::v2::store::{self, Command, Store, StoreEvent, StoreImage, Verb};
 
-use crate::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
+use sim::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
 
 pub(super) const NO_BUG: u8 = 0;
 pub(super) const VOTES_TWICE: u8 = 1;
