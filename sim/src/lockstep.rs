@@ -11,6 +11,7 @@ mod event;
 mod faults;
 mod host;
 mod http;
+mod lease_seeds;
 mod liveness;
 mod node;
 mod operations;

@@ -10,6 +10,7 @@ use super::clients::Client;
 use super::divergence::DivergencePhase;
 use super::event::{Event, Process};
 use super::host::Host;
+use super::lease_seeds::LeaseSeeds;
 use super::queue::EventQueue;
 use super::script::ScriptRun;
 use super::v3;
@@ -48,6 +49,7 @@ pub struct World<M> {
     /// The script that replaces the plan, until it has ended.
     pub(super) script: Option<ScriptRun>,
     pub(super) time: u64,
+    pub(super) lease_seeds: LeaseSeeds,
     pub(super) queue: EventQueue<Event>,
     pub(super) hosts: Vec<Host<M>>,
     pub(super) host_states: HostStates,
@@ -117,6 +119,7 @@ impl<M: Machine> World<M> {
         let mut world = Self {
             script: None,
             time: 0,
+            lease_seeds: LeaseSeeds::default(),
             queue: EventQueue::new(),
             hosts,
             host_states: HostStates::new(&options),

@@ -185,12 +185,11 @@ impl<M: Machine> World<M> {
         let Some((view, settings)) = served.filter(|(view, _)| view.ready) else {
             return self.finish_later_v3(client, seq, Outcome::Refused(None));
         };
-        // `chance` is for new lease IDs, which only need to differ.
         let context = CallContext {
             view: &view,
             settings: &settings,
             needs_leader: false,
-            chance: u64::MAX - self.time,
+            chance: self.lease_seeds.draw(self.time),
             caller: &caller,
         };
         let mut step = first(context);
