@@ -223,6 +223,8 @@ fn extra_discovery_member_falls_back_to_proxy_permanently() {
             cluster.process(1).log().contains("discovery cluster full, falling back to proxy");
         assert_eq!(fell_back, start == 0, "only the first start logs the fallback");
         assert!(TcpStream::connect(cluster.peer_url(1).trim_start_matches("http://")).is_err());
+        // A proxy forwards requests while it writes this file.
+        wait_until("the role is saved", || cluster.data_dir(1).join("quorate.proxy").exists());
         cluster.kill(1);
     }
     let roles: Vec<_> = fs::read_dir(cluster.data_dir(1)).expect("the directory exists").collect();
