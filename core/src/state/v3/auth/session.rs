@@ -55,23 +55,13 @@ pub(super) struct Session {
     pub(super) renewed: WallTime,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct Sessions {
     /// Keyed by the log index of the login.
     by_index: RedBlackTreeMap<u64, Session, ArcTK>,
     by_renewal: RedBlackTreeSet<(WallTime, u64), ArcTK>,
     /// The log index of each user's latest login, as long as that session exists.
     latest: RedBlackTreeMap<String, u64, ArcTK>,
-}
-
-impl Default for Sessions {
-    fn default() -> Self {
-        Self {
-            by_index: RedBlackTreeMap::new_with_ptr_kind(),
-            by_renewal: RedBlackTreeSet::new_with_ptr_kind(),
-            latest: RedBlackTreeMap::new_with_ptr_kind(),
-        }
-    }
 }
 
 impl PartialEq for Sessions {
