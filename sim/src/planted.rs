@@ -49,7 +49,7 @@ const MIGRATION_BUGS: [Bug; 8] = [
 ];
 
 /// The world whose runs must find a bug.
-fn world_of(bug: Bug) -> WorldKind {
+pub fn world_of(bug: Bug) -> WorldKind {
     if MIGRATION_BUGS.contains(&bug) { WorldKind::Migration } else { WorldKind::Lockstep }
 }
 

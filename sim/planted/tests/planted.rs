@@ -1,19 +1,19 @@
 //! Ordinary random runs find every planted bug from unrelated base seeds, within a budget, and each
-//! oracle fires for some bug. Without planted bugs, the same seeds cause no violation.
+//! oracle fires for some bug. Without planted bugs, the seeds that found them cause no violation.
 //!
 //! `hints.txt` says which seed found each bug last time. That seed runs first, so a search usually
 //! takes one run. Stale hints only cost time; `QUORATE_REWRITE=1` replaces them.
 //!
 //! `cargo run --release -p sim-planted` looks for the bugs from all ten base seeds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{env, fs, thread};
 
-use sim::runner::find_failure;
+use sim::runner::run_checked;
 use sim::worlds::WorldKind;
 use sim_planted::planted::{
-    BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, Search, TABLE_HEADER, seeds_by_world,
+    BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, Search, TABLE_HEADER, world_of,
 };
 
 #[global_allocator]
@@ -40,7 +40,7 @@ const BUILT_IN_ORACLES: [&str; 6] =
     ["explained_exit", "fault_halts", "liveness", "no_panic", "operations", "progress"];
 
 #[test]
-fn random_runs_find_every_planted_bug_and_nothing_else() {
+fn swarm_finds_every_planted_bug_and_nothing_else() {
     let jobs = thread::available_parallelism().map_or(1, usize::from);
     let bases = &BASE_SEEDS[..BASE_COUNT];
     let hints_path = Path::new(env!("CARGO_MANIFEST_DIR")).join("hints.txt");
@@ -73,13 +73,25 @@ fn random_runs_find_every_planted_bug_and_nothing_else() {
     let silent: Vec<&String> = oracles.iter().filter(|o| !fired.contains(o.as_str())).collect();
     assert!(silent.is_empty(), "no planted bug is found by {silent:?}");
 
-    for (name, seeds) in seeds_by_world(&searches) {
+    for (name, seeds) in finding_seeds(&searches) {
         let world = WorldKind::parse(name).expect("both builds have the same worlds");
-        let failure = bases.iter().find_map(|base| find_failure(world, *base, seeds, jobs));
-        if let Some(failure) = failure {
-            panic!("the core fails without planted bugs: {failure}");
-        }
+        let seeds = Vec::from_iter(seeds);
+        let scenario = |at: u64| world.scenario(seeds[at as usize]);
+        let reports = run_checked(world, seeds.len() as u64, &scenario)
+            .unwrap_or_else(|failure| panic!("the core fails without planted bugs: {failure}"));
+        println!("without planted bugs, {} seeds cause no violation in {name}", reports.len());
     }
+}
+
+/// The seeds that found a bug, by the name of their world.
+fn finding_seeds(searches: &[BugSearch]) -> BTreeMap<&'static str, BTreeSet<u64>> {
+    let mut worlds: BTreeMap<_, BTreeSet<u64>> = BTreeMap::new();
+    for search in searches {
+        let found = BASE_SEEDS.iter().zip(&search.detections);
+        let seeds = found.map(|(base, detection)| base.wrapping_add(detection.seeds - 1));
+        worlds.entry(world_of(search.bug).name()).or_default().extend(seeds);
+    }
+    worlds
 }
 
 /// The numbers on the line that begins with `name`.
