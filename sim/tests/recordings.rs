@@ -12,10 +12,10 @@ use quorate_core::interface::{Input, Output};
 use quorate_core::node::{MemberCopy, Node};
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::tools::recording::{Recorder, Recording, RecordingHeader, Redactor, Replayer};
-use sim::runner::{FailedRun, run};
+use sim::runner::FailedRun;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
-use wrapped::{NodeWrapper, WrappedNode};
+use wrapped::{NodeWrapper, run_wrapped};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -141,12 +141,12 @@ impl NodeWrapper for RecordingWrapper {
     }
 }
 
-fn assert_same_runs<W: NodeWrapper>(seeds: Range<u64>) {
+fn assert_same_runs<W: NodeWrapper + Default + 'static>(seeds: Range<u64>) {
     for seed in seeds {
         let scenario = Scenario::draw(seed);
         MAY_REDACT.set(scenario.options.v3_wide + scenario.options.v3_tenants == 0);
-        let expected = run::<Node>(&scenario, false);
-        let wrapped = run::<WrappedNode<W>>(&scenario, false);
+        let expected = WorldKind::Lockstep.run(&scenario, false);
+        let wrapped = run_wrapped::<W>(&scenario);
         assert!(wrapped.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, wrapped));
         assert_eq!(wrapped, expected, "seed {seed}");
     }
@@ -166,8 +166,13 @@ fn replay_reproduces_the_recorded_member() {
 
 #[test]
 #[ignore = "slow: runs in CI"]
-fn many_members_are_copied_and_replayed() {
+fn swarm_with_copied_members_has_the_same_runs() {
     assert_same_runs::<CopyingWrapper>(2000..2030);
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn swarm_with_recorded_members_is_replayed() {
     assert_same_runs::<RecordingWrapper>(3000..3060);
     let (files, iterations) = REPLAYED.get();
     println!("{files} files with {iterations} iterations");

@@ -1,5 +1,6 @@
 //! A [`Machine`] that runs a node inside a wrapper, which observes its inputs and outputs.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use quorate_core::base::http::{Call, CallResponse};
@@ -14,19 +15,41 @@ use quorate_core::state::v2::store::{Command, StoreImage};
 use quorate_core::state::v3::keyspace;
 use quorate_core::storage::dump::StateSnapshot;
 use sim::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
+use sim::report::Report;
+use sim::runner::run;
+use sim::scenario::Scenario;
 
 /// Intercepts the inputs of a node.
-pub(super) trait NodeWrapper: Default {
+pub(super) trait NodeWrapper {
     /// Passes an input to the node.
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>);
 }
 
-/// A node and its wrapper.
-pub(super) struct WrappedNode<W>(Node, W);
+type NewWrapper = fn() -> Box<dyn NodeWrapper>;
 
-impl<W: NodeWrapper> Machine for WrappedNode<W> {
+thread_local! {
+    /// Creates the wrappers of this thread's run.
+    static NEW_WRAPPER: Cell<Option<NewWrapper>> = const { Cell::new(None) };
+}
+
+/// Runs a scenario with each node inside a `W`.
+pub(super) fn run_wrapped<W: NodeWrapper + Default + 'static>(scenario: &Scenario) -> Report {
+    NEW_WRAPPER.set(Some(|| Box::new(W::default())));
+    run::<WrappedNode>(scenario, false)
+}
+
+/// A node and its wrapper. Not generic, because the whole simulator is compiled for each machine.
+struct WrappedNode(Node, Box<dyn NodeWrapper>);
+
+impl WrappedNode {
+    fn wrap(node: Node) -> Self {
+        Self(node, NEW_WRAPPER.get().expect("run_wrapped has chosen a wrapper")())
+    }
+}
+
+impl Machine for WrappedNode {
     fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
-        Self(Node::new(config, seed, now), W::default())
+        Self::wrap(Node::new(config, seed, now))
     }
 
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
@@ -76,7 +99,7 @@ impl<W: NodeWrapper> Machine for WrappedNode<W> {
 
     fn with_state(&self, change: &dyn Fn(StateSnapshot) -> StateSnapshot) -> Option<Self> {
         // A recording cannot explain the change, so the wrapper starts over.
-        self.0.with_state(change).map(|node| Self(node, W::default()))
+        self.0.with_state(change).map(Self::wrap)
     }
 
     fn limits_reached(&self) -> BoundsReached {
