@@ -31,6 +31,9 @@ type ModulePath = Vec<String>;
 /// The code of each module, without comments and tests.
 type Sources = BTreeMap<ModulePath, String>;
 
+/// The paths that each module imports.
+type Imports = BTreeMap<ModulePath, Vec<ModulePath>>;
+
 #[test]
 fn core_imports_only_from_lower_layers() {
     let violations = layer_violations(&read_sources("src"));
@@ -103,10 +106,14 @@ fn layer_violations(sources: &Sources) -> Vec<String> {
 
 /// One message for each group of siblings that import each other, with an example of each import.
 fn cycles(sources: &Sources) -> Vec<String> {
+    let imports: Imports = sources
+        .iter()
+        .map(|(module, code)| (module.clone(), imports(module, code, sources)))
+        .collect();
     let mut edges = BTreeMap::new();
-    for (module, code) in sources {
-        for path in imports(module, code, sources) {
-            let target = defining_module(&path, sources);
+    for (module, paths) in &imports {
+        for path in paths {
+            let target = defining_module(path, &imports);
             if let Some(depth) = module.iter().zip(&target).position(|(a, b)| a != b) {
                 let example = format!("  {}.rs imports {}", module.join("/"), path.join("::"));
                 edges.insert((module[..=depth].to_vec(), target[..=depth].to_vec()), example);
@@ -133,18 +140,17 @@ fn cycles(sources: &Sources) -> Vec<String> {
 }
 
 /// The module that defines the item at `path`. A parent's re-exports of its children are followed.
-fn defining_module(path: &[String], sources: &Sources) -> ModulePath {
-    let depth = (1..=path.len()).rev().find(|depth| sources.contains_key(&path[..*depth]));
+fn defining_module(path: &[String], imports: &Imports) -> ModulePath {
+    let depth = (1..=path.len()).rev().find(|depth| imports.contains_key(&path[..*depth]));
     let (module, rest) = path.split_at(depth.unwrap_or(0));
-    let reexport = sources.get(module).and_then(|code| {
-        let imports = imports(module, code, sources);
-        imports.into_iter().find(|import| {
+    let reexport = imports.get(module).and_then(|paths| {
+        paths.iter().find(|import| {
             import.len() > module.len() + 1
                 && import.starts_with(module)
                 && import.last() == rest.first()
         })
     });
-    reexport.map_or_else(|| module.to_vec(), |path| defining_module(&path, sources))
+    reexport.map_or_else(|| module.to_vec(), |path| defining_module(path, imports))
 }
 
 /// The absolute form of each path in `code` that begins with `crate`, `super` or a child module.
