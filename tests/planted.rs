@@ -10,8 +10,8 @@ const BUGS_SOURCE: &str = include_str!("../core/src/planted/bugs.rs");
 #[ignore = "slow: runs in CI"]
 fn binary_contains_no_planted_bug() {
     let daemon = fs::read(env!("CARGO_BIN_EXE_quorate")).expect("the daemon was built");
-    let daemon = String::from_utf8_lossy(&daemon);
-    let has = |text: &str| daemon.contains(text);
+    // `str::contains` would be compiled with this test, unoptimized, and take half a minute.
+    let has = |text: &str| memchr::memmem::find(&daemon, text.as_bytes()).is_some();
     assert!(has("already been bootstrapped"), "the search finds a known message in the binary");
     assert!(!has("the planted bugs are"));
     let bugs: Vec<&str> = BUGS_SOURCE
