@@ -5,10 +5,11 @@
 //! same sources with the feature `planted`. This package lacks that feature, so no build of the
 //! daemon can contain a planted bug.
 
-#[cfg(feature = "planted")]
+// The unit tests compile the list only so that Clippy sees it.
+#[cfg(any(test, feature = "planted"))]
 mod bugs;
 
-#[cfg(feature = "planted")]
+#[cfg(any(test, feature = "planted"))]
 pub use bugs::{Bug, choose, is};
 
 /// Whether one of these planted bugs is enabled.
