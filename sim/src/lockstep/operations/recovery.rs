@@ -2,6 +2,7 @@
 //! others are lost.
 
 use quorate_core::interface::{MembersRequest, Request, Response};
+use quorate_core::state::cluster::boots::{Boot, PeerHistory};
 use quorate_core::state::v2::store::Verb;
 use quorate_core::storage::disk_state::PEERS;
 use quorate_core::storage::peers;
@@ -29,10 +30,9 @@ impl<M: Machine> Operator<'_, M> {
             let latest = self.view(host)?;
             let members = view.peers.iter().filter(|it| latest.cluster.members.contains_key(it.0));
             for (peer, known) in members {
-                let boots = [Some(known), latest.peers.get(peer)].map(|it| Some(it?.past.boot));
-                let is_written = stored.get(peer).is_some_and(|stored| {
-                    stored.past.acked >= known.past.acked && boots.contains(&Some(stored.past.boot))
-                });
+                let later = latest.peers.get(peer).map(|it| it.past.boot);
+                let is_written =
+                    stored.get(peer).is_some_and(|it| covers(it.past, known.past, later));
                 expect(("is written", host, known, stored.get(peer)), &is_written, &true)?;
             }
         }
@@ -92,5 +92,39 @@ impl<M: Machine> Operator<'_, M> {
         let response = self.request(host, Request::Keys(request(verb, key, "")))?;
         let is_ok = matches!(response, Response::Keys { result: Ok(_), .. });
         expect((verb, key, response), &is_ok, &true)
+    }
+}
+
+/// Whether a peer's `stored` history is at least as recent as the one that a view `published`.
+/// `later` is the boot in a later view.
+///
+/// A member publishes a view when a peer connects, not when a message shows the peer's new boot. So
+/// the file can have a boot that no view has.
+fn covers(stored: PeerHistory, published: PeerHistory, later: Option<Boot>) -> bool {
+    let has_boot = stored.boot == published.boot
+        || Some(stored.boot) == later
+        || stored.boot.number > published.boot.number;
+    has_boot && stored.acked >= published.acked
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::state::cluster::boots::AckPosition;
+
+    use super::*;
+
+    fn history(number: u64, id: u64, index: u64) -> PeerHistory {
+        PeerHistory { boot: Boot { number, id }, acked: AckPosition { term: 3, index } }
+    }
+
+    #[test]
+    fn peers_file_may_be_ahead_of_the_views_but_not_behind() {
+        let published = history(4, 40, 36);
+        let accepts = |stored| covers(stored, published, Some(published.boot));
+        assert!(accepts(published));
+        assert!(accepts(history(5, 50, 36)), "a boot that only a message has shown");
+        assert!(!accepts(history(3, 30, 36)), "an earlier boot");
+        assert!(!accepts(history(4, 41, 36)), "the boot of a copy");
+        assert!(!accepts(history(5, 50, 35)), "an earlier acknowledgement");
     }
 }
