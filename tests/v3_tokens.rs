@@ -148,6 +148,58 @@ fn etcd_and_quorate_accept_each_others_jwts() {
     }
 }
 
+/// Not a unit test, because it runs openssl. Between fork and exec, a child keeps open the sockets and
+/// locks that other unit tests have closed.
+#[test]
+fn every_sign_method_works_with_keys_from_its_hint() {
+    let mut cluster = Cluster::started(1);
+    enable_auth(&cluster);
+    let read = |cluster: &Cluster, token: &str| {
+        v3_post(cluster, 0, token, "kv/range", &json!({"key": "aw=="})).status
+    };
+    let methods = ["RS", "PS", "ES", "HS"]
+        .into_iter()
+        .flat_map(|family| [256, 384, 512].map(|bits| format!("{family}{bits}")));
+    for method in methods {
+        let keys = tempfile::tempdir().expect("a directory for the keys");
+        let command = |cluster: &Cluster, options: &str| {
+            let mut command = cluster.command(0);
+            command.arg(format!("-auth-token=jwt,sign-method={method},{options}"));
+            command.current_dir(keys.path());
+            command
+        };
+        let restart = |cluster: &mut Cluster, options: &str| {
+            cluster.kill(0);
+            cluster.start_with(0, command(cluster, options));
+            cluster.await_ready();
+        };
+
+        let refusal = run(command(&Cluster::new(1), "priv-key=PRIV-KEY"));
+        for arguments in refusal.hints()[0].split(" openssl ").skip(1) {
+            openssl(keys.path(), arguments.trim_end_matches(" and"));
+        }
+        restart(&mut cluster, "priv-key=PRIV-KEY");
+        let token = log_in(&cluster, 0, "u1");
+        assert_eq!(read(&cluster, &token), 200, "{method}");
+        let root = log_in(&cluster, 0, "root");
+        let [claims, signature] = [root.rsplit_once('.'), token.rsplit_once('.')];
+        let forged = format!("{}.{}", claims.expect("a JWT").0, signature.expect("a JWT").1);
+        assert_eq!(read(&cluster, &forged), 401, "{method}");
+        if method.starts_with("HS") {
+            continue;
+        }
+
+        restart(&mut cluster, "priv-key=PRIV-KEY,pub-key=PUB-KEY");
+        let token = log_in(&cluster, 0, "u1");
+        assert_eq!(read(&cluster, &token), 200, "{method}");
+
+        restart(&mut cluster, "pub-key=PUB-KEY");
+        assert_eq!([read(&cluster, &token), read(&cluster, &forged)], [200, 401], "{method}");
+        let login = json!({"name": "u1", "password": "u1"});
+        assert_ne!(v3_post(&cluster, 0, "", "auth/authenticate", &login).status, 200, "{method}");
+    }
+}
+
 #[test]
 fn unusable_jwt_keys_are_refused_with_the_file_name() {
     let dir = tempfile::tempdir().expect("a directory for the keys");
