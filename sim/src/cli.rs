@@ -7,6 +7,7 @@ pub(crate) mod run;
 pub(crate) mod shrink;
 pub(crate) mod timeline;
 
+mod output;
 mod progress;
 mod settings;
 mod source;

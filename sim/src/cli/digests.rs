@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use sim::digests;
 
+use super::output::print_line;
 use super::{CommandResult, read, write};
 
 /// Check the digests in a file, or write them.
@@ -22,7 +23,7 @@ impl Digests {
     pub(crate) fn run(self) -> CommandResult {
         if let Some(path) = &self.check {
             let runs = digests::check(&read(path)?)?;
-            println!("{runs} runs match the digests in {}", path.display());
+            print_line(format_args!("{runs} runs match the digests in {}", path.display()));
         }
         if let Some(path) = &self.write {
             write(path, &digests::generate())?;

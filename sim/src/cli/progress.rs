@@ -6,6 +6,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 use sim::branches::{Branch, BranchCounts};
 use sim::stats::Stats;
 
+use super::output::print_line;
+
 const STYLE: &str = "{prefix} {wide_bar} {pos}/{len} runs, {msg} simulated s/s, {eta} left";
 
 /// The progress bar, with the totals that it shows.
@@ -41,7 +43,7 @@ impl RunProgress {
 
     /// Prints to standard output without breaking the bar.
     pub(super) fn print(&self, text: &str) {
-        self.bar.suspend(|| println!("{text}"));
+        self.bar.suspend(|| print_line(text));
     }
 
     /// Simulated time per real time.
@@ -56,15 +58,17 @@ impl RunProgress {
         let seconds = self.stats.simulated_ms / 1000;
         let wall = self.started_at.elapsed().as_secs();
         let rate = self.rate();
-        println!("{world}: {runs} runs, {seconds} s simulated in {wall} s, {rate} simulated s/s");
+        print_line(format_args!(
+            "{world}: {runs} runs, {seconds} s simulated in {wall} s, {rate} simulated s/s"
+        ));
         for ((name, sum), (_, run_count)) in self.stats.values().zip(self.runs_with.values()) {
             let percent = run_count * 100 / runs.max(1);
-            println!("  {name:<20} {sum:>14}   in {percent:>3} % of the runs");
+            print_line(format_args!("  {name:<20} {sum:>14}   in {percent:>3} % of the runs"));
         }
         if self.stats.branches == BranchCounts::default() {
             return;
         }
-        println!("branches of boot and recovery:");
+        print_line("branches of boot and recovery:");
         for branch in Branch::ALL {
             let permille = self.runs_with.branches.get(*branch) * 1000 / runs.max(1);
             let remark = match branch.exemption() {
@@ -74,7 +78,9 @@ impl RunProgress {
             };
             let name = format!("{branch:?}");
             let (percent, tenth) = (permille / 10, permille % 10);
-            println!("  {name:<33}   in {percent:>3}.{tenth} % of the runs{remark}");
+            print_line(format_args!(
+                "  {name:<33}   in {percent:>3}.{tenth} % of the runs{remark}"
+            ));
         }
     }
 }

@@ -4,6 +4,7 @@ use sim::record::TraceLine;
 use sim::runner::FailedRun;
 
 use super::CommandResult;
+use super::output::print_line;
 use super::source::ScenarioArgs;
 
 /// Run once and print the event log.
@@ -18,18 +19,18 @@ impl Replay {
         let world = self.source.world;
         let report = self.source.record()?;
         for recorded in &report.recording {
-            println!("{}", TraceLine(recorded));
+            print_line(TraceLine(recorded));
         }
         let kind = report.violation.as_ref().map(|(_, v)| v.kind);
         if let Some((_, violation)) = report.violation.as_ref().filter(|_| self.source.is_script())
         {
-            println!("\n{violation}");
+            print_line(format_args!("\n{violation}"));
         } else if kind.is_some() {
-            println!("\n{}", FailedRun(world, report));
+            print_line(format_args!("\n{}", FailedRun(world, report)));
         } else {
             let scenario = &report.scenario;
-            println!("\nseed {}, options:\n{}", scenario.seed, scenario.options);
-            println!("{}\ndigest {:016x}", report.stats, report.digest);
+            print_line(format_args!("\nseed {}, options:\n{}", scenario.seed, scenario.options));
+            print_line(format_args!("{}\ndigest {:016x}", report.stats, report.digest));
         }
         Ok(kind)
     }

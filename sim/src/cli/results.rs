@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use sim::results::{ResultsFile, Totals};
 
 use super::CommandResult;
+use super::output::print_line;
 
 /// Add up results files. Each seed of a world counts once.
 #[derive(clap::Args)]
@@ -26,7 +27,7 @@ impl Results {
                 sum.add(batch);
             }
         }
-        println!("{sum}");
+        print_line(sum);
         Ok(None)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use super::output::print_line;
 use super::source::ScenarioArgs;
 use super::{CommandResult, write};
 
@@ -32,7 +33,7 @@ impl Shrink {
         eprintln!("after {} runs, {} still fires with seed {seed}", shrunk.runs, shrunk.oracle);
         let json = shrunk.scenario.to_json();
         match &self.output {
-            None => print!("{json}"),
+            None => print_line(json.trim_end()),
             Some(path) => write(path, &json)?,
         }
         Ok(None)
