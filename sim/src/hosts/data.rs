@@ -1,5 +1,7 @@
 //! Faults that change a host's data directory, or the `-initial-cluster` list of its process.
 
+use quorate_core::storage::snap;
+
 use super::faults::{FaultEvent, Hosts, WorldParts};
 use super::{DataLoss, HostState};
 use crate::disk::FileSystem;
@@ -92,11 +94,18 @@ pub(super) fn swap(world: &mut impl Hosts, a: usize, b: usize, down_us: u64, len
     }
 }
 
-/// Whether the log has the name of a host's member. A member list from DNS has no names. So if a
-/// process publishes its name from another member's directory, that member needs a new `-name`.
+/// Whether a host's directory has the name of its member. If not, and a process publishes that name
+/// from another member's directory, that member needs a new `-name`.
 fn is_named(world: &mut impl Hosts, host: usize) -> bool {
     let WorldParts { options, host_states, .. } = world.parts();
-    options.srv == 0 || host_states[host].published
+    let is_static = options.srv == 0;
+    host_states[host].published || has_listed_names(world.files(host), is_static)
+}
+
+/// Whether a directory has the names from the initial member list. A list from DNS has none, and a
+/// snapshot keeps only the published ones.
+fn has_listed_names(files: &FileSystem, is_static: bool) -> bool {
+    is_static && files.list(snap::DIR).is_empty()
 }
 
 /// Swaps the directories of two members. Returns false if one of them lacks data.
@@ -175,5 +184,20 @@ fn restart(world: &mut impl Hosts, host: usize, down_us: u64) {
     if world.is_running(host) {
         world.kill_process(host, Crash::Kill);
         world.schedule_start(host, down_us);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listed_names_last_until_the_first_snapshot() {
+        let mut files = FileSystem::default();
+        files.make_dir(snap::DIR);
+        assert!(has_listed_names(&files, true));
+        assert!(!has_listed_names(&files, false));
+        files.create(&format!("{}/0000000000000002-0000000000000032.snap", snap::DIR)).unwrap();
+        assert!(!has_listed_names(&files, true));
     }
 }
