@@ -18,4 +18,9 @@ pub struct Activity {
     pub is_installing_snapshot: bool,
     /// Whether a checkpoint is rewriting segments, to free the space of compacted records.
     pub is_rewriting_segments: bool,
+    /// Whether a write of the log has taken longer than an election timeout, and no later one was
+    /// faster.
+    pub is_disk_stalled: bool,
+    /// Whether the data directory, or a file that a restart needs, was deleted while the member ran.
+    pub is_directory_lost: bool,
 }
