@@ -72,6 +72,8 @@ fn full_disk_refuses_writes_until_it_has_space() {
     assert!(refused.body.contains("no space"), "{refused:?}");
     assert!(cluster.process(0).log().contains("the disk is full"), "the full disk is logged");
     assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last, "reads continue");
+    let health = cluster.client.get(&cluster.url(0, "/health")).expect("the member responds");
+    assert!(health.status == 503 && health.body.contains("DISK FULL"), "{health:?}");
 
     // A member can start even on a full disk: there is room for what a start has to write.
     cluster.kill(0);

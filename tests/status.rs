@@ -27,7 +27,7 @@ const ESCAPED_PREFIX: &str = r"/<img src=x onerror=alert(1)>\x1b[2J\x0aforged\xf
 const ALL_SLOW: [&str; 2] = ["-experimental-warning-unary-request-duration", "1ns"];
 
 /// Returns the exit status and the output of `quorate ctl status`.
-fn status(cluster: &Cluster, flags: &[&str]) -> (Option<i32>, String) {
+pub(crate) fn status(cluster: &Cluster, flags: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(QUORATE);
     clear_etcd_env(&mut command);
     let endpoint = cluster.url(cluster.running()[0], "");
@@ -38,7 +38,7 @@ fn status(cluster: &Cluster, flags: &[&str]) -> (Option<i32>, String) {
 }
 
 /// Waits until the report contains all `parts`.
-fn await_status(cluster: &Cluster, flags: &[&str], parts: &[&str]) -> String {
+pub(crate) fn await_status(cluster: &Cluster, flags: &[&str], parts: &[&str]) -> String {
     wait_for(&format!("the status contains {parts:?}"), || {
         let (_, text) = status(cluster, flags);
         println!("{text}");
@@ -73,14 +73,14 @@ fn start(size: usize, flags: &[&str]) -> Cluster {
 }
 
 /// Waits for a line of the log that contains all `parts`.
-fn await_line(cluster: &mut Cluster, member: usize, parts: &[&str]) -> String {
+pub(crate) fn await_line(cluster: &mut Cluster, member: usize, parts: &[&str]) -> String {
     wait_for(&format!("the log has a line with {parts:?}"), || {
         let log = cluster.process(member).log();
         log.lines().find(|line| parts.iter().all(|part| line.contains(part))).map(str::to_owned)
     })
 }
 
-fn metric(cluster: &Cluster, name: &str) -> u64 {
+pub(crate) fn metric(cluster: &Cluster, name: &str) -> u64 {
     let text = cluster.client.get(&cluster.url(0, "/metrics")).expect("the server responds").body;
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
     value.unwrap_or_else(|| panic!("{name} is not in {text}"))

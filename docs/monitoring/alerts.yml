@@ -30,6 +30,15 @@ groups:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} has no leader. It accepts no writes."
           description: "A majority is down, or this member cannot reach it. Run quorate ctl status."
 
+      - alert: QuorateTwoLeaders
+        expr: sum by (job) (etcd_server_is_leader{job=~".*quorate.*"}) > 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} has {{ $value }} leaders."
+          description: "The cluster has split, and each side accepts its own writes. quorate ctl status names the leaders and the remedy."
+
       - alert: QuorateManyElections
         expr: increase(etcd_server_leader_changes_seen_total{job=~".*quorate.*"}[15m]) > 4
         for: 5m
@@ -46,6 +55,40 @@ groups:
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} has no space left, or no file descriptors."
           description: "It refuses writes, and tries again every second. Free space on the disk of its data directory."
+
+      - alert: QuorateDiskStalled
+        expr: quorate_health_problem{job=~".*quorate.*", problem="disk_stalled"} == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} has a stalled disk."
+          description: "A write of its log takes longer than the election timeout. Check the device and the kernel log."
+
+      - alert: QuorateDirectoryLost
+        expr: quorate_health_problem{job=~".*quorate.*", problem="directory_lost"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} has lost its data directory, or a file in it."
+          description: "Do not restart it yet: it may hold the last copy. Run quorate backup -local, and then quorate ctl status."
+
+      - alert: QuorateClockSkew
+        expr: max by (job) (quorate_health_problem{job=~".*quorate.*", problem="clock_skew"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clocks of {{ $labels.job }} differ by more than a second."
+          description: "Synchronize them with NTP. quorate ctl status names the member that differs."
+
+      - alert: QuorateCertificateExpiring
+        expr: quorate_health_problem{job=~".*quorate.*", problem="certificate_expiring"} == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} has a certificate that expires within a week."
+          description: "Replace the file, which quorate ctl status names. The member reloads it automatically."
 
       - alert: QuorateStoreFilling
         expr: etcd_mvcc_db_total_size_in_bytes{job=~".*quorate.*"} / (etcd_server_quota_backend_bytes{job=~".*quorate.*"} > 0) > 0.8

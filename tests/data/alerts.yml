@@ -229,3 +229,65 @@ tests:
           - {labels: '{alertname="QuorateFewFileDescriptors", pod="a"}', value: 1}
           - {labels: '{alertname="QuorateSlowDisk", pod="a"}', value: 1}
           - {labels: '{alertname="QuorateSlowNetwork", pod="a"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_health_problem{job="quorate", instance="a", problem="disk_stalled"}', values: 0x20 1x20}
+    alert_rule_test:
+      - {alertname: QuorateDiskStalled, eval_time: 20m}
+      - alertname: QuorateDiskStalled
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate, instance: a, problem: disk_stalled}
+            exp_annotations:
+              summary: "Member a of quorate has a stalled disk."
+              description: "A write of its log takes longer than the election timeout. Check the device and the kernel log."
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_health_problem{job="quorate", instance="a", problem="directory_lost"}', values: 0x20 1x20}
+    alert_rule_test:
+      - {alertname: QuorateDirectoryLost, eval_time: 20m}
+      - alertname: QuorateDirectoryLost
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate, instance: a, problem: directory_lost}
+            exp_annotations:
+              summary: "Member a of quorate has lost its data directory, or a file in it."
+              description: "Do not restart it yet: it may hold the last copy. Run quorate backup -local, and then quorate ctl status."
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_health_problem{job="quorate", instance="a", problem="clock_skew"}', values: 0x20 1x20}
+    alert_rule_test:
+      - {alertname: QuorateClockSkew, eval_time: 20m}
+      - alertname: QuorateClockSkew
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate}
+            exp_annotations:
+              summary: "The clocks of quorate differ by more than a second."
+              description: "Synchronize them with NTP. quorate ctl status names the member that differs."
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_health_problem{job="quorate", instance="a", problem="certificate_expiring"}', values: 0x20 1x20}
+    alert_rule_test:
+      - {alertname: QuorateCertificateExpiring, eval_time: 20m}
+      - alertname: QuorateCertificateExpiring
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate, instance: a, problem: certificate_expiring}
+            exp_annotations:
+              summary: "Member a of quorate has a certificate that expires within a week."
+              description: "Replace the file, which quorate ctl status names. The member reloads it automatically."
+  # Scrapes before and after an election see two leaders once.
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_server_is_leader{job="quorate", instance="a"}', values: 1x5 0x10 1x10}
+      - {series: 'etcd_server_is_leader{job="quorate", instance="b"}', values: 0x4 1x30}
+    alert_rule_test:
+      - {alertname: QuorateTwoLeaders, eval_time: 5m}
+      - alertname: QuorateTwoLeaders
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate}
+            exp_annotations:
+              summary: "quorate has 2 leaders."
+              description: "The cluster has split, and each side accepts its own writes. quorate ctl status names the leaders and the remedy."

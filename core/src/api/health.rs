@@ -1,7 +1,10 @@
-//! A member's health: `/health`, and the Kubernetes probes `/livez` and `/readyz`.
+//! A member's [health verdict](HealthVerdict), and the probes `/health`, `/livez` and `/readyz`.
 //!
 //! Names and messages match current etcd releases. As there, a linearizable read tests whether the
 //! member can serve: a member may know a leader that it cannot reach, or lag far behind it.
+
+mod clock;
+mod verdict;
 
 use alloc::format;
 use alloc::string::String;
@@ -14,11 +17,14 @@ pub use crate::compat::api::health::*;
 use crate::interface::response::failure_message;
 use crate::interface::{Response, View};
 use crate::proto::maintenance::AlarmType;
+pub use clock::ClockOffset;
+pub(crate) use verdict::EXPIRY_WARNING_DAYS;
+pub use verdict::{HealthProblem, HealthReport, HealthVerdict};
 
 /// A request to `/health`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HealthQuery {
-    /// Whether a member without a leader counts as healthy.
+    /// Whether serializable reads are enough.
     serializable: bool,
     ignores_nospace: bool,
     ignores_corrupt: bool,
@@ -48,27 +54,33 @@ impl HealthQuery {
         Self { read_error: read_error(response), ..self }
     }
 
-    /// Renders the reply. A member is healthy if it knows a leader, no alarm is active, and no read
-    /// has failed.
+    /// Renders the reply. A member is healthy if no problem blocks clients, and no read has failed.
     pub fn reply(self, view: &View) -> Reply {
         self.failure(view).map_or_else(healthy, |reason| unhealthy(&reason))
     }
 
     /// Returns why the member is unhealthy, if it is.
     fn failure(self, view: &View) -> Option<String> {
-        if let Some(cause) = &view.corruption().out_of_service {
-            return Some(format!("OUT OF SERVICE: {cause}"));
-        }
-        let ignored = |alarm| match alarm {
-            AlarmType::Nospace => self.ignores_nospace,
-            AlarmType::Corrupt => self.ignores_corrupt,
-            AlarmType::None => false,
+        let Some(problem) = HealthVerdict::of(view).problems().find(|it| self.fails_on(*it)) else {
+            return self.read_error.map(|error| format!("RANGE ERROR:{error}"));
         };
-        let mut alarms = view.alarms.iter().map(|raised| raised.alarm());
-        match alarms.find(|alarm| !ignored(*alarm)) {
-            Some(alarm) => Some(format!("ALARM {}", alarm.name())),
-            None if !self.serializable && view.leader.is_none() => Some("RAFT NO LEADER".into()),
-            None => self.read_error.map(|error| format!("RANGE ERROR:{error}")),
+        let reason = problem.name().replace('_', " ").to_ascii_uppercase();
+        Some(match (problem, &view.corruption().out_of_service) {
+            (HealthProblem::OutOfService, Some(cause)) => format!("{reason}: {cause}"),
+            (HealthProblem::NoLeader, _) => format!("RAFT {reason}"),
+            _ => reason,
+        })
+    }
+
+    const fn fails_on(self, problem: HealthProblem) -> bool {
+        match problem {
+            HealthProblem::OutOfService => true,
+            HealthProblem::AlarmCorrupt => !self.ignores_corrupt,
+            HealthProblem::AlarmNospace => !self.ignores_nospace,
+            HealthProblem::DiskFull if self.ignores_nospace => false,
+            // Liveness probes use the serializable form. A restart repairs no disk, and may destroy
+            // the last copy of a lost directory.
+            _ => problem.blocks_clients() && !self.serializable,
         }
     }
 }
@@ -106,16 +118,18 @@ enum ProbeCheck {
     SerializableRead,
     LinearizableRead,
     NonLearner,
+    Disk,
 }
 
-const LIVEZ_CHECKS: [Option<ProbeCheck>; 4] =
-    [Some(ProbeCheck::SerializableRead), None, None, None];
+const LIVEZ_CHECKS: [Option<ProbeCheck>; 5] =
+    [Some(ProbeCheck::SerializableRead), None, None, None, None];
 
-const READYZ_CHECKS: [Option<ProbeCheck>; 4] = [
+const READYZ_CHECKS: [Option<ProbeCheck>; 5] = [
     Some(ProbeCheck::DataCorruption),
     Some(ProbeCheck::SerializableRead),
     Some(ProbeCheck::LinearizableRead),
     Some(ProbeCheck::NonLearner),
+    Some(ProbeCheck::Disk),
 ];
 
 impl ProbeCheck {
@@ -125,11 +139,13 @@ impl ProbeCheck {
             Self::SerializableRead => "serializable_read",
             Self::LinearizableRead => "linearizable_read",
             Self::NonLearner => "non_learner",
+            Self::Disk => "disk",
         }
     }
 
     /// Returns why the check fails, if it does.
     fn failure<'a>(self, view: &'a View, read_error: Option<&'a str>) -> Option<&'a str> {
+        let verdict = HealthVerdict::of(view);
         let out_of_service = view.corruption().out_of_service.as_deref();
         let (fails, reason) = match self {
             Self::DataCorruption if out_of_service.is_some() => return out_of_service,
@@ -137,12 +153,20 @@ impl ProbeCheck {
                 (true, "the member is out of service")
             }
             Self::DataCorruption => {
-                (view.alarms.has(AlarmType::Corrupt), "alarm activated: CORRUPT")
+                (verdict.has(HealthProblem::AlarmCorrupt), "alarm activated: CORRUPT")
             }
-            Self::SerializableRead => (!view.ready, "the member is still starting"),
+            Self::SerializableRead => {
+                (verdict.has(HealthProblem::Starting), "the member is still starting")
+            }
             Self::LinearizableRead if read_error.is_some() => return read_error,
-            Self::LinearizableRead => (view.leader.is_none(), RpcError::NoLeader.text()),
+            Self::LinearizableRead if verdict.has(HealthProblem::DiskStalled) => {
+                (true, "the disk is stalled")
+            }
+            Self::LinearizableRead => {
+                (verdict.has(HealthProblem::NoLeader), RpcError::NoLeader.text())
+            }
             Self::NonLearner => (is_learner(view), "not supported for learner"),
+            Self::Disk => return verdict.disk_fault().map(HealthProblem::name),
         };
         fails.then_some(reason)
     }
@@ -153,7 +177,7 @@ impl ProbeCheck {
 pub struct Probe {
     /// True for `/readyz`, false for `/livez`.
     readiness: bool,
-    checks: [Option<ProbeCheck>; 4],
+    checks: [Option<ProbeCheck>; 5],
     /// Whether a successful reply lists the checks.
     verbose: bool,
     /// Why the linearizable read has failed.
@@ -186,6 +210,7 @@ impl Probe {
         self.checks.contains(&Some(ProbeCheck::LinearizableRead))
             && can_read(view)
             && !view.is_out_of_service()
+            && !HealthVerdict::of(view).has(HealthProblem::DiskStalled)
     }
 
     pub(crate) const fn after_read(self, response: &Response) -> Self {
@@ -214,6 +239,8 @@ impl Probe {
             failed |= failure.is_some();
             checks.push_str(&match failure {
                 Some(reason) => format!("[-]{name} failed: {reason}\n"),
+                // etcd lacks this check, and a healthy member responds exactly as etcd does.
+                None if name == ProbeCheck::Disk.name() => continue,
                 None => format!("[+]{name} ok\n"),
             });
         }
@@ -239,8 +266,12 @@ mod tests {
 
     use super::*;
     use crate::api::v2::fixture::{text, view, with_cluster};
+    use crate::base::activity::Activity;
+    use crate::base::time::WallTime;
     use crate::interface::RequestFailure;
+    use crate::interface::condition::CertificateSummary;
     use crate::interface::v3::NodeResponse;
+    use crate::proto::health::ServingStatus;
     use crate::proto::maintenance::{AlarmAction, AlarmRequest};
     use crate::state::cluster::identity::Nonce;
     use crate::state::v3::alarms::Alarms;
@@ -275,6 +306,35 @@ mod tests {
                 }
             };
             assert_eq!((reply.status, text(&reply).to_string()), wanted, "{query}");
+        }
+    }
+
+    #[test]
+    fn disk_fault_fails_readiness_but_not_liveness() {
+        let idle = Activity::default();
+        for (activity, reason) in [
+            (Activity { is_disk_stalled: true, ..idle }, "DISK STALLED"),
+            (Activity { is_disk_full: true, ..idle }, "DISK FULL"),
+            (Activity { is_directory_lost: true, ..idle }, "DIRECTORY LOST"),
+        ] {
+            let mut view = view();
+            view.keys.activity = Some(activity.into());
+            assert_eq!(HealthQuery::new("").failure(&view).as_deref(), Some(reason));
+            assert_eq!(HealthQuery::new("serializable=true").failure(&view), None);
+            let status = |path: &str| Probe::find(path.as_bytes(), "").unwrap().reply(&view).status;
+            assert_eq!(["/readyz", "/readyz/disk", "/livez"].map(status), [503, 503, 200]);
+            assert_eq!(HealthVerdict::of(&view).serving_status(), ServingStatus::NotServing);
+        }
+    }
+
+    #[test]
+    fn certificate_is_a_problem_in_its_last_week() {
+        for (ends, is_problem) in [("1970-01-08T00:00:00Z", true), ("1970-01-09T00:00:00Z", false)]
+        {
+            let certificate = CertificateSummary { ends: ends.into(), ..Default::default() };
+            let report =
+                HealthReport::new(&view(), &[].into(), &[certificate], WallTime::default());
+            assert_eq!(report.problems.has(HealthProblem::CertificateExpiring), is_problem);
         }
     }
 

@@ -68,6 +68,8 @@ fn write_member(
     let follower = followers.find(|(id, _)| *id == member.id).map(|(_, follower)| follower);
     let since = match follower {
         _ if is_local => stats.leader.map(|(_, since)| since),
+        // A paused or partitioned member keeps its connections, so no message to it is reported lost.
+        _ if member.followed.as_ref().is_some_and(|followed| !followed.heard) => None,
         follower => follower.and_then(|follower| follower.well_since),
     };
     fields.bool("healthy", is_local || since.is_some());

@@ -72,7 +72,7 @@ pub enum ViewResource {
 
 impl ViewResource {
     /// Returns the request with which a health check tests that a quorum responds. The driver passes
-    /// the response to [`after_read`](Self::after_read), or stops waiting once there is no leader.
+    /// the response to [`after_read`](Self::after_read), or stops waiting once a new view needs none.
     /// Without that read, the check only requires a leader.
     pub fn quorum_read(self, view: &View) -> Option<Request> {
         let is_needed = match self {

@@ -4,6 +4,7 @@ use alloc::string::String;
 
 use super::capacity::Capacity;
 use super::corruption::{self, CorruptionReport};
+use super::health::HealthReport;
 use super::migration::{self, MigrationReport};
 use super::versions::ClientVersions;
 use crate::base::http::{Reply, reply};
@@ -73,6 +74,8 @@ pub struct MemberVariables<'a> {
     pub condition: Option<&'a MemberCondition>,
     /// `quorate.capacity`
     pub capacity: Option<&'a Capacity>,
+    /// `quorate.health`
+    pub health: Option<&'a HealthReport>,
     /// `quorate.leaderLosses`
     pub leader_losses: &'a [LeaderLoss],
     /// `quorate.openings`
@@ -85,7 +88,7 @@ pub fn member_variables(
     process: ProcessInfo<'_>,
     variables: MemberVariables<'_>,
 ) -> Reply {
-    let MemberVariables { condition, capacity, leader_losses, openings } = variables;
+    let MemberVariables { condition, capacity, health, leader_losses, openings } = variables;
     let mut body = JsonWriter::default();
     body.expvar_object(|lines| {
         let arguments = process.command_line.iter().map(String::as_str);
@@ -97,6 +100,9 @@ pub fn member_variables(
         }
         if let Some(capacity) = capacity {
             lines.value("quorate.capacity", |w| w.serialize(capacity));
+        }
+        if let Some(health) = health {
+            lines.value("quorate.health", |w| w.serialize(health));
         }
         if !leader_losses.is_empty() {
             lines.value("quorate.leaderLosses", |w| w.serialize(&leader_losses));

@@ -23,4 +23,8 @@ pub struct Activity {
     pub is_disk_stalled: bool,
     /// Whether the data directory, or a file that a restart needs, was deleted while the member ran.
     pub is_directory_lost: bool,
+    /// Whether the log cannot grow, for lack of space or of file descriptors.
+    pub is_disk_full: bool,
+    /// Whether this member has lost acknowledged data, which the leader has not restored yet.
+    pub has_lost_data: bool,
 }

@@ -6,6 +6,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::base::time::{WallTime, rfc3339};
 pub use crate::compat::interface::condition::*;
 use serde::{Deserialize, Serialize};
 
@@ -138,6 +139,18 @@ pub struct CertificateSummary {
     pub subject: String,
     /// The expiry time.
     pub ends: String,
+}
+
+impl CertificateSummary {
+    /// The expiry time, in seconds since the Unix epoch. `None` if it is after the year 2262.
+    pub fn expiry_unix_seconds(&self) -> Option<i64> {
+        Some(rfc3339::parse(&self.ends)? / 1_000_000_000)
+    }
+
+    /// The whole days until the expiry; negative after it.
+    pub(crate) fn days_left(&self, now: WallTime) -> Option<i64> {
+        Some((self.expiry_unix_seconds()? - now.unix_nanos() / 1_000_000_000).div_euclid(86_400))
+    }
 }
 
 /// The part of a member's condition that only the platform knows.

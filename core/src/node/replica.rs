@@ -340,6 +340,7 @@ impl Replica {
     }
 
     fn publish_view(&mut self, fx: &mut Effects<'_>) {
+        self.cx.activity.is_disk_full = self.log.lacks_space(&self.cx);
         self.cx.update_activity(self.snapshots.is_rewriting());
         if !self.may_publish_view() || !core::mem::take(&mut self.cx.view_dirty) {
             return;

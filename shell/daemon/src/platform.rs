@@ -30,7 +30,7 @@ use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url, is_socket_path};
 use quorate_core::config::NetworkConfig;
 use quorate_core::config::logging::Level;
-use quorate_core::interface::condition::HostInfo;
+use quorate_core::interface::condition::{CertificateSummary, HostInfo};
 use quorate_core::interface::{ListenError, Task, TaskResult};
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
 use tokio::net::UnixStream;
@@ -266,6 +266,10 @@ impl Platform for TokioPlatform {
         let dirs = [Some(self.data_dir.to_string_lossy()), self.wal_dir.as_deref().map(Cow::from)];
         let dirs = dirs.into_iter().flatten().map(Cow::into_owned).collect();
         HostInfo { disks: host_stats::disks(dirs).await, certificates: self.tls.certificates() }
+    }
+
+    fn presented_certificates(&self) -> Vec<CertificateSummary> {
+        self.tls.certificates()
     }
 
     fn log_at(&self, level: Level) {

@@ -245,7 +245,11 @@ impl<P: Platform> ClientPort<P> {
         Some(reply.into())
     }
 
-    async fn handle_resource(&self, mut resource: ViewResource) -> Result<Reply, Reply> {
+    /// Returns the view to render `resource` from, after the linearizable read that it may need.
+    async fn resolve_resource(
+        &self,
+        mut resource: ViewResource,
+    ) -> Result<(ViewResource, Arc<View>), Reply> {
         // `/v2/machines` has no way to say that the member is still starting, so the request waits.
         let predicate =
             if resource == ViewResource::Machines { View::knows_users } else { |_: &View| true };
@@ -253,15 +257,21 @@ impl<P: Platform> ClientPort<P> {
         if let Some(read) = resource.quorum_read(&view) {
             // A view that is held while the read waits would pin its version of the store.
             drop(view);
+            let is_decided = move |view: &View| resource.quorum_read(view).is_none();
             view = tokio::select! {
                 biased;
                 response = self.node.request(None, read) => {
                     resource = resource.after_read(&response);
                     self.wait_for_view(predicate).await?
                 }
-                view = self.shared.published.wait_for(|view| view.leader.is_none()) => view,
+                view = self.shared.published.wait_for(is_decided) => view,
             };
         }
+        Ok((resource, view))
+    }
+
+    async fn handle_resource(&self, resource: ViewResource) -> Result<Reply, Reply> {
+        let (resource, view) = self.resolve_resource(resource).await?;
         let reply = resource.reply(&view);
         let metrics = &self.shared.metrics.registry;
         match resource {

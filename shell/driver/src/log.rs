@@ -6,6 +6,7 @@
 // A wildcard arm would let a new kind of note go unlogged.
 #![deny(clippy::wildcard_enum_match_arm)]
 
+mod changes;
 mod corruption;
 mod names;
 mod waiting;
@@ -18,6 +19,7 @@ use quorate_core::base::url::Url;
 use tracing::{debug, error, info, trace, warn};
 
 pub use crate::compat::log::*;
+pub(crate) use changes::view_changes;
 pub(crate) use names::MemberNames;
 pub use names::OutputLogger;
 pub(crate) use waiting::describe_wait;

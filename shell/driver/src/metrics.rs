@@ -6,6 +6,7 @@
 mod capacity;
 mod corruption;
 mod grpc;
+mod health;
 mod keys;
 mod latency;
 mod migration;
@@ -24,6 +25,7 @@ use prometheus::{
     Registry, exponential_buckets,
 };
 use quorate_core::api::budget::Budget;
+use quorate_core::api::health::HealthReport;
 use quorate_core::api::usage::{Interval, StallKind};
 use quorate_core::base::disk::{Op, OpResult};
 use quorate_core::base::id::MemberId;
@@ -38,6 +40,7 @@ use crate::platform::ProcessStats;
 use crate::sync::lock;
 use capacity::CapacityMonitor;
 pub(crate) use grpc::CallTracker;
+use health::HealthMonitor;
 pub(crate) use keys::GaugeShare;
 use latency::{FileKind, LatencyTracker};
 pub(crate) use registry::MetricsRegistry;
@@ -51,6 +54,7 @@ pub(crate) struct NodeMetrics {
     latency: Mutex<LatencyTracker>,
     recent: Mutex<RecentStats>,
     pub(crate) capacity: CapacityMonitor,
+    pub(crate) health: HealthMonitor,
     pub(crate) requests: RequestMonitor,
     pub(crate) registry: MetricsRegistry,
 }
@@ -63,6 +67,8 @@ pub(crate) struct ScrapeInput<'a> {
     /// The storage quota in bytes.
     pub(crate) quota: Option<u64>,
     pub(crate) budget: &'a Budget,
+    pub(crate) health: HealthReport,
+    pub(crate) certificates: &'a [condition::CertificateSummary],
 }
 
 impl NodeMetrics {
@@ -73,6 +79,7 @@ impl NodeMetrics {
             latency: Mutex::default(),
             recent: Mutex::default(),
             capacity: CapacityMonitor::new(&registry.factory(), monitoring.store_memory_limit),
+            health: HealthMonitor::default(),
             requests: RequestMonitor::new(&registry.factory(), monitoring, now.mono),
             registry,
         }

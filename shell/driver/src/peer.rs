@@ -5,6 +5,7 @@
 //! streams that it reads, two of each for every peer. Without a stream, a message goes through the
 //! pipeline, which sends it as a separate request.
 
+mod clock;
 mod codec;
 mod dial;
 mod etcd_transfer;

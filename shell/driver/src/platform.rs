@@ -12,7 +12,7 @@ use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::{Certificate, HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::config::logging::Level;
-use quorate_core::interface::condition::HostInfo;
+use quorate_core::interface::condition::{CertificateSummary, HostInfo};
 use quorate_core::interface::{Input, ListenError, Task, TaskResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
@@ -110,6 +110,11 @@ pub trait Platform: Clone + Send + Sync + 'static {
     /// Returns information about this member's disks and certificates.
     fn surroundings(&self) -> impl Future<Output = HostInfo> + Send {
         std::future::ready(HostInfo::default())
+    }
+
+    /// Returns the certificates that this member presents. It must not wait for a disk.
+    fn presented_certificates(&self) -> Vec<CertificateSummary> {
+        Vec::new()
     }
 
     /// Changes the log level, if the platform supports that.

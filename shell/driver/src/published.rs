@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use quorate_core::api::health::HealthVerdict;
 use quorate_core::api::v3::RpcMethod;
 use quorate_core::api::v3::admission::is_v3_support_undecided;
 use quorate_core::api::v3::caller::AuthVersion;
@@ -41,7 +42,7 @@ struct MemberState {
     started: bool,
     is_identified: bool,
     ready: bool,
-    is_out_of_service: bool,
+    health: HealthVerdict,
     has_leader: bool,
     is_v3_support_undecided: bool,
     is_proxy: bool,
@@ -68,7 +69,7 @@ impl PublishedView {
             started: true,
             is_identified,
             ready: view.ready,
-            is_out_of_service,
+            health: HealthVerdict::of(&view),
             has_leader,
             is_v3_support_undecided: is_v3_support_undecided(RpcMethod::Put, &view),
             is_proxy,

@@ -2,6 +2,7 @@
 
 mod capacity;
 mod corruption;
+mod health;
 mod member;
 
 use alloc::collections::BTreeSet;
@@ -36,6 +37,7 @@ impl FindingList {
 /// Runs all checks and returns the findings.
 pub(super) fn findings(
     report: &ClusterReport,
+    members: &[(&MemberReport, &Responses)],
     leader: Option<&Responses>,
     store: Option<&(Capacity, &Responses)>,
     results: &[EndpointResult],
@@ -47,7 +49,9 @@ pub(super) fn findings(
         check_no_members(report, results, &mut found);
         return found.0;
     }
-    check_quorum(report, &mut found);
+    health::check_leaders(report, results, &mut found);
+    let has_quorum = check_quorum(report, &mut found);
+    health::check(report, members, has_quorum, &mut found);
     if let Some((capacity, source)) = store {
         capacity::check(capacity, source, &mut found);
     }
@@ -58,7 +62,7 @@ pub(super) fn findings(
         }
         member::check(member, &mut found);
         if let Some(condition) = &member.condition {
-            member::check_condition(member.label(), condition, now_s, &mut found);
+            member::check_condition(member.label(), condition, now, &mut found);
         }
         let result = results.iter().find(|result| result.url == member.url);
         let responses = result.and_then(|result| result.outcome.as_ref().ok());
@@ -153,8 +157,8 @@ fn check_releases(report: &ClusterReport, is_migrating: bool, found: &mut Findin
     }
 }
 
-/// Checks whether a quorum is reachable, and how many more failures the cluster tolerates.
-fn check_quorum(report: &ClusterReport, found: &mut FindingList) {
+/// Returns whether a leader has a quorum, and reports how many more failures the cluster tolerates.
+fn check_quorum(report: &ClusterReport, found: &mut FindingList) -> bool {
     let voters: Vec<&MemberReport> = report.members.iter().filter(|member| member.votes).collect();
     let present = voters.iter().filter(|member| member.is_reachable()).count();
     let majority = voters.len() / 2 + 1;
@@ -182,7 +186,11 @@ fn check_quorum(report: &ClusterReport, found: &mut FindingList) {
     }
     for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
         let silent = report.silent.iter().find(|silent| silent.url == member.url);
-        let Some(UnavailableUrl { cause, .. }) = silent else { continue };
+        let cause = match silent {
+            Some(silent) => silent.cause.as_str(),
+            None if member.url.is_empty() => continue,
+            None => "another member responds there",
+        };
         let problem = format!("{} does not answer at {}: {cause}", member.label(), member.url);
         if member.heard {
             // The leader is in contact with the member, so only this client cannot reach it.
@@ -203,6 +211,7 @@ fn check_quorum(report: &ClusterReport, found: &mut FindingList) {
              machine",
         );
     }
+    !writes_fail
 }
 
 fn quorum_remedy(report: &ClusterReport, missing: &[&str], too_few: bool) -> String {

@@ -1,5 +1,6 @@
 //! The parsed responses of one surveyed endpoint.
 
+use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
@@ -8,6 +9,7 @@ use serde::Deserialize;
 use super::metrics::ScrapedMetrics;
 use crate::api::capacity::Capacity;
 use crate::api::corruption::CorruptionReport;
+use crate::api::health::{HealthProblem, HealthReport, HealthVerdict};
 use crate::api::migration::MigrationReport;
 use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
@@ -15,6 +17,9 @@ use crate::base::id::{ClusterId, MemberId};
 use crate::base::transfer::TransferStatus;
 use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
 use crate::proto::cluster::MembersResponse;
+
+/// How `/debug/vars` prints an absent member ID.
+pub(super) const NO_MEMBER: &str = "0";
 
 /// The outcome of querying one URL.
 #[derive(Clone, Debug)]
@@ -31,6 +36,8 @@ pub(super) struct Responses {
     pub(super) vars: DebugVars,
     pub(super) metrics: ScrapedMetrics,
     pub(super) health: HealthBody,
+    /// Why `/health` has failed, or has not responded.
+    pub(super) health_failure: Option<String>,
     pub(super) version: VersionBody,
     /// Served only by the leader.
     pub(super) progress: Option<ProgressBody>,
@@ -67,6 +74,8 @@ pub(super) struct DebugVars {
     pub(super) open_access: Vec<OpenAccess>,
     #[serde(rename = "quorate.capacity")]
     pub(super) capacity: Option<Capacity>,
+    #[serde(rename = "quorate.health")]
+    pub(super) health: HealthReport,
     #[serde(rename = "quorate.leaderLosses")]
     pub(super) leader_losses: Vec<LeaderLoss>,
     #[serde(rename = "quorate.corruption")]
@@ -83,6 +92,16 @@ pub(super) struct RaftStatus {
     pub(super) commit: u64,
     pub(super) lead: String,
     pub(super) applied: u64,
+}
+
+impl RaftStatus {
+    pub(super) fn knows_leader(&self) -> bool {
+        !matches!(self.lead.as_str(), "" | NO_MEMBER)
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        self.knows_leader() && self.lead == self.id
+    }
 }
 
 /// `/health`
@@ -130,6 +149,20 @@ impl FollowerStatus {
 }
 
 impl Responses {
+    /// The member's verdict. etcd and earlier releases serve none, but show some problems elsewhere.
+    pub(super) fn verdict(&self) -> HealthVerdict {
+        let DebugVars { health, raft, quorate, corruption, .. } = &self.vars;
+        let condition = quorate.as_ref();
+        health
+            .problems
+            .with(HealthProblem::OutOfService, !corruption.out_of_service.is_empty())
+            .with(HealthProblem::DiskFull, condition.is_some_and(|it| !it.disk_full.is_empty()))
+            .with(HealthProblem::AlarmCorrupt, self.health.reason == "ALARM CORRUPT")
+            .with(HealthProblem::AlarmNospace, self.has_nospace_alarm())
+            .with(HealthProblem::NoLeader, raft.lead == NO_MEMBER)
+            .with(HealthProblem::DataLost, condition.is_some_and(|it| !it.lost_data.is_empty()))
+    }
+
     pub(super) fn has_nospace_alarm(&self) -> bool {
         self.health.reason == "ALARM NOSPACE"
     }
@@ -172,7 +205,14 @@ impl Responses {
             self.cluster_id = id.to_string();
         }
         match path {
-            "/health" => self.health = parse_or_default(response),
+            "/health" => {
+                self.health = parse_or_default(response);
+                self.health_failure = match (response.status, self.health.reason.as_str()) {
+                    (..500, _) => None,
+                    (status, "") => Some(format!("status {status}")),
+                    (_, reason) => Some(reason.into()),
+                };
+            }
             usage::PATH if response.status == 401 => self.withholds_usage = true,
             _ if response.status != 200 => {}
             usage::PATH => self.usage = serde_json::from_slice(&response.body).ok(),

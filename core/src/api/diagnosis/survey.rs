@@ -10,7 +10,7 @@ use super::checks;
 use super::leadership::{self, Witness};
 use super::migration::MigrationProgress;
 use super::report::{ClusterReport, MemberReport, MemberRole, Severity, UnavailableUrl};
-use super::responses::{EndpointResult, FollowerStatus, ListedMember, Responses};
+use super::responses::{EndpointResult, FollowerStatus, ListedMember, NO_MEMBER, Responses};
 use super::status::{ClusterStatus, merge_usage};
 use crate::api::capacity::Capacity;
 use crate::api::usage;
@@ -18,9 +18,6 @@ use crate::base::http::CallResponse;
 use crate::base::time::WallTime;
 use crate::interface::condition::Election;
 use crate::proto::cluster::MembersResponse;
-
-/// How `/debug/vars` prints an absent member ID.
-const NO_MEMBER: &str = "0";
 
 /// The paths to request from each URL, in this order.
 pub const SURVEY_PATHS: [&str; 6] =
@@ -69,6 +66,9 @@ impl Survey {
         let mut responses: Option<Responses> = None;
         let mut cause = "no answer".to_owned();
         for (path, reply) in STATUS_PATHS.iter().zip(replies) {
+            if let ("/health", Err(error), Some(responses)) = (*path, &reply, &mut responses) {
+                responses.health_failure = Some(error.clone());
+            }
             match reply {
                 Ok(response) => responses.get_or_insert_default().record(path, &response),
                 Err(error) if cause == "no answer" => cause = error,
@@ -120,8 +120,7 @@ impl Survey {
     /// Builds the report, and all else that the responses say, as of `now`.
     pub fn status(&self, now: WallTime) -> ClusterStatus {
         let responded = || successes(&self.results).map(|(_, state)| state);
-        let knows_leader =
-            |state: &Responses| !matches!(state.vars.raft.lead.as_str(), "" | NO_MEMBER);
+        let knows_leader = |state: &Responses| state.vars.raft.knows_leader();
         // A member without a leader may have a stale member list.
         let listing = responded().filter(|state| !state.members.is_empty());
         let best = listing.max_by_key(|state| (knows_leader(state), state.vars.raft.term));
@@ -166,7 +165,8 @@ impl Survey {
         });
         let members: Vec<_> = members.collect();
         let store = fullest_store(&members);
-        let mut findings = checks::findings(&report, leader, store.as_ref(), &self.results, now);
+        let mut findings =
+            checks::findings(&report, &members, leader, store.as_ref(), &self.results, now);
         let migration = MigrationProgress::of(&report, &members);
         findings.extend(migration.iter().flat_map(|migration| migration.findings(&report, now)));
         findings.sort_by_key(|finding| finding.severity);

@@ -1,3 +1,4 @@
+mod health;
 mod migration;
 mod status;
 

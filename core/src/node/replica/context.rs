@@ -23,7 +23,7 @@ use crate::config::{BoundsReached, Config};
 use crate::interface::{Exit, IndexStamp, Output, RequestFailure, Response};
 use crate::proto::log::{LeaseCheckpointRequest, Proposal, RaftRequest, RequestHeader};
 use crate::proto::maintenance::AlarmRequest;
-use crate::raft::{EntryKind, ProposeResult, Raft};
+use crate::raft::{EntryKind, Integrity, ProposeResult, Raft};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::version::{Version, VersionProfile};
@@ -139,6 +139,7 @@ impl Context {
 
     /// Requests a new view if the activity has changed since the last one.
     pub(super) fn update_activity(&mut self, is_rewriting_segments: bool) {
+        self.activity.has_lost_data = self.raft.integrity() == Integrity::Behind;
         self.activity.is_installing_snapshot = self.raft.is_installing();
         self.activity.is_rewriting_segments = is_rewriting_segments;
         if self.activity != *self.published_activity {

@@ -106,6 +106,13 @@ impl DurableLog {
         self.wal.space_error().is_some()
     }
 
+    /// Whether the next segment, or the leader's entries or snapshot, have found no room.
+    pub(super) fn lacks_space(&self, cx: &Context) -> bool {
+        // The WAL forgets its error during each retry.
+        self.retry_at.is_some()
+            || self.stalled.is_some_and(|(last, _)| last == cx.raft.log().last())
+    }
+
     /// Whether a full disk was reported, and has space again.
     pub(super) fn has_recovered(&self) -> bool {
         self.retry_at.is_some() && !self.is_full()

@@ -46,12 +46,15 @@ impl<P: Platform> ClientPort<P> {
 
     /// Renders the metrics in the Prometheus text format.
     pub(crate) fn metrics_text(&self, view: &View) -> String {
+        let certificates = &self.platform.presented_certificates();
         self.shared.metrics.encode(&ScrapeInput {
             view,
             watchers: self.open_watches(),
             process: self.platform.vitals(),
             quota: self.shared.options.v3.quota,
             budget: &self.shared.budget,
+            health: self.shared.metrics.health.report(view, certificates, self.platform.wall()),
+            certificates,
         })
     }
 
@@ -72,11 +75,13 @@ impl<P: Platform> ClientPort<P> {
             ..stats.condition(self.platform.surroundings().await)
         };
         let capacity = metrics.capacity.report(now, &view, self.shared.options.v3.quota);
+        let health = metrics.health.report(&view, &condition.certificates, self.platform.wall());
         let leader_losses = stats.leader_losses();
         let openings = self.shared.exposure.openings(&view);
         let mut variables = MemberVariables::default();
         variables.condition = Some(&condition);
         variables.capacity = Some(&capacity);
+        variables.health = Some(&health);
         variables.leader_losses = &leader_losses;
         variables.openings = &openings;
         Ok(status::member_variables(&view, process, variables))

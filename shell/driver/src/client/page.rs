@@ -11,6 +11,7 @@ use super::ClientPort;
 use crate::join;
 use crate::outbound::get_all;
 use crate::platform::{ConnectInfo, Platform};
+use crate::timer::with_timeout;
 
 /// The result of a survey, for root and for all other clients.
 #[derive(Clone)]
@@ -98,7 +99,8 @@ impl<P: Platform> ClientPort<P> {
             let responding = async {
                 match route(&head) {
                     Route::Resource(resource) => {
-                        Ok(resource.reply(&*self.wait_for_view(|_| true).await?))
+                        let (resource, view) = self.resolve_resource(resource).await?;
+                        Ok(resource.reply(&view))
                     }
                     Route::Variables => self.handle_debug_vars().await,
                     Route::Metrics => self.handle_metrics().await,
@@ -107,8 +109,10 @@ impl<P: Platform> ClientPort<P> {
                     _ => Err(page::disabled()),
                 }
             };
-            let (Ok(reply) | Err(reply)) = responding.await;
-            responses.push(Ok(discovery_service::to_response(reply)));
+            responses.push(match with_timeout(&self.platform, SURVEY_TIMEOUT, responding).await {
+                Some(Ok(reply) | Err(reply)) => Ok(discovery_service::to_response(reply)),
+                None => Err(format!("no response within {SURVEY_TIMEOUT:?}")),
+            });
         }
         responses
     }

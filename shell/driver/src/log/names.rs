@@ -6,7 +6,7 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
 use quorate_core::interface::Output;
 
-use super::note_with_names;
+use super::{note_with_names, view_changes};
 use crate::published::PublishedView;
 use crate::shared::Shared;
 
@@ -47,9 +47,10 @@ impl OutputLogger {
         Self { name, published: PublishedView::new() }
     }
 
-    /// Logs `output` if it is a note (a log event). Must be called with all outputs, in order.
+    /// Logs a note (a log event), or what a view changes. Must be called with all outputs, in order.
     pub fn log(&self, output: &Output) {
         if let Output::Publish(view) = output {
+            self.published.with_view(|before| view_changes(before, view));
             self.published.publish(Arc::clone(view));
         } else if let Output::Note(note) = output {
             let names = MemberNames { self_name: &self.name, published: Some(&self.published) };

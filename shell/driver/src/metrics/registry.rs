@@ -16,6 +16,7 @@ use quorate_core::state::cluster::version::Version;
 
 use super::corruption::CorruptionGauges;
 use super::grpc::GrpcMetrics;
+use super::health::HealthGauges;
 use super::keys::{MvccCounters, MvccGauges};
 use super::latency::FileKind;
 use super::migration::MigrationGauges;
@@ -55,7 +56,6 @@ pub(crate) struct MetricsRegistry {
     peer_round_trip: HistogramVec,
     elections: IntCounter,
     snapshots: IntCounterVec,
-    disk_full: IntGauge,
     last_backup: IntGauge,
     refused_peers: IntCounter,
     refused_peer_requests: IntCounter,
@@ -79,6 +79,7 @@ struct ScrapedMetrics {
     keys: MvccGauges,
     server: ServerGauges,
     corruption: CorruptionGauges,
+    health: HealthGauges,
     migration: MigrationGauges,
     memory_used: IntGauge,
     memory_limit: IntGauge,
@@ -167,7 +168,6 @@ impl MetricsRegistry {
                 "Snapshots that were saved, could not be saved, or were installed from the leader.",
                 &["outcome"],
             ),
-            disk_full: factory.gauge("quorate_disk_full", "Whether the disk is full."),
             last_backup: factory.gauge(
                 "quorate_last_backup_timestamp_seconds",
                 "Unix time at which this member last served a whole backup or snapshot; 0 if it \
@@ -192,8 +192,6 @@ impl MetricsRegistry {
             Note::SnapshotSaved { .. } => self.record_snapshot("saved"),
             Note::SnapshotFailed { .. } => self.record_snapshot("failed"),
             Note::SnapshotInstalled { .. } => self.record_snapshot("installed"),
-            Note::DiskFull { .. } | Note::NoFiles { .. } => self.disk_full.set(1),
-            Note::DiskRecovered => self.disk_full.set(0),
             Note::PeerRefused { .. } => self.refused_peers.inc(),
             _ => {}
         }
@@ -277,6 +275,7 @@ impl MetricsRegistry {
         scraped.update(input, leader_changes);
         scraped.keys.update(input.view, input.quota, &self.keys);
         scraped.corruption.update(input.view);
+        scraped.health.update(input);
         scraped.migration.update(input.view);
         let gathered = self.registry.gather();
         drop(scraped);
@@ -321,6 +320,7 @@ impl ScrapedMetrics {
             keys: MvccGauges::new(factory),
             server: ServerGauges::new(factory),
             corruption: CorruptionGauges::new(factory),
+            health: HealthGauges::new(factory),
             migration: MigrationGauges::new(factory),
             memory_used: factory
                 .gauge("quorate_client_memory_bytes", "Memory that is reserved for clients."),

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use super::handle::{LinkHandle, PeerContext};
 use super::registry::{SendResult, StreamRegistry, StreamSlots};
 use super::snapshot::QueuedSnapshot;
-use super::{PIPELINE_WORKERS, PeerPort, dial, pipeline, snapshot};
+use super::{PIPELINE_WORKERS, PeerPort, clock, dial, pipeline, snapshot};
 use crate::platform::Platform;
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
@@ -125,6 +125,7 @@ impl Link {
         let handle = LinkHandle { context, peer, urls: urls_rx };
         handle.spawn(dial::dial_loop(handle.clone(), StreamKind::MsgApp));
         handle.spawn(dial::dial_loop(handle.clone(), StreamKind::Message));
+        handle.spawn(clock::probe_loop(handle.clone()));
         let pipeline = open_pipeline(&handle);
         handle.spawn(snapshot::run_worker(handle.clone(), snapshots_rx));
         Self { slots: Arc::default(), pipeline, snapshots, urls }

@@ -161,6 +161,7 @@ impl<P: Platform> Effects<P> {
             Output::Publish(view) => {
                 self.shared.metrics.capacity.record_view(now.mono, &self.shared.published);
                 self.observe_compaction(now, &view);
+                self.shared.published.with_view(|before| log::view_changes(before, &view));
                 for snapshot in view.etcd_snapshots() {
                     self.links.send_to_etcd(snapshot);
                 }

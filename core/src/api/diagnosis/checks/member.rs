@@ -1,17 +1,15 @@
-//! Health checks of a single member: alarms, latency, lag, disk space and certificates.
+//! Health checks of a single member: latency, lag, disk space and certificates.
 
 use alloc::format;
 use alloc::string::ToString as _;
 
 use super::{FindingList, Severity};
 use crate::api::diagnosis::report::{MemberReport, MemberRole};
-use crate::base::time::rfc3339;
+use crate::api::health::{EXPIRY_WARNING_DAYS, HealthProblem};
+use crate::base::time::{WallTime, rfc3339};
 use crate::base::transfer::TransferStatus;
 use crate::interface::condition::MemberCondition;
 
-const DAY_S: i64 = 86_400;
-/// A certificate that expires within this many days is a warning.
-const EXPIRY_WARNING_DAYS: i64 = 7;
 /// A certificate that expires within this many days is mentioned as advice.
 const EXPIRY_ADVICE_DAYS: i64 = 30;
 /// With less free space (a few WAL segments), a member may soon refuse writes.
@@ -33,11 +31,6 @@ pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
             format!("the member with the peer URLs {urls} was added, but has never run"),
             format!("start it, or remove it: quorate ctl member remove {}", member.id),
         );
-    }
-    // NOSPACE is one finding for the whole cluster.
-    if let Some(alarm) = member.illness.strip_prefix("ALARM ").filter(|name| *name != "NOSPACE") {
-        let remedy = "replace the members with damaged data; then run etcdctl alarm disarm";
-        found.warn(format!("{name} has raised the alarm {alarm}"), remedy);
     }
     if let Some(mean) = member.disk_ms.filter(|mean| *mean >= SLOW_DISK_MS) {
         found.advise(
@@ -94,15 +87,10 @@ pub(super) fn check_transfer(
 pub(super) fn check_condition(
     name: &str,
     condition: &MemberCondition,
-    now_s: i64,
+    now: WallTime,
     found: &mut FindingList,
 ) {
-    if !condition.disk_full.is_empty() {
-        found.warn(
-            format!("{name} refuses writes: {}", condition.disk_full),
-            "free space on its disk; it then goes on by itself",
-        );
-    }
+    let now_s = now.unix_nanos() / 1_000_000_000;
     for disk in &condition.disks {
         if disk.free < LOW_SPACE_BYTES.min(disk.size / 20) {
             let free = disk.free >> 20;
@@ -112,18 +100,8 @@ pub(super) fn check_condition(
             );
         }
     }
-    if !condition.lost_data.is_empty() {
-        found.warn(
-            format!(
-                "{name} has lost acknowledged data, and does not vote: {}",
-                condition.lost_data
-            ),
-            "the leader brings it back by itself. Find out who has changed its data directory",
-        );
-    }
     for certificate in &condition.certificates {
-        let Some(expiry) = rfc3339::parse(&certificate.ends) else { continue };
-        let days = (expiry / 1_000_000_000 - now_s).div_euclid(DAY_S);
+        let Some(days) = certificate.days_left(now) else { continue };
         if days > EXPIRY_ADVICE_DAYS {
             continue;
         }
@@ -138,7 +116,7 @@ pub(super) fn check_condition(
         found.add(
             severity,
             format!("the -{} of {name} ({}) {when}", certificate.flag, certificate.subject),
-            "replace the file; the member reads it by itself",
+            HealthProblem::CertificateExpiring.remedy(),
         );
     }
     for refused in &condition.refused_peers {

@@ -6,12 +6,13 @@ use alloc::string::{String, ToString as _};
 
 use super::{Awaiting, CallContext, CallStep, Continuation, header};
 use crate::api::corruption::out_of_service;
+use crate::api::health::HealthVerdict;
 use crate::api::is_learner;
 use crate::api::v3::{GrpcCode, RpcError, RpcResponse, Status};
 use crate::api::versions::{ClientVersions, STORAGE_VERSION};
 use crate::interface::{Task, View};
 use crate::proto::ResponseHeader;
-use crate::proto::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
+use crate::proto::health::{HealthCheckRequest, HealthCheckResponse};
 use crate::proto::maintenance::{
     AlarmMember, DowngradeAction, DowngradeInfo, DowngradeRequest, DowngradeResponse,
     HashKvResponse, HashResponse, StatusResponse,
@@ -25,6 +26,7 @@ pub(super) fn status(CallContext { view, settings, .. }: CallContext<'_>) -> Sta
     let number = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
     let size = number(view.bytes());
     let no_leader = view.leader.is_none().then(|| RpcError::NoLeader.text().to_string());
+    let disk_fault = HealthVerdict::of(view).disk_fault();
     let versions = ClientVersions::of(view);
     StatusResponse {
         header: Some(header(view, view.keys.revision())),
@@ -38,6 +40,7 @@ pub(super) fn status(CallContext { view, settings, .. }: CallContext<'_>) -> Sta
         errors: no_leader
             .into_iter()
             .chain(out_of_service(view))
+            .chain(disk_fault.map(|problem| format!("this member {}", problem.description())))
             .chain(view.alarms.iter().map(|alarm| describe(&alarm)))
             .collect(),
         db_size_quota: settings.quota.map_or(0, number),
@@ -112,11 +115,7 @@ pub(super) fn health(
     view: &View,
 ) -> Result<HealthCheckResponse, Status> {
     if request.service.is_empty() {
-        let status = if view.is_out_of_service() {
-            ServingStatus::NotServing
-        } else {
-            ServingStatus::Serving
-        };
+        let status = HealthVerdict::of(view).serving_status();
         Ok(HealthCheckResponse { status: status.into() })
     } else {
         Err(Status::new(GrpcCode::NotFound, "unknown service"))

@@ -1,8 +1,10 @@
 //! The small v3 response streams (health, election, range), and the signal that closes any stream.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use quorate_core::api::health::HealthVerdict;
 use quorate_core::api::v3::admission::check_in_service;
 use quorate_core::api::v3::caller::StreamGuard;
 use quorate_core::api::v3::cost::PinnedHistory;
@@ -14,7 +16,7 @@ use quorate_core::proto::health::{HealthCheckResponse, ServingStatus};
 use super::{CallMetadata, ResponseStream};
 use crate::client::ClientPort;
 use crate::platform::Platform;
-use crate::published::KeyListener;
+use crate::published::{KeyListener, PublishedView};
 
 /// Resolves when a stream must be closed: on shutdown, after too long without a leader, or when
 /// this member goes out of service.
@@ -45,10 +47,10 @@ impl StreamCloser {
     }
 }
 
-/// The `Watch` stream of the gRPC health protocol. It sends a single message, because the health
-/// does not change until shutdown closes the stream.
+/// The `Watch` stream of the gRPC health protocol. It sends the status, and then each change.
 pub(super) struct HealthWatch {
-    first: Option<RpcResponse>,
+    published: Arc<PublishedView>,
+    next: Pin<Box<dyn Future<Output = ServingStatus> + Send>>,
     closer: StreamCloser,
 }
 
@@ -59,22 +61,30 @@ impl<P: Platform> ClientPort<P> {
         metadata: &CallMetadata,
         closer: StreamCloser,
     ) -> Result<HealthWatch, Status> {
+        let published = Arc::clone(&self.shared.published);
         let first = match self.unary(request, metadata).await {
-            Err(Status { code: GrpcCode::NotFound, .. }) => {
-                HealthCheckResponse { status: ServingStatus::ServiceUnknown.into() }.into()
-            }
-            result => result?.into_complete()?,
+            Err(Status { code: GrpcCode::NotFound, .. }) => ServingStatus::ServiceUnknown,
+            Err(status) => return Err(status),
+            Ok(_) => next_status(Arc::clone(&published), ServingStatus::Unknown).await,
         };
-        Ok(HealthWatch { first: Some(first), closer })
+        Ok(HealthWatch { published, next: Box::pin(std::future::ready(first)), closer })
     }
+}
+
+/// Waits until the status differs from `last`. An unknown service stays unknown.
+async fn next_status(published: Arc<PublishedView>, last: ServingStatus) -> ServingStatus {
+    let status = |view: &View| HealthVerdict::of(view).serving_status();
+    let has_changed = |view: &View| last != ServingStatus::ServiceUnknown && status(view) != last;
+    status(&*published.wait_for(has_changed).await)
 }
 
 impl ResponseStream for HealthWatch {
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
-        match self.first.take() {
-            Some(first) => Poll::Ready(Some(Ok(first))),
-            None => self.closer.poll(cx).map(|status| Some(Err(status))),
-        }
+        let Poll::Ready(status) = self.next.as_mut().poll(cx) else {
+            return self.closer.poll(cx).map(|status| Some(Err(status)));
+        };
+        self.next = Box::pin(next_status(Arc::clone(&self.published), status));
+        Poll::Ready(Some(Ok(HealthCheckResponse { status: status.into() }.into())))
     }
 }
 

@@ -1,0 +1,128 @@
+//! Turns the members' health verdicts into findings, and compares their leaders and clocks.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::vec::Vec;
+
+use super::{FindingList, Severity};
+use crate::api::diagnosis::report::{ClusterReport, MemberReport};
+use crate::api::diagnosis::responses::{EndpointResult, Responses};
+use crate::api::health::HealthProblem;
+
+type Respondent<'a> = (&'a MemberReport, &'a Responses);
+
+pub(super) fn check(
+    report: &ClusterReport,
+    members: &[Respondent<'_>],
+    has_quorum: bool,
+    found: &mut FindingList,
+) {
+    for (member, responses) in members {
+        check_member(member, responses, has_quorum, found);
+    }
+    if has_quorum {
+        check_disk_quorum(report, members, found);
+    }
+    check_clocks(report, members, found);
+}
+
+#[deny(clippy::wildcard_enum_match_arm)]
+fn check_member(
+    member: &MemberReport,
+    responses: &Responses,
+    has_quorum: bool,
+    found: &mut FindingList,
+) {
+    let name = member.label();
+    let verdict = responses.verdict();
+    let condition = member.condition.as_ref();
+    for problem in verdict.problems() {
+        let cause = match problem {
+            // Other checks report these with their details.
+            HealthProblem::OutOfService
+            | HealthProblem::AlarmNospace
+            | HealthProblem::ClockSkew
+            | HealthProblem::CertificateExpiring => continue,
+            // These only follow from another finding.
+            HealthProblem::NoLeader | HealthProblem::Starting if !has_quorum => continue,
+            HealthProblem::Starting if verdict.has(HealthProblem::NoLeader) => continue,
+            HealthProblem::DiskFull => condition.map_or("", |condition| &condition.disk_full),
+            HealthProblem::DataLost => condition.map_or("", |condition| &condition.lost_data),
+            HealthProblem::DirectoryLost
+            | HealthProblem::DiskStalled
+            | HealthProblem::AlarmCorrupt
+            | HealthProblem::NoLeader
+            | HealthProblem::Starting => "",
+        };
+        let colon = if cause.is_empty() { "" } else { ": " };
+        found.warn(format!("{name} {}{colon}{cause}", problem.description()), problem.remedy());
+    }
+    let is_explained = !has_quorum || verdict.problems().any(HealthProblem::blocks_clients);
+    if let Some(cause) = responses.health_failure.as_ref().filter(|_| !is_explained) {
+        found.warn(
+            format!("{name} fails its health check: {cause}"),
+            "wait if it is catching up. Otherwise check its log, its disk, and its link to the leader",
+        );
+    }
+}
+
+/// A voter that responds, but cannot write its log, does not help to commit.
+fn check_disk_quorum(report: &ClusterReport, members: &[Respondent<'_>], found: &mut FindingList) {
+    let faulty =
+        members.iter().filter(|(it, own)| it.votes && own.verdict().disk_fault().is_some());
+    let faulty: Vec<&str> = faulty.map(|(member, _)| member.label()).collect();
+    let voters = report.members.iter().filter(|member| member.votes);
+    let working = voters.clone().filter(|member| member.is_reachable()).count() - faulty.len();
+    let voters = voters.count();
+    if working <= voters / 2 {
+        found.add(
+            Severity::Error,
+            format!("{working} of {voters} voters have a working disk, so writes fail or wait"),
+            format!("follow the remedy for {}", faulty.join(" and ")),
+        );
+    }
+}
+
+/// Reports the clocks as the member sees them that agrees with the most peers.
+fn check_clocks(report: &ClusterReport, members: &[Respondent<'_>], found: &mut FindingList) {
+    let witnesses = members.iter().filter(|(_, own)| own.verdict().has(HealthProblem::ClockSkew));
+    let witnesses = witnesses.map(|(member, own)| (member, &own.vars.health.clock_offsets_ms));
+    let best = witnesses.max_by_key(|(_, all)| all.values().filter(|it| !it.is_skewed()).count());
+    let Some((witness, offsets)) = best else { return };
+    for member in &report.members {
+        if let Some(offset) = offsets.get(&member.id).filter(|offset| offset.is_skewed()) {
+            found.warn(
+                format!("the clock of {} is {offset} that of {}", member.label(), witness.label()),
+                HealthProblem::ClockSkew.remedy(),
+            );
+        }
+    }
+}
+
+/// Checks all endpoints, because the two halves of a split cluster may not list each other.
+pub(super) fn check_leaders(
+    report: &ClusterReport,
+    results: &[EndpointResult],
+    found: &mut FindingList,
+) {
+    let mut leaders = BTreeMap::new();
+    for EndpointResult { url, outcome } in results {
+        let Ok(Responses { cluster_id, vars, .. }) = outcome else { continue };
+        let raft = &vars.raft;
+        let listed = report.members.iter().find(|member| member.id == raft.id);
+        if raft.is_leader() && (listed.is_some() || *cluster_id == report.cluster_id) {
+            let name = listed.map_or(url.as_str(), MemberReport::label);
+            leaders.insert(&raft.id, format!("{name} in term {}", raft.term));
+        }
+    }
+    if leaders.len() > 1 {
+        let leaders = Vec::from_iter(leaders.into_values());
+        found.add(
+            Severity::Error,
+            format!("there are {} leaders: {}", leaders.len(), leaders.join(", ")),
+            "check again in a few seconds, because a deposed leader steps down. If they stay, the \
+             cluster has split: back up each side, and stop the one that was started with an empty \
+             data directory or -force-new-cluster",
+        );
+    }
+}

@@ -1,0 +1,76 @@
+use super::*;
+
+/// The responses of a member that follows member 1, and serves this verdict.
+fn with_health(member: usize, health: Value) -> Vec<CallResponse> {
+    let mut all = responses(member, 1, &healthy_condition());
+    let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+    vars["quorate.health"] = health;
+    all[1] = response(200, &vars.to_string());
+    all
+}
+
+#[track_caller]
+fn assert_only_finding(report: &ClusterReport, severity: Severity, start: &str) {
+    assert_eq!((severities(report), report.well), (vec![severity], false), "{:?}", report.findings);
+    assert!(report.findings[0].what.starts_with(start), "{:?}", report.findings);
+}
+
+#[test]
+fn member_without_a_leader_is_a_warning() {
+    let report = survey(|member| Ok(responses(member, (member < 3).into(), &healthy_condition())));
+    assert_only_finding(&report, Severity::Warning, "infra3 has no leader");
+}
+
+#[test]
+fn two_leaders_are_an_error() {
+    let report = survey(|member| Ok(responses(member, member.min(2), &healthy_condition())));
+    let what = "there are 2 leaders: infra1 in term 7, infra2 in term 7";
+    assert_only_finding(&report, Severity::Error, what);
+}
+
+#[test]
+fn disk_fault_is_a_warning_until_it_costs_the_quorum() {
+    for (problem, what) in [
+        ("disk_stalled", "infra1 has a stalled disk"),
+        ("disk_full", "infra1 has a full disk"),
+        ("directory_lost", "infra1 has lost its data directory"),
+    ] {
+        let report = |faulty| {
+            let problem = |member| if member <= faulty { problem } else { "of_a_later_release" };
+            survey(|member| Ok(with_health(member, json!({"problems": [problem(member)]}))))
+        };
+        assert_only_finding(&report(1), Severity::Warning, what);
+        assert_eq!(severities(&report(2)), [Severity::Error, Severity::Warning, Severity::Warning]);
+    }
+}
+
+#[test]
+fn clock_skew_names_the_member_that_differs_from_the_others() {
+    let offsets = [
+        json!({"2": 0, "3": 599_998}),
+        json!({"1": 0, "3": 599_998}),
+        json!({"1": -599_998, "2": -599_998}),
+    ];
+    let health = |at: usize| json!({"problems": ["clock_skew"], "clockOffsetsMs": offsets[at - 1]});
+    let report = survey(|member| Ok(with_health(member, health(member))));
+    assert_only_finding(&report, Severity::Warning, "the clock of infra3 is 10 minutes ahead of");
+}
+
+#[test]
+fn failed_or_hanging_health_check_is_a_warning() {
+    for health in [Ok(response(503, r#"{"health":"false"}"#)), Err("timeout".to_string())] {
+        let mut survey = Survey::new(&[url(3)]);
+        survey.next_urls();
+        let mut replies = Vec::from_iter(with_health(3, json!({})).into_iter().map(Ok));
+        replies[3] = health;
+        survey.answered(&url(3), replies);
+        let report = crawl(survey, |member| Ok(with_health(member, json!({})))).report(now());
+        assert_only_finding(&report, Severity::Warning, "infra3 fails its health check");
+    }
+}
+
+#[test]
+fn member_whose_url_leads_to_another_is_not_healthy() {
+    let report = survey(|member| Ok(with_health(member.min(2), json!({}))));
+    assert_only_finding(&report, Severity::Warning, "infra3 does not answer");
+}

@@ -1,0 +1,206 @@
+//! The health verdict: the problems of one member. Probes, status, metrics and the log derive from it.
+
+use alloc::collections::BTreeMap;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::clock::ClockOffset;
+use crate::base::corruption;
+use crate::base::id::MemberId;
+use crate::base::time::WallTime;
+use crate::interface::View;
+use crate::interface::condition::CertificateSummary;
+use crate::proto::health::ServingStatus;
+use crate::proto::maintenance::AlarmType;
+
+/// A certificate that expires within this many days is a problem.
+pub(crate) const EXPIRY_WARNING_DAYS: i64 = 7;
+
+macro_rules! problems {
+    ($($(#[$doc:meta])+ $problem:ident = $name:literal, $description:literal, $remedy:expr;)+) => {
+        /// A reason why a member cannot serve, or needs an operator.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub enum HealthProblem {
+            $($(#[$doc])+ $problem,)+
+        }
+
+        impl HealthProblem {
+            /// All problems. Causes come before their symptoms.
+            pub const ALL: &[Self] = &[$(Self::$problem),+];
+
+            /// The name in metrics and JSON.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$problem => $name,)+ }
+            }
+
+            /// The problem and its consequence, worded to follow the member's name in a sentence.
+            pub const fn description(self) -> &'static str {
+                match self { $(Self::$problem => $description,)+ }
+            }
+
+            /// What the operator should do.
+            pub const fn remedy(self) -> &'static str {
+                match self { $(Self::$problem => $remedy,)+ }
+            }
+        }
+    };
+}
+
+problems! {
+    /// The member's state differs from that of the majority.
+    OutOfService = "out_of_service", "is out of service", corruption::REMEDY;
+    /// The data directory, or a file that a restart needs, was deleted.
+    DirectoryLost = "directory_lost",
+        "has lost its data directory, or a file in it, and refuses writes",
+        "before you stop it, save its data with quorate backup -local. If the other members have a \
+         quorum, run quorate join -replace on its machine; otherwise restore that backup";
+    /// A write of the log takes longer than an election timeout.
+    DiskStalled = "disk_stalled",
+        "has a stalled disk: a write of its log takes longer than the election timeout",
+        "check the device and the kernel log, or give the log a faster disk (-wal-dir). The member \
+         resumes once the disk responds";
+    /// The log cannot grow, for lack of space or of file descriptors.
+    DiskFull = "disk_full",
+        "has a full disk or no file descriptors, and refuses writes",
+        "free space on its disk, or raise LimitNOFILE= if it lacks file descriptors";
+    /// The alarm `CORRUPT` is active.
+    AlarmCorrupt = "alarm_corrupt",
+        "has raised the alarm CORRUPT",
+        "replace the members with damaged data; then run etcdctl alarm disarm";
+    /// The alarm `NOSPACE` is active.
+    AlarmNospace = "alarm_nospace",
+        "has a full store, and refuses writes",
+        "delete keys and compact the history, or raise -quota-backend-bytes on all members";
+    /// The member knows no leader.
+    NoLeader = "no_leader",
+        "has no leader, so its writes and linearizable reads fail",
+        "check its log, its peer URLs (quorate ctl member list), and firewalls between the members";
+    /// The member has not caught up since its start.
+    Starting = "starting",
+        "is still starting, and serves no clients yet",
+        "wait until it has caught up. Its log says what it waits for";
+    /// The member has lost acknowledged data, and the leader has not restored it yet.
+    DataLost = "data_lost",
+        "has lost acknowledged data, and does not vote",
+        "the leader restores it automatically. Find out what has changed its data directory";
+    /// The wall clock differs from that of a peer.
+    ClockSkew = "clock_skew",
+        "has another time than a peer",
+        "synchronize the clocks with NTP. Clock skew makes JWTs and certificates expire early or \
+         late";
+    /// A certificate has expired, or expires within a week.
+    CertificateExpiring = "certificate_expiring",
+        "has a certificate that expires within a week",
+        "replace the file; the member reads it by itself";
+}
+
+impl HealthProblem {
+    /// Whether the member cannot write its log.
+    pub const fn is_disk_fault(self) -> bool {
+        matches!(self, Self::DirectoryLost | Self::DiskStalled | Self::DiskFull)
+    }
+
+    /// Whether clients of the member get errors or timeouts.
+    pub const fn blocks_clients(self) -> bool {
+        !matches!(self, Self::DataLost | Self::ClockSkew | Self::CertificateExpiring)
+    }
+}
+
+/// The set of problems that a member has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<String>", into = "Vec<String>")]
+pub struct HealthVerdict(u32);
+
+impl HealthVerdict {
+    /// The problems that a view shows: all but those of clocks and certificates, which a
+    /// [`HealthReport`] adds.
+    pub fn of(view: &View) -> Self {
+        let activity = view.activity();
+        Self::default()
+            .with(HealthProblem::OutOfService, view.is_out_of_service())
+            .with(HealthProblem::DirectoryLost, activity.is_directory_lost)
+            .with(HealthProblem::DiskStalled, activity.is_disk_stalled)
+            .with(HealthProblem::DiskFull, activity.is_disk_full)
+            .with(HealthProblem::AlarmCorrupt, view.alarms.has(AlarmType::Corrupt))
+            .with(HealthProblem::AlarmNospace, view.alarms.has(AlarmType::Nospace))
+            .with(HealthProblem::NoLeader, view.leader.is_none())
+            .with(HealthProblem::Starting, !view.ready && !view.is_out_of_service())
+            .with(HealthProblem::DataLost, activity.has_lost_data)
+    }
+
+    pub(crate) const fn with(self, problem: HealthProblem, is_present: bool) -> Self {
+        Self(self.0 | ((is_present as u32) << problem as u32))
+    }
+
+    /// Whether the member has this problem.
+    pub const fn has(self, problem: HealthProblem) -> bool {
+        self.0 & (1 << problem as u32) != 0
+    }
+
+    /// The member's problems, in the order of [`HealthProblem::ALL`].
+    pub fn problems(self) -> impl Iterator<Item = HealthProblem> {
+        HealthProblem::ALL.iter().copied().filter(move |problem| self.has(*problem))
+    }
+
+    /// Why the member cannot write its log, if it cannot.
+    pub fn disk_fault(self) -> Option<HealthProblem> {
+        self.problems().find(|problem| problem.is_disk_fault())
+    }
+
+    /// The status of gRPC's health service. Clients drop a server that fails it. So, as in etcd, an
+    /// election or an alarm does not count: that would drop all members at once.
+    pub fn serving_status(self) -> ServingStatus {
+        if self.has(HealthProblem::OutOfService) || self.disk_fault().is_some() {
+            ServingStatus::NotServing
+        } else {
+            ServingStatus::Serving
+        }
+    }
+}
+
+/// Ignores the names that only a later release knows.
+impl From<Vec<String>> for HealthVerdict {
+    fn from(names: Vec<String>) -> Self {
+        HealthProblem::ALL.iter().fold(Self::default(), |verdict, problem| {
+            verdict.with(*problem, names.iter().any(|name| name == problem.name()))
+        })
+    }
+}
+
+impl From<HealthVerdict> for Vec<String> {
+    fn from(verdict: HealthVerdict) -> Self {
+        verdict.problems().map(|problem| problem.name().into()).collect()
+    }
+}
+
+/// A member's whole verdict, as it serves it in the variable `quorate.health` of `/debug/vars`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct HealthReport {
+    /// The problems.
+    pub problems: HealthVerdict,
+    /// The clock of each reachable peer, by its ID.
+    pub clock_offsets_ms: BTreeMap<String, ClockOffset>,
+}
+
+impl HealthReport {
+    /// Adds the driver's measurements to the verdict on a view. Former peers are ignored.
+    pub fn new(
+        view: &View,
+        clocks: &BTreeMap<MemberId, ClockOffset>,
+        certificates: &[CertificateSummary],
+        now: WallTime,
+    ) -> Self {
+        let clocks = clocks.iter().filter(|(peer, _)| view.cluster.members.contains_key(peer));
+        let mut days = certificates.iter().filter_map(|certificate| certificate.days_left(now));
+        let problems = HealthVerdict::of(view)
+            .with(HealthProblem::ClockSkew, clocks.clone().any(|(_, offset)| offset.is_skewed()))
+            .with(HealthProblem::CertificateExpiring, days.any(|days| days <= EXPIRY_WARNING_DAYS));
+        let clock_offsets_ms = clocks.map(|(peer, offset)| (peer.to_string(), *offset)).collect();
+        Self { problems, clock_offsets_ms }
+    }
+}
