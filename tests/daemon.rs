@@ -72,6 +72,7 @@ mod restart_messages;
 mod restrictions;
 mod scheduled_backups;
 mod stale_data_dir;
+mod stalled_disk;
 mod static_bootstrap;
 mod status;
 mod status_page;

@@ -72,6 +72,25 @@ fn removal_that_would_lose_the_quorum_is_refused() {
     assert_eq!(list_members(&cluster, 0).len(), 1);
 }
 
+#[test]
+fn only_the_dead_one_of_three_members_can_be_removed() {
+    let mut cluster = Cluster::started(3);
+    let [live, dead] = [1, 2].map(|member| id_of(&cluster, 0, member));
+    // Afterwards, the first member knows that all have started.
+    cluster.put(0, "/key", "before");
+    cluster.kill(2);
+    let request = json!({"ID": u64::from_str_radix(&live, 16).expect("an ID").to_string()});
+    let url = cluster.url(0, "/v3/cluster/member/remove");
+    let refused = cluster.client.post_json(&url, &request.to_string()).expect("a response");
+    assert_eq!(refused.at("/message"), "etcdserver: unhealthy cluster");
+    wait_until("the log names the dead member", || {
+        let log = cluster.process(0).log();
+        log.lines().any(|line| line.contains("would cost the quorum") && line.contains(&dead))
+    });
+    assert_eq!(remove(&cluster, 0, &dead).status, 204);
+    cluster.put(1, "/key", "after");
+}
+
 /// Members can move to new peer URLs.
 #[test]
 fn peer_urls_can_be_updated() {

@@ -80,7 +80,8 @@ pub enum MembersFailure {
     /// The member was removed.
     #[error("membership: ID removed")]
     Removed,
-    /// Too few members have started for a cluster of that size (`-strict-reconfig-check`).
+    /// Too few voters have started, or respond, for a quorum after the change
+    /// (`-strict-reconfig-check`).
     #[error("etcdserver: re-configuration failed due to not enough started members")]
     NotEnoughStarted,
     /// The cluster already has as many learners as it may have.

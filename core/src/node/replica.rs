@@ -10,6 +10,7 @@ mod clients;
 mod context;
 mod corruption;
 mod data_loss;
+mod disk_latency;
 pub mod durability;
 mod durable_log;
 mod etcd_ttls;
@@ -202,6 +203,7 @@ impl Replica {
         cx.raft.set_release(self.versions.etcd_release(cx));
         self.snapshots.compact_log(cx);
         self.data_loss.finish_integrity_check(cx);
+        self.log.latency.check(cx);
         cx.count_late_heartbeats();
         cx.raft.tick(cx.now);
         cx.observe_leader();
@@ -284,6 +286,7 @@ impl Replica {
         let may_publish = self.may_publish_view();
         let Self { cx, log, clients, leases, space, .. } = self;
         self.versions.propose_enable_v3(cx);
+        clients.proposals.observe_term(cx);
         clients.resume_deferred(cx, space);
         leases.serve(cx, &mut clients.reads, fx);
         space.compactor.compact_if_due(cx);
@@ -301,7 +304,7 @@ impl Replica {
         cx.raft.flush();
         if let Some(batch) = cx.raft.take_batch() {
             self.expiry.record_arrival(cx, &batch.entries);
-            self.log.write(&batch, fx.ops);
+            self.log.write(cx.now, &batch, fx.ops);
         }
         let may_send = self.data_loss.may_send(cx);
         for mut outgoing in cx.raft.take_messages().collect::<Vec<_>>() {
@@ -401,6 +404,7 @@ impl Replica {
             (self.clients.deadline(cx), Timer::Request),
             (self.snapshots.deadline(), Timer::DiskRetry),
             (self.log.deadline(), Timer::DiskRetry),
+            (self.log.latency.deadline(cx), Timer::DiskRetry),
             (
                 if planted!(NoIdentityTimer) { None } else { self.data_loss.deadline() },
                 Timer::DiskRetry,

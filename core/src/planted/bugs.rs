@@ -54,6 +54,16 @@ bugs! {
     NeverFailOver,
     /// An interrupted first start generates a new incarnation the next time.
     DrawAgain,
+    /// A leader whose disk hangs stays leader.
+    LeadWithStalledDisk,
+    /// A leader with a slow disk resigns, although the other disks are as slow.
+    ResignAmongSlowDisks,
+    /// A lease expires while its renewal waits for the leader's disk.
+    ExpireWhileRenewing,
+    /// A voter is removed although too many of the others are down.
+    RemoveWithoutQuorum,
+    /// A read index request is retried with the same context, which misleads an etcd leader.
+    ReuseReadContext,
     /// A member whose data directory was wiped takes part again (as in etcd).
     AcceptWiped,
     /// A member that has lost acknowledged data votes and acknowledges again.

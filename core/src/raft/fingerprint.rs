@@ -68,11 +68,12 @@ impl Hash for Leader {
             uncommitted,
             commit_moved,
             transfer,
+            is_resigning,
             needs_snapshot,
             reads,
         } = self;
         (progress, pending_change, queued_changes, uncommitted).hash(state);
-        (commit_moved, transfer, needs_snapshot, reads).hash(state);
+        (commit_moved, transfer, is_resigning, needs_snapshot, reads).hash(state);
     }
 }
 

@@ -20,6 +20,8 @@ pub(super) struct Inflight {
 struct Gap {
     /// Some entry up to this index is missing.
     end: u64,
+    /// The follower has the entries up to this index, although it has not acknowledged them.
+    stored: u64,
     /// The next and the last index to resend. The last is 0 until the entries are declared lost.
     resend: (u64, u64),
     /// Whether the follower has rejected another append since the last resend.
@@ -60,14 +62,30 @@ impl Inflight {
     /// Records that the follower lacks some entry up to `index`. Returns whether the gap is new.
     pub(super) fn record_gap(&mut self, index: u64) -> bool {
         let first = self.gap.is_none();
-        let gap =
-            self.gap.get_or_insert(Gap { end: index, resend: (1, 0), rejected: false, burst: 1 });
+        let gap = self.gap.get_or_insert(Gap {
+            end: index,
+            stored: 0,
+            resend: (1, 0),
+            rejected: false,
+            burst: 1,
+        });
         if gap.resend.1 == 0 {
             gap.end = gap.end.max(index);
         } else {
             gap.rejected = true;
         }
         first
+    }
+
+    /// Records that a follower that lacks `rejected` has all entries up to `stored`.
+    pub(super) fn record_stored(&mut self, stored: u64, rejected: u64) {
+        let is_sent = self.appends.back().is_some_and(|(last, _)| rejected <= *last);
+        if let Some(gap) = self.gap.as_mut().filter(|_| is_sent && stored < rejected) {
+            gap.stored = stored;
+            if stored >= gap.end {
+                gap.end = rejected;
+            }
+        }
     }
 
     /// Whether the missing entries may be resent. Each further resend requires a new rejection,
@@ -82,9 +100,10 @@ impl Inflight {
     /// Declares the missing entries after `matched` lost. Returns whether there are any.
     pub(super) fn mark_lost(&mut self, matched: u64) -> bool {
         let Some(gap) = &mut self.gap else { return false };
-        let lasts = self.appends.iter().map(|(last, _)| *last);
+        let stored = matched.max(gap.stored);
+        let lasts = self.appends.iter().map(|(last, _)| *last).filter(|last| *last > stored);
         let lost = lasts.take_while(|last| *last <= gap.end).take(gap.burst).last();
-        gap.resend = (matched + 1, lost.unwrap_or(gap.end));
+        gap.resend = (stored + 1, lost.unwrap_or(gap.end));
         gap.rejected = false;
         true
     }

@@ -2,6 +2,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,8 @@ pub(super) struct Leader {
     /// The commit index has advanced, so followers get an append even if there are no new entries.
     pub(super) commit_moved: bool,
     pub(super) transfer: Option<LeaderTransfer>,
+    /// Whether the leader steps down if its transfer fails.
+    pub(super) is_resigning: bool,
     pub(super) needs_snapshot: BTreeSet<MemberId>,
     pub(super) reads: ReadIndexQueue,
 }
@@ -82,6 +85,7 @@ impl Raft {
             uncommitted: 0,
             commit_moved: false,
             transfer: None,
+            is_resigning: false,
             needs_snapshot: BTreeSet::new(),
             reads: ReadIndexQueue::default(),
         });
@@ -195,7 +199,11 @@ impl Raft {
 
     pub(super) fn tick_leader(&mut self, now: Instant) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
-        leader.transfer.take_if(|transfer| now >= transfer.expires_at);
+        if let Some(failed) = leader.transfer.take_if(|transfer| now >= transfer.expires_at)
+            && let Some(target) = leader.progress.get_mut(&failed.to)
+        {
+            target.failed_transfers = target.failed_transfers.saturating_add(1);
+        }
         if now >= leader.heartbeat_at {
             leader.heartbeat_at = now + self.settings.heartbeat_interval;
             self.send_heartbeats();
@@ -273,7 +281,8 @@ impl Raft {
                 && progress.in_quorum
         };
         let candidates = leader.progress.iter().filter(can_lead);
-        let best = candidates.max_by_key(|(_, progress)| (progress.active, progress.matched));
+        let best =
+            candidates.max_by_key(|(_, it)| (Reverse(it.failed_transfers), it.active, it.matched));
         let Some((&to, _)) = best else { return false };
         self.transfer_to(now, to);
         true

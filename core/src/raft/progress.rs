@@ -23,6 +23,9 @@ pub(super) struct Progress {
     pub(super) in_quorum: bool,
     /// The index of the snapshot that the follower is catching up from; 0 if there is none.
     pub(super) snapshot_index: u64,
+    /// How often the follower has not taken over leadership since its last new entry. Its disk may
+    /// be full.
+    pub(super) failed_transfers: u32,
     pub(super) backoff: ResendBackoff,
     /// Set when the follower rejects an index that it had acknowledged. On a link that reorders
     /// messages, that rejection may be stale. So the leader acts only on another rejection that
@@ -56,6 +59,7 @@ impl Progress {
             was_active: false,
             in_quorum: true,
             snapshot_index: 0,
+            failed_transfers: 0,
             backoff: ResendBackoff::new(heartbeat_interval),
             regression: None,
         }
@@ -111,6 +115,9 @@ impl Progress {
     /// Records that the follower holds all entries up to `index`. Returns whether it has advanced.
     pub(super) fn handle_ack(&mut self, now: Instant, index: u64) -> bool {
         let advanced = index > self.matched;
+        if advanced {
+            self.failed_transfers = 0;
+        }
         self.regression.take_if(|_| index >= self.matched);
         self.matched = self.matched.max(index);
         self.next = self.next.max(index + 1);

@@ -3,8 +3,8 @@
 //! The leader responds once a round of heartbeats has confirmed its leadership. etcd 3.4 members
 //! depend on this for v3 reads and health checks.
 //!
-//! Heartbeats carry the number of their round, not the context of a request. A member retries a
-//! request with the same context, and a late response to the heartbeats of its first attempt must
+//! Heartbeats carry the number of their round, not the context of a request. Earlier releases retry
+//! a request with the same context, and a late response to the heartbeats of its first attempt must
 //! not confirm the retry and the requests before it.
 
 use alloc::collections::{BTreeSet, VecDeque};
@@ -65,7 +65,8 @@ impl ReadIndexQueue {
 
 impl Raft {
     /// Requests the read index. `context` must be unique in the cluster. [`Raft::take_reads`]
-    /// returns the response. Either message may be lost, so the caller should retry.
+    /// returns the response. Either message may be lost, so the caller should retry with a new
+    /// context.
     pub fn read(&mut self, context: Bytes) {
         match self.leader {
             Some(leader) if leader == self.settings.id => self.handle_read_index(leader, context),

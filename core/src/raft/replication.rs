@@ -92,6 +92,11 @@ impl Raft {
         let Some(progress) = self.role.progress_mut(from) else { return };
         progress.active = true;
         progress.handle_reject(self.now, index, match_hint);
+        if let ProgressState::Replicate(inflight) = &mut progress.state {
+            // A restarted follower stores entries for a while without acknowledging them.
+            let matches = self.log.term_at(hint.index) == Some(hint.term);
+            inflight.record_stored(if matches { hint.index } else { 0 }, index);
+        }
     }
 
     pub(super) fn handle_heartbeat_response(&mut self, from: MemberId, context: &Bytes) {
@@ -188,6 +193,16 @@ impl Raft {
         if let Some(progress) = self.role.progress_mut(id).filter(|p| p.matched < last) {
             progress.snapshot_index = index;
         }
+    }
+
+    /// The last index of the slowest follower that responds and is fed from the log.
+    pub(crate) fn slowest_match(&self) -> Option<u64> {
+        let RaftRole::Leader(leader) = &self.role else { return None };
+        let streaming = leader.progress.values().filter(|progress| {
+            progress.is_heard() && matches!(progress.state, ProgressState::Replicate(_))
+        });
+        let matches = streaming.map(|progress| progress.matched);
+        matches.filter(|index| *index >= self.log.base().index).min()
     }
 
     /// The highest index that may be compacted while followers catch up from snapshots, if any do.

@@ -53,8 +53,8 @@ impl Raft {
         }
     }
 
-    /// Sets the election timer to a random time between one and two election timeouts.
-    pub(super) fn reset_election_timer(&mut self, now: Instant) {
+    /// Sets the election timer to a random time between one and two election timeouts after `now`.
+    pub(crate) fn reset_election_timer(&mut self, now: Instant) {
         let timeout = self.settings.election_timeout;
         let timeout = if planted!(CampaignEarly) { timeout / 2 } else { timeout };
         self.election_at = now + timeout + self.random_delay(timeout);

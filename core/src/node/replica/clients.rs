@@ -3,6 +3,7 @@
 pub(super) mod conf_changes;
 mod promotions;
 pub(super) mod proposals;
+mod quorum_probe;
 pub(super) mod reads;
 mod watches;
 
@@ -19,7 +20,7 @@ use crate::base::id::{ClientId, MemberId};
 use crate::base::time::{Duration, ExpiryClock, Instant, Now};
 use crate::config::Bounds;
 use crate::interface::request::ClientToken;
-use crate::interface::v3::{ApplyCounters, NodeError, NodeResponse, WriteRequest};
+use crate::interface::v3::{ApplyCounters, NodeError, NodeRequest, NodeResponse, WriteRequest};
 use crate::interface::{MembersRequest, Request, RequestFailure, Response};
 use crate::proto::log::{RaftRequest, RequestHeader};
 use crate::state::entry::command::ZeroFields;
@@ -58,7 +59,10 @@ impl Clients {
         request: &Request,
         lease_requests: usize,
     ) -> bool {
-        self.proposals.has_capacity(bounds)
+        // A lease must not expire because writes have piled up behind a slow disk.
+        let is_renewal = matches!(request, Request::V3(request)
+            if matches!(**request, NodeRequest::KeepAlive(_) | NodeRequest::Forwarded(_)));
+        (is_renewal || self.proposals.has_capacity(bounds))
             && match request {
                 Request::Keys(_) => self.reads.len() < bounds.requests,
                 Request::V3(_) => {

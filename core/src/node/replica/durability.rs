@@ -13,6 +13,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::Ticket;
 use crate::raft::{Gate, HardState, Message, Outgoing, WriteId};
 
+/// Bounds the memory of a member whose disk hangs: each message from the leader adds a response.
+const MAX_HELD: usize = 1 << 16;
+
 /// The batches that are not durable yet, and the messages that wait for them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Durability {
@@ -24,6 +27,8 @@ pub struct Durability {
     durable: Ticket,
     batches: VecDeque<PendingBatch>,
     held: VecDeque<(Ticket, Message)>,
+    /// How many of the first held messages are known to wait.
+    blocked: usize,
 }
 
 /// The writes to report to Raft once a batch is durable.
@@ -55,6 +60,7 @@ impl Durability {
     /// Records that all batches up to `ticket` are durable, and returns them in order.
     pub fn mark_durable(&mut self, ticket: Ticket) -> Vec<PendingBatch> {
         self.durable = self.durable.max(ticket);
+        self.blocked = 0;
         let ready = self.batches.iter().take_while(|batch| batch.ticket <= ticket).count();
         self.batches.drain(..ready).collect()
     }
@@ -72,13 +78,20 @@ impl Durability {
 
     /// Passes the messages whose batches are durable to `send`, in their original order.
     pub fn release(&mut self, mut send: impl FnMut(Message)) {
-        for _ in 0..self.held.len() {
+        self.held.rotate_left(self.blocked);
+        for _ in self.blocked..self.held.len() {
             match self.held.pop_front() {
                 Some((ticket, message)) if ticket <= self.durable => send(message),
                 Some(waiting) => self.held.push_back(waiting),
                 None => {}
             }
         }
+        self.blocked = self.held.len();
+    }
+
+    /// Whether so many messages wait for the disk that the member should create no more.
+    pub(crate) fn is_backlogged(&self) -> bool {
+        self.held.len() >= MAX_HELD
     }
 
     /// Passes the data of each held entry to `visit`, which must preserve its length.
@@ -90,6 +103,7 @@ impl Durability {
 
     pub(crate) fn drop_held(&mut self) {
         self.held.clear();
+        self.blocked = 0;
     }
 
     /// The held messages, each with the number of tickets that it still waits for.
@@ -106,7 +120,7 @@ impl Durability {
 /// Held messages are left to [`Durability::held`], because only some networks preserve their order.
 impl Hash for Durability {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self { hard, log, durable: _, batches, held: _ } = self;
+        let Self { hard, log, durable: _, batches, held: _, blocked: _ } = self;
         (self.distance(*hard), self.distance(*log), batches.len()).hash(state);
         for PendingBatch { ticket, hard, written } in batches {
             (self.distance(*ticket), hard, written).hash(state);

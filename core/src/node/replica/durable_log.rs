@@ -10,13 +10,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::context::Context;
+use super::disk_latency::DiskLatency;
 use super::durability::Durability;
 use crate::base::disk::{DiskErrorKind, DiskOps, OpResult, Ticket};
 use crate::base::id::LogId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::interface::{Effects, RequestFailure};
-use crate::raft::{Body, HardState, Raft, WriteBatch};
+use crate::raft::{Body, HardState, WriteBatch};
 use crate::storage::wal::{self, SnapshotMark, Wal, WalEvent};
 
 /// How often allocation is retried on a full disk.
@@ -26,6 +27,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct DurableLog {
     wal: Wal,
     pub(super) durability: Durability,
+    pub(super) latency: DiskLatency,
     retry_at: Option<Instant>,
     /// Whether a full disk has caused entries to be rejected since the last wake.
     rejected: bool,
@@ -38,8 +40,8 @@ impl DurableLog {
     /// Retains `segments` WAL files even if they are obsolete, as long as the disk has space.
     pub(super) fn new(mut wal: Wal, segments: usize) -> Self {
         wal.set_min_segments(segments);
-        let durability = Durability::default();
-        Self { wal, durability, retry_at: None, rejected: false, stalled: None }
+        let (durability, latency) = Default::default();
+        Self { wal, durability, latency, retry_at: None, rejected: false, stalled: None }
     }
 
     /// Zeroes the data that waits to be written.
@@ -47,10 +49,11 @@ impl DurableLog {
         self.wal.zero_pending_data();
     }
 
-    pub(super) fn write(&mut self, batch: &WriteBatch, ops: &mut DiskOps) {
+    pub(super) fn write(&mut self, now: Instant, batch: &WriteBatch, ops: &mut DiskOps) {
         let record =
             wal::WalBatch { hard_state: Some(batch.hard), entries: &batch.entries, mark: None };
         let ticket = self.wal.append(&record, ops);
+        self.latency.record_write(now, ticket, batch.entries.last().map(|entry| entry.index));
         self.durability.record_submitted(
             ticket,
             batch.hard_changed.then_some(batch.hard),
@@ -79,7 +82,11 @@ impl DurableLog {
         ops: &mut DiskOps,
     ) -> WalEvent {
         let event = self.wal.handle(done, ops);
+        if !matches!(event, WalEvent::Unrelated) {
+            self.latency.record_unblocked();
+        }
         if let WalEvent::Durable(ticket) = event {
+            self.latency.record_durable(cx.now, ticket);
             for batch in self.durability.mark_durable(ticket) {
                 if let Some(hard) = batch.hard {
                     cx.raft.hard_durable(cx.now, hard);
@@ -102,7 +109,7 @@ impl DurableLog {
         self.wal.free_space(ops);
     }
 
-    fn is_full(&self) -> bool {
+    pub(super) fn is_full(&self) -> bool {
         self.wal.space_error().is_some()
     }
 
@@ -154,8 +161,8 @@ impl DurableLog {
 
     /// Whether `entries` more entries with `bytes` of data fit after Raft's unwritten ones. If not,
     /// the WAL starts to make room.
-    fn reserve(&mut self, raft: &Raft, entries: usize, bytes: usize, ops: &mut DiskOps) -> bool {
-        let (unwritten, unwritten_bytes) = raft.unwritten();
+    fn reserve(&mut self, cx: &Context, entries: usize, bytes: usize, ops: &mut DiskOps) -> bool {
+        let (unwritten, unwritten_bytes) = cx.raft.unwritten();
         let overhead = wal::ENTRY_OVERHEAD.saturating_mul((entries + unwritten) as u64);
         let needed = overhead.saturating_add((bytes + unwritten_bytes) as u64);
         if planted!(NeverMakeRoom) {
@@ -164,6 +171,9 @@ impl DurableLog {
         self.wal.make_room(needed, ops);
         let fits = self.wal.has_room(needed);
         self.rejected |= !fits && self.is_full();
+        if !fits && !self.is_full() {
+            self.latency.record_blocked(cx.now);
+        }
         fits
     }
 
@@ -178,11 +188,11 @@ impl DurableLog {
         match body {
             Body::Append { entries, .. } | Body::Propose { entries } if !entries.is_empty() => {
                 let bytes = entries.iter().map(|entry| entry.data.len()).sum();
-                let fits = self.reserve(&cx.raft, entries.len(), bytes, fx.ops)
+                let fits = self.reserve(cx, entries.len(), bytes, fx.ops)
                     // There may be room without the entries that arrived out of order.
                     || self.is_full()
                         && cx.raft.clear_reordered()
-                        && self.reserve(&cx.raft, entries.len(), bytes, fx.ops);
+                        && self.reserve(cx, entries.len(), bytes, fx.ops);
                 // Forwarded proposals have no index yet.
                 let last = cx.raft.log().last().index;
                 let extends_log = entries.last().is_some_and(|entry| entry.index > last);
@@ -222,7 +232,7 @@ impl DurableLog {
         bytes: usize,
         fx: &mut Effects<'_>,
     ) -> Result<bool, RequestFailure> {
-        match (self.reserve(&cx.raft, 1, bytes, fx.ops), self.shortage()) {
+        match (self.reserve(cx, 1, bytes, fx.ops), self.shortage()) {
             (false, Some(shortage)) => Err(to_failure(shortage)),
             (fits, _) => self.stall_error(cx).map_or(Ok(fits), Err),
         }

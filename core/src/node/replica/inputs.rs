@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::clients::conf_changes::transfer_if_any_removes;
+use super::clients::conf_changes::admit_forwarded;
 use super::peers::Admission;
 use super::peers::connections::Connections;
 use super::small_files::{FileEvent, SmallFile};
@@ -42,6 +42,7 @@ impl Replica {
                 self.snapshots.handle_chunk(cx, &mut self.log, call, &result, fx);
                 self.leases.handle_response(cx, call, &result);
                 self.clients.promotions.handle_response(cx, call, &result);
+                self.clients.conf_changes.handle_response(cx, call, &result);
                 self.corruption.comparison.handle_response(cx.now, call, &result);
                 self.versions.handle_response(cx, call, result);
             }
@@ -65,7 +66,9 @@ impl Replica {
             Admission::Refused(cause) => return self.peers.refuse(&self.cx, from, cause, fx),
         }
         self.peers.record_peer_ack(&mut self.cx, &message);
-        if !self.log.reserve_for_message(&mut self.cx, &message.body, fx) {
+        if self.log.durability.is_backlogged()
+            || !self.log.reserve_for_message(&mut self.cx, &message.body, fx)
+        {
             return;
         }
         self.cx.leadership.record_contact(self.cx.now, from);
@@ -75,9 +78,7 @@ impl Replica {
         let cx = &mut self.cx;
         match &mut message.body {
             Body::Propose { entries } => {
-                if transfer_if_any_removes(cx, entries) {
-                    return;
-                }
+                entries.retain_mut(|entry| admit_forwarded(cx, entry));
                 self.expiry.stamp_forwarded_ttls(cx, &self.peers, entries);
                 promote::approve_forwarded(cx, entries);
                 entries.retain(|entry| cx.permits(entry.kind, &entry.data));
@@ -182,6 +183,7 @@ impl Replica {
     /// Finds the owner of a disk operation: a small file, the log, or otherwise the snapshots.
     fn handle_disk(&mut self, done: &OpResult, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
+        self.log.latency.record_progress(cx.now);
         match self.files.handle(cx, done, fx.ops) {
             FileEvent::Finished(file) => return self.handle_small_file(file, done, fx),
             FileEvent::Handled => return,

@@ -22,7 +22,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::clients::reads::ReadQueue;
+use super::clients::reads::{LeaseRequest, ReadQueue};
 use super::context::Context;
 use crate::base::time::{Duration, Instant};
 use crate::config::Bounds;
@@ -139,6 +139,11 @@ impl Leases {
             self.timers = Some(LeaseTimers::resume(cx));
         }
         if let Some(mut timers) = self.timers.take() {
+            if timers.next_expiry(cx).is_some_and(|at| at <= cx.now) {
+                for request in self.requests.iter().chain(reads.lease_requests()) {
+                    timers.extend(cx, request);
+                }
+            }
             timers.revoke_expired(cx);
             self.write_checkpoints(cx, &mut timers);
             self.timers = Some(timers);
@@ -259,6 +264,19 @@ impl LeaseTimers {
         self.by_id.insert(id, timer);
         self.by_expiry.insert((timer.expires, id));
         self.by_checkpoint.extend(timer.checkpoint_at.map(|at| (at, id)));
+    }
+
+    /// Keeps a lease from expiring because its renewal is delayed at this leader. The client has
+    /// renewed it in time.
+    fn extend(&mut self, cx: &Context, request: &LeaseRequest) {
+        if planted!(ExpireWhileRenewing | IgnoreRenewal) {
+            return;
+        }
+        let lease = cx.state.keys.as_image().lease(request.lease).filter(|_| request.is_renewal);
+        if let Some((lease, &timer)) = lease.zip(self.by_id.get(&request.lease)) {
+            let expires = timer.expires.max(cx.now + seconds(lease.granted_ttl()));
+            self.set(request.lease, LeaseTimer { expires, ..timer });
+        }
     }
 
     fn remove(&mut self, id: i64) {

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::harness::{HEARTBEAT, Network, entries, id};
 use crate::base::id::LogId;
-use crate::raft::{Body, Message};
+use crate::raft::{Body, Integrity, Message};
 
 /// Three members, and ten appends from the first to the second that have not arrived yet. Each has
 /// one entry.
@@ -68,6 +68,15 @@ fn follower_catches_up_without_a_reorder_buffer() {
     }
     net.advance(HEARTBEAT * 5);
     assert_eq!(net.raft(2).commit(), 11);
+}
+
+#[test]
+fn restarted_follower_gets_each_lost_append_once_while_it_is_silent() {
+    let (mut net, _lost) = ten_appends_in_flight();
+    let now = net.now;
+    net.raft(2).set_integrity(now, Integrity::Unsure);
+    net.advance(HEARTBEAT * 300);
+    assert_eq!(delivered_indexes(&net), (2..=11).collect::<Vec<_>>());
 }
 
 #[test]

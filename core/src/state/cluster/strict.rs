@@ -1,7 +1,7 @@
 //! `-strict-reconfig-check`: refuses to propose a membership change that would lose the quorum.
 //!
-//! As in etcd, the member that receives the request decides from its applied state. So the check
-//! guards against operator mistakes, but not against a stale view of the cluster.
+//! As in etcd, the member that receives the request first counts the started members in its applied
+//! state. If they are enough, it asks them whether they still work.
 
 use super::Cluster;
 use crate::base::member::Member;

@@ -57,6 +57,12 @@ pub(super) async fn run_worker<P: Platform>(
     }
 }
 
+/// Each copy of a proposal would be applied. A copy of a read index request can make a deposed etcd
+/// leader serve a stale read.
+const fn is_idempotent(body: &raft::Body) -> bool {
+    !matches!(body, raft::Body::Propose { .. } | raft::Body::ReadIndex { .. })
+}
+
 async fn post<P: Platform>(
     link: &LinkHandle<P>,
     picker: &UrlPicker,
@@ -85,9 +91,8 @@ async fn post<P: Platform>(
                 *connection = is_complete.then_some(active);
                 return Ok((status, event));
             }
-            // The peer may have closed the idle connection, so retry on a new one. Duplicates are
-            // harmless except for proposals, where each copy would be applied.
-            Err(_) if reused && !matches!(message.body, raft::Body::Propose { .. }) => {}
+            // The peer may have closed the idle connection, so retry on a new one.
+            Err(_) if reused && is_idempotent(&message.body) => {}
             Err(cause) => return Err(cause),
         }
     }

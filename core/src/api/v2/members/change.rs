@@ -215,9 +215,10 @@ fn failure_reply(request: &MembersRequest, failure: &MembersFailure) -> Reply {
         MembersFailure::Removed => {
             reply::message(410, &format!("Member permanently removed: {id}"))
         }
-        MembersFailure::NotEnoughStarted | MembersFailure::TooManyLearners => {
-            internal_error(&failure.to_string())
+        MembersFailure::NotEnoughStarted => {
+            internal_error(&format!("{failure}: unhealthy cluster"))
         }
+        MembersFailure::TooManyLearners => internal_error(&failure.to_string()),
     }
 }
 

@@ -14,6 +14,7 @@ use crate::proto::cluster::{
     Member, MemberAddRequest, MemberAddResponse, MemberRemoveRequest, MemberUpdateRequest,
     MembersResponse,
 };
+use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 const PROMOTION_NEEDS_TOKEN: &str = "etcdserver: during a migration from etcd, a follower can \
     forward a promotion only with a token; log in with a password, or send it to the leader";
@@ -23,7 +24,7 @@ const PROMOTION_NEEDS_TOKEN: &str = "etcdserver: during a migration from etcd, a
 pub(super) enum MemberChange {
     Added,
     Updated,
-    Removed,
+    Removed(MemberId),
     Promoted(MemberId),
 }
 
@@ -71,7 +72,8 @@ pub(super) fn update(request: &MemberUpdateRequest, view: &View) -> Result<CallS
 }
 
 pub(super) fn remove(request: MemberRemoveRequest) -> CallStep {
-    change_step(MembersRequest::Remove { id: MemberId(request.id) }, MemberChange::Removed)
+    let id = MemberId(request.id);
+    change_step(MembersRequest::Remove { id }, MemberChange::Removed(id))
 }
 
 const fn change_step(request: MembersRequest, change: MemberChange) -> CallStep {
@@ -89,6 +91,9 @@ pub(super) fn respond(
     change: MemberChange,
     view: &View,
 ) -> Result<CallStep, Status> {
+    if result == Err(MembersFailure::NotEnoughStarted) && has_enough_started(change, view) {
+        return Err(RpcError::Unhealthy.into());
+    }
     let MembersResponse { header, members } = members(view);
     match change {
         MemberChange::Added => {
@@ -97,7 +102,7 @@ pub(super) fn respond(
                 .map(|added| to_proto(view.cluster.members.get(&added.id).unwrap_or(&added)));
             return Ok(done(MemberAddResponse { header, member, members }));
         }
-        MemberChange::Updated | MemberChange::Removed => drop(result?),
+        MemberChange::Updated | MemberChange::Removed(_) => drop(result?),
         // Only the outcome matters, because a concurrent promotion may have come first.
         MemberChange::Promoted(id) => {
             if view.cluster.members.get(&id).ok_or(RpcError::MemberNotFound)?.learner {
@@ -106,6 +111,15 @@ pub(super) fn respond(
         }
     }
     Ok(done(MembersResponse { header, members }))
+}
+
+/// etcd has one error for voters that have never started, and another for those that are down.
+fn has_enough_started(change: MemberChange, view: &View) -> bool {
+    let (kind, node) = match change {
+        MemberChange::Removed(id) => (ConfChangeKind::RemoveNode, id),
+        _ => (ConfChangeKind::AddNode, MemberId(0)),
+    };
+    view.cluster.keeps_quorum(&ConfChange { id: 0, kind, node, context: bytes::Bytes::new() })
 }
 
 /// Lists all members. As in etcd, the header has revision 0.

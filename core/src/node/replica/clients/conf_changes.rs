@@ -6,13 +6,17 @@
 //! leader could reject one copy and approve the other.
 
 use alloc::collections::VecDeque;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::base::id::{ClientId, MemberId};
+use super::quorum_probe::{QuorumProbe, encode_voters};
+use crate::base::http::CallResponse;
+use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::member::Member;
+use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now};
 use crate::base::url::Url;
 use crate::interface::{Effects, MembersFailure, MembersRequest, RequestFailure, Response};
@@ -51,6 +55,7 @@ struct QueuedChange {
     deadline: Instant,
     /// The term of the last proposal, and when to retry it.
     proposed: Option<(u64, Instant)>,
+    probe: Option<QuorumProbe>,
 }
 
 impl QueuedChange {
@@ -86,6 +91,37 @@ impl QueuedChange {
         self.added.is_some() || self.change.kind == ConfChangeKind::RemoveNode
     }
 
+    /// Whether the change is known to keep the quorum. If not, the voters are being asked.
+    ///
+    /// # Errors
+    /// Why the change would cost the quorum.
+    fn keeps_quorum(
+        &mut self,
+        cx: &Context,
+        log: &DurableLog,
+        fx: &mut Effects<'_>,
+    ) -> Result<bool, String> {
+        // Only a running learner is promoted. A proposed addition may still be applied, so it cannot
+        // be refused any more.
+        let is_checked = self.change.kind == ConfChangeKind::RemoveNode
+            || self.adds_voter() && self.proposed.is_none();
+        if !cx.config.strict_reconfig_check || !is_checked {
+            self.probe = None;
+            return Ok(true);
+        }
+        if !cx.state.cluster.keeps_quorum(&self.change) {
+            return Err("too few of the voters after the change have ever started".into());
+        }
+        if planted!(RemoveWithoutQuorum) {
+            return Ok(true);
+        }
+        if self.probe.take_if(|probe| probe.is_outdated(cx)).is_some() {
+            self.proposed = None;
+        }
+        let probe = self.probe.get_or_insert_with(|| QuorumProbe::new(cx, &self.change));
+        probe.poll(cx, !cx.activity.is_disk_stalled && !log.is_full(), fx)
+    }
+
     fn make_learner(&mut self) {
         if let Some(member) = &mut self.added {
             member.learner = true;
@@ -98,12 +134,13 @@ impl QueuedChange {
 
 impl ConfChanges {
     /// The first change, if it must be proposed now.
-    fn next_due(&mut self, now: Instant, term: u64) -> Option<&mut QueuedChange> {
+    fn next_due(&mut self, cx: &Context) -> Option<&mut QueuedChange> {
         let first = self.queue.front_mut()?;
         let is_due = match first.proposed {
             None => true,
             Some((old_term, retry_at)) => {
-                first.is_retryable() && (old_term != term || retry_at <= now)
+                first.is_retryable() && (old_term != cx.raft.term() || retry_at <= cx.now)
+                    || first.probe.as_ref().is_some_and(|probe| probe.is_outdated(cx))
             }
         };
         is_due.then_some(first)
@@ -119,10 +156,24 @@ impl ConfChanges {
         let first = self.queue.front()?;
         let at = match first.proposed {
             Some((_, retry_at)) if first.is_retryable() => retry_at,
+            None if first.probe.is_some() => first.probe.as_ref()?.deadline()?,
             None if first.adds_voter() => first.mixed_mode_deadline(leader_since),
             _ => return None,
         };
         (at > now).then_some(at)
+    }
+
+    /// Handles a voter's response, if the call belongs to the check of the first change.
+    pub(crate) fn handle_response(
+        &mut self,
+        cx: &Context,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+    ) {
+        let probe = self.queue.front_mut().and_then(|first| first.probe.as_mut());
+        if let (Some(probe), Ok(response)) = (probe, result) {
+            probe.handle_response(cx, call, response);
+        }
     }
 
     pub(crate) fn cancel(&mut self, client: ClientId) {
@@ -150,8 +201,15 @@ impl ConfChanges {
         }
         let (change, added) = build_change(cx, now, request);
         let deadline = now.mono + cx.request_timeout();
-        let queued =
-            QueuedChange { client, change, added, since: now.mono, deadline, proposed: None };
+        let queued = QueuedChange {
+            client,
+            change,
+            added,
+            since: now.mono,
+            deadline,
+            proposed: None,
+            probe: None,
+        };
         self.queue.push_back(queued);
     }
 
@@ -188,7 +246,7 @@ impl ConfChanges {
         let term = cx.raft.term();
         let all_run_quorate = cx.state.cluster.nonce.is_some();
         let leader_since = cx.leadership.since();
-        while let Some(first) = self.next_due(cx.now, term) {
+        while let Some(first) = self.next_due(cx) {
             if first.adds_voter() && !cx.is_migrating() {
                 if all_run_quorate {
                     first.make_learner();
@@ -196,22 +254,28 @@ impl ConfChanges {
                     return;
                 }
             }
-            let change = first.change.clone();
+            let mut change = first.change.clone();
             if first.proposed.is_none() && first.exceeds_learner_limit(cx) {
                 self.reject_first(cx, Response::Members(Err(MembersFailure::TooManyLearners)));
                 continue;
             }
-            // Only a running learner is promoted, so a promotion cannot cost the quorum.
-            if first.proposed.is_none()
-                && change.node != promote::UNAPPROVED
-                && cx.config.strict_reconfig_check
-                && !cx.state.cluster.keeps_quorum(&change)
-            {
-                self.reject_first(cx, Response::Members(Err(MembersFailure::NotEnoughStarted)));
-                continue;
+            match first.keeps_quorum(cx, log, fx) {
+                Ok(true) => {}
+                Ok(false) => return,
+                Err(cause) => {
+                    fx.log(Note::ChangeRefused { member: change.node, cause });
+                    self.reject_first(cx, Response::Members(Err(MembersFailure::NotEnoughStarted)));
+                    continue;
+                }
             }
-            if transfer_if_removed(cx, &change) {
-                return;
+            if change.kind == ConfChangeKind::RemoveNode {
+                let runs_quorate = cx.raft.leader().and_then(|leader| peers.runs_quorate(leader));
+                if first.probe.is_some() && (cx.raft.leads() || runs_quorate == Some(true)) {
+                    change.context = encode_voters(cx);
+                }
+                if cx.raft.leads() && !admit_removal(cx, &mut change) {
+                    return;
+                }
             }
             let refusal = match change.node {
                 promote::UNAPPROVED => Response::Members(Err(MembersFailure::NotFound)),
@@ -319,27 +383,39 @@ fn new_member_id(cx: &Context, now: Now, urls: &[Url]) -> MemberId {
     ids.find(|id| !cx.state.cluster.removed.contains(id)).expect("the range is unbounded")
 }
 
-/// Transfers leadership first if the change removes the leader. Returns whether a transfer is in
-/// progress; the change is then proposed to the next leader. Peers ignore a removed member, and
-/// would otherwise have to wait for an election timeout.
-fn transfer_if_removed(cx: &mut Context, change: &ConfChange) -> bool {
-    let leader_removes = cx.raft.leads() && change.kind == ConfChangeKind::RemoveNode;
-    if planted!(CountAtAppend) && leader_removes {
+/// Whether this leader may append a removal now. Otherwise the proposing member retries.
+///
+/// A leader that is to be removed transfers leadership first. If it committed its own removal, it
+/// could exit before the other members know of the commit, and leave them waiting for its vote.
+fn admit_removal(cx: &mut Context, change: &mut ConfChange) -> bool {
+    let checked_voters = core::mem::take(&mut change.context);
+    let is_checked = !checked_voters.is_empty();
+    if is_checked
+        && cx.raft.conf().is_voter(change.node)
+        && (cx.raft.change_is_pending() || checked_voters != encode_voters(cx))
+    {
+        return false;
+    }
+    if planted!(CountAtAppend) {
         // Bug: apply the removal before it is committed.
         cx.raft.change_conf(MemberChange::Remove(change.node));
     }
-    leader_removes
-        && change.node == cx.owner.member
-        && cx.state.cluster.nonce.is_some()
-        && cx.raft.leads()
-        && cx.raft.transfer(cx.now)
+    let removes_leader = change.node == cx.owner.member && cx.state.cluster.nonce.is_some();
+    !(removes_leader && (cx.raft.transfer(cx.now) || is_checked))
 }
 
-/// Like [`transfer_if_removed`], for the entries that a peer has forwarded.
-pub(crate) fn transfer_if_any_removes(cx: &mut Context, entries: &[Entry]) -> bool {
-    let changes = entries.iter().filter(|entry| entry.kind == EntryKind::ConfChange);
-    let mut changes = changes.filter_map(|entry| ConfChange::decode(entry.data.clone()).ok());
-    changes.any(|change| transfer_if_removed(cx, &change))
+/// Like [`admit_removal`], for any entry that a peer has forwarded.
+pub(crate) fn admit_forwarded(cx: &mut Context, entry: &mut Entry) -> bool {
+    if entry.kind == EntryKind::ConfChange
+        && cx.raft.leads()
+        && let Ok(mut change) = ConfChange::decode(entry.data.clone())
+        && change.kind == ConfChangeKind::RemoveNode
+    {
+        let is_admitted = admit_removal(cx, &mut change);
+        entry.data = change.encode();
+        return is_admitted;
+    }
+    true
 }
 
 /// A member that has not published its attributes yet.

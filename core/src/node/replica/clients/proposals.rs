@@ -2,8 +2,10 @@
 //!
 //! A request waits until a leader is known, and gets its response when its entry is applied here.
 //! No request is proposed twice, because the first proposal may have succeeded unnoticed.
+//! A request that the previous leader has lost times out early, so that its client can continue.
 
 use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -34,6 +36,10 @@ pub(crate) struct PendingRequests {
     unproposed_bytes: usize,
     /// The sum of [`PendingRequest::reused_bytes`].
     reused_bytes: u64,
+    /// The term of the last applied entry.
+    term: u64,
+    /// When the requests time out that were proposed before that term.
+    lost_at: Option<Instant>,
 }
 
 /// The data of an entry that is to be proposed.
@@ -48,6 +54,8 @@ pub(crate) struct EntryDraft {
 struct PendingRequest {
     client: ClientId,
     since: Instant,
+    /// The term in which the request was proposed.
+    term: Option<u64>,
     /// Whether the client only waits for the entry to be applied, and ignores its result.
     is_barrier: bool,
     /// Bytes of existing values that the request writes again without carrying them.
@@ -67,7 +75,8 @@ impl PendingRequests {
         draft: EntryDraft,
         reused_bytes: u64,
     ) {
-        let request = PendingRequest { client, since: cx.now, is_barrier: false, reused_bytes };
+        let request =
+            PendingRequest { client, since: cx.now, term: None, is_barrier: false, reused_bytes };
         self.insert(id, request, draft, cx.now + cx.request_timeout());
     }
 
@@ -76,7 +85,8 @@ impl PendingRequests {
     pub(crate) fn add_barrier(&mut self, cx: &mut Context, client: ClientId) {
         let id = cx.next_request_id();
         let data = Command { id, ..Command::new(Verb::Get, MEMBERS_DIR) }.encode();
-        let request = PendingRequest { client, since: cx.now, is_barrier: true, reused_bytes: 0 };
+        let request =
+            PendingRequest { client, since: cx.now, term: None, is_barrier: true, reused_bytes: 0 };
         self.insert(id, request, EntryDraft { data, has_ttl: false }, cx.now + BARRIER_TIMEOUT);
     }
 
@@ -127,6 +137,9 @@ impl PendingRequests {
                 cx.raft.propose(EntryKind::Normal, draft.data.clone());
             }
             self.remove_unproposed(id);
+            if let Some(request) = self.by_id.get_mut(&id) {
+                request.term = Some(cx.raft.term());
+            }
             if let Some(failure) = failure
                 && let Some(request) = self.take(id)
             {
@@ -150,7 +163,22 @@ impl PendingRequests {
         }
     }
 
+    /// Records the term of the last applied entry. No entry of an earlier term can follow it. But a
+    /// deposed etcd leader passes proposals on to its successor, so they get a little more time.
+    pub(crate) fn observe_term(&mut self, cx: &Context) {
+        if core::mem::replace(&mut self.term, cx.state.term) < self.term && !self.by_id.is_empty() {
+            self.lost_at = Some(cx.now + cx.config.election_timeout / 2);
+        }
+    }
+
     pub(crate) fn expire(&mut self, cx: &mut Context) {
+        if self.lost_at.take_if(|at| *at <= cx.now).is_some() {
+            let lost = self.by_id.iter().filter(|(_, it)| it.term.is_some_and(|it| it < self.term));
+            for (id, request) in lost.map(|(id, request)| (*id, *request)).collect::<Vec<_>>() {
+                self.take(id);
+                cx.time_out(request.client, request.since);
+            }
+        }
         while let Some(&(_, id)) = self.deadlines.front().filter(|(at, _)| *at <= cx.now) {
             self.remove_unproposed(id);
             let Some(request) = self.take(id) else { return };
@@ -179,7 +207,7 @@ impl PendingRequests {
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.deadlines.front().map(|(deadline, _)| *deadline)
+        self.deadlines.front().map(|(deadline, _)| *deadline).into_iter().chain(self.lost_at).min()
     }
 
     pub(crate) fn redact(&mut self, redactor: &Redactor) {

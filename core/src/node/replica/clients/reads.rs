@@ -62,8 +62,8 @@ pub(crate) struct LeaseRequest {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct ReadRound {
-    /// Identifies the round in the cluster.
-    context: Bytes,
+    /// The context of each request for the read index. A slow response to any of them counts.
+    contexts: Vec<Bytes>,
     reads: Vec<PendingRead>,
     /// When the read index was last requested.
     sent_at: Instant,
@@ -97,6 +97,15 @@ impl ReadQueue {
         let oldest = oldest.or_else(|| self.unbatched.first());
         let expiry = oldest.map(|read| read.since + cx.request_timeout());
         retries.into_iter().chain(expiry).min()
+    }
+
+    /// The lease requests that wait here.
+    pub(crate) fn lease_requests(&self) -> impl Iterator<Item = &LeaseRequest> {
+        let reads = self.rounds.iter().flat_map(|round| &round.reads).chain(&self.unbatched);
+        reads.filter_map(|read| match &read.kind {
+            ReadKind::Lease(request) => Some(request),
+            _ => None,
+        })
     }
 
     /// Removes the lease requests, which wait here only while this member leads.
@@ -140,27 +149,19 @@ impl ReadQueue {
         }
         self.expire_reads(cx);
         if !self.unbatched.is_empty() && cx.raft.leader().is_some() {
-            let context = Bytes::copy_from_slice(&cx.next_request_id().to_be_bytes());
+            let contexts = Vec::from([request_read_index(cx)]);
             let reads = core::mem::take(&mut self.unbatched);
-            cx.raft.read(context.clone());
             let is_view = |read: &PendingRead| matches!(read.kind, ReadKind::View);
             let mut index = None;
             if planted!(ReadAtOldLeader) && cx.raft.leads() && reads.iter().all(is_view) {
                 index = Some(cx.raft.applied_index());
             }
-            self.rounds.push_back(ReadRound { context, reads, sent_at: cx.now, index });
+            self.rounds.push_back(ReadRound { contexts, reads, sent_at: cx.now, index });
         }
-        let retry = retry_interval(cx);
-        for round in &mut self.rounds {
-            if round.index.is_none() && cx.now >= round.sent_at + retry {
-                round.sent_at = cx.now;
-                cx.activity.slow_read_indexes += 1;
-                cx.raft.read(round.context.clone());
-            }
-        }
+        self.retry(cx);
         for (index, context) in cx.raft.take_reads() {
             // The index is recent enough for all earlier rounds too.
-            let confirmed = self.rounds.iter().rposition(|round| round.context == context);
+            let confirmed = self.rounds.iter().rposition(|round| round.contexts.contains(&context));
             for round in self.rounds.iter_mut().take(confirmed.map_or(0, |at| at + 1)) {
                 round.index.get_or_insert(index);
             }
@@ -198,6 +199,22 @@ impl ReadQueue {
         }
     }
 
+    /// Requests the read index again if a response is overdue. The newest round asks for all.
+    fn retry(&mut self, cx: &mut Context) {
+        let mut waiting = self.rounds.iter_mut().filter(|round| round.index.is_none()).peekable();
+        if waiting.peek().is_none_or(|oldest| cx.now < oldest.sent_at + retry_interval(cx)) {
+            return;
+        }
+        waiting.for_each(|round| round.sent_at = cx.now);
+        cx.activity.slow_read_indexes += 1;
+        if let Some(newest) = self.rounds.back_mut() {
+            if planted!(ReuseReadContext | EchoRequestContext) {
+                return cx.raft.read(newest.contexts[0].clone());
+            }
+            newest.contexts.push(request_read_index(cx));
+        }
+    }
+
     /// Refuses the reads that need entries for which the disk has no room.
     fn reject_stalled_reads(&mut self, cx: &mut Context, log: &DurableLog) {
         let Some(failure) = log.stall_error(cx) else { return };
@@ -224,6 +241,14 @@ impl ReadQueue {
             cx.time_out(client, since);
         }
     }
+}
+
+/// Sends a request, and returns its context. No context is used twice: an etcd leader puts it into
+/// its heartbeats, and would take a late response to the first ones as proof that it still leads.
+fn request_read_index(cx: &mut Context) -> Bytes {
+    let context = Bytes::copy_from_slice(&cx.next_request_id().to_be_bytes());
+    cx.raft.read(context.clone());
+    context
 }
 
 /// How long a round waits for its read index, because the request or the response may be lost.

@@ -55,7 +55,7 @@ impl LeaseRequests {
         self.logging.append(&mut self.unlogged);
     }
 
-    fn iter(&self) -> impl Iterator<Item = &LeaseRequest> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &LeaseRequest> {
         let at_leader = self.unlogged.iter().chain(&self.logging);
         self.queued.iter().chain(self.forwarder.iter()).chain(at_leader)
     }
@@ -81,6 +81,10 @@ impl Leases {
         let is_renewal = matches!(kind, NodeRequest::KeepAlive(_));
         let request = LeaseRequest { client, lease, is_renewal, is_forwarded, since: cx.now };
         self.requests.queued.push(request);
+        // The request may time out before the disk responds.
+        if let Some(timers) = self.timers.as_mut().filter(|_| cx.activity.is_disk_stalled) {
+            timers.extend(cx, &request);
+        }
     }
 
     /// When requests are refused for lack of a leader. `None` while there is one.
@@ -201,6 +205,10 @@ impl Leases {
 
     pub(super) fn finish_logged_renewals(&mut self, cx: &mut Context) {
         for request in mem::take(&mut self.requests.logging) {
+            // The client counts the TTL from the response.
+            if let Some(timers) = &mut self.timers {
+                timers.extend(cx, &request);
+            }
             let ttl = self.lease_ttl(cx, request.lease, None);
             cx.reply(request.client, Response::V3(NodeResponse::Lease(ttl)));
         }

@@ -59,6 +59,8 @@ impl Snapshots {
         self.retention = LogRetention { due_index, applied_bytes: self.applied_bytes };
 
         let mut by_count = last.saturating_sub(cx.config.snapshot_catch_up_entries);
+        // A follower cannot respond to its clients' writes if it gets them in a snapshot.
+        by_count = cx.raft.slowest_match().map_or(by_count, |matched| matched.min(by_count));
         if planted!(RetainNoEntries) {
             by_count = last;
         }
