@@ -102,6 +102,9 @@ pub(crate) struct HostState {
     recovered: bool,
     /// Whether an operator requested the removal of the member.
     removal_requested: bool,
+    /// Once an operator has retired the old peer URL: whether only the host name works, or only the
+    /// address. Only `lockstep` enforces it.
+    only_by_name: Option<bool>,
     /// How often the process exited for a permanent reason.
     permanent_exits: u32,
 }
@@ -141,6 +144,11 @@ impl HostState {
     /// Whether a member belongs on the host, or is being added there.
     pub(crate) const fn has_member(&self) -> bool {
         self.assigned.is_some() || self.join.is_some()
+    }
+
+    /// Whether a URL with the host's name, or one with its address, leads to the peer port.
+    pub(crate) fn is_addressable(&self, by_name: bool) -> bool {
+        self.only_by_name != Some(!by_name)
     }
 
     const fn is_initial(&self) -> bool {
@@ -243,6 +251,9 @@ impl HostStates {
         self[host].member = None;
         self[host].boot = BootObserver::default();
         self.triggers.on_start(host);
+        for operation in &mut self.operations {
+            operation.down.remove(&host);
+        }
         if let Some(impersonated) = self[host].impersonates {
             stats.twins += 1;
             return (impersonated, FirstStart::Bootstrap);

@@ -84,6 +84,11 @@ pub(crate) fn host_number(name: &str, hosts: usize) -> Option<usize> {
     number.parse().ok().filter(|host| *host < hosts)
 }
 
+/// Whether a URL has a host name, not an address.
+pub(crate) fn has_host_name(url: &Url) -> bool {
+    !url.host().starts_with(ADDRESS_PREFIX)
+}
+
 /// Clients never use TLS: they have no certificate that would identify them.
 fn client_url(host: usize) -> Url {
     url(&format!("http://n{host}:{CLIENT_PORT}"))
@@ -249,7 +254,7 @@ pub(crate) fn config(
         security: security(options),
         proxying: ProxyConfig::default(),
         environment_proxy: EnvironmentProxy::default(),
-        strict_reconfig_check: false,
+        strict_reconfig_check: options.unchecked_changes == 0,
         force_new_cluster: false,
         etcd_dir: None,
         gate: OriginPolicy::default(),

@@ -334,6 +334,13 @@ options! {
     /// Random requests of an operator after the liveness phase, unless a member diverges; only in
     /// `lockstep`.
     operations,
+    /// Whether disk faults last. The minority of the liveness phase then stays connected with hung
+    /// disks. In `lockstep`, runs without another last phase end with sick disks.
+    lasting_faults,
+    /// Whether the operator repeats membership changes, and retires the old URL of a moved member.
+    careless_changes,
+    /// Whether members run with `-strict-reconfig-check=false`. Only scripts set this.
+    unchecked_changes,
     /// The minor release of the etcd members: 5 or 6. This option and the next ones apply only in
     /// `migration`.
     etcd_minor,

@@ -250,6 +250,8 @@ counters! {
     disputes,
     /// Requests of the operations phase.
     operations,
+    /// Runs in which a majority had to serve beside a lasting disk fault.
+    lasting_faults,
     /// Completed v3 requests that went through the log.
     written_v3,
     /// Completed linearizable v3 reads.

@@ -1,5 +1,6 @@
 //! The liveness phase. Faults end for the plan's quorum, which must then elect a leader, commit a
-//! write, and converge to equal logs and states. The other members stay down or cut off.
+//! write, and converge to equal logs and states. The other members stay down, cut off, or connected
+//! with a hung disk.
 
 use quorate_core::base::time::Now;
 use quorate_core::interface::View;
@@ -11,6 +12,9 @@ use crate::machine::{Machine, ReadResponse};
 use crate::oracle::Violation;
 use crate::plan::{Crash, Fault};
 use crate::workload::{Workload, request};
+
+/// Longer than any run.
+const FOREVER_US: u64 = 86_400_000_000;
 
 /// What the liveness phase needs from a world.
 pub(crate) trait Liveness: Injector {
@@ -63,7 +67,7 @@ pub(crate) fn begin(world: &mut impl Liveness) -> Option<Vec<usize>> {
     healthy
 }
 
-/// Repairs all hosts, and starts the healthy ones. The remaining hosts stay down or cut off.
+/// Repairs all hosts, and starts the healthy ones. The remaining hosts stay faulty.
 pub(crate) fn heal(world: &mut impl Liveness, healthy: &[usize]) {
     world.handle_fault_event(FaultEvent::FixDiscovery);
     for host in 0..world.parts().host_states.count() {
@@ -86,6 +90,14 @@ pub(crate) fn heal(world: &mut impl Liveness, healthy: &[usize]) {
 fn exclude_host(world: &mut impl Liveness, host: usize) {
     if world.parts().plan.liveness.down.contains(&host) {
         world.kill_process(host, Crash::Kill);
+    }
+    if world.parts().options.lasting_faults > 0
+        && world.is_running(host)
+        && world.parts().host_states[host].formed
+    {
+        world.parts().stats.lasting_faults = 1;
+        world.resume_host(host);
+        return world.stall(host, FOREVER_US);
     }
     let WorldParts { host_states, network, .. } = world.parts();
     let cut = Fault::Isolate { host, length_us: 0 };
@@ -135,9 +147,17 @@ fn promotion_blocker(world: &mut impl Liveness, healthy: &[usize], host: usize) 
     world.inspect(leader, |node, _| node.promotion_blocker(learner)).flatten()
 }
 
-/// The violation to report if the quorum does not converge in time.
-pub(crate) fn timeout_violation(healthy: &[usize], why: &str) -> Violation {
-    Violation::liveness("liveness", format!("healthy members {healthy:?}: {why}"))
+/// Ends a run whose healthy members have not converged in time. That is a violation, unless a removal
+/// that was still pending has left them without a quorum.
+pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) {
+    let WorldParts { host_states, oracles, stats, .. } = world.parts();
+    if host_states.is_current_quorum(healthy, oracles) {
+        let detail = format!("healthy members {healthy:?}: {why}");
+        return world.check(Err(Violation::liveness("liveness", detail)));
+    }
+    stats.stranded += 1;
+    world.abort_requests();
+    finish(world, &[]);
 }
 
 /// Describes an event that is overdue by the leader's clock, such as the expiry of a key.

@@ -1,5 +1,6 @@
 //! Simulated operators that change the membership: they send requests to `/v2/members` like any
-//! client, and start the members that they add.
+//! client, and start the members that they add. They remove any member, and leave it to the product
+//! to protect the quorum.
 
 use std::collections::BTreeSet;
 
@@ -38,6 +39,8 @@ pub(super) struct ChangeRequest {
     attempts: u32,
     /// How many of the attempts were refused.
     refused: u32,
+    /// The hosts on which no process has run since the first attempt.
+    pub(super) down: BTreeSet<usize>,
 }
 
 /// The outcome of a requested change.
@@ -100,10 +103,12 @@ pub(super) fn request_changes(world: &mut impl Hosts, changes: &[Change]) {
 /// Requests a change from the member on `via`, or from any. Returns false if it cannot apply.
 pub(super) fn request_change(world: &mut impl Hosts, change: Change, via: Option<usize>) -> bool {
     let Some(request) = prepare_change(world, change) else { return false };
+    let down = (0..world.parts().host_states.count()).filter(|it| !world.is_running(*it)).collect();
     let WorldParts { host_states, stats, .. } = world.parts();
     stats.changes += 1;
     let number = host_states.add_operation(change, request);
     host_states.operations[number].via = via;
+    host_states.operations[number].down = down;
     send_change(world, number);
     true
 }
@@ -140,7 +145,11 @@ pub(super) fn on_result(world: &mut impl Hosts, number: usize, result: ChangeRes
     match (change, result) {
         (_, ChangeResult::Done(added)) => {
             let verdict = check_committed(&request, added, configs);
+            let verdict = verdict.and_then(|()| host_states.check_removal(number, configs));
             world.check(verdict);
+            if world.parts().options.careless_changes > 0 {
+                follow_up(world, number);
+            }
             world.parts().stats.promotions += u64::from(promotes);
             if let (MembersRequest::AddLearner { .. }, Some(id)) = (request, added) {
                 schedule_promotion(world, change, id);
@@ -154,6 +163,16 @@ pub(super) fn on_result(world: &mut impl Hosts, number: usize, result: ChangeRes
                 world.schedule_fault(RETRY_DELAY_US, FaultEvent::RetryChange(number));
             }
         }
+        (Change::Remove { host }, ChangeResult::Refused) => {
+            host_states.operations[number].refused += 1;
+            let mut same = host_states.operations.iter().filter(|it| it.request == request);
+            let is_current = host_states[host]
+                .assigned
+                .is_some_and(|id| request == MembersRequest::Remove { id });
+            if is_current && same.all(|it| it.refused == it.attempts) {
+                host_states[host].removal_requested = false;
+            }
+        }
         // A late retry could undo a newer update.
         (Change::Move { .. }, _) => {}
         (_, ChangeResult::Unknown) if attempts < MAX_ATTEMPTS => {
@@ -165,6 +184,23 @@ pub(super) fn on_result(world: &mut impl Hosts, number: usize, result: ChangeRes
             reset_host(world, host);
         }
         _ => {}
+    }
+}
+
+/// After a successful change, retires the member's old URL, or repeats the command.
+fn follow_up(world: &mut impl Hosts, number: usize) {
+    let HostStates { all, operations, .. } = world.parts().host_states;
+    let ChangeRequest { change, attempts, .. } = operations[number];
+    if let Change::Move { host, by_name } = change {
+        let opposite = Change::Move { host, by_name: !by_name };
+        // A member without a log has only the URLs in its flags.
+        if all.iter().all(|it| it.published || !it.has_member())
+            && operations.iter().all(|it| it.change != opposite)
+        {
+            all[host].only_by_name = Some(by_name);
+        }
+    } else if attempts == 1 {
+        world.schedule_fault(0, FaultEvent::RetryChange(number));
     }
 }
 
@@ -225,10 +261,9 @@ fn check_committed(
     Err(Violation::global("membership", detail))
 }
 
-/// Builds the request for a change. Returns `None` if the change does not apply to its host, or if
-/// the cluster cannot spare the host.
+/// Builds the request for a change. Returns `None` if the change does not apply to its host.
 fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersRequest> {
-    let WorldParts { options, host_states, oracles, plan, .. } = world.parts();
+    let WorldParts { options, host_states, oracles, .. } = world.parts();
     let configs = oracles.committed_log().configurations();
     host_states.learn_ids(configs);
     match change {
@@ -239,8 +274,7 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
         }
         Change::Remove { host } => {
             let id = host_states[host].assigned?;
-            if host_states[host].was_removed(configs) || !host_states.can_spare(host, plan, configs)
-            {
+            if host_states[host].was_removed(configs) {
                 return None;
             }
             host_states[host].removal_requested = true;
@@ -252,6 +286,7 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
         }
         Change::Move { host, by_name } => {
             let id = host_states[host].assigned?;
+            host_states[host].only_by_name = None;
             let url = if by_name { peer_url(options, host) } else { address_url(options, host) };
             Some(MembersRequest::Update { id, peer_urls: vec![url] })
         }
@@ -270,7 +305,9 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
             };
             let join = JoinInfo { url: url.clone(), real_url, url_kind: at, detects_cluster: auto };
             host_states[host].join = Some(join);
-            if !host_states.tolerates_absent_voter(oracles) {
+            // Until the cluster has its nonce, a new member votes at once, as in etcd.
+            let adds_voter = !oracles.committed_log().configurations().all_quorate();
+            if adds_voter && !host_states.tolerates_absent_voter(oracles) {
                 host_states[host].join = None;
                 return None;
             }
@@ -289,8 +326,29 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
 impl HostStates {
     /// Registers a change request, and returns its number.
     fn add_operation(&mut self, change: Change, request: MembersRequest) -> usize {
-        self.operations.push(ChangeRequest { change, request, via: None, attempts: 0, refused: 0 });
+        self.operations.push(ChangeRequest {
+            change,
+            request,
+            via: None,
+            attempts: 0,
+            refused: 0,
+            down: BTreeSet::new(),
+        });
         self.operations.len() - 1
+    }
+
+    /// Checks that a majority of the voters that remain has run since a removal was requested.
+    fn check_removal(&self, number: usize, configs: &ConfigHistory) -> Result<(), Violation> {
+        let ChangeRequest { request, down, .. } = &self.operations[number];
+        let MembersRequest::Remove { id } = *request else { return Ok(()) };
+        let Some(voters) = configs.voters_after_removal(id) else { return Ok(()) };
+        let is_voter = |host: &&usize| self[**host].assigned.is_some_and(|id| voters.contains(&id));
+        let down: Vec<_> = down.iter().filter(is_voter).collect();
+        if down.len() * 2 < voters.len() {
+            return Ok(());
+        }
+        let detail = format!("removing {id} leaves {} voters, and {down:?} are down", voters.len());
+        Err(Violation::global("membership", detail))
     }
 
     /// The host whose URL an operator gives by mistake when it adds a member on this one.

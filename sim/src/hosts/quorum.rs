@@ -8,7 +8,7 @@ use quorate_core::base::id::MemberId;
 use super::{HostState, HostStates};
 use crate::oracle::Oracles;
 use crate::oracle::configurations::{ConfigHistory, Configuration};
-use crate::plan::{Fault, LivenessPlan, Plan};
+use crate::plan::LivenessPlan;
 
 impl HostStates {
     /// Chooses the hosts that stay healthy: the plan's quorum, if it is a quorum in the
@@ -58,9 +58,11 @@ impl HostStates {
             formed.then(|| plan.quorum_of(&members, |host| lost(host) || data_lost(&host)));
         let recovering = intact.iter().copied().filter(data_lost).collect::<Vec<_>>();
         let intact: Vec<usize> = intact.into_iter().filter(|host| !data_lost(host)).collect();
-        let all = intact.iter().chain(&learners).copied().collect();
-        let mut candidates = chosen.into_iter().chain([intact, all]);
-        let mut healthy = candidates.find(|chosen| self.is_quorum(chosen, oracles))?;
+        let all: Vec<usize> = intact.iter().chain(&learners).copied().collect();
+        let mut candidates = chosen.into_iter().chain([intact, all.clone()]);
+        // The members must refuse the pending removals that would leave no quorum.
+        let all = || Some(all).filter(|all| self.is_current_quorum(all, oracles));
+        let mut healthy = candidates.find(|chosen| self.is_quorum(chosen, oracles)).or_else(all)?;
         let others = learners.into_iter().chain(recovering);
         healthy.extend(others.filter(|host| !formed || !plan.down.contains(host)));
         healthy.sort_unstable();
@@ -93,16 +95,25 @@ impl HostStates {
         (0..self.count()).filter(is_member).collect()
     }
 
-    /// Whether these hosts are a quorum in the latest configuration that each of them has applied,
-    /// and remain one for every outcome of the pending changes.
+    /// Whether these hosts are a quorum in the committed configuration, and in the latest one that
+    /// each of them has applied.
+    pub(super) fn is_current_quorum(&self, chosen: &[usize], oracles: &Oracles) -> bool {
+        let log = oracles.committed_log();
+        let configs = log.configurations();
+        let applied = chosen.iter().filter_map(|host| configs.at(log.max_applied(*host)));
+        applied.chain([&self.latest_config(configs)]).all(|Configuration { voters, .. }| {
+            let ids = chosen.iter().filter_map(|host| self[*host].assigned);
+            ids.filter(|id| voters.contains(id)).count() > voters.len() / 2
+        })
+    }
+
+    /// Whether these hosts are a quorum, and remain one for every outcome of the pending changes.
     fn is_quorum(&self, chosen: &[usize], oracles: &Oracles) -> bool {
         let configs = oracles.committed_log().configurations();
         let ids: Vec<MemberId> = chosen.iter().filter_map(|host| self[*host].assigned).collect();
         let count =
             |voters: &BTreeSet<MemberId>| ids.iter().filter(|id| voters.contains(id)).count();
-        let applied =
-            chosen.iter().filter_map(|host| configs.at(oracles.committed_log().max_applied(*host)));
-        if applied.into_iter().any(|seen| count(&seen.voters) <= seen.voters.len() / 2) {
+        if !self.is_current_quorum(chosen, oracles) {
             return false;
         }
         let Configuration { voters, learners } = self.latest_config(configs);
@@ -171,24 +182,5 @@ impl HostStates {
                 && !state.data_lost
         });
         hosts
-    }
-
-    /// Whether a quorum remains without this host, made of members that lose no data in the plan
-    /// and whose removal was not requested.
-    pub(super) fn can_spare(&self, host: usize, plan: &Plan, configs: &ConfigHistory) -> bool {
-        let mut left = self.latest_config(configs).voters;
-        let is_leaving = |other: usize| other == host || self[other].removal_requested;
-        for other in (0..self.count()).filter(|other| is_leaving(*other)) {
-            left.retain(|id| self[other].assigned != Some(*id));
-        }
-        let loses_data = |fault: &Fault, other| match fault {
-            Fault::Rot { host, .. } | Fault::Wipe { host, .. } | Fault::Restore { host, .. } => {
-                *host == other
-            }
-            _ => false,
-        };
-        let mut stays = self.hosts_of(&left);
-        stays.retain(|other| !plan.faults.iter().any(|f| loses_data(&f.fault, *other)));
-        stays.len() > left.len() / 2
     }
 }

@@ -317,8 +317,11 @@ impl<M: Machine> World<M> {
             latency += self.rngs.disk.exp_delay(self.options.stall_ms * MS);
         }
         let time = self.time;
+        let slow_sync = self.hosts[process.host].slow_sync.filter(|_| sync);
         let Some(running) = self.hosts[process.host].process(process) else { return };
-        let end = running.disk_free_at.max(time) + latency;
+        let start = running.disk_free_at.max(time);
+        // As in the driver, the syncs that wait for a slow one share the next.
+        let end = start + slow_sync.filter(|slow| start <= time + slow).unwrap_or(latency);
         running.disk_free_at = end;
         let awaited = disk::ticket(&op).is_some();
         running.disk_queue.push_back(QueuedOp { end, op });

@@ -23,6 +23,8 @@ pub(super) struct Host<M> {
     pub(super) clock: Clock,
     pub(super) disk: Disk,
     pub(super) full: bool,
+    /// The duration of each sync while the disk is slow, in nanoseconds.
+    pub(super) slow_sync: Option<u64>,
     /// The host whose `-name` a script has given to this one.
     pub(super) named_after: Option<usize>,
     /// Whether the next process starts with `-force-new-cluster`.
@@ -100,6 +102,8 @@ pub(super) enum PeerQuery {
 pub(super) struct Link {
     pub(super) peer: MemberId,
     pub(super) host: Option<usize>,
+    /// Whether the URL has the name of that host, or its address.
+    pub(super) by_name: bool,
     /// Whether the last attempt to reach the peer succeeded.
     pub(super) up: bool,
     /// When the last message arrives, if the link keeps the order.
@@ -150,6 +154,7 @@ impl<M> Host<M> {
             clock,
             disk: Disk::default(),
             full: false,
+            slow_sync: None,
             named_after: None,
             forces_new_cluster: false,
         }

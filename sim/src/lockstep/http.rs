@@ -13,7 +13,7 @@ use super::world::{MS, World};
 use crate::external::discovery::Handled;
 use crate::lease_calls::{lease_query, renewal_batch, renewed_leases};
 use crate::machine::{Machine, PeerReply};
-use crate::members::{DISCOVERY_HOST, host_number};
+use crate::members::{DISCOVERY_HOST, has_host_name, host_number};
 use crate::renewal_batch::BatchedRenewal;
 use crate::rng::{MessageRng, Traffic};
 
@@ -31,7 +31,10 @@ impl<M: Machine> World<M> {
     pub(super) fn send_call(&mut self, process: Process, call: CallId, request: Call) {
         let host_count = self.hosts.len();
         let base = request.url.splitn(4, '/').take(3).collect::<Vec<_>>().join("/");
-        let to = Url::parse(&base).ok().and_then(|url| host_number(url.host(), host_count));
+        let to = Url::parse(&base).ok().and_then(|url| {
+            let host = host_number(url.host(), host_count);
+            host.filter(|host| self.host_states[*host].is_addressable(has_host_name(&url)))
+        });
         let rng = &mut self.rngs.network.next(process.host, to, Traffic::Call);
         let (delay, _) = self.network.delay(rng);
         if is_members_call(&request) {

@@ -81,7 +81,9 @@ impl<M: Machine> World<M> {
             self.host_states.retain_members(healthy, &self.oracles);
         }
         let Some(healthy) = self.healthy.clone() else { return };
-        if self.clients_paused && self.leader_has_committed(&healthy) {
+        // A leader notices its hung disk only at a write.
+        let may_hang = self.stats.lasting_faults > 0;
+        if self.clients_paused && (may_hang || self.leader_has_committed(&healthy)) {
             self.clients_paused = false;
             for client in 0..self.clients.len() {
                 self.send_request(client);
@@ -99,7 +101,8 @@ impl<M: Machine> World<M> {
                 }
             }
             Some(why) if self.time > self.liveness_since + self.options.liveness_ms * MS => {
-                self.fail(liveness::timeout_violation(&healthy, &why));
+                liveness::time_out(self, &healthy, &why);
+                self.done = true;
             }
             Some(_) => self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness),
         }

@@ -1,6 +1,6 @@
 //! The operations phase, which follows the liveness phase in some runs: an operator administers the
 //! converged cluster through both APIs, and finally recovers one member with
-//! `-force-new-cluster`.
+//! `-force-new-cluster`. In other runs, the operator watches the cluster survive sick disks.
 //!
 //! Among faults, a member may refuse almost any request. Here it has no excuse, so each request has
 //! exactly one correct response. The operator sends one request at a time, and runs the world's
@@ -11,6 +11,7 @@ mod members;
 mod observer;
 mod recovery;
 mod rpc;
+mod sick_disks;
 mod tokens;
 mod users;
 
@@ -60,6 +61,8 @@ struct Operator<'a, M> {
     /// The boot number and the term of each of these hosts. If they change, a fault of the safety
     /// phase has had a late effect, and a failure proves nothing.
     epochs: Vec<Option<(u32, u64)>>,
+    /// Whether the operator itself causes new terms.
+    expects_elections: bool,
 }
 
 impl<M: Machine> World<M> {
@@ -73,17 +76,26 @@ impl<M: Machine> World<M> {
             })
         };
         let has_tenants = self.options.v3_tenants > 0;
-        if self.options.operations == 0 || has_tenants || !healthy.iter().all(is_open) {
+        if self.options.operations + self.options.lasting_faults == 0
+            || has_tenants
+            || !healthy.iter().all(is_open)
+        {
             return;
         }
         self.clients_paused = true;
         let mut rng = SimRng::new(self.seed, RngStream::Operations);
         let passwords = PasswordCache::new(rng.seed());
         let epochs = self.epochs(healthy);
-        let mut operator =
-            Operator { world: self, hosts: healthy.to_vec(), rng, passwords, epochs };
+        let mut operator = Operator {
+            world: self,
+            hosts: healthy.to_vec(),
+            rng,
+            passwords,
+            epochs,
+            expects_elections: false,
+        };
         if let Err(Failure::Wrong(detail)) = operator.run()
-            && operator.world.epochs(&operator.hosts) == operator.epochs
+            && !operator.was_disturbed()
         {
             self.fail(Violation::global(NAME, detail));
         }
@@ -97,6 +109,9 @@ impl<M: Machine> World<M> {
 
 impl<M: Machine> Operator<'_, M> {
     fn run(&mut self) -> Result<(), Failure> {
+        if self.world.options.operations == 0 {
+            return self.survive_sick_disks();
+        }
         self.check_lazy_writes()?;
         self.promote_learners()?;
         self.check_health()?;
@@ -109,6 +124,14 @@ impl<M: Machine> Operator<'_, M> {
             self.use_tokens()?;
         }
         self.force_new_cluster()
+    }
+
+    /// Whether a fault of the safety phase has had a late effect.
+    fn was_disturbed(&self) -> bool {
+        let relevant = |epoch: &Option<(u32, u64)>| {
+            epoch.map(|(boot, term)| (boot, if self.expects_elections { 0 } else { term }))
+        };
+        self.world.epochs(&self.hosts).iter().map(relevant).ne(self.epochs.iter().map(relevant))
     }
 
     fn now(&self, host: usize) -> Now {
@@ -130,10 +153,12 @@ impl<M: Machine> Operator<'_, M> {
         choices[self.rng.index(choices.len())]
     }
 
+    fn voters(&self) -> Vec<usize> {
+        self.hosts.iter().copied().filter(|it| !self.is_learner(*it)).collect()
+    }
+
     fn any_voter(&mut self) -> usize {
-        let voters: Vec<_> =
-            self.hosts.iter().copied().filter(|it| !self.is_learner(*it)).collect();
-        self.pick(&voters)
+        self.pick(&self.voters())
     }
 
     /// Runs the world until `is_done` holds.
@@ -179,7 +204,9 @@ impl<M: Machine> Operator<'_, M> {
         })?;
         let response = self.world.operator_request.take().and_then(|(_, it)| it);
         // A member that receives its own entry within a snapshot never learns the result.
-        let may_be_lost = self.world.stats.snapshots_installed > installed;
+        // The leader retains the entry, unless that exceeds its limit of bytes.
+        let has_limit = self.world.options.catch_up_bytes + self.world.options.mixed_limits > 0;
+        let may_be_lost = has_limit && self.world.stats.snapshots_installed > installed;
         match response {
             Some(Response::Failed(_) | Response::Members(Err(_))) if may_be_lost => None,
             response => response,

@@ -14,7 +14,7 @@ use super::event::{Event, PeerAddr, Process};
 use super::host::Link;
 use super::world::{MS, World};
 use crate::machine::Machine;
-use crate::members::host_number;
+use crate::members::{has_host_name, host_number};
 use crate::record::{Actor, Traced};
 use crate::rng::{MessageRng, Traffic};
 
@@ -39,8 +39,9 @@ impl<M: Machine> World<M> {
         for peer in peers {
             let host = peer.urls.iter().find_map(|url| host_number(url.host(), host_count));
             let existing = old.iter().find(|link| link.peer == peer.id && link.host == host);
-            let new = Link { peer: peer.id, host, up: false, last_at: 0 };
-            running.peers.push(existing.copied().unwrap_or(new));
+            let by_name = peer.urls.iter().any(has_host_name);
+            let new = Link { peer: peer.id, host, by_name, up: false, last_at: 0 };
+            running.peers.push(Link { by_name, ..existing.copied().unwrap_or(new) });
             if let Some(host) = host
                 && existing.is_none()
             {
@@ -95,6 +96,14 @@ impl<M: Machine> World<M> {
     fn is_reachable(&self, from: usize, to: usize) -> bool {
         !self.network.is_cut(from, to)
             && self.hosts[to].running.as_ref().is_some_and(|running| running.listening)
+            // Each side dials the other, and either connection carries messages both ways.
+            && !(self.has_retired_url(from, to) && self.has_retired_url(to, from))
+    }
+
+    fn has_retired_url(&self, from: usize, to: usize) -> bool {
+        let mut links = self.hosts[from].running.iter().flat_map(|running| &running.peers);
+        links
+            .any(|link| link.host == Some(to) && !self.host_states[to].is_addressable(link.by_name))
     }
 
     /// Opens a new connection, with a handshake if members use TLS.
@@ -308,7 +317,14 @@ impl<M: Machine> World<M> {
     fn add_unknown_peer(&mut self, process: Process, sender: MemberId, host: usize) {
         let Some(running) = self.hosts[process.host].process(process) else { return };
         if running.peers.iter().all(|link| link.peer != sender) {
-            running.peers.push(Link { peer: sender, host: Some(host), up: true, last_at: 0 });
+            let by_name = self.host_states[host].is_addressable(true);
+            running.peers.push(Link {
+                peer: sender,
+                host: Some(host),
+                by_name,
+                up: true,
+                last_at: 0,
+            });
         }
     }
 

@@ -28,6 +28,8 @@ impl Options {
             _ => {}
         }
         self.operations = if rng.below(3) == 0 || self.manual_learners > 0 { 80 } else { 0 };
+        self.lasting_faults = u64::from(rng.below(3) > 0);
+        self.careless_changes = rng.below(2);
     }
 
     /// Replaces some v2 clients with tenants, who have users, a quota, or both.

@@ -174,6 +174,13 @@ impl ConfigHistory {
         self.configs.last().is_some_and(|(_, config)| config.voters.contains(&member))
     }
 
+    /// The voters just after the removal of a voter.
+    pub(crate) fn voters_after_removal(&self, member: MemberId) -> Option<&BTreeSet<MemberId>> {
+        let index = *self.removed.get(&member)?;
+        self.at(index - 1).filter(|before| before.voters.contains(&member))?;
+        Some(&self.at(index)?.voters)
+    }
+
     /// Whether the removal of a member is committed.
     pub fn was_removed(&self, member: MemberId) -> bool {
         self.removed.contains_key(&member)

@@ -84,7 +84,8 @@ impl WorldState {
                 self.finish_v3(&healthy);
             }
             Some(why) if self.now() > self.liveness_since + self.options().liveness_ms * MS => {
-                self.fail(liveness::timeout_violation(&healthy, &why));
+                liveness::time_out(self, &healthy, &why);
+                self.done = true;
             }
             Some(_) => self.schedule(POLL_INTERVAL, Event::CheckLiveness),
         }

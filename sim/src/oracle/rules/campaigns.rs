@@ -3,7 +3,8 @@
 //! - Only a voter campaigns, and not while it has lost data, installs a snapshot, or has a committed
 //!   configuration change to apply.
 //! - A pre-vote begins between one and two election timeouts after the timer was reset, or within a
-//!   heartbeat interval after the leader has closed its connection.
+//!   heartbeat interval after the leader has closed its connection. A slow write delays it, by up to
+//!   two election timeouts.
 //! - An election begins if, and only if, a majority has granted the pre-vote for that very term, or
 //!   the leader has sent `TimeoutNow`.
 //! - A candidate asks all other voters, with the end of its log, and retries at each heartbeat
@@ -84,7 +85,12 @@ impl Campaigns {
             ensure!(step, may_campaign(step), "begins a pre-vote with {before:?}, {:?}", step.conf);
             let early = self.earliest.since(step.now);
             ensure!(step, early.is_zero(), "begins a pre-vote {early:?} too early");
-        } else if step.is_wake() && step.now >= self.latest && is_able && !election {
+        } else if step.is_wake()
+            && step.now >= self.latest
+            && is_able
+            && !has_slow_disk(step)
+            && !election
+        {
             let late = step.now.since(self.latest);
             ensure!(step, !may_campaign(step), "does not campaign {late:?} after its timeout");
         }
@@ -188,15 +194,24 @@ impl Campaigns {
             || grants_vote();
         if resets {
             self.earliest = step.now + settings.election_timeout;
+            self.latest = step.now;
         }
         if resets || campaigns || step.may_hear_leader() || step.may_be_full {
-            self.latest = step.now + settings.election_timeout * 2;
+            self.latest = self.latest.max(step.now + settings.election_timeout * 2);
+        }
+        if has_slow_disk(step) {
+            let timeouts = settings.election_timeout * 2;
+            self.latest = self.latest.max(step.now + timeouts + step.disk_wait.min(timeouts));
         }
         if step.closes_leader() {
             self.earliest = self.earliest.min(step.now);
             self.latest = self.latest.min(step.now + settings.heartbeat_interval);
         }
     }
+}
+
+fn has_slow_disk(step: &Step<'_>) -> bool {
+    step.disk_wait >= step.settings.election_timeout / 4
 }
 
 /// Whether the member's state before the step allows a campaign.

@@ -1,7 +1,8 @@
 //! The `disturbance` oracle: a leader that a quorum hears, and that hears a quorum, stays leader.
 //!
 //! - A leader steps down in its term only if it has heard no quorum for an election timeout, has lost
-//!   data or is out of service. No vote request deposes it, except in a leadership transfer.
+//!   data, has a stalled disk or is out of service. No vote request deposes it, except in a
+//!   leadership transfer.
 //! - No member begins a later term while a quorum follows the leader. So a member that restarts,
 //!   rejoins, or is cut off in one direction does not depose that leader.
 //!
@@ -149,7 +150,7 @@ impl Standing {
         let has_quorum = is_recent(&self.elected_at) || is_majority(&self.voters, is_heard);
         ensure!(
             step,
-            !has_quorum || step.may_be_ineligible,
+            !has_quorum || step.may_be_ineligible || step.stalled_term == Some(term),
             "steps down in term {term}, although it has heard a quorum within the election timeout"
         );
         Ok(())

@@ -1,7 +1,7 @@
 //! The `leadership_transfer` oracle: why and how a leader hands over to another voter.
 //!
 //! - A leader transfers only if a client or peer asks for that, or if it stops, is being removed, has
-//!   a full disk or is out of service.
+//!   a full or stalled disk or is out of service.
 //! - The target is another voter. It gets `TimeoutNow` as soon as it has the whole log and counts for
 //!   the quorum, and not before.
 //! - The leader appends nothing for an election timeout, or the target would fall behind again.
@@ -142,9 +142,10 @@ impl LeadershipTransfer {
             let Note::Transferring { to } = *note else { continue };
             let leaves =
                 self.stopped_at.or(self.removed_at).is_some() || self.removals.contains(&step.id());
+            let is_sick = step.may_be_full || step.stalled_term == self.led_term;
             ensure!(
                 step,
-                self.is_asked || leaves || step.may_be_full || step.may_be_ineligible,
+                self.is_asked || leaves || is_sick || step.may_be_ineligible,
                 "transfers its leadership to {to} without a reason"
             );
             let is_voter = step.conf.is_voter(to) || step.voters().contains(&to);

@@ -8,7 +8,7 @@ use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
-use quorate_core::base::time::Instant;
+use quorate_core::base::time::{Duration, Instant};
 use quorate_core::interface::{Input, LinkEvent, Output, View};
 use quorate_core::node::Inspection;
 use quorate_core::raft::{Body, Conf, Message};
@@ -39,6 +39,14 @@ pub(super) struct Observer {
     pub(super) may_be_full: bool,
     /// Whether the member has ever gone out of service.
     pub(super) may_be_ineligible: bool,
+    /// How long the disk has been busy without a break, at most, since the previous wake.
+    pub(super) disk_wait: Duration,
+    /// The last term in which the member has led while its disk completed nothing for an election
+    /// timeout.
+    pub(super) stalled_term: Option<u64>,
+    /// When the disk was last idle, and when it last completed an operation.
+    idle_at: Instant,
+    completed_at: Instant,
     is_full: bool,
     /// The pending disk operations; a sync with the step that has submitted it.
     disk_ops: Vec<(Ticket, Option<u64>)>,
@@ -70,6 +78,10 @@ impl Observer {
             synced_step: 0,
             may_be_full: false,
             may_be_ineligible: false,
+            disk_wait: Duration::ZERO,
+            stalled_term: None,
+            idle_at: Instant::default(),
+            completed_at: Instant::default(),
             is_full: false,
             disk_ops: Vec::new(),
             deferred: BTreeSet::new(),
@@ -84,6 +96,13 @@ impl Observer {
     pub(super) fn on_input(&mut self, node: &Node, now: Instant, input: &Input) {
         self.number += 1;
         self.now = now;
+        if self.is_disk_idle() {
+            self.idle_at = now;
+        }
+        self.disk_wait = self.disk_wait.max(now.since(self.idle_at));
+        if now >= self.idle_at.max(self.completed_at) + self.settings.election_timeout {
+            self.stalled_term = self.state.and_then(|state| state.led_term());
+        }
         self.is_opaque = self.state.is_none();
         self.cause = match input {
             Input::Wake => Cause::Wake,
@@ -97,6 +116,7 @@ impl Observer {
             }
             Input::Link { peer, event } => Cause::Link(*peer, *event),
             Input::Disk(done) => {
+                self.completed_at = now;
                 if let Some(at) = self.disk_ops.iter().position(|(it, _)| *it == done.ticket)
                     && let (_, Some(step)) = self.disk_ops.remove(at)
                 {
@@ -218,6 +238,7 @@ impl Observer {
         if self.is_wake() {
             self.last_wake = Some(self.now);
             self.may_be_full = self.is_full;
+            self.disk_wait = Duration::ZERO;
         }
         self.state = Some(step.after);
         self.unsent = step.unsent;

@@ -6,14 +6,15 @@
 //!   that arrival. A response proves no more than the first heartbeat with its context.
 //! - The leader sends those heartbeats at its next wake.
 //! - A member serves a read only once it has applied and published that much.
+//! - A member never repeats the context of a request. An etcd leader would count late responses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorate_core::base::id::{ClientId, MemberId};
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{Input, Output, Request, Response};
-use quorate_core::raft::Body;
+use quorate_core::raft::{Body, Message};
 use quorate_core::state::v2::store::Verb;
 
 use super::Violation;
@@ -29,6 +30,8 @@ const MIN_PENDING_ROUNDS: usize = 16;
 pub(super) struct ReadIndex {
     /// The first unanswered request of a peer with each context.
     requests: BTreeMap<Bytes, Arrival>,
+    /// The contexts of the requests that this member has sent.
+    sent: BTreeSet<Bytes>,
     /// The waiting reads of clients.
     reads: BTreeMap<ClientId, Arrival>,
     /// The step of the first heartbeat with each context in this term.
@@ -85,6 +88,9 @@ impl ReadIndex {
             self.check_leader(step)?;
         }
         for output in step.outputs {
+            if let Output::Send(Message { body: Body::ReadIndex { context }, .. }) = output {
+                ensure!(step, self.sent.insert(context.clone()), "repeats the context {context:?}");
+            }
             if let Output::Reply { id, response, .. } = output
                 && let Some(arrival) = self.reads.remove(id)
             {

@@ -1,6 +1,7 @@
 //! The `responses` oracle: every request gets exactly one final response, in time and after the view.
 //!
-//! - A request fails when its timeout expires, and not before. A timer wakes the member for that.
+//! - A request fails when its timeout expires, and a timer wakes the member for that. It times out
+//!   earlier only if the member has applied an entry of a later term, which its own cannot follow.
 //! - A timeout blames a lost connection if, and only if, the member knows no leader.
 //! - A member that stops responds to all waiting requests.
 //! - Each wake publishes the applied state and the leader, before any response that reflects them.
@@ -39,6 +40,8 @@ pub(super) struct Responses {
 struct Pending {
     kind: Kind,
     arrived: Instant,
+    /// The member's term at that time.
+    term: u64,
     /// When the timeout began. `None` while the request waits for the boot, or for v3 to be enabled.
     since: Option<Instant>,
     timeout: Duration,
@@ -80,7 +83,8 @@ impl Responses {
                 let is_queued =
                     is_admitted(process, kind) && !matches!(request, Request::Members(_));
                 let since = is_queued.then_some(arrived);
-                self.pending.insert(*id, Pending { kind, arrived, since, timeout });
+                let term = process.state.map_or(0, |state| state.term);
+                self.pending.insert(*id, Pending { kind, arrived, term, since, timeout });
                 let check_at = since.map_or(arrived, |since| since + timeout / 2);
                 self.next_check = self.next_check.min(check_at);
             }
@@ -171,7 +175,13 @@ impl Responses {
         ) = response
         {
             let waited = process.now.since(request.arrived);
-            ensure!(process, waited >= request.timeout, "times out {request:?} after {waited:?}");
+            let is_lost =
+                member.raft.log().term_at(member.raft.applied_index()) > Some(request.term);
+            ensure!(
+                process,
+                waited >= request.timeout || is_lost,
+                "times out {request:?} after {waited:?}"
+            );
             let blames_connection = *failure == RequestFailure::TimedOutConnectionLost;
             let leader = member.raft.leader();
             let is_settled = request.since.is_some() && request.kind != Kind::MoveLeader;

@@ -46,6 +46,8 @@ pub(super) fn result(response: &Response<Bytes>) -> ChangeResult {
     struct AddedMember {
         id: String,
     }
+    let cause = response.headers().get("x-quorate-cause");
+    let is_unhealthy = cause.is_some_and(|cause| cause.as_bytes().ends_with(b"unhealthy cluster"));
     match response.status() {
         StatusCode::CREATED => {
             let added = serde_json::from_slice::<AddedMember>(response.body()).ok();
@@ -53,6 +55,7 @@ pub(super) fn result(response: &Response<Bytes>) -> ChangeResult {
         }
         StatusCode::NO_CONTENT => ChangeResult::Done(None),
         StatusCode::CONFLICT | StatusCode::GONE | StatusCode::NOT_FOUND => ChangeResult::Refused,
+        _ if is_unhealthy => ChangeResult::Refused,
         _ => ChangeResult::Unknown,
     }
 }
