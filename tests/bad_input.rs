@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::cluster::{Cluster, dir_contents};
-use crate::support::corruption::{last_segment, overwrite, truncate, written_len};
+use crate::support::corruption::{last_segment, overwrite, written_len};
 use crate::support::refusal::{ProcessExit, is_absent, run};
 
 use crate::support::{QUORATE, SkipReason, report_skipped};
@@ -330,7 +330,7 @@ fn torn_wal_tail_is_truncated_and_reported() {
 #[test]
 fn incomplete_last_wal_batch_is_truncated_and_reported() {
     let (mut cluster, log) = killed_member();
-    truncate(&log, written_len(&log) - 3);
+    overwrite(&log, written_len(&log) - 3, &[0; 3]);
     cluster.start(0);
     cluster.await_ready();
     truncation_warning(&mut cluster, &log).expect("the truncation is logged");

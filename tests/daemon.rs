@@ -54,6 +54,7 @@ mod kubeadm;
 mod learners;
 mod listeners;
 mod logging;
+mod lost_files;
 mod malformed_requests;
 mod members;
 mod metrics;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::support::cluster::{Cluster, dir_contents};
-use crate::support::corruption::{last_segment, overwrite, truncate, written_len};
+use crate::support::corruption::{last_segment, overwrite, written_len};
 use crate::support::membership::{add, id_of, join, remove};
 use crate::support::wait::{wait_for, wait_until};
 
@@ -148,7 +148,7 @@ fn stale_copy_and_lagging_member_do_not_form_a_quorum() {
     cluster.await_converged("/");
 }
 
-/// The WAL is truncated below acknowledged entries: within the last batch, or many batches earlier.
+/// The disk loses acknowledged entries, from within the last batch or from many batches earlier.
 /// That looks like a torn write after a crash, and etcd panics with `tocommit is out of range`.
 /// Here the peers detect the loss, and the member is excluded from quorums until its data is
 /// restored.
@@ -172,7 +172,8 @@ fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
         cluster.kill(truncated);
         let end = written_len(&log);
         // Cut in the middle of the `batches`-th batch from the end. All have about the same length.
-        truncate(&log, end - (end - start) * (2 * batches - 1) / (2 * WRITES));
+        let lost = (end - start) * (2 * batches - 1) / (2 * WRITES);
+        overwrite(&log, end - lost, &vec![0; lost]);
         cluster.start(truncated);
         wait_until("the member detects its data loss", || {
             cluster.process(truncated).log().contains(DATA_LOST)

@@ -91,7 +91,7 @@ impl Node {
             Transition::Exit(cause) => exit = Some(cause),
         }
         self.dirty = !is_wake
-            || matches!(&self.phase, NodePhase::Running(replica) if replica.cx.raft.has_to_apply());
+            || matches!(&self.phase, NodePhase::Running(replica) if replica.has_to_apply());
         out.extend(self.ops.drain().map(Output::Disk));
         if let Some(exit) = exit {
             let previous = core::mem::replace(&mut self.phase, NodePhase::Halted(None));
@@ -103,7 +103,7 @@ impl Node {
     }
 
     /// The latest time for the next [`Input::Wake`], and its reason. `None` once the node has
-    /// halted.
+    /// halted, or has lost its data directory.
     pub fn deadline(&self) -> Option<(Instant, Timer)> {
         if self.dirty && !matches!(self.phase, NodePhase::Halted(_)) {
             return Some((Instant::default(), Timer::Flush));
@@ -188,7 +188,7 @@ fn handle_booting(
         }
         Err(refusal) => {
             early.reject_all(fx);
-            Transition::Exit(Exit::Refused(refusal))
+            Transition::Exit(Exit::Refused(boot::lost_files::with_remedies(config, refusal)))
         }
         Ok(Some(BootResult::Proxy(members))) => {
             early.reject_all(fx);

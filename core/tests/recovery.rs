@@ -55,7 +55,10 @@ impl Machine {
             });
             for output in outputs {
                 match output {
-                    Output::Halt(Exit::Refused(refusal)) => return Err(refusal),
+                    Output::Halt(Exit::Refused(refusal)) => {
+                        self.disk = member.disk;
+                        return Err(refusal);
+                    }
                     Output::Halt(exit) => panic!("{exit:?}"),
                     _ => responses += 1,
                 }
@@ -93,6 +96,33 @@ fn corrupt_snapshot_loses_no_key() {
         let middle = file.len() / 2;
         file[middle] ^= 1;
         assert_eq!(damaged.run(0, None), Ok(300), "{path}");
+    }
+}
+
+#[test]
+fn start_with_a_lost_log_file_is_refused_or_has_all_keys() {
+    for writes in [3, 45, 320] {
+        let mut machine = Machine::new(1_600_000_000);
+        let keys = machine.run(writes, None);
+        let logs = machine.disk.files.keys().filter(|path| path.ends_with(".wal"));
+        let logs: Vec<Arc<str>> = logs.cloned().collect();
+        for paths in logs.chunks(1).chain([&logs[..]]) {
+            for len in [None, Some(0), Some(256), Some(1000), Some(8192)] {
+                let mut damaged = machine.clone();
+                for path in paths {
+                    let file = damaged.disk.files.remove(path).expect("the file exists");
+                    damaged.disk.files.extend(len.map(|len| (path.clone(), file[..len].to_vec())));
+                }
+                let before = damaged.disk.files.clone();
+                let result = damaged.run(0, None);
+                let Err(refusal) = result else {
+                    assert_eq!(result, keys, "{paths:?} {len:?}");
+                    continue;
+                };
+                assert!(damaged.disk.files == before, "the files have changed: {refusal:?}");
+                assert!(refusal.hints.concat().contains("quorate restore"), "{refusal:?}");
+            }
+        }
     }
 }
 

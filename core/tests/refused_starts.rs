@@ -62,6 +62,8 @@ fn empty_log_is_untouched_if_identity_is_corrupt() {
     let mut first = Disk::default();
     assert_eq!(start(&mut first, no_fault), None);
     let log = first.files.keys().find(|path| path.ends_with(".wal")).expect("a log").clone();
+    // The other files are written only after the first entries are durable.
+    first.files.retain(|path, _| *path == log || **path == *IDENTITY);
     let mut refused = 0;
     for written in 0..600 {
         let mut disk = first.clone();

@@ -23,11 +23,6 @@ pub(crate) fn overwrite(file: &Path, at: usize, bytes: &[u8]) {
     open(file).write_all_at(bytes, at as u64).expect("the file is written");
 }
 
-/// Truncates a file at an offset.
-pub(crate) fn truncate(file: &Path, at: usize) {
-    open(file).set_len(at as u64).expect("the file is cut");
-}
-
 fn open(file: &Path) -> File {
     OpenOptions::new().write(true).open(file).expect("the file is opened")
 }

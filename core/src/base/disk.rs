@@ -47,6 +47,9 @@ pub enum Op {
         path: Arc<str>,
     },
     /// List a directory. Yields [`OpOutput::Entries`], which is empty if the directory is absent.
+    ///
+    /// If another program has replaced a file or directory that this process has open, the executor
+    /// should treat it as absent.
     List {
         /// The directory; empty for the data directory itself.
         path: Arc<str>,

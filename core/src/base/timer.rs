@@ -25,7 +25,7 @@ pub enum Timer {
     Version,
     /// This member persists its records of its peers.
     Remember,
-    /// This member checks whether a full disk has space again.
+    /// This member checks whether a full disk has space again, or its directory still exists.
     DiskRetry,
     /// A leadership transfer, or the shutdown of this member, times out.
     Stop,

@@ -21,6 +21,7 @@ mod force;
 pub mod forming;
 mod join;
 mod list_check;
+pub(crate) mod lost_files;
 mod new_cluster;
 mod outcome;
 mod probe;

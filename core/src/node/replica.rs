@@ -10,6 +10,8 @@ mod clients;
 mod context;
 mod corruption;
 mod data_loss;
+mod detached;
+mod directory_check;
 mod disk_latency;
 pub mod durability;
 mod durable_log;
@@ -40,7 +42,7 @@ use crate::base::time::{Duration, Instant, Now};
 use crate::base::timer::Timer;
 use crate::config::Config;
 use crate::interface::progress::Progress;
-use crate::interface::{Effects, Output, View};
+use crate::interface::{Effects, Exit, Output, View};
 use crate::node::boot::{BootOutcome, RestoredSnapshot};
 use crate::raft::{Body, InitialState, Message, Raft, RaftSettings};
 use crate::state::cluster::boots::AckPosition;
@@ -52,6 +54,7 @@ use clients::Clients;
 use context::{Context, Start};
 use corruption::CorruptionDetector;
 use data_loss::DataLossDetector;
+use directory_check::DirectoryCheck;
 use durable_log::DurableLog;
 use expiry::KeyExpiry;
 use leases::Leases;
@@ -75,6 +78,10 @@ pub(crate) struct Replica {
     log: DurableLog,
     /// The disk operations on files other than the log and the snapshots.
     files: SmallFiles,
+    directory: DirectoryCheck,
+    /// The exit for a missing file, while the directory is being checked.
+    #[serde(skip)]
+    deferred_exit: Option<Exit>,
     snapshots: Snapshots,
     peers: KnownPeers,
     data_loss: DataLossDetector,
@@ -125,7 +132,9 @@ impl Replica {
         let state = snapshot.into_state(last.term);
         let join_members = booted.join_members.into_iter().collect();
         let mut replica = Self {
-            log: DurableLog::new(booted.wal, config.storage.segments),
+            directory: DirectoryCheck::new(now.mono, start),
+            deferred_exit: None,
+            log: DurableLog::new(booted.wal.with_end_markers(), config.storage.segments),
             files: SmallFiles::open(&config, fx.ops),
             snapshots,
             peers: KnownPeers::default(),
@@ -274,6 +283,7 @@ impl Replica {
         if let Some(write) = self.data_loss.begin_write(cx, fx.ops) {
             self.files.track(SmallFile::Identity, write);
         }
+        self.directory.begin_if_due(cx.now, self.log.wal(), fx.ops);
         // On a full disk, the identity is written into the space of the reserve file. So the
         // reserve is created only once the identity is durable.
         if self.data_loss.durable_boots().is_some() {
@@ -396,8 +406,16 @@ impl Replica {
         self.snapshots.check_invariants(&self.cx);
     }
 
+    /// Whether the next wake would apply entries.
+    pub(crate) fn has_to_apply(&self) -> bool {
+        !self.is_detached() && self.cx.raft.has_to_apply()
+    }
+
     /// When the next wake is due, and why. The first timer wins a tie.
     pub(crate) fn deadline(&self) -> Option<(Instant, Timer)> {
+        if self.is_detached() {
+            return None;
+        }
         let cx = &self.cx;
         let is_leader = cx.is_established_leader();
         let timers = [
@@ -409,6 +427,7 @@ impl Replica {
                 if planted!(NoIdentityTimer) { None } else { self.data_loss.deadline() },
                 Timer::DiskRetry,
             ),
+            (self.directory.deadline(), Timer::DiskRetry),
             (self.peers.deadline(), Timer::Remember),
             (self.lifecycle.stop.deadline(), Timer::Stop),
             (self.lifecycle.publish_deadline(cx, &self.data_loss), Timer::Publish),
@@ -444,6 +463,7 @@ impl Replica {
             && self.snapshots.is_copyable()
             && self.corruption.is_copyable()
             && self.cx.exit.is_none()
+            && self.deferred_exit.is_none()
             && !self.cx.state.keys.as_image().needs_sweep()
     }
 

@@ -66,6 +66,12 @@ bugs! {
     ReuseReadContext,
     /// A member whose data directory was wiped takes part again (as in etcd).
     AcceptWiped,
+    /// A member whose log files were all deleted treats its directory as empty.
+    StartEmptyWithoutLog,
+    /// A member starts although its newest log file was deleted or truncated.
+    IgnoreLostLogEnd,
+    /// A running member does not check whether its data directory still exists.
+    IgnoreLostDirectory,
     /// A member that has lost acknowledged data votes and acknowledges again.
     CountBehind,
     /// A joining member trusts the member list of a peer that may lag (as in etcd).

@@ -46,6 +46,11 @@ impl Raft {
         }
     }
 
+    /// Gives up any role and forgets the leader, because this member handles no more messages.
+    pub(crate) fn detach(&mut self, now: Instant) {
+        self.become_follower(now, self.term, None);
+    }
+
     /// The integrity of this member.
     pub const fn integrity(&self) -> Integrity {
         self.integrity

@@ -23,6 +23,8 @@ pub const PROXY: &str = "quorate.proxy";
 pub const PEERS: &str = "quorate/peers";
 /// The member list received when joining, kept until the log contains it.
 pub const JOIN_MEMBERS: &str = "quorate/told";
+/// Reserves disk space for a start on a full disk. Only a running member creates it.
+pub(crate) const RESERVE: &str = "quorate/reserve";
 /// A new password for root, placed there by an operator.
 pub const NEW_ROOT: &str = crate::state::v2::auth::new_root::PATH;
 /// The lock file. It is outside [`ROOT`], so that taking the lock does not create a member.
@@ -87,6 +89,12 @@ pub(crate) fn classify_listings(listings: &Listings) -> (DiskState, Vec<String>)
 /// Whether a directory has only lock and system files, so that a data directory can go there.
 pub fn is_vacant(listing: &[DirEntry]) -> bool {
     listing.iter().all(|entry| is_lock_file(&entry.name) || is_system_file(&entry.name))
+}
+
+/// Finds the file at `path` in the listing of its directory.
+pub(crate) fn find_file<'a>(listing: &'a [DirEntry], path: &str) -> Option<&'a DirEntry> {
+    let name = path.rsplit('/').next()?;
+    listing.iter().find(|entry| entry.name == name)
 }
 
 fn is_segment(name: &str) -> bool {

@@ -13,6 +13,7 @@
 
 mod batch;
 pub(crate) mod cursor;
+pub(crate) mod end_marker;
 mod header;
 pub mod location;
 mod log_state;

@@ -24,10 +24,19 @@ impl Disk {
         let (ticket, result) = match op {
             Op::List { path, ticket } => {
                 let entry_of = |(name, content): (&Arc<str>, &Vec<u8>)| {
-                    let name = name.strip_prefix(&*path)?.strip_prefix('/')?.to_owned();
-                    Some(DirEntry { name, is_dir: false, len: content.len() as u64 })
+                    let rest = name.strip_prefix(&*path)?;
+                    let rest = if path.is_empty() { rest } else { rest.strip_prefix('/')? };
+                    let name = rest.split('/').next()?.to_owned();
+                    let is_dir = name != rest;
+                    Some(DirEntry {
+                        name,
+                        is_dir,
+                        len: if is_dir { 0 } else { content.len() as u64 },
+                    })
                 };
-                (ticket, Ok(OpOutput::Entries(self.files.iter().filter_map(entry_of).collect())))
+                let mut entries: Vec<_> = self.files.iter().filter_map(entry_of).collect();
+                entries.dedup();
+                (ticket, Ok(OpOutput::Entries(entries)))
             }
             Op::Read { path, ticket } => {
                 let absent =

@@ -4,6 +4,7 @@ mod disk;
 mod files;
 mod host_stats;
 mod listener;
+mod open_file;
 mod probe;
 mod resolver;
 mod socket;

@@ -8,6 +8,7 @@ mod poison;
 mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_core::base::disk::{
@@ -48,6 +49,10 @@ pub trait FileOps {
     fn remove(&mut self, path: &str) -> Result<(), DiskError>;
     /// Makes the entries of a directory durable.
     fn sync_dir(&mut self, path: &str) -> Result<(), DiskError>;
+    /// Whether another program has replaced or overwritten the open `file`, whose path is `path`.
+    fn is_replaced(&mut self, _file: &mut Self::File, _path: &str) -> bool {
+        false
+    }
 }
 
 /// Executes disk operations on the file system `F`.
@@ -55,6 +60,8 @@ pub trait FileOps {
 pub struct DiskExecutor<F: FileOps> {
     files: F,
     open: BTreeMap<FileId, F::File>,
+    /// The current paths of the open files.
+    paths: BTreeMap<FileId, Arc<str>>,
     poison: DeferredErrors,
     queue: VecDeque<Op>,
     pending_sync: Option<(FileId, Vec<Ticket>)>,
@@ -75,6 +82,7 @@ impl<F: FileOps> DiskExecutor<F> {
         Self {
             files,
             open: BTreeMap::new(),
+            paths: BTreeMap::new(),
             poison: DeferredErrors::new(),
             queue: VecDeque::new(),
             pending_sync: None,
@@ -134,11 +142,11 @@ impl<F: FileOps> DiskExecutor<F> {
             }
             Op::Create { file, path } => {
                 let created = self.files.create(&path);
-                self.register_file(file, created);
+                self.register_file(file, path, created);
             }
             Op::Open { file, path } => {
                 let opened = self.files.open(&path);
-                self.register_file(file, opened);
+                self.register_file(file, path, opened);
             }
             Op::Write { file, at, bytes } => {
                 self.with_file(file, |files, handle| files.write(handle, at, &bytes));
@@ -152,6 +160,7 @@ impl<F: FileOps> DiskExecutor<F> {
             }
             Op::Close { file } => {
                 self.open.remove(&file);
+                self.paths.remove(&file);
                 self.poison.clear_file(file);
             }
             Op::Lock { ticket } => {
@@ -160,7 +169,7 @@ impl<F: FileOps> DiskExecutor<F> {
             }
             Op::List { path, ticket } => {
                 let result = self.poison.take_path_error(&path);
-                let result = result.and_then(|()| self.files.list(&path)).map(OpOutput::Entries);
+                let result = result.and_then(|()| self.list(&path)).map(OpOutput::Entries);
                 report(OpResult { ticket, result });
             }
             Op::Read { path, ticket } => {
@@ -179,19 +188,46 @@ impl<F: FileOps> DiskExecutor<F> {
             }
             Op::Rename { from, to } => {
                 let result = self.files.rename(&from, &to);
+                if result.is_ok() {
+                    self.paths.retain(|_, path| *path != to);
+                    for path in self.paths.values_mut().filter(|path| **path == from) {
+                        path.clone_from(&to);
+                    }
+                }
                 self.poison.record_paths(&[&from, &to], result);
             }
             Op::Remove { path } => {
                 let result = self.files.remove(&path);
+                self.paths.retain(|_, open| *open != path);
                 self.poison.record_paths(&[&path], result);
             }
         }
     }
 
-    fn register_file(&mut self, file: FileId, result: Result<F::File, DiskError>) {
+    /// Lists a directory, without the files that have taken the place of open ones.
+    fn list(&mut self, dir: &str) -> Result<Vec<DirEntry>, DiskError> {
+        let mut entries = self.files.list(dir)?;
+        for (file, path) in &self.paths {
+            let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
+            // After a failure, the content of a file is unknown.
+            if parent == dir
+                && self.poison.file_error(*file).is_none()
+                && self
+                    .open
+                    .get_mut(file)
+                    .is_some_and(|handle| self.files.is_replaced(handle, path))
+            {
+                entries.retain(|entry| entry.name != name);
+            }
+        }
+        Ok(entries)
+    }
+
+    fn register_file(&mut self, file: FileId, path: Arc<str>, result: Result<F::File, DiskError>) {
         match result {
             Ok(handle) => {
                 self.open.insert(file, handle);
+                self.paths.insert(file, path);
             }
             Err(error) => self.poison.record_file(file, error),
         }

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::lost_files::{self, TRACE_DIRS};
 use super::takeover::EtcdSource;
 use super::{list_dir, optional_file, read_file, refusals};
 use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
@@ -126,6 +127,12 @@ impl DirProbe {
         };
         let has_no_log = matches!(state, DiskState::Empty | DiskState::Etcd(_));
         if has_no_log && etcd_files::has(self.listing(""), ROOT) {
+            if !self.listings.contains_key(ROOT) {
+                for dir in TRACE_DIRS {
+                    self.list(dir, ops);
+                }
+                return Ok(None);
+            }
             self.location = Some((read_file(location::LOCATION_FILE.into(), ops), state));
             return Ok(None);
         }
@@ -149,6 +156,10 @@ impl DirProbe {
             Some(file) if is_resuming && location::decode(&file).ok() == *wal_dir => true,
             Some(file) => return Err(self.missing_wal(config, &file)),
         };
+        if !is_resuming {
+            lost_files::check_unused(config, TRACE_DIRS.map(|dir| self.listing(dir)))
+                .map_err(|refusal| self.with_restore_hint(config, refusal))?;
+        }
         let source = EtcdSource::find(config, etcd, &self.listings, owns_wal)?;
         Ok(source.map_or(ProbeResult::Dir(state), ProbeResult::Etcd))
     }
@@ -168,11 +179,17 @@ impl DirProbe {
         let dir = &config.data_dir;
         let not_found = |recorded: String| {
             location::wal_not_found(dir, config.storage.wal_dir.as_deref(), &recorded)
+                .with_corruption_hint()
         };
         let refusal = location::decode(file).map_or_else(|damaged| damaged, not_found);
+        self.with_restore_hint(config, refusal)
+    }
+
+    /// Adds the remedy for a restore that is beside the remains of a member, if there is one.
+    fn with_restore_hint(&self, config: &Config, refusal: Refusal) -> Refusal {
         if self.listing(&etcd_files::snap_dir(MEMBER)).is_empty() {
             return refusal;
         }
-        refusal.hint(refusals::use_etcd_data_hint(dir))
+        refusal.hint(refusals::use_etcd_data_hint(&config.data_dir))
     }
 }

@@ -3,19 +3,18 @@
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{BootOutcome, Listing, RestoredSnapshot, list_dir, read_file, refusals};
+use super::{BootOutcome, Listing, RestoredSnapshot, list_dir, lost_files, read_file, refusals};
 use crate::base::disk::{DirEntry, DiskError, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
 use crate::base::note::Note;
-use crate::config::{Config, StorageConfig};
+use crate::config::Config;
 use crate::raft::{Entry, EntryKind, HardState, Log, Snapshot};
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::version::Version;
@@ -25,7 +24,7 @@ use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::{
     self, CheckpointIo, Completion, SegmentError, SegmentFiles, SegmentVerifier,
 };
-use crate::storage::disk_state::JOIN_MEMBERS;
+use crate::storage::disk_state::{JOIN_MEMBERS, ROOT};
 use crate::storage::join_members;
 use crate::storage::snap::{self, SnapshotCandidate, SnapshotDir};
 use crate::storage::wal::{self, RecoveredWal, Wal, WalReader};
@@ -33,12 +32,9 @@ use crate::storage::wal::{self, RecoveredWal, Wal, WalReader};
 /// Loads a member from disk, one file at a time.
 #[derive(Debug)]
 pub(super) struct MemberLoader {
-    data_dir: String,
-    entropy: u64,
-    segment_bytes: u64,
-    storage: StorageConfig,
-    /// The directories of the WAL, the snapshots and the checkpoint segments.
-    listings: [Listing; 3],
+    config: Arc<Config>,
+    /// The directories of the WAL, the snapshots, the checkpoint segments and the small files.
+    listings: [Listing; 4],
     /// The member list that was saved when this member joined. Empty if there is no such file.
     join_file: (Ticket, Option<Bytes>),
     step: Option<LoadStep>,
@@ -121,13 +117,11 @@ impl LoadedMember {
 }
 
 impl MemberLoader {
-    pub(super) fn begin(config: &Config, ops: &mut DiskOps) -> Self {
+    pub(super) fn begin(config: &Arc<Config>, ops: &mut DiskOps) -> Self {
         Self {
-            data_dir: config.data_dir.clone(),
-            entropy: config.wal_entropy(),
-            segment_bytes: config.wal_segment_bytes,
-            storage: config.storage.clone(),
-            listings: [wal::DIR, snap::DIR, checkpoint::SEGMENT_DIR].map(|dir| list_dir(dir, ops)),
+            config: config.clone(),
+            listings: [wal::DIR, snap::DIR, checkpoint::SEGMENT_DIR, ROOT]
+                .map(|dir| list_dir(dir, ops)),
             join_file: (read_file(JOIN_MEMBERS.into(), ops), None),
             step: None,
         }
@@ -166,7 +160,7 @@ impl MemberLoader {
 
     fn read_refusal(&self, error: &DiskError) -> Refusal {
         if error.kind.is_resource_exhausted() {
-            return refusals::disk(&self.data_dir, error);
+            return refusals::disk(&self.config.data_dir, error);
         }
         Refusal::new(format!("cannot read the data directory: {}", error.message))
             .with_corruption_hint()
@@ -236,11 +230,12 @@ impl MemberLoader {
 
     /// Starts reading the WAL, once all listings have arrived.
     fn start_replay(&mut self, ops: &mut DiskOps) -> Result<(), Refusal> {
-        if let [(_, Some(segments)), (_, Some(snapshots)), (_, Some(_))] = &self.listings
+        if let [(_, Some(segments)), (_, Some(snapshots)), (_, Some(_)), (_, Some(_))] =
+            &self.listings
             && self.join_file.1.is_some()
         {
             // Skipping old segments pays off only if `-max-wals` retains them.
-            let from = snap::oldest_needed(snapshots).filter(|_| self.storage.segments > 0);
+            let from = snap::oldest_needed(snapshots).filter(|_| self.config.storage.segments > 0);
             let replay = WalReader::new(segments)?.skip_to(from.unwrap_or_default());
             // A member has at least one segment: without any, this would not be a restart.
             let loaded = self.read_log(replay, ops)?;
@@ -314,12 +309,15 @@ impl MemberLoader {
 
     fn finish(&self, found: RecoveryState, ops: &mut DiskOps) -> Result<LoadResult, Refusal> {
         let RecoveryState { mut recovered, readable, segments, damaged, fallback, .. } = found;
+        let [log_files, snapshot_files, segment_files, root] =
+            self.listings.each_ref().map(|(_, files)| files.as_deref().unwrap_or_default());
         if is_blank(&recovered) {
-            let segments = self.listings[0].1.iter().flatten();
+            lost_files::check_unused(&self.config, [root, snapshot_files, segment_files])?;
             let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
-            return Ok(LoadResult::Blank(segments.map(path).collect()));
+            return Ok(LoadResult::Blank(log_files.iter().map(path).collect()));
         }
         let choice = snap::choose(recovered.base, &recovered.marks, Vec::from_iter(readable));
+        lost_files::check_end(&self.config, root, recovered.end(), choice.is_ok())?;
         let choice = choice.map_err(|refusal| with_corrupt_segments(refusal, &damaged))?;
         let skipped = choice.skipped.iter().map(|id| Note::SnapshotSkipped { last: *id });
         let causes = damaged.iter().map(|id| Note::SegmentDamaged { path: id.path() });
@@ -345,12 +343,11 @@ impl MemberLoader {
         let owner = recovered.owner;
         let hard = recovered.hard_state;
         let marks = recovered.marks.clone();
-        let wal = recovered.into_wal(self.entropy, self.segment_bytes, ops);
-        let listing = self.listings[1].1.as_deref().unwrap_or_default();
-        let snap_dir = SnapshotDir::with_max_files(self.storage.snapshots, listing, &marks, ops);
-        let listing = self.listings[2].1.as_deref().unwrap_or_default();
+        let wal = recovered.into_wal(self.config.wal_entropy(), self.config.wal_segment_bytes, ops);
+        let snap_dir =
+            SnapshotDir::with_max_files(self.config.storage.snapshots, snapshot_files, &marks, ops);
         let catalog = snapshot.as_ref().and_then(|restored| restored.content.catalog.as_ref());
-        let mut segments = SegmentFiles::new(listing, catalog, ops);
+        let mut segments = SegmentFiles::new(segment_files, catalog, ops);
         segments.set_previous(fallback);
         if !choice.skipped.is_empty() {
             segments.keep_all();

@@ -44,6 +44,10 @@ impl DurableLog {
         Self { wal, durability, latency, retry_at: None, rejected: false, stalled: None }
     }
 
+    pub(super) const fn wal(&self) -> &Wal {
+        &self.wal
+    }
+
     /// Zeroes the data that waits to be written.
     pub(super) fn zero_pending_writes(&mut self) {
         self.wal.zero_pending_data();

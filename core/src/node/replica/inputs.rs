@@ -21,8 +21,11 @@ use crate::storage::wal::WalEvent;
 
 impl Replica {
     pub(crate) fn handle(&mut self, now: Now, input: Input, fx: &mut Effects<'_>) {
+        self.cx.now = now.mono;
+        if self.is_detached() {
+            return self.handle_detached(input, fx);
+        }
         let cx = &mut self.cx;
-        cx.now = now.mono;
         self.expiry.tick(cx, &self.peers, now);
         match input {
             Input::Wake => self.wake(now, fx),
@@ -35,7 +38,12 @@ impl Replica {
             }
             Input::Client { id, request } => self.handle_request(now, id, request),
             Input::Gone { id } => self.clients.cancel(id),
-            Input::Disk(done) => self.handle_disk(&done, fx),
+            Input::Disk(done) => {
+                if !self.handle_listing(&done, fx) {
+                    self.handle_disk(&done, fx);
+                    self.defer_exit(&done, fx);
+                }
+            }
             // Each part ignores the calls that it has not made.
             Input::Http { call, result } => {
                 self.snapshots.handle_report(cx, call, &result, fx);

@@ -12,10 +12,8 @@ use super::context::Context;
 use crate::base::disk::{AtomicWrite, DiskErrorKind, DiskOps, Op, OpResult, Ticket};
 use crate::config::Config;
 use crate::state::v2::auth::new_root;
-use crate::storage::disk_state::PEERS;
+use crate::storage::disk_state::{PEERS, RESERVE};
 use crate::storage::wal::location;
-
-const RESERVE_PATH: &str = "quorate/reserve";
 
 /// The size of a WAL segment divided by the size of the reserve: 64 MiB to 1 MiB.
 const RESERVE_DIVISOR: u64 = 64;
@@ -92,7 +90,7 @@ impl SmallFiles {
     /// Creates the reserve if it does not exist.
     pub(super) fn ensure_reserve(&mut self, ops: &mut DiskOps) {
         if self.reserve == Reserve::Unknown {
-            self.reserve = Reserve::Checking(read(RESERVE_PATH, ops));
+            self.reserve = Reserve::Checking(read(RESERVE, ops));
         }
     }
 
@@ -115,7 +113,7 @@ impl SmallFiles {
                 let file = ops.file();
                 let ticket = ops.ticket();
                 let len = cx.config.wal_segment_bytes / RESERVE_DIVISOR;
-                ops.push(Op::Create { file, path: RESERVE_PATH.into() });
+                ops.push(Op::Create { file, path: RESERVE.into() });
                 ops.push(Op::Preallocate { file, len, ticket });
                 ops.push(Op::Close { file });
                 self.reserve = Reserve::Creating(ticket);
@@ -129,7 +127,7 @@ impl SmallFiles {
 
 /// Removes the file that reserves disk space, so that a write to a full disk can succeed.
 pub(super) fn free_reserved_disk_space(ops: &mut DiskOps) {
-    ops.push(Op::Remove { path: RESERVE_PATH.into() });
+    ops.push(Op::Remove { path: RESERVE.into() });
 }
 
 fn read(path: &'static str, ops: &mut DiskOps) -> Ticket {

@@ -58,15 +58,11 @@ pub(crate) fn wal_not_found(data_dir: &str, wal_dir: Option<&str>, recorded: &st
         Some(dir) => format!("in -wal-dir {dir}"),
         None => format!("in {data_dir}/quorate/wal"),
     };
-    let refusal = if wal_dir == Some(recorded) {
+    if wal_dir == Some(recorded) {
         Refusal::new(format!("the log of this member is missing: there is none {location}"))
             .hint("if the log is on a separate disk, mount that disk")
     } else {
         Refusal::new(format!("there is no log {location}: it was in {recorded} before"))
             .hint(format!("start with -wal-dir {recorded}, or move the files of the log first"))
-    };
-    refusal.hint(format!(
-        "if the log is lost, so is the member: move {data_dir} away and replace the member; \
-         nothing was changed"
-    ))
+    }
 }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::end_marker::EndMarker;
 use super::writer::AppendPosition;
 use super::{DIR, Wal};
 use crate::base::disk::{DiskOps, Op};
@@ -46,6 +47,11 @@ pub struct RecoveredWal {
 }
 
 impl RecoveredWal {
+    /// Returns how far the files of the log reach.
+    pub(crate) const fn end(&self) -> EndMarker {
+        EndMarker { sequence: self.position.sequence, len: self.position.len }
+    }
+
     /// Takes the entries that follow `snapshot`. `LogId::default()` takes the whole log.
     ///
     /// # Errors

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::batch::UnsealedBatch;
+use super::end_marker::EndMarker;
 use super::header::{self, PrevSegment, SegmentHeader};
 use super::log_state::LogState;
 use super::repair::SegmentRepair;
@@ -49,6 +50,11 @@ pub struct Wal {
     to_remove: VecDeque<Arc<str>>,
     removing: Option<Ticket>,
     failed: bool,
+    writes_end_markers: bool,
+    end_marker: Option<EndMarker>,
+    /// Up to this offset, the first segment holds no state. A start discards such a log, so it gets
+    /// no end marker.
+    blank_until: u64,
 }
 
 /// The point at which a recovered log continues.
@@ -210,7 +216,32 @@ impl Wal {
             to_remove: VecDeque::new(),
             removing: None,
             failed: false,
+            writes_end_markers: false,
+            end_marker: None,
+            blank_until: header::LEN,
         }
+    }
+
+    /// Makes the log record how far it reaches. Only a running member does so, because an
+    /// interrupted import writes its log again.
+    pub(crate) const fn with_end_markers(mut self) -> Self {
+        self.writes_end_markers = true;
+        self
+    }
+
+    /// Returns the last end marker that was written.
+    pub(crate) const fn end_marker(&self) -> Option<EndMarker> {
+        self.end_marker
+    }
+
+    /// Returns the path of the segment that batches are appended to, and its minimum length.
+    pub(crate) fn active_file(&self) -> Option<(Arc<str>, u64)> {
+        Some((self.segments.back()?.path.clone(), self.current.as_ref()?.file_len()))
+    }
+
+    /// Whether the segment at `path` is still part of the log.
+    pub(crate) fn retains(&self, path: &str) -> bool {
+        self.segments.iter().any(|segment| *segment.path == *path)
     }
 
     /// Zeroes all pending data and the last checksum, to redact a recording of the node. The log
@@ -482,6 +513,8 @@ impl Wal {
             self.stage = WalStage::Open;
         }
         if matches!(self.stage, WalStage::Open) {
+            // First, so that the marker exists before a batch in a new segment is acknowledged.
+            self.write_end_marker(ops);
             self.flush(ops);
         }
         if let (WalStage::Cutting, SpareSegment::Ready(file)) = (&self.stage, &self.spare)
@@ -497,6 +530,17 @@ impl Wal {
         };
         if needs_spare && self.spare == SpareSegment::Absent {
             self.spare = SpareSegment::prepare(self.segment_bytes, ops);
+        }
+    }
+
+    fn write_end_marker(&mut self, ops: &mut DiskOps) {
+        let Some(current) = self.current.as_ref().filter(|_| self.writes_end_markers) else {
+            return;
+        };
+        let marker = EndMarker { sequence: current.sequence, len: current.file_len() };
+        let has_state = current.sequence > 0 || current.durable > self.blank_until;
+        if has_state && self.end_marker.replace(marker) != Some(marker) {
+            marker.create(ops);
         }
     }
 
@@ -544,6 +588,9 @@ impl Wal {
         }
         self.state.last = last.unwrap_or(self.state.last);
         self.state.hard_state = hard_state.unwrap_or(self.state.hard_state);
+        if self.state == LogState::default() {
+            self.blank_until = current.end;
+        }
     }
 
     /// Records that a batch is synced. It is durable once all earlier batches are synced, too.
@@ -658,6 +705,13 @@ impl WalStage {
             Self::Renaming(_, _, pending) => pending.contains(&ticket),
             Self::Repairing(repair) => repair.waits_for(ticket),
         }
+    }
+}
+
+impl ActiveSegment {
+    /// A batch that is longer than a segment extends the file.
+    fn file_len(&self) -> u64 {
+        self.limit.max(self.durable)
     }
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use procfs::{Current as _, LockType, Locks};
 use quorate_core::Config;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
-use quorate_core::storage::disk_state::{LOCK, LOG_LOCK};
+use quorate_core::storage::disk_state::{LOCK, LOG_LOCK, ROOT};
 use quorate_core::storage::{checkpoint, wal};
 use quorate_shell::FileOps;
 use rustix::fs::{
@@ -19,6 +19,7 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
+use super::open_file::{OpenFile, is_other_inode};
 use crate::mmap;
 
 const DIR_MODE: u32 = 0o700;
@@ -93,7 +94,7 @@ impl DataDir {
 }
 
 impl FileOps for DataDir {
-    type File = File;
+    type File = OpenFile;
 
     fn lock(&mut self) -> Result<(), DiskError> {
         if self.is_dry_run {
@@ -112,11 +113,19 @@ impl FileOps for DataDir {
     }
 
     fn make_dir(&mut self, path: &str) -> Result<(), DiskError> {
+        // A new directory in the place of a lost one would keep an operator from moving that back.
+        let own = self.root.join(ROOT);
+        if self.dirs.contains_key(&own) {
+            fs::metadata(&own).map_err(|error| disk_error("stat", &own, &error))?;
+        }
         make_dir(&self.path(path))
     }
 
     fn list(&mut self, path: &str) -> Result<Vec<DirEntry>, DiskError> {
         let path = self.path(path);
+        if self.dirs.get(&path).is_some_and(|dir| is_other_inode(dir, &path)) {
+            return Ok(Vec::new());
+        }
         let to_error = |error| disk_error("list", &path, &error);
         let entries = match fs::read_dir(&path) {
             Ok(entries) => entries,
@@ -132,10 +141,11 @@ impl FileOps for DataDir {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 Err(error) => return Err(to_error(error)),
             };
+            let target = meta.is_symlink().then(|| fs::metadata(entry.path()).ok()).flatten();
             found.push(DirEntry {
                 name: entry.file_name().to_string_lossy().into_owned(),
                 is_dir: meta.is_dir(),
-                len: if meta.is_dir() { 0 } else { meta.len() },
+                len: if meta.is_dir() { 0 } else { target.unwrap_or(meta).len() },
             });
         }
         found.sort_by(|a, b| a.name.cmp(&b.name));
@@ -158,27 +168,28 @@ impl FileOps for DataDir {
         read_mapped(&file, &path).map_err(to_error)
     }
 
-    fn create(&mut self, path: &str) -> Result<File, DiskError> {
+    fn create(&mut self, path: &str) -> Result<OpenFile, DiskError> {
         let path = self.path(path);
         let mut options = OpenOptions::new();
-        options.write(true).create_new(true).mode(FILE_MODE);
-        options.open(&path).map_err(|error| disk_error("create", &path, &error))
+        options.read(true).write(true).create_new(true).mode(FILE_MODE);
+        options.open(&path).map(OpenFile::new).map_err(|error| disk_error("create", &path, &error))
     }
 
-    fn open(&mut self, path: &str) -> Result<File, DiskError> {
+    fn open(&mut self, path: &str) -> Result<OpenFile, DiskError> {
         let path = self.path(path);
-        let opened = OpenOptions::new().write(true).open(&path);
-        opened.map_err(|error| disk_error("open", &path, &error))
+        let opened = OpenOptions::new().read(true).write(true).open(&path);
+        opened.map(OpenFile::new).map_err(|error| disk_error("open", &path, &error))
     }
 
-    fn preallocate(&mut self, file: &mut File, len: u64) -> Result<(), DiskError> {
+    fn preallocate(&mut self, open: &mut OpenFile, len: u64) -> Result<(), DiskError> {
+        let file = &open.file;
         let current_len = file.metadata().map_err(|error| file_error("stat", &error))?.len();
         if current_len == 0 {
             disable_cow(file);
         }
         let mut at = 0;
         while at < len {
-            match fallocate(&*file, FallocateFlags::empty(), at, PREALLOCATE_CHUNK.min(len - at)) {
+            match fallocate(file, FallocateFlags::empty(), at, PREALLOCATE_CHUNK.min(len - at)) {
                 Ok(()) => at += PREALLOCATE_CHUNK,
                 Err(Errno::INTR) => {}
                 // ext3 and NFS lack `fallocate`. Writing zeros allocates the space there.
@@ -192,16 +203,18 @@ impl FileOps for DataDir {
         Ok(())
     }
 
-    fn write(&mut self, file: &mut File, at: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        file.write_all_at(bytes, at).map_err(|error| file_error("write", &error))
+    fn write(&mut self, open: &mut OpenFile, at: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        open.record_write(at, bytes);
+        open.file.write_all_at(bytes, at).map_err(|error| file_error("write", &error))
     }
 
-    fn truncate(&mut self, file: &mut File, len: u64) -> Result<(), DiskError> {
-        file.set_len(len).map_err(|error| file_error("truncate", &error))
+    fn truncate(&mut self, open: &mut OpenFile, len: u64) -> Result<(), DiskError> {
+        open.forget_samples(&(len..u64::MAX));
+        open.file.set_len(len).map_err(|error| file_error("truncate", &error))
     }
 
-    fn sync(&mut self, file: &mut File) -> Result<(), DiskError> {
-        file.sync_data().map_err(|error| file_error("fdatasync", &error))
+    fn sync(&mut self, open: &mut OpenFile) -> Result<(), DiskError> {
+        open.file.sync_data().map_err(|error| file_error("fdatasync", &error))
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
@@ -237,6 +250,10 @@ impl FileOps for DataDir {
             Entry::Vacant(free) => free.insert(File::open(&path).map_err(to_error)?),
         };
         dir.sync_all().map_err(to_error)
+    }
+
+    fn is_replaced(&mut self, open: &mut OpenFile, path: &str) -> bool {
+        is_other_inode(&open.file, &self.path(path)) || open.is_overwritten()
     }
 }
 

@@ -30,7 +30,7 @@ fn run_to_idle(
 
 fn load(config: &Config, disk: &MockDisk) -> LoadResult {
     let mut ops = DiskOps::default();
-    let mut restore = MemberLoader::begin(config, &mut ops);
+    let mut restore = MemberLoader::begin(&Arc::new(config.clone()), &mut ops);
     loop {
         for op in ops.drain().collect::<Vec<Op>>() {
             let (ticket, found) = match op {

@@ -1,0 +1,132 @@
+//! Refuses a directory that has lost files of its log, which no crash can cause.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+
+use crate::base::disk::DirEntry;
+use crate::base::error::Refusal;
+use crate::config::Config;
+use crate::state::v3::keyspace::segment::SegmentId;
+use crate::storage::checkpoint::SEGMENT_DIR;
+use crate::storage::disk_state::{JOIN_MEMBERS, RESERVE, ROOT, SNAP, WAL, find_file};
+use crate::storage::snap;
+use crate::storage::wal::end_marker::{self, EndMarker};
+
+/// The directories whose files can show that a member has had a log.
+pub(super) const TRACE_DIRS: [&str; 3] = [ROOT, SNAP, SEGMENT_DIR];
+
+/// Checks a directory whose log is absent or blank, given the listings of [`TRACE_DIRS`].
+///
+/// # Errors
+/// It has a file that is written only after the log is durable.
+pub(super) fn check_unused(config: &Config, listings: [&[DirEntry]; 3]) -> Result<(), Refusal> {
+    let Some(trace) = find_trace(listings).filter(|_| !planted!(StartEmptyWithoutLog)) else {
+        return Ok(());
+    };
+    let dir = wal_dir(config);
+    Err(Refusal::new(format!("the log of this member is missing: {dir} holds no entry"))
+        .hint(format!("{}/{trace} shows that a member has had a log", data_dir(config)))
+        .hint("if the log was moved, move it back, or start with -wal-dir and its directory")
+        .with_corruption_hint())
+}
+
+fn find_trace([root, snapshots, segments]: [&[DirEntry]; 3]) -> Option<Arc<str>> {
+    let marker = EndMarker::find(root).max().map(EndMarker::path);
+    let snapshot = snap::candidates(snapshots).pop().map(|candidate| candidate.path);
+    let segment = segments.iter().find_map(|entry| SegmentId::parse(&entry.name));
+    // Earlier releases wrote no marker. Only a joining member runs before its log has an entry.
+    let has_run = find_file(root, RESERVE).is_some() && find_file(root, JOIN_MEMBERS).is_none();
+    (marker.or(snapshot))
+        .or_else(|| segment.map(|id| id.path().into()))
+        .or_else(|| has_run.then(|| RESERVE.into()))
+}
+
+/// Checks a log whose files reach as far as `found`, given the listing of [`ROOT`]. `is_usable`
+/// says whether a member could start from them.
+///
+/// # Errors
+/// The log has reached further before.
+pub(super) fn check_end(
+    config: &Config,
+    root: &[DirEntry],
+    found: EndMarker,
+    is_usable: bool,
+) -> Result<(), Refusal> {
+    let is_beyond = |marker: &EndMarker| *marker > found && !planted!(IgnoreLostLogEnd);
+    let Some(marker) = EndMarker::find(root).max().filter(is_beyond) else { return Ok(()) };
+    let file = format!("{}/{:016x}-*.wal", wal_dir(config), marker.sequence);
+    let cause = if marker.sequence == found.sequence {
+        format!("{file} has {} bytes, but it had {}", found.len, marker.len)
+    } else {
+        format!("{file} is gone, and the last file is {:016x}-*.wal", found.sequence)
+    };
+    let refusal = Refusal::new(format!("the end of the log is missing: {cause}"))
+        .hint("a crash cannot do this, and the missing part may hold acknowledged writes")
+        .with_corruption_hint();
+    if !is_usable {
+        return Err(refusal);
+    }
+    Err(refusal.hint(format!(
+        "as a last resort, the only member of a cluster can give up those writes: keep a copy of \
+         its data, run 'rm {}/{ROOT}/*.{}', and start it again",
+        data_dir(config),
+        end_marker::EXTENSION
+    )))
+}
+
+/// Adds the commands for the remedy, if the cause of a refusal is lost or damaged data.
+pub(crate) fn with_remedies(config: &Config, mut refusal: Refusal) -> Refusal {
+    let Some(at) = refusal.corruption_hint_index() else { return refusal };
+    let dir = data_dir(config);
+    let dirs = match &config.storage.wal_dir {
+        Some(wal_dir) => format!("{dir} and {wal_dir}"),
+        None => dir.into(),
+    };
+    let remedies = [
+        format!(
+            "if the other members have a quorum, move {dirs} away, and run 'quorate join -replace \
+             -endpoints CLIENT_URL' with this member's name, URLs and directories"
+        ),
+        format!(
+            "if this is the only member, move {dirs} away, run 'quorate restore -from BACKUP' with \
+             its -name, -data-dir, -wal-dir and -initial-advertise-peer-urls, and start it again; \
+             without the restore, it starts empty"
+        ),
+    ];
+    let riskier = refusal.hints.split_off(at + 1);
+    refusal.hints.extend(remedies.into_iter().chain(riskier));
+    refusal
+}
+
+fn data_dir(config: &Config) -> &str {
+    config.data_dir.trim_end_matches('/')
+}
+
+fn wal_dir(config: &Config) -> String {
+    config.storage.wal_dir.clone().unwrap_or_else(|| format!("{}/{WAL}", data_dir(config)))
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    #[test]
+    fn only_files_that_follow_the_log_are_traces() {
+        for (names, is_trace) in [
+            (["identity peers registration strict-defaults wal snap", "", ""], false),
+            (["identity reserve told", "0000000000000001-0000000000000009.tmp", "notes"], false),
+            (["reserve", "", ""], true),
+            (["told 0000000000000000-0000000000004000.wal-end", "", ""], true),
+            (["", "0000000000000001-0000000000000009.snap", ""], true),
+            (["", "", "0000000000000007.seg"], true),
+        ] {
+            let entry = |name: &str| DirEntry { name: name.into(), is_dir: false, len: 0 };
+            let listings = names.map(|names| Vec::from_iter(names.split(' ').map(entry)));
+            let trace = find_trace(listings.each_ref().map(Vec::as_slice));
+            assert_eq!(trace.is_some(), is_trace, "{names:?}");
+        }
+    }
+}
