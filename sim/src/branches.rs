@@ -144,6 +144,8 @@ branches! {
     RefuseDamagedLog,
     /// A start is refused: no snapshot that the log needs can be read.
     RefuseWithoutSnapshot,
+    /// A start is refused: a file of the log, its end, or the identity file is missing.
+    RefuseLostFiles,
     /// A member exits: it runs on another member's directory.
     RefuseSwapped,
     /// A start is refused: the discovery service has lost or duplicated a registration.
@@ -162,8 +164,8 @@ branches! {
     RefuseAfterSrvTimeout: "members wait for records longer than a run lasts",
     /// A member takes over a directory of etcd.
     TakeOver: "only the world `migration` has such directories",
-    /// A start is refused: files are missing, misnamed, or from different directories.
-    RefuseMixedFiles: "faults change the content of files, or replace whole directories",
+    /// A start is refused: files are misnamed, or from different directories.
+    RefuseMixedFiles: "faults damage or delete files, or replace whole directories",
     /// A join is refused: the cluster has an unsupported version, or reports none.
     RefuseIncompatible: "all members report supported versions",
     /// A start is refused: a file has a later format.

@@ -9,6 +9,7 @@
 mod content;
 mod crash;
 mod file;
+pub mod loss;
 pub mod rot;
 mod startable;
 mod system;

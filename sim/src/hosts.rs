@@ -8,6 +8,7 @@ mod data;
 mod exit;
 mod faults;
 pub(crate) mod liveness;
+mod lost_files;
 mod membership;
 mod quorum;
 mod triggers;

@@ -166,6 +166,8 @@ options! {
     misread_mean_ms,
     /// Mean time between two losses of all data of a member.
     wipe_mean_ms,
+    /// How often an operator deletes or truncates files, or takes a running member's directory away.
+    file_losses,
     /// Mean time between two copies of a member's data, and from a copy until the member is started
     /// from it.
     old_copy_mean_ms,
@@ -408,6 +410,7 @@ impl Options {
         options.draw_wide(seed);
         options.draw_members(seed);
         options.draw_triggers(seed);
+        options.file_losses = [0, 0, 0, 6][SimRng::new(seed, RngStream::FileLossOptions).index(4)];
         options.draw_v3_discovery(seed);
         options.draw_corruption_checks(seed);
         options.draw_features(seed);
@@ -582,6 +585,7 @@ impl Options {
         self.dns_mean_ms /= 3;
         self.power_mean_ms /= 2;
         self.triggers /= 4;
+        self.file_losses /= 2;
         self.aimed_triggers = 0;
         self.old_copy_mean_ms /= 3;
         self.extra = 0;

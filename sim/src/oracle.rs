@@ -20,6 +20,7 @@ pub mod leader_completeness;
 pub mod linearizability;
 mod log_follower;
 pub mod log_matching;
+mod lost_directories;
 pub mod membership;
 pub(crate) mod migration;
 pub mod monotonic;
@@ -90,6 +91,7 @@ pub struct Oracles {
     publications: publications::Publications,
     quorum_check: quorum_check::QuorumCheck,
     old_copies: old_copies::OldCopies,
+    pub(crate) lost_directories: lost_directories::LostDirectories,
     swapped_directories: swapped_directories::SwappedDirectories,
     incarnations: incarnations::Incarnations,
     repetition: repetition::Repetition,
@@ -131,6 +133,7 @@ impl Oracles {
             publications: publications::Publications::new(members),
             quorum_check: quorum_check::QuorumCheck::new(members),
             old_copies: old_copies::OldCopies::new(members),
+            lost_directories: lost_directories::LostDirectories::new(members),
             swapped_directories: swapped_directories::SwappedDirectories::new(members),
             incarnations: incarnations::Incarnations::new(members),
             repetition: repetition::Repetition::new(members),
@@ -175,6 +178,7 @@ impl Oracles {
         note: &Note,
     ) -> Result<(), Violation> {
         self.completeness.on_note(node, note);
+        self.lost_directories.on_note(node, note);
         self.full_disk.on_note(node, note);
         self.restarts.on_note(node, note)?;
         false_alarms::on_note(node, note)?;
@@ -379,6 +383,7 @@ impl Oracles {
     ) -> Result<(), Violation> {
         self.bootstrap.on_send(node);
         self.election.on_send(node, message)?;
+        self.lost_directories.on_send(node)?;
         self.full_disk.on_send(node, message)?;
         self.matching.on_send(node, machine, message)?;
         if !machine.has_log() {
@@ -415,6 +420,12 @@ impl Oracles {
 
     /// Records an input that a member is about to handle.
     pub fn on_input<M: Machine>(&mut self, node: usize, machine: &M, now: Now, input: &Input) {
+        self.lost_directories.on_input(node, input);
+        if let Some(rules) = &mut self.rules
+            && self.lost_directories.has_noticed(node)
+        {
+            rules.forget(node);
+        }
         if let (Some(rules), Some(member)) = (&mut self.rules, machine.as_node()) {
             rules.on_input(node, member, now.mono, input, self.committed_log.last_index());
         }
@@ -484,6 +495,7 @@ impl Oracles {
     /// # Errors
     /// The violation that an oracle detected.
     pub fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+        self.lost_directories.on_handled(node, machine, self.time)?;
         self.old_copies.on_handled(node, machine);
         self.full_disk.on_handled(node, machine);
         self.repetition.on_handled(node, machine);
@@ -505,6 +517,10 @@ impl Oracles {
         node: usize,
         machine: &M,
     ) -> Result<(), Violation> {
+        // Such a member leaves due work undone.
+        if self.lost_directories.has_noticed(node) {
+            return Ok(());
+        }
         self.committed_log.on_loop_iteration(node, machine)?;
         let configs = self.committed_log.configurations();
         if !self.releases.has_old_member() {
@@ -541,6 +557,7 @@ impl Oracles {
     pub fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
         self.quorum_check.on_publish(node, view, self.time);
         self.restarts.on_publish(node, view);
+        self.lost_directories.on_publish(node, view)?;
         self.restores.on_publish(view);
         self.v3.model.on_publish(view);
         self.releases.on_publish(node, view);

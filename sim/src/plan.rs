@@ -10,6 +10,7 @@
 mod aimed;
 mod display;
 mod draw;
+mod lost_files;
 mod triggered;
 
 #[cfg(test)]
@@ -17,6 +18,7 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 
+use crate::disk::loss::FileLoss;
 use crate::disk::rot::Rot;
 use crate::external::{certificates, discovery, dns::DnsFault};
 
@@ -213,6 +215,22 @@ pub enum Fault {
         /// Until the impostor is stopped.
         length_us: u64,
     },
+    /// A member is stopped, loses files, and is started again.
+    LoseFiles {
+        /// The host.
+        host: usize,
+        /// The files, and what happens to them.
+        loss: FileLoss,
+        /// Until they are put back, if the member has refused to start.
+        length_us: u64,
+    },
+    /// The directory of a running member disappears.
+    LoseDirectory {
+        /// The host.
+        host: usize,
+        /// Until the member is restarted with its directory.
+        length_us: u64,
+    },
     /// The data of a host is copied, if its member takes part.
     Copy {
         /// The host.
@@ -348,6 +366,8 @@ impl Fault {
             | Self::Certificate { host, .. }
             | Self::Wipe { host, .. }
             | Self::Twin { host, .. }
+            | Self::LoseFiles { host, .. }
+            | Self::LoseDirectory { host, .. }
             | Self::Copy { host }
             | Self::Restore { host, .. } => Some(*host),
         }

@@ -38,6 +38,10 @@ pub enum RngStream {
     /// The options for bootstrap, member addition and followers with full disks. They have their
     /// own stream so that drawing them does not change the other options of a seed.
     Members = 9,
+    /// Whether a run has lost files.
+    FileLossOptions = 141,
+    /// The losses of files themselves.
+    FileLosses = 142,
     /// The options of v3 discovery.
     Discovery = 12,
     /// The options of corruption checks.

@@ -31,6 +31,7 @@ impl Scenario {
     pub fn with(seed: u64, options: Options) -> Self {
         let options = options.normalized();
         let mut plan = Plan::draw(&options, &mut SimRng::new(seed, RngStream::Faults));
+        plan.add_file_losses(&options, seed);
         plan.add_triggered(&options, seed);
         Self { seed, options, plan }
     }

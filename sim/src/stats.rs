@@ -140,6 +140,10 @@ counters! {
     misreads,
     /// Starts refused because of damaged data.
     damage_refused,
+    /// Deletions and truncations of files of stopped members.
+    files_lost,
+    /// Directories that were taken away from running members.
+    directories_lost,
     /// Members that lost all their data.
     wiped,
     /// Starts refused because the member had lost its data.

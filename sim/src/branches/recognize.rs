@@ -28,6 +28,7 @@ const REFUSALS: &[(&str, Branch)] = &[
     ("is not a segment of the log", Branch::RefuseDamagedLogHeader),
     ("the log is damaged", Branch::RefuseDamagedLog),
     ("no snapshot up to that entry", Branch::RefuseWithoutSnapshot),
+    ("is missing", Branch::RefuseLostFiles),
     ("but -name", Branch::RefuseSwapped),
     ("had another data directory", Branch::RefuseReplaced),
     ("discovery", Branch::RefuseDiscovery),

@@ -19,7 +19,7 @@ impl FileSystem {
     pub(crate) fn may_refuse_start(&self) -> bool {
         let needed =
             [FileKind::Log, FileKind::Identity].map(|kind| kind.inodes(&self.names)).concat();
-        if needed.into_iter().any(|inode| self.is_corrupt(inode)) {
+        if self.has_lost_files || needed.into_iter().any(|inode| self.is_corrupt(inode)) {
             return true;
         }
         let log = FileKind::Log.inodes(&self.names).pop().and_then(|last| self.files.get(&last));

@@ -62,6 +62,11 @@ pub struct FileSystem {
     pub(super) misreads: u64,
     /// The files that the last process misread.
     pub(super) misread_files: BTreeSet<Inode>,
+    /// The directory before it lost files, until a process changes it.
+    pub(super) intact: Option<Box<Self>>,
+    /// Whether files were lost. The member may then lack a fallback for its newest snapshot.
+    pub(super) has_lost_files: bool,
+    pub(super) is_unlinked: bool,
 }
 
 /// A directory change that is not durable yet.
@@ -164,9 +169,13 @@ impl FileSystem {
         digest.value()
     }
 
-    /// A copy of the durable state.
+    /// A copy of the durable state, with any lost files that can still be put back.
     pub fn durable_copy(&self) -> Self {
+        if let Some(intact) = &self.intact {
+            return intact.durable_copy();
+        }
         Self {
+            has_lost_files: self.has_lost_files,
             files: self.files.iter().map(|(inode, file)| (*inode, file.durable_copy())).collect(),
             next_inode: self.next_inode,
             names: self.durable_names.clone(),
@@ -199,6 +208,9 @@ impl FileSystem {
 
     /// Creates a directory and its parents.
     pub fn make_dir(&mut self, path: &str) {
+        if self.begin_change().is_err() {
+            return;
+        }
         let mut end = 0;
         while end < path.len() {
             end = path[end..].find('/').map_or(path.len(), |at| end + at);
@@ -212,6 +224,9 @@ impl FileSystem {
 
     /// The entries of a directory, sorted by name; empty if it does not exist.
     pub fn list(&self, path: &str) -> Vec<DirEntry> {
+        if self.is_unlinked {
+            return Vec::new();
+        }
         let inside = |name: &str| -> Option<String> {
             (parent(name) == path).then(|| name[path.len()..].trim_start_matches('/').to_owned())
         };
@@ -235,6 +250,7 @@ impl FileSystem {
     /// The file does not exist, or no descriptor is left.
     pub fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {
         self.check_system_fd()?;
+        self.check_linked()?;
         let file = self.names.get(path).and_then(|inode| self.files.get(inode));
         let file = file.ok_or_else(|| error(DiskErrorKind::NotFound, "read: no such file"))?;
         let content = file.content();
@@ -253,6 +269,7 @@ impl FileSystem {
     /// The file exists, its directory does not, or no descriptor is left.
     pub fn create(&mut self, path: &str) -> Result<Inode, DiskError> {
         self.check_fd()?;
+        self.begin_change()?;
         let dir = parent(path);
         if !dir.is_empty() && !self.dirs.contains(dir) {
             return Err(error(DiskErrorKind::NotFound, "create: no such directory"));
@@ -276,6 +293,7 @@ impl FileSystem {
     /// The file does not exist, or no descriptor is left.
     pub fn open(&mut self, path: &str) -> Result<Inode, DiskError> {
         self.check_fd()?;
+        self.begin_change()?;
         let inode = self.names.get(path).copied();
         let inode = inode.ok_or_else(|| error(DiskErrorKind::NotFound, "open: no such file"))?;
         *self.open.entry(inode).or_default() += 1;
@@ -368,6 +386,7 @@ impl FileSystem {
     /// # Errors
     /// The file does not exist.
     pub fn rename(&mut self, from: &str, to: Arc<str>) -> Result<(), DiskError> {
+        self.begin_change()?;
         if self.dirs.contains(from) {
             move_dir(&mut self.dirs, &mut self.names, from, &to);
             self.pending.push(DirChange::RenameDir(Arc::from(from), to));
@@ -383,7 +402,7 @@ impl FileSystem {
 
     /// Removes a file, if it exists.
     pub fn remove(&mut self, path: Arc<str>) {
-        if self.names.remove(&path).is_some() {
+        if self.begin_change().is_ok() && self.names.remove(&path).is_some() {
             self.pending.push(DirChange::Unlink(path));
         }
     }
@@ -426,6 +445,7 @@ impl FileSystem {
     /// Releases the lock of the process and closes its files.
     pub(super) fn end_process(&mut self) {
         self.locked = false;
+        self.is_unlinked = false;
         if self.fd_exhaustion == FdExhaustion::Process {
             self.fd_exhaustion = FdExhaustion::None;
         }

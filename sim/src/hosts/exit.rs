@@ -217,6 +217,7 @@ impl HostStates {
                 stats.files_refused += u64::from(lacks_fds);
                 true
             }
+            Exit::Refused(refusal) if files.can_undo_loss() => !refusal.hints.is_empty(),
             // All members run the same release, so a version mismatch explains nothing.
             Exit::Refused(refusal)
                 if refusal.hints.iter().any(|hint| hint.contains(" reports 3.")) =>

@@ -13,7 +13,7 @@ use crate::stats::Stats;
 
 use super::membership::{self, ChangeResult};
 use super::triggers::{Firing, HostEvent};
-use super::{HostStates, data};
+use super::{HostStates, data, lost_files};
 
 /// A crash that is armed for a particular [`Moment`].
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +43,8 @@ pub(crate) enum FaultEvent {
     FixCertificate(usize),
     /// The membership change with this number is retried at another member.
     RetryChange(usize),
+    /// The lost files or the lost directory of a host are put back.
+    PutBack(usize),
     /// Swapped directories are swapped back.
     SwapBack,
     /// The impostor (a duplicate of another host's member) on a host is stopped.
@@ -62,6 +64,7 @@ impl FaultEvent {
             Self::FixList(host) => (23, host),
             Self::FixDns(host) => (24, host),
             Self::RetryChange(number) => (25, number),
+            Self::PutBack(host) => (57, host),
             Self::SwapBack => (26, 0),
             Self::StopImpostor(host) => (27, host),
             Self::FixDiscovery => (28, 0),
@@ -173,6 +176,7 @@ pub(crate) trait Injector: Hosts + Sized {
             FaultEvent::FixDns(host) => self.parts().dns.set_fault(host, None),
             FaultEvent::FixCertificate(host) => self.parts().certificates.set_fault(host, None),
             FaultEvent::RetryChange(number) => membership::send_change(self, number),
+            FaultEvent::PutBack(host) => lost_files::put_back(self, host),
             FaultEvent::SwapBack => data::swap_back(self),
             FaultEvent::StopImpostor(host) => membership::stop_impostor(self, host),
             FaultEvent::FixDiscovery => self.set_discovery_fault(None),
@@ -259,6 +263,12 @@ pub(crate) trait Injector: Hosts + Sized {
             }
             Fault::Twin { host, of, length_us } => {
                 membership::start_impostor(self, host, of, length_us);
+            }
+            Fault::LoseFiles { host, loss, length_us } => {
+                lost_files::lose_files(self, host, loss, length_us);
+            }
+            Fault::LoseDirectory { host, length_us } => {
+                lost_files::lose_directory(self, host, length_us);
             }
             Fault::Copy { host } => data::back_up(self, host),
             Fault::Restore { host, down_us } => data::restore(self, host, down_us),

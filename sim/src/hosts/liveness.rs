@@ -76,6 +76,7 @@ pub(crate) fn heal(world: &mut impl Liveness, healthy: &[usize]) {
         world.handle_fault_event(FaultEvent::FixList(host));
         world.handle_fault_event(FaultEvent::FixDns(host));
         world.handle_fault_event(FaultEvent::FixCertificate(host));
+        world.handle_fault_event(FaultEvent::PutBack(host));
         world.files(host).cancel_misread();
         if !healthy.contains(&host) {
             exclude_host(world, host);

@@ -81,7 +81,7 @@ impl<M: Machine> World<M> {
         }
         let running = self.hosts[process.host].process(process);
         let is_running = running.map(|running| running.exit_reasons.on_loop_iteration()).is_some();
-        if must_halt && is_running {
+        if must_halt && is_running && !self.oracles.lost_directories.has_noticed(process.host) {
             let detail = "keeps running after a failed sync".to_owned();
             self.fail(Violation::safety("fault_halts", process.host, detail));
         }

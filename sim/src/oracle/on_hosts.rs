@@ -21,6 +21,7 @@ impl Oracles {
         self.membership.on_start(node);
         self.publications.on_start(node, self.committed_log.last_index());
         self.quorum_check.on_start(node);
+        self.lost_directories.on_start(node);
         self.old_copies.on_start(node);
         self.swapped_directories.on_start(node);
         self.repetition.on_start(node);
@@ -41,6 +42,12 @@ impl Oracles {
     /// Records that a process resumes after a pause.
     pub fn on_resume(&mut self, node: usize) {
         self.quorum_check.on_resume(node, self.time);
+        self.lost_directories.on_resume(node, self.time);
+    }
+
+    /// Records that a running member has lost its directory.
+    pub(crate) fn on_directory_lost(&mut self, node: usize) {
+        self.lost_directories.on_loss(node, self.time);
     }
 
     /// Checks the exit of a member that halts by itself.

@@ -77,6 +77,12 @@ impl Rules {
         self.disturbance.on_start(host);
     }
 
+    /// Stops observing the process on a host.
+    pub(super) fn forget(&mut self, host: usize) {
+        self.processes[host] = None;
+        self.disturbance.on_start(host);
+    }
+
     /// Records an input that `node` is about to handle. The cluster has `committed` so far.
     pub(super) fn on_input(
         &mut self,

@@ -72,6 +72,12 @@ impl fmt::Display for Fault {
             Self::Service { trouble, length_us } => {
                 write!(f, "the discovery service is wrong ({trouble:?}) {}", for_us(*length_us))
             }
+            Self::LoseFiles { host, loss, length_us } => {
+                write!(f, "n{host} loses files ({loss:?}) {}", for_us(*length_us))
+            }
+            Self::LoseDirectory { host, length_us } => {
+                write!(f, "n{host} runs without its directory {}", for_us(*length_us))
+            }
             Self::Wipe { host, down_us } => {
                 write!(f, "the data of n{host} is lost, down {}", for_us(*down_us))
             }

@@ -166,6 +166,8 @@ fn halve(fault: &mut Fault) {
         | Fault::Swap { length_us, .. }
         | Fault::Twin { length_us, .. }
         | Fault::Service { length_us, .. }
+        | Fault::LoseFiles { length_us, .. }
+        | Fault::LoseDirectory { length_us, .. }
         | Fault::WrongList { length_us, .. } => half(length_us),
         Fault::Crash { down_us, .. }
         | Fault::Stop { down_us, .. }

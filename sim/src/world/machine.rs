@@ -129,7 +129,7 @@ impl WorldState {
             }
             is_running && running.exit_reasons.must_halt()
         });
-        if must_halt {
+        if must_halt && !self.oracles.lost_directories.has_noticed(host) {
             let detail = "keeps running after a failed sync".to_owned();
             self.fail(Violation::safety("fault_halts", host, detail));
         }

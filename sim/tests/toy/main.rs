@@ -32,6 +32,7 @@ fn options(seed: u64) -> Options {
         sync_error_kills: 0,
         wrong_list_mean_ms: 0,
         wipe_mean_ms: 0,
+        file_losses: 0,
         change_mean_ms: 0,
         spares: 0,
         swap_mean_ms: 0,
@@ -110,6 +111,8 @@ fn correct_toy_passes_all_oracles() {
         "promotions_refused",
         // Faults never corrupt the toy's file, and the toy starts without contacting its peers.
         "rotten",
+        "files_lost",
+        "directories_lost",
         "misreads",
         "damage_refused",
         "damage_exits",
