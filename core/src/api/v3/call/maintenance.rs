@@ -26,7 +26,6 @@ pub(super) fn status(CallContext { view, settings, .. }: CallContext<'_>) -> Sta
     let number = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
     let size = number(view.bytes());
     let no_leader = view.leader.is_none().then(|| RpcError::NoLeader.text().to_string());
-    let disk_fault = HealthVerdict::of(view).disk_fault();
     let versions = ClientVersions::of(view);
     StatusResponse {
         header: Some(header(view, view.keys.revision())),
@@ -40,7 +39,6 @@ pub(super) fn status(CallContext { view, settings, .. }: CallContext<'_>) -> Sta
         errors: no_leader
             .into_iter()
             .chain(out_of_service(view))
-            .chain(disk_fault.map(|problem| format!("this member {}", problem.description())))
             .chain(view.alarms.iter().map(|alarm| describe(&alarm)))
             .collect(),
         db_size_quota: settings.quota.map_or(0, number),
