@@ -45,8 +45,8 @@
 //! - The faults of the network, of processes and of clocks, and power losses.
 //!
 //! # Runs without a verdict
-//! - `stranded`: only members that have left knew of the last removal, so no quorum remains. etcd
-//!   has the same risk with two members.
+//! - `stranded`: no quorum remains, because a majority has lost its data, or only members that have
+//!   left knew of the last removal. Only liveness is excused, in at most 3 % of the runs.
 //! - `untold`: a member runs on an older copy of its directory, and no remaining peer can detect
 //!   that. It may violate safety unknowingly. At most 2 % of the random runs may end this way.
 //!
@@ -62,7 +62,7 @@
 //! - Members that lose their data before the cluster has formed, or before the log has their name;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum
 //!   is left without them.
-//! - Media errors; backups, `quorate join`, `-wal-dir`, `-strict-reconfig-check` and
+//! - Media errors; backups, `quorate join`, `-wal-dir` and
 //!   `-initial-cluster-form majority`. Tests of the core and of real processes cover those.
 //! - A file system that makes a name durable together with its file.
 
