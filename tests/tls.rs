@@ -5,10 +5,13 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, thread};
 
+use rcgen::DnValue;
+
 use crate::support::certificates::{IssuedCert, TestCa, ValidityPeriod, replace_file};
 use crate::support::client::Client;
 use crate::support::cluster::Cluster;
 use crate::support::process::Signal;
+use crate::support::proxy::Proxy;
 use crate::support::refusal::{is_absent, run};
 use crate::support::wait::wait_until;
 use crate::support::{QUORATE, SkipReason, etcd, report_skipped};
@@ -133,6 +136,83 @@ fn client_certificate_authenticates_its_common_name() {
     );
     assert_eq!(send("GET", "/v2/auth/users", None, ""), 401, "the user infra is not root");
     assert_eq!(send("PUT", "/v2/keys/other", Some(root), ""), 201);
+}
+
+#[test]
+fn last_common_name_counts_in_any_string_type() {
+    let mut tls = TlsCluster::new(1);
+    let mut command = tls.command(0);
+    command.arg("-client-cert-allowed-cn=infra");
+    tls.cluster.start_with(0, command);
+    tls.cluster.await_ready();
+    for (first, last, is_allowed) in [
+        ("infra", "alice".into(), false),
+        ("infra", DnValue::UniversalString("alice".try_into().unwrap()), false),
+        ("Users", "infra".into(), true),
+        ("Users", DnValue::PrintableString("infra".try_into().unwrap()), true),
+        ("Users", DnValue::TeletexString("infra".try_into().unwrap()), true),
+        ("Users", DnValue::BmpString("infra".try_into().unwrap()), true),
+    ] {
+        let client = Client::with_tls(&tls.ca, Some(&tls.ca.issue_for_path(first, last.clone())));
+        assert_eq!(client.get(&tls.cluster.url(0, "/version")).is_ok(), is_allowed, "{last:?}");
+    }
+}
+
+#[test]
+fn proxy_certificate_names_no_user() {
+    let v2_auth = [
+        ("PUT", "/v2/auth/users/root", r#"{"user":"root","password":"pw"}"#),
+        ("PUT", "/v2/auth/enable", ""),
+        ("DELETE", "/v2/auth/roles/guest", ""),
+    ];
+    let v3_auth = [
+        ("POST", "/v3/auth/user/add", r#"{"name":"root","password":"pw"}"#),
+        ("POST", "/v3/auth/user/grant", r#"{"user":"root","role":"root"}"#),
+        ("POST", "/v3/auth/enable", "{}"),
+    ];
+    for setup in [v2_auth, v3_auth] {
+        let mut tls = TlsCluster::new(1);
+        let mut command = tls.command(0);
+        // The proxy's certificate names no host.
+        command.arg("-peer-client-cert-auth=false");
+        tls.cluster.start_with(0, command);
+        let TlsCluster { cluster, ca } = &mut tls;
+        cluster.await_ready();
+        let certificate = ca.issue_for_user("root");
+        certificate.write(cluster.dir(), "proxy");
+        let root = Client::with_tls(ca, Some(&certificate));
+        let send = |client: &Client, method, url: String, body: &str| {
+            // This header asks a proxy to drop its own mark.
+            let headers = [("Connection".to_owned(), "grpcgateway-accept".to_owned())].into();
+            let response =
+                client.request(method, &url, &headers, (!body.is_empty()).then_some(body));
+            response.expect("the server responds").status
+        };
+        for (method, path, body) in setup {
+            wait_until(path, || send(&root, method, cluster.url(0, path), body) < 300);
+        }
+        let dir = cluster.dir().display();
+        let proxy = Proxy::started(&[
+            "-proxy=on",
+            "-proxy-dial-timeout=30000",
+            &format!("-initial-cluster={}", cluster.initial_cluster()),
+            &format!("-peer-cert-file={dir}/proxy.pem"),
+            &format!("-peer-key-file={dir}/proxy.key"),
+            &format!("-peer-trusted-ca-file={dir}/ca.pem"),
+        ]);
+        let anonymous = |method, path, body| send(&Client::new(), method, proxy.url(path), body);
+        for (method, path) in [
+            ("GET", "/v2/keys/"),
+            ("GET", "/v2/auth/users"),
+            ("GET", "/quorate/usage"),
+            ("DELETE", "/v2/members/7"),
+        ] {
+            assert_ne!(send(&root, method, cluster.url(0, path), ""), 401, "{path}");
+            assert_eq!(anonymous(method, path, ""), 401, "{path}");
+        }
+        assert_eq!(anonymous("GET", "/quorate/backup", ""), 401);
+        assert_eq!(anonymous("POST", "/v3/kv/range", r#"{"key":"aw=="}"#) / 100, 4);
+    }
 }
 
 #[test]

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, IsCa, Issuer,
-    KeyIdMethod, KeyPair, PKCS_ECDSA_P256_SHA256, RevokedCertParams, SerialNumber, date_time_ymd,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, DnValue, IsCa,
+    Issuer, KeyIdMethod, KeyPair, PKCS_ECDSA_P256_SHA256, RevokedCertParams, SerialNumber,
+    date_time_ymd,
 };
 
 /// The serial number of the next certificate.
@@ -80,11 +81,25 @@ impl TestCa {
         self.sign(&[], ValidityPeriod::Current, user)
     }
 
+    /// Issues a client certificate with two common names.
+    #[allow(dead_code, reason = "the unit tests of the daemon include this file too")]
+    pub(crate) fn issue_for_path(&self, first: &str, last: DnValue) -> IssuedCert {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, first);
+        // rcgen keeps one value for each type, so the second is given by its OID.
+        params.distinguished_name.push(DnType::CustomDnType(vec![2, 5, 4, 3]), last);
+        self.sign_params(params)
+    }
+
     fn sign(&self, names: &[&str], validity: ValidityPeriod, common_name: &str) -> IssuedCert {
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         let mut params = CertificateParams::new(names).expect("the names must be valid");
         params.distinguished_name.push(DnType::CommonName, common_name);
         validity.apply_to(&mut params);
+        self.sign_params(params)
+    }
+
+    fn sign_params(&self, mut params: CertificateParams) -> IssuedCert {
         let serial = NEXT_SERIAL.fetch_add(1, Ordering::Relaxed);
         params.serial_number = Some(SerialNumber::from(serial));
         let key = key();

@@ -22,6 +22,9 @@ use super::time::Duration;
 use super::tls::TlsRole;
 pub use crate::compat::base::http::*;
 
+/// The header with which a proxy marks each request that it forwards.
+pub(crate) const PROXY_HEADER: &str = "grpcgateway-accept";
+
 /// The methods that etcd's resources support; every other token is [`Method::Other`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
@@ -91,6 +94,13 @@ impl RequestHead {
     /// The first value of the header `name`, which is given in lower case.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str())
+    }
+
+    /// The user that the connection's certificate, with `common_name`, names for this request. The
+    /// certificate of a proxy does not identify the proxy's clients.
+    pub fn certified_user<'a>(&self, common_name: Option<&'a str>) -> Option<&'a str> {
+        common_name
+            .filter(|_| self.header(PROXY_HEADER).is_none() || planted!(LendProxyCertificate))
     }
 }
 

@@ -16,7 +16,7 @@ use hyper::http::response;
 use hyper::{Request, StatusCode};
 use quorate_core::api::limits;
 use quorate_core::api::v2::keys;
-use quorate_core::api::v3::forward::HttpPlan;
+use quorate_core::api::v3::forward::{HttpPlan, PROXY_HEADER};
 use quorate_core::base::http::Reply;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
@@ -80,7 +80,7 @@ impl<P: Platform> Forwarder<P> {
         let Some(mut head) = head else {
             return limits::url_too_long_to_forward(MAX_URI_BYTES).into();
         };
-        add_forwarded_for(&mut head.headers, caller);
+        head.headers = upstream_headers(&head.headers, caller);
         if let Some(body) = &checked_body {
             head.headers.insert(CONTENT_LENGTH, body.len().into());
         }
@@ -229,7 +229,7 @@ fn upstream_request(outgoing: &Outgoing<'_>, body: ClientBody) -> Request<Client
     let mut request = Request::new(body);
     *request.method_mut() = parts.method.clone();
     *request.uri_mut() = parts.uri.clone();
-    *request.headers_mut() = forwarded_headers(&parts.headers);
+    *request.headers_mut() = parts.headers.clone();
     let headers = request.headers_mut();
     if outgoing.plan.is_upgrade {
         headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
@@ -238,6 +238,15 @@ fn upstream_request(outgoing: &Outgoing<'_>, body: ClientBody) -> Request<Client
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }
     request
+}
+
+/// Returns the headers that a member gets. The proxy adds its own last, so that the client's
+/// `Connection` header cannot remove them.
+fn upstream_headers(headers: &HeaderMap, caller: &ConnectInfo) -> HeaderMap {
+    let mut headers = forwarded_headers(headers);
+    headers.insert(PROXY_HEADER, HeaderValue::from_static("*/*"));
+    add_forwarded_for(&mut headers, caller);
+    headers
 }
 
 fn add_forwarded_for(headers: &mut HeaderMap, caller: &ConnectInfo) {

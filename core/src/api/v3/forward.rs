@@ -8,7 +8,7 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::{GrpcCode, RpcMethod, RpcRequest, Status, gateway};
-use crate::base::http::{Method, RequestHead, websocket};
+use crate::base::http::{self, Method, RequestHead, websocket};
 use crate::base::url::Url;
 use crate::config::ProxyMode;
 use crate::interface::{RouteDecision, Routes};
@@ -17,7 +17,7 @@ use crate::proto::maintenance::AlarmAction;
 
 /// Marks a forwarded call, so that a member does not take the proxy's certificate for the identity
 /// of its clients. etcd's members look for this header of their JSON gateway.
-pub const PROXY_HEADER: &str = "grpcgateway-accept";
+pub const PROXY_HEADER: &str = http::PROXY_HEADER;
 
 /// What the calls of a method can do to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -95,9 +95,11 @@ impl<P: Platform> ClientPort<P> {
             }
             ready_at = self.platform.mono();
             if view.auth.enabled {
-                trace.update(|record| record.set_v2_user(head, common_name(caller)));
+                trace.update(|record| {
+                    record.set_v2_user(head, head.certified_user(common_name(caller)))
+                });
             }
-        } else if let Some(name) = common_name(caller) {
+        } else if let Some(name) = head.certified_user(common_name(caller)) {
             trace.update(|record| record.set_user(name));
         }
         match parsed {

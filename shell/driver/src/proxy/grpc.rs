@@ -23,7 +23,7 @@ use quorate_core::interface::Routes;
 use tokio::sync::Mutex;
 use tracing::debug;
 
-use super::{Forwarder, add_forwarded_for, forwarded_headers, report_failure};
+use super::{Forwarder, forwarded_headers, report_failure, upstream_headers};
 use crate::grpc_client::{ChannelOptions, GrpcChannel};
 use crate::http::{BodyError, BodyStream, RequestBody, ResponseBody};
 use crate::mailbox::Mailbox;
@@ -214,12 +214,10 @@ impl<P: Platform> Forwarder<P> {
 }
 
 fn upstream_request(mut head: Parts, caller: &ConnectInfo) -> Request<()> {
-    let mut headers = forwarded_headers(&head.headers);
+    let mut headers = upstream_headers(&head.headers, caller);
     headers.remove(HOST);
     headers.remove(CONTENT_LENGTH);
     headers.insert(TE, HeaderValue::from_static("trailers"));
-    headers.insert(forward::PROXY_HEADER, HeaderValue::from_static("*/*"));
-    add_forwarded_for(&mut headers, caller);
     head.headers = headers;
     Request::from_parts(head, ())
 }

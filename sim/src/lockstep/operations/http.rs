@@ -9,6 +9,7 @@ use quorate_core::api::v2::auth::{self, AuthAction, AuthTarget};
 use quorate_core::api::v2::keys;
 use quorate_core::api::v2::members::change::{self, MemberTarget};
 use quorate_core::api::v2::render::{Rendered, render};
+use quorate_core::api::v3::forward::PROXY_HEADER;
 use quorate_core::api::{KeyAction, KeyTarget, RenderContext};
 use quorate_core::base::http::{Method, Reply, RequestHead};
 use quorate_core::base::time::WallTime;
@@ -28,11 +29,22 @@ pub(super) struct HttpRequest {
     body: String,
     /// A user name and a password.
     pub(super) credentials: Option<(&'static str, &'static str)>,
+    /// The common name in the certificate of the connection.
+    pub(super) certificate: Option<&'static str>,
+    /// Whether the connection is a proxy's.
+    pub(super) is_proxied: bool,
 }
 
 impl HttpRequest {
     pub(super) fn new(method: Method, target: impl Into<String>) -> Self {
-        Self { method, target: target.into(), body: String::new(), credentials: None }
+        Self {
+            method,
+            target: target.into(),
+            body: String::new(),
+            credentials: None,
+            certificate: None,
+            is_proxied: false,
+        }
     }
 
     pub(super) fn with_json(self, body: &Value) -> Self {
@@ -45,7 +57,11 @@ impl HttpRequest {
         let authorization = self.credentials.map(|(user, password)| {
             format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
         });
-        let headers = [("content-type", content_type), ("authorization", authorization)];
+        let headers = [
+            ("content-type", content_type),
+            ("authorization", authorization),
+            (PROXY_HEADER, self.is_proxied.then(|| "*/*".to_owned())),
+        ];
         let headers = headers.into_iter().filter_map(|(name, value)| Some((name.into(), value?)));
         let (path, query) = (path.to_owned(), query.to_owned());
         RequestHead { method: self.method, path, query, headers: headers.collect() }
@@ -65,12 +81,11 @@ impl<M: Machine> Operator<'_, M> {
     /// Sends a request to a host. Returns the reply once all members have applied its effect.
     pub(super) fn call_at(&mut self, host: usize, request: &HttpRequest) -> Result<Reply, Failure> {
         self.world.stats.operations += 1;
-        let (head, body) = (request.head(), request.body.as_bytes());
-        let reply = match route(&head) {
+        let reply = match route(&request.head()) {
             Route::Reply(reply) => reply,
-            Route::Keys(target) => self.serve_keys(host, &head, &target)?,
-            Route::Members(target) => self.serve_members(host, &head, &target, body)?,
-            Route::Auth(target) => self.serve_auth(host, &head, &target, body)?,
+            Route::Keys(target) => self.serve_keys(host, request, &target)?,
+            Route::Members(target) => self.serve_members(host, request, &target)?,
+            Route::Auth(target) => self.serve_auth(host, request, &target)?,
             Route::Resource(mut resource) => {
                 if let Some(read) = resource.quorum_read(&*self.view(host)?) {
                     resource = resource.after_read(&self.request(host, read)?);
@@ -83,8 +98,14 @@ impl<M: Machine> Operator<'_, M> {
         Ok(reply)
     }
 
-    fn has_access(&mut self, view: &View, head: &RequestHead, access: Access<'_>) -> bool {
-        match authorize_both_apis(&view.auth, &view.users, head, None, access) {
+    fn has_access(&mut self, view: &View, request: &HttpRequest, access: Access<'_>) -> bool {
+        match authorize_both_apis(
+            &view.auth,
+            &view.users,
+            &request.head(),
+            request.certificate,
+            access,
+        ) {
             AuthVerdict::Password { user, password, hash, granted } => {
                 if self.passwords.is_known_correct(&user, &password, &hash) {
                     return granted;
@@ -107,16 +128,16 @@ impl<M: Machine> Operator<'_, M> {
     fn serve_keys(
         &mut self,
         host: usize,
-        head: &RequestHead,
+        request: &HttpRequest,
         target: &KeyTarget,
     ) -> Result<Reply, Failure> {
         let view = self.view(host)?;
-        let cluster = view.cluster_id;
+        let (head, cluster) = (&request.head(), view.cluster_id);
         let action = match keys::parse(head, target, &[], cluster) {
             Ok(action) => action,
             Err(refusal) => return Ok(refusal),
         };
-        if !self.has_access(&view, head, target.access(head.method, &action)) {
+        if !self.has_access(&view, request, target.access(head.method, &action)) {
             return Ok(keys::unauthorized(cluster));
         }
         let response = match action {
@@ -137,12 +158,12 @@ impl<M: Machine> Operator<'_, M> {
     fn serve_members(
         &mut self,
         host: usize,
-        head: &RequestHead,
+        request: &HttpRequest,
         target: &MemberTarget,
-        body: &[u8],
     ) -> Result<Reply, Failure> {
+        let (head, body) = (&request.head(), request.body.as_bytes());
         let view = self.view(host)?;
-        if !self.has_access(&view, head, Access::Root) {
+        if !self.has_access(&view, request, Access::Root) {
             return Ok(auth::unauthorized());
         }
         let parsed = change::parse(head, target, body, view.cluster_id);
@@ -158,12 +179,13 @@ impl<M: Machine> Operator<'_, M> {
     fn serve_auth(
         &mut self,
         host: usize,
-        head: &RequestHead,
+        request: &HttpRequest,
         target: &AuthTarget,
-        body: &[u8],
     ) -> Result<Reply, Failure> {
+        let (head, body) = (&request.head(), request.body.as_bytes());
         let view = self.view(host)?;
-        if target.access(head.method).is_some_and(|access| !self.has_access(&view, head, access)) {
+        if target.access(head.method).is_some_and(|access| !self.has_access(&view, request, access))
+        {
             return Ok(auth::unauthorized());
         }
         let mut change = match auth::parse(head, target, body, &view, self.rng.seed()) {

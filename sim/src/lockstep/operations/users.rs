@@ -193,6 +193,11 @@ impl<M: Machine> Operator<'_, M> {
         for change in setup.into_iter().chain([Change::SetEnabled(true)]) {
             self.call(&change.request(), model.apply(change))?;
         }
+        for (is_proxied, status) in [(false, 200), (true, 401)] {
+            let mut request = HttpRequest::new(Method::Get, "/v2/auth/users");
+            (request.certificate, request.is_proxied) = (Some(ROOT), is_proxied);
+            self.call(&request, status)?;
+        }
         for _ in 0..self.world.options.operations {
             if self.rng.below(3) == 0 {
                 self.send_change(&mut model)?;
@@ -223,6 +228,15 @@ impl<M: Machine> Operator<'_, M> {
         }
     }
 
+    /// Sometimes adds the certificate of a client or a proxy. Returns the credentials that have the
+    /// same effect as the request's.
+    fn add_certificate(&mut self, request: &mut HttpRequest, model: &Model) -> Credentials {
+        request.certificate = (self.rng.below(4) > 0).then(|| self.pick(&USERS));
+        request.is_proxied = self.rng.coin();
+        let name = request.certificate.filter(|_| !request.is_proxied);
+        request.credentials.or_else(|| Some((name?, model.users.get(name?)?.password)))
+    }
+
     fn send_change(&mut self, model: &mut Model) -> Result<(), Failure> {
         let (user, role, permission) = (self.pick(&USERS), self.pick(&ROLES), self.permission());
         let change = match self.rng.below(14) {
@@ -248,7 +262,8 @@ impl<M: Machine> Operator<'_, M> {
         let mut request = change.request();
         request.credentials =
             if self.rng.below(4) == 0 { self.credentials(model) } else { root_credentials(model) };
-        let status = if model.is_root(request.credentials) { model.apply(change) } else { 401 };
+        let identity = self.add_certificate(&mut request, model);
+        let status = if model.is_root(identity) { model.apply(change) } else { 401 };
         self.call(&request, status).map(drop)
     }
 
@@ -259,7 +274,8 @@ impl<M: Machine> Operator<'_, M> {
         let mut request = HttpRequest::new(method, target);
         request.credentials = self.credentials(model);
         let kind = KINDS[usize::from(!matches!(method, Method::Get | Method::Head))];
-        let is_allowed = model.allows(request.credentials, kind, key, recursive);
+        let identity = self.add_certificate(&mut request, model);
+        let is_allowed = model.allows(identity, kind, key, recursive);
         let host = self.any_voter();
         let status = self.call_at(host, &request)?.status;
         let outcome = (status != 401, status < 500);

@@ -32,7 +32,8 @@ pub enum AuthVerdict {
 }
 
 /// Authorizes a v2 request. `common_name` comes from a required and verified client certificate,
-/// and is used only without an `Authorization` header. If it names no user, the client is a guest.
+/// and is used only without an `Authorization` header or a proxy. If it names no user, the client
+/// is a guest.
 pub fn authorize(
     auth: &Auth,
     head: &RequestHead,
@@ -44,7 +45,7 @@ pub fn authorize(
     }
     let header = head.header("authorization").unwrap_or_default();
     if header.is_empty() {
-        return verdict(match common_name.and_then(|name| auth.user(name)) {
+        return verdict(match head.certified_user(common_name).and_then(|name| auth.user(name)) {
             Some(user) => auth.allows(user, access),
             None => auth.allows_guests(access),
         });
@@ -87,7 +88,7 @@ pub fn authorize_v3_root(
     };
     let header = head.header("authorization").unwrap_or_default();
     if header.is_empty() {
-        return verdict(common_name.is_some_and(is_admin));
+        return verdict(head.certified_user(common_name).is_some_and(is_admin));
     }
     let Some((user, password)) = parse_basic_auth(header) else { return AuthVerdict::Refused };
     let Ok(hash) = users.password_hash(&user) else { return AuthVerdict::Refused };

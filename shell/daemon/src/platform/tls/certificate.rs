@@ -6,9 +6,9 @@ use quorate_core::base::tls::Certificate;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::Error;
 use x509_cert::Certificate as Parsed;
-use x509_cert::der::asn1::{Ia5StringRef, ObjectIdentifier, PrintableStringRef, Utf8StringRef};
+use x509_cert::der::asn1::{Any, ObjectIdentifier};
 use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
-use x509_cert::der::{Decode as _, Encode as _};
+use x509_cert::der::{Decode as _, Tag, Tagged as _};
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, SubjectAltName};
 use x509_cert::name::Name;
@@ -92,11 +92,13 @@ pub(super) fn names_in(der: &CertificateDer<'_>) -> Certificate {
 fn names(parsed: &Parsed) -> Certificate {
     let mut names = Certificate::default();
     let certificate = parsed.tbs_certificate();
+    // A subject runs from the general to the specific, as in `/CN=Users/CN=alice`.
     names.common_name = certificate
         .subject()
         .iter()
-        .find(|attribute| attribute.oid == COMMON_NAME)
-        .and_then(|attribute| decode_string(&attribute.value.to_der().ok()?));
+        .filter(|attribute| attribute.oid == COMMON_NAME)
+        .last()
+        .and_then(|attribute| decode_string(&attribute.value));
     let Ok(Some((_, SubjectAltName(alternatives)))) = certificate.get_extension() else {
         return names;
     };
@@ -119,11 +121,20 @@ fn format_name(name: &Name) -> String {
     if text.is_empty() { "(no name)".to_owned() } else { text }
 }
 
-fn decode_string(der: &[u8]) -> Option<String> {
-    let utf8 = Utf8StringRef::from_der(der).map(|text| text.as_str().to_owned());
-    let printable = || PrintableStringRef::from_der(der).map(|text| text.as_str().to_owned());
-    let ascii = || Ia5StringRef::from_der(der).map(|text| text.as_str().to_owned());
-    utf8.or_else(|_| printable()).or_else(|_| ascii()).ok()
+/// Decodes the string types that Go accepts in a name. Like Go, it reads a T61String as Latin-1.
+fn decode_string(string: &Any) -> Option<String> {
+    let bytes = string.value();
+    let latin1 = || bytes.iter().copied().map(char::from).collect();
+    match string.tag() {
+        Tag::Utf8String => String::from_utf8(bytes.to_vec()).ok(),
+        Tag::PrintableString | Tag::Ia5String | Tag::NumericString => bytes.is_ascii().then(latin1),
+        Tag::TeletexString => Some(latin1()),
+        Tag::BmpString => {
+            let (units, []) = bytes.as_chunks() else { return None };
+            units.iter().map(|unit| char::from_u32(u16::from_be_bytes(*unit).into())).collect()
+        }
+        _ => None,
+    }
 }
 
 fn address(bytes: &[u8]) -> Option<IpAddr> {

@@ -141,7 +141,10 @@ impl<P: Platform> ClientPort<P> {
             signed: None,
             // As in etcd, a client certificate does not identify a v3 user at the gateway.
             common_name: None,
-            v2: V2Credentials { authorization, common_name: common_name(caller) },
+            v2: V2Credentials {
+                authorization,
+                common_name: head.certified_user(common_name(caller)),
+            },
         };
         let account = body.reservation.account().clone();
         let metadata = self.call_metadata(method, caller.address, credentials, account).await;
