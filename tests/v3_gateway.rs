@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::support::cluster::Cluster;
 use crate::support::raw;
+use crate::support::wait::wait_until;
 use crate::v3_users::{enable_auth, log_in, v3_post};
 
 pub(crate) struct WebSocket(BufReader<TcpStream>);
@@ -57,6 +58,19 @@ impl WebSocket {
     pub(crate) fn message(&mut self) -> Value {
         serde_json::from_slice(&self.frame().1).expect("a frame has one message")
     }
+}
+
+#[test]
+fn new_watches_do_not_postpone_progress_notifications() {
+    let mut cluster = Cluster::new(1).with_flags(&["-watch-progress-notify-interval=1s"]);
+    cluster.start_all();
+    cluster.await_ready();
+    let (mut socket, _) = WebSocket::open(&cluster, "/v3/watch", "");
+    wait_until("a watch gets a progress notification", || {
+        socket.send(1, r#"{"create_request":{"key":"aw==","progress_notify":true}}"#);
+        let result = socket.message()["result"].take();
+        result["header"].is_object() && result["created"].is_null()
+    });
 }
 
 #[test]

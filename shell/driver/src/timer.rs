@@ -54,6 +54,10 @@ impl<P: Platform> DeadlineTimer<P> {
         self.deadline = deadline;
     }
 
+    pub(crate) const fn is_set(&self) -> bool {
+        self.deadline.is_some()
+    }
+
     /// Resolves at the deadline. Stays pending if there is none.
     pub(crate) fn poll(&mut self, platform: &P, cx: &mut Context<'_>) -> Poll<()> {
         let Some(deadline) = self.deadline else { return Poll::Pending };

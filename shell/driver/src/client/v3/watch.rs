@@ -129,7 +129,7 @@ impl<P: Platform> WatchCall<P> {
         }
         self.listener.listen(id, request, &view.keys);
         self.open_watches.set(self.stream.len());
-        if request.progress_notify {
+        if request.progress_notify && !self.progress.is_set() {
             self.schedule_progress();
         }
     }
