@@ -1,6 +1,7 @@
 //! Tests TLS on the client and peer ports: which certificates are accepted, and how rejections are
 //! logged.
 
+use std::io::Write as _;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, thread};
@@ -213,6 +214,23 @@ fn proxy_certificate_names_no_user() {
         assert_eq!(anonymous("GET", "/quorate/backup", ""), 401);
         assert_eq!(anonymous("POST", "/v3/kv/range", r#"{"key":"aw=="}"#) / 100, 4);
     }
+}
+
+/// Root can read any file, so a repair in place stands in for `chmod`: size and time stay the same.
+#[test]
+fn failed_reload_is_retried() {
+    let mut tls = TlsCluster::new(1);
+    tls.start_all();
+    tls.cluster.await_ready();
+    let path = tls.cluster.dir().join("infra0.key");
+    let key = fs::read_to_string(&path).expect("the key is text");
+    replace_file(&path, &" ".repeat(key.len()));
+    tls.await_log(0, "cannot reload TLS files");
+    let mut file = fs::File::options().write(true).open(&path).expect("the key is writable");
+    let modified = file.metadata().and_then(|it| it.modified()).expect("the file has a time");
+    file.write_all(key.as_bytes()).expect("the key is written");
+    file.set_modified(modified).expect("the time is set");
+    tls.await_log(0, "reloaded the TLS files");
 }
 
 #[test]

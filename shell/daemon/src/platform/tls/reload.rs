@@ -65,6 +65,7 @@ pub(super) fn spawn_watcher(tls: &Arc<TlsManager>, stamps: FileStamps) {
 }
 
 async fn watch(tls: Weak<TlsManager>, mut loaded: FileStamps, mut hangup: Option<Signal>) {
+    let mut last_error = None;
     loop {
         let is_sighup = tokio::select! {
             biased;
@@ -73,15 +74,18 @@ async fn watch(tls: Weak<TlsManager>, mut loaded: FileStamps, mut hangup: Option
         };
         let Some(tls) = tls.upgrade() else { return };
         let current = FileStamps::of(&tls);
-        if current == loaded && !is_sighup {
+        let is_requested = current != loaded || is_sighup;
+        // A failure can end without a change of the stamps, such as by `chmod`. So it is retried.
+        if !is_requested && last_error.is_none() {
             continue;
         }
-        // A certificate and its key are rarely replaced at the same moment. In between they do not
-        // match, and loading fails. The second change triggers another attempt.
-        match tls.load() {
-            Ok(()) => info!("reloaded the TLS files: new connections use them"),
-            Err(cause) => error!("cannot reload TLS files, the old ones stay in use: {cause}"),
+        let error = tls.load().err();
+        match &error {
+            None => info!("reloaded the TLS files: new connections use them"),
+            Some(_) if error == last_error && !is_requested => {}
+            Some(cause) => error!("cannot reload TLS files, the old ones stay in use: {cause}"),
         }
+        last_error = error;
         loaded = current;
     }
 }
