@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use quorate_core::state::v3::auth::jwt::join_token;
 use serde_json::{Value, json};
 
 use crate::support::cluster::{Cluster, clear_etcd_env};
@@ -115,6 +116,26 @@ fn expired_token_opens_no_watch_on_its_stream() {
     assert!(printed().matches("PUT").count() == 1 || logins() != before, "{}", printed());
     drop(input);
     client.wait().expect("etcdctl exits");
+}
+
+#[test]
+fn eddsa_token_has_the_signature_that_openssl_computes() {
+    let keys = tempfile::tempdir().expect("a directory for the keys");
+    let flag = jwt_flag(keys.path(), "EdDSA", "genpkey -algorithm ed25519 -out KEY");
+    let mut cluster = Cluster::new(1).with_flags(&[&flag]);
+    cluster.start_all();
+    cluster.await_ready();
+    enable_auth(&cluster);
+    let token = log_in(&cluster, 0, "root");
+    let (signed, _) = token.rsplit_once('.').expect("a JWT");
+    fs::write(keys.path().join("signed"), signed).expect("a file is written");
+    openssl(keys.path(), "pkeyutl -sign -rawin -inkey key -in signed -out signature");
+    let mut signature = fs::read(keys.path().join("signature")).expect("a signature");
+    assert_eq!(token, join_token(signed, &signature));
+    signature[0] ^= 1;
+    let read =
+        |token: &str| v3_post(&cluster, 0, token, "kv/range", &json!({"key": "aw=="})).status;
+    assert_eq!([read(&token), read(&join_token(signed, &signature))], [200, 401]);
 }
 
 #[test]

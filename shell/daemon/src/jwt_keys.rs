@@ -7,11 +7,12 @@ use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_FIXED, ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED,
     ECDSA_P384_SHA384_FIXED_SIGNING, ECDSA_P521_SHA512_FIXED, ECDSA_P521_SHA512_FIXED_SIGNING,
-    EcdsaKeyPair, EcdsaSigningAlgorithm, KeyPair as _, ParsedPublicKey, RSA_PKCS1_2048_8192_SHA256,
-    RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, RSA_PKCS1_SHA256, RSA_PKCS1_SHA384,
-    RSA_PKCS1_SHA512, RSA_PSS_2048_8192_SHA256, RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512,
-    RSA_PSS_SHA256, RSA_PSS_SHA384, RSA_PSS_SHA512, RsaEncoding, RsaKeyPair, RsaParameters,
-    RsaPssSaltLength, VerificationAlgorithm,
+    ED25519, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _, ParsedPublicKey,
+    RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512,
+    RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512, RSA_PSS_2048_8192_SHA256,
+    RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512, RSA_PSS_SHA256, RSA_PSS_SHA384,
+    RSA_PSS_SHA512, RsaEncoding, RsaKeyPair, RsaParameters, RsaPssSaltLength,
+    VerificationAlgorithm,
 };
 use quorate_core::base::error::Refusal;
 use quorate_core::config::JwtConfig;
@@ -48,12 +49,14 @@ enum KeyMaterial {
 enum SigningKey {
     Rsa(RsaKeyPair, &'static dyn RsaEncoding),
     Ecdsa(EcdsaKeyPair),
+    Ed25519(Ed25519KeyPair),
 }
 
 /// The aws-lc parameters of a JWT algorithm, for signing and for verification.
 enum LcAlgorithm {
     Rsa(&'static dyn RsaEncoding, &'static [&'static dyn VerificationAlgorithm]),
     Ecdsa(&'static EcdsaSigningAlgorithm, &'static [&'static dyn VerificationAlgorithm]),
+    Ed25519,
     Hmac(hmac::Algorithm),
 }
 
@@ -126,6 +129,9 @@ impl LcAlgorithm {
                 let key = EcdsaKeyPair::from_pkcs8(algorithm, key.secret_pkcs8_der());
                 key.ok().map(SigningKey::Ecdsa)
             }
+            (Self::Ed25519, PrivateKeyDer::Pkcs8(key)) => {
+                Ed25519KeyPair::from_pkcs8(key.secret_pkcs8_der()).ok().map(SigningKey::Ed25519)
+            }
             _ => None,
         }
     }
@@ -136,6 +142,7 @@ impl LcAlgorithm {
                 .iter()
                 .map(|algorithm| ParsedPublicKey::new(*algorithm, key).ok())
                 .collect(),
+            Self::Ed25519 => Some(vec![ParsedPublicKey::new(&ED25519, key).ok()?]),
             Self::Hmac(_) => None,
         }
     }
@@ -145,6 +152,7 @@ impl SigningKey {
     fn public(&self) -> &[u8] {
         match self {
             Self::Rsa(key, _) => key.public_key().as_ref(),
+            Self::Ed25519(key) => key.public_key().as_ref(),
             Self::Ecdsa(key) => key.public_key().as_ref(),
         }
     }
@@ -157,6 +165,7 @@ impl SigningKey {
                 key.sign(*encoding, &random, text, &mut signature).ok()?;
                 Some(signature)
             }
+            Self::Ed25519(key) => Some(key.try_sign(text).ok()?.as_ref().to_vec()),
             Self::Ecdsa(key) => Some(key.sign(&random, text).ok()?.as_ref().to_vec()),
         }
     }
@@ -209,6 +218,7 @@ fn lc_algorithm(algorithm: JwtAlgorithm) -> LcAlgorithm {
             Sha384 => Ecdsa(&ECDSA_P384_SHA384_FIXED_SIGNING, &[&ECDSA_P384_SHA384_FIXED]),
             Sha512 => Ecdsa(&ECDSA_P521_SHA512_FIXED_SIGNING, &[&ECDSA_P521_SHA512_FIXED]),
         },
+        KeyFamily::Ed25519 => LcAlgorithm::Ed25519,
         KeyFamily::Hmac => match algorithm.digest {
             Sha256 => Hmac(hmac::HMAC_SHA256),
             Sha384 => Hmac(hmac::HMAC_SHA384),
@@ -229,6 +239,7 @@ fn keygen_hint(algorithm: JwtAlgorithm) -> String {
             return "make a secret with openssl rand -hex -out PRIV-KEY 64".to_owned();
         }
         KeyFamily::Rsa | KeyFamily::RsaPss => "openssl genrsa -out PRIV-KEY 2048".to_owned(),
+        KeyFamily::Ed25519 => "openssl genpkey -algorithm ed25519 -out PRIV-KEY".to_owned(),
         KeyFamily::Ecdsa => format!("openssl ecparam -name {curve} -genkey -noout -out PRIV-KEY"),
     };
     format!("make a pair of keys with {make} and openssl pkey -in PRIV-KEY -pubout -out PUB-KEY")

@@ -57,7 +57,7 @@ impl JwtConfig {
         }
         let method = method.ok_or("sign-method is missing")?;
         let algorithm = JwtAlgorithm::named(&method).ok_or_else(|| {
-            format!("sign-method {method:?} is none of RS, PS, ES and HS with 256, 384 or 512")
+            format!("sign-method {method:?} is none of EdDSA, RS, PS, ES and HS (256, 384, 512)")
         })?;
         if private_key.is_none() && (algorithm.family == KeyFamily::Hmac || public_key.is_none()) {
             return Err("priv-key is missing".to_owned());

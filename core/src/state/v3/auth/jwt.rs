@@ -43,6 +43,8 @@ pub enum KeyFamily {
     Ecdsa,
     /// `HS`: a secret that all members share.
     Hmac,
+    /// `EdDSA`: Ed25519, which always uses SHA-512.
+    Ed25519,
 }
 
 /// The hash function of a signing algorithm.
@@ -64,6 +66,7 @@ impl JwtAlgorithm {
             KeyFamily::RsaPss => "PS",
             KeyFamily::Ecdsa => "ES",
             KeyFamily::Hmac => "HS",
+            KeyFamily::Ed25519 => return "EdDSA".into(),
         };
         let bits = match self.digest {
             HashAlgorithm::Sha256 => "256",
@@ -77,9 +80,10 @@ impl JwtAlgorithm {
     pub fn named(name: &str) -> Option<Self> {
         let families = [KeyFamily::Rsa, KeyFamily::RsaPss, KeyFamily::Ecdsa, KeyFamily::Hmac];
         let digests = [HashAlgorithm::Sha256, HashAlgorithm::Sha384, HashAlgorithm::Sha512];
-        let mut all =
+        let all =
             families.into_iter().flat_map(|family| digests.map(|digest| Self { family, digest }));
-        all.find(|algorithm| algorithm.name().eq_ignore_ascii_case(name))
+        let ed25519 = Self { family: KeyFamily::Ed25519, digest: HashAlgorithm::Sha512 };
+        all.chain([ed25519]).find(|algorithm| algorithm.name().eq_ignore_ascii_case(name))
     }
 }
 
