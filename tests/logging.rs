@@ -1,6 +1,7 @@
 //! Tests that the log has the formats, files and lines that tools written for etcd expect.
 
 use std::fs;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 
 use serde_json::Value;
 
@@ -30,8 +31,14 @@ fn full_log_file_is_rotated_and_compressed() {
     let path = dir.join("member.log");
     fs::create_dir(&dir).expect("a directory is created");
     fs::write(&path, "earlier\n".repeat(1 << 17)).expect("a file is written");
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o660)).expect("the mode is set");
+    // This works only for root.
+    let _ = chown(&path, Some(1), Some(4));
+    let access = |file: fs::Metadata| (file.mode(), file.uid(), file.gid());
+    let original = fs::metadata(&path).map(access).ok();
+    let in_new_dir = cluster.dir().join("new/logs/member.log");
     let mut cluster = cluster.with_flags(&[
-        &format!("-log-outputs=stderr,{}", path.display()),
+        &format!("-log-outputs=stderr,{},{}", path.display(), in_new_dir.display()),
         "-enable-log-rotation",
         r#"-log-rotation-config-json={"maxsize": 1, "compress": true}"#,
     ]);
@@ -44,4 +51,8 @@ fn full_log_file_is_rotated_and_compressed() {
     });
     let log = fs::read_to_string(&path).expect("the log is text");
     assert!(log.contains("with data directory") && !log.contains("earlier\n"), "{log}");
+    for file in fs::read_dir(&dir).expect("a directory is listed").flatten() {
+        assert_eq!(file.metadata().map(access).ok(), original, "{file:?}");
+    }
+    assert!(in_new_dir.exists());
 }

@@ -3,7 +3,7 @@
 //! A line that cannot be written is dropped, and the member continues: a full disk or a closed
 //! terminal is no reason to stop serving.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write, stderr, stdout};
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
@@ -81,6 +81,10 @@ impl LogSink {
     }
 
     fn open_file(path: &Path, rotation: Option<LogRotation>) -> io::Result<Self> {
+        // etcd also creates the directory only with rotation.
+        if let Some(dir) = path.parent().filter(|_| rotation.is_some()) {
+            fs::create_dir_all(dir)?;
+        }
         let file = open_append(path)?;
         Ok(match rotation {
             // A device or a pipe must never be renamed.

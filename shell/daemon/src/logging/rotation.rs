@@ -4,9 +4,9 @@
 //! `member.log` becomes `member-2026-01-31T12-00-00.000.log`, or that with `.gz`.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, SyncSender};
 use std::thread;
@@ -24,6 +24,18 @@ const FILE_MODE: u32 = 0o640;
 /// Opens a log file for appending, and creates it if it is missing.
 pub(super) fn open_append(path: &Path) -> io::Result<File> {
     OpenOptions::new().append(true).create(true).mode(FILE_MODE).open(path)
+}
+
+/// Like [`open_append`], with the mode and the owner of `original`.
+fn open_like(path: &Path, original: &File) -> io::Result<File> {
+    let original = original.metadata()?;
+    let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
+    // Only root can assign any group and owner, and some file systems have no modes. The log must
+    // continue anyway, but another group must not get the permissions of the original one.
+    let mask = if fchown(&file, None, Some(original.gid())).is_ok() { 0o777 } else { 0o707 };
+    let _ = file.set_permissions(Permissions::from_mode(original.mode() & mask));
+    let _ = fchown(&file, Some(original.uid()), None);
+    Ok(file)
 }
 
 /// A log file that is renamed to a backup whenever it is full.
@@ -80,7 +92,7 @@ impl RotatingFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             renamed => renamed?,
         }
-        self.file = open_append(&self.backups.path)?;
+        self.file = open_like(&self.backups.path, &self.file)?;
         Ok(())
     }
 }
@@ -149,10 +161,11 @@ impl Backups {
 fn gzip(path: &Path) -> io::Result<()> {
     let mut target = path.as_os_str().to_owned();
     target.push(GZIP_SUFFIX);
-    let target = open_append(Path::new(&target))?;
+    let mut source = File::open(path)?;
+    let target = open_like(Path::new(&target), &source)?;
     target.set_len(0)?;
     let mut encoder = GzEncoder::new(target, Compression::fast());
-    io::copy(&mut File::open(path)?, &mut encoder)?;
+    io::copy(&mut source, &mut encoder)?;
     encoder.finish()?.sync_all()?;
     fs::remove_file(path)
 }
