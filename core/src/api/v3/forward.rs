@@ -210,7 +210,10 @@ mod tests {
     #[test]
     fn read_only_proxy_upgrades_only_streams_that_read() {
         let plan = |mode, method, path: &str| {
-            let headers = vec![("sec-websocket-key".into(), "k".into())];
+            let headers = vec![
+                ("sec-websocket-key".into(), "k".into()),
+                ("upgrade".into(), "websocket".into()),
+            ];
             let head = RequestHead { method, path: path.into(), query: String::new(), headers };
             let called = if let Route::V3(method) = route(&head) { Some(method) } else { None };
             let plan = plan_http(&routes(mode), &head, called);

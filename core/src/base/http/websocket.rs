@@ -20,6 +20,7 @@ const GUID: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 const FINAL: u8 = 0x80;
 const MASKED: u8 = 0x80;
+const CONTINUATION: u8 = 0;
 const TEXT: u8 = 1;
 const BINARY: u8 = 2;
 const CLOSE: u8 = 8;
@@ -31,7 +32,11 @@ const MAX_SHORT_PAYLOAD: u8 = 125;
 
 /// Whether a request opens a WebSocket.
 pub fn is_upgrade(head: &RequestHead) -> bool {
-    head.method == Method::Get && head.header(KEY_HEADER).is_some()
+    let upgrades = head.headers.iter().filter(|(name, _)| name == "upgrade");
+    let mut protocols = upgrades.flat_map(|(_, list)| list.split(','));
+    head.method == Method::Get
+        && head.header(KEY_HEADER).is_some()
+        && protocols.any(|protocol| protocol.trim().eq_ignore_ascii_case("websocket"))
 }
 
 /// Returns the token in the protocol list `Bearer, TOKEN`. Browsers cannot set any other header.
@@ -69,6 +74,17 @@ pub fn text(message: &[u8]) -> Bytes {
 /// Encodes the close frame for a normal closure.
 pub fn close() -> Bytes {
     frame(CLOSE, &1000_u16.to_be_bytes())
+}
+
+fn protocol_error() -> Bytes {
+    frame(CLOSE, &1002_u16.to_be_bytes())
+}
+
+/// Whether a close frame is empty, or has a code that a client may send and a UTF-8 reason.
+fn is_valid_close(payload: &[u8]) -> bool {
+    let Some((code, reason)) = payload.split_first_chunk() else { return payload.is_empty() };
+    matches!(u16::from_be_bytes(*code), 1000..=1003 | 1007..=1014 | 3000..=4999)
+        && str::from_utf8(reason).is_ok()
 }
 
 fn frame(opcode: u8, payload: &[u8]) -> Bytes {
@@ -110,6 +126,8 @@ pub struct WebSocketDecoder {
     remaining: u64,
     /// The masking key, rotated so that it starts at the next payload byte.
     mask: [u8; 4],
+    /// Whether the last data frame has left its message unfinished.
+    is_in_message: bool,
 }
 
 impl WebSocketDecoder {
@@ -137,10 +155,10 @@ impl WebSocketDecoder {
         let is_valid = if is_control {
             first & FINAL != 0 && short_len <= MAX_SHORT_PAYLOAD
         } else {
-            opcode <= BINARY
+            opcode <= BINARY && (opcode == CONTINUATION) == self.is_in_message
         };
         if !is_valid || second & MASKED == 0 {
-            return Some(WebSocketEvent::Close(frame(CLOSE, &1002_u16.to_be_bytes())));
+            return Some(WebSocketEvent::Close(protocol_error()));
         }
         let (mut extended_len, rest) = rest.split_at_checked(match short_len {
             126 => 2,
@@ -150,6 +168,7 @@ impl WebSocketDecoder {
         let (mask, payload) = rest.split_first_chunk()?;
         self.mask = *mask;
         if !is_control {
+            self.is_in_message = first & FINAL == 0;
             self.remaining = if extended_len.is_empty() {
                 short_len.into()
             } else {
@@ -165,7 +184,8 @@ impl WebSocketDecoder {
         self.partial.clear();
         match opcode {
             PING => Some(WebSocketEvent::Reply(frame(PONG, &self.unmask(&payload)))),
-            CLOSE => Some(WebSocketEvent::Close(close())),
+            CLOSE if is_valid_close(&self.unmask(&payload)) => Some(WebSocketEvent::Close(close())),
+            CLOSE => Some(WebSocketEvent::Close(protocol_error())),
             _ => None,
         }
     }
@@ -208,7 +228,11 @@ mod tests {
     fn handshake_and_frames_match_the_rfc() {
         let headers = [(KEY_HEADER, "dGhlIHNhbXBsZSBub25jZQ=="), ("sec-websocket-version", "13")];
         let headers = headers.map(|(name, value)| (name.into(), value.into())).into();
-        let head = RequestHead { method: Method::Get, path: "/".into(), query: "".into(), headers };
+        let mut head =
+            RequestHead { method: Method::Get, path: "/".into(), query: "".into(), headers };
+        assert!(!is_upgrade(&head));
+        head.headers.push(("upgrade".into(), "h2c, WebSocket".into()));
+        assert!(is_upgrade(&head));
         assert_eq!(accept(&head).unwrap().headers[2].1, "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
         assert_eq!(text(b"Hello"), &b"\x81\x05Hello"[..]);
         assert!(text(&[0; 256]).starts_with(b"\x81\x7e\x01\x00"));
@@ -229,7 +253,15 @@ mod tests {
 
     #[test]
     fn protocol_errors_close_the_connection() {
-        for bytes in [b"\x81\x05", b"\xc1\x85", b"\x83\x85", b"\x09\x85", b"\x89\xfe"] {
+        let headers = [&b"\x81\x05"[..], b"\xc1\x85", b"\x83\x85", b"\x09\x85", b"\x89\xfe"];
+        let fragments = [&b"\x80\x85"[..], b"\x01\x80\0\0\0\0\x81\x85"];
+        let closes = [
+            &b"\x88\x82\0\0\0\0\x03\xe7"[..],
+            b"\x88\x82\0\0\0\0\x03\xed",
+            b"\x88\x81\0\0\0\0\x03",
+            b"\x88\x83\0\0\0\0\x03\xe8\xff",
+        ];
+        for bytes in headers.into_iter().chain(fragments).chain(closes) {
             let closed = WebSocketEvent::Close(Bytes::from_static(b"\x88\x02\x03\xea"));
             assert_eq!(decode(bytes, 1).1, [closed]);
         }
