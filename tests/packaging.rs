@@ -41,6 +41,15 @@ fn generated_man_page_is_up_to_date() {
     assert_file("docs/generated/quorate.1", &String::from_utf8_lossy(&output.stdout));
 }
 
+#[test]
+fn unit_lets_its_group_use_the_documented_socket() {
+    let unit = read(&packaged("debian/quorate.service"));
+    let setting = |key| unit.lines().find_map(|line| line.strip_prefix(key)).expect(key);
+    let url = format!("unix:///run/{}/", setting("RuntimeDirectory="));
+    assert!(read(&root().join("docs/networking.md")).contains(&url));
+    assert_eq!(u32::from_str_radix(setting("UMask="), 8), Ok(0o007));
+}
+
 /// A minimal system has a shell, but no `/bin/kill`.
 #[test]
 fn reload_needs_no_other_package() {
