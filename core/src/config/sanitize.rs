@@ -28,6 +28,24 @@ const QUOTES: [(char, &str); 9] = [
     ('\u{ab}', "\u{bb}"),
 ];
 
+/// The flags with a default for which etcd accepts an empty argument, as an unset shell variable
+/// gives it. The default then applies.
+const DEFAULT_IF_EMPTY: [&str; 13] = [
+    "advertise-client-urls",
+    "auto-compaction-mode",
+    "backend-bbolt-freelist-type",
+    "distributed-tracing-address",
+    "distributed-tracing-service-name",
+    "initial-advertise-peer-urls",
+    "listen-client-urls",
+    "listen-peer-urls",
+    "log-format",
+    "log-level",
+    "log-rotation-config-json",
+    "metrics",
+    "tls-min-version",
+];
+
 /// The result of sanitizing a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Sanitized {
@@ -69,13 +87,23 @@ impl Settings {
                 }
             }
         }
-        for (name, given) in core::mem::take(&mut self.given) {
+        for (name, mut given) in core::mem::take(&mut self.given) {
+            if given.text.is_empty()
+                && given.source == ValueSource::Flag
+                && DEFAULT_IF_EMPTY.contains(&name.trim_start_matches("experimental-"))
+            {
+                given.text = flags::default_of(&name).to_owned();
+            }
             self.set(&name, given);
         }
         // An empty member list on the command line is probably an unset shell variable. It must not
-        // turn this member into a single-member cluster.
-        let has_empty_default =
-            |flag: &Flag| flag.default.is_empty() && flag.grammar != Grammar::Members;
+        // turn this member into a single-member cluster. With discovery, it cannot.
+        let has_discovery = ["discovery", "discovery-endpoints", "discovery-srv"]
+            .iter()
+            .any(|flag| self.non_empty(flag).is_some());
+        let has_empty_default = |flag: &Flag| {
+            flag.default.is_empty() && (flag.grammar != Grammar::Members || has_discovery)
+        };
         self.given.retain(|name, given| {
             let means_unset = given.source != ValueSource::Flag
                 || flags::find(name).is_some_and(|flag| {

@@ -68,6 +68,28 @@ fn every_etcd_flag_is_accepted_with_its_default() {
 }
 
 #[test]
+fn empty_value_is_accepted_wherever_etcd_accepts_it() {
+    // etcd refuses these arguments too, and empty numbers and booleans.
+    let refused =
+        "discovery-fallback initial-cluster initial-cluster-state logger name proxy v2-deprecation";
+    for (name, _) in RELEASES.into_iter().flat_map(flags_of) {
+        let flag = flags::find(name).unwrap();
+        if matches!(flag.scope, Scope::Gone | Scope::Program | Scope::Ignored) {
+            continue;
+        }
+        assert_starts(from_variable(name, ""), name);
+        for empty in ["", "''", "[]"] {
+            assert_starts(from_yaml(&format!("{name}: {empty}")), name);
+        }
+        let is_number = matches!(flag.grammar, Grammar::Number | Grammar::Integer);
+        if !is_number && !flag.is_switch() && !refused.split(' ').any(|it| it == name) {
+            assert_starts(from_argument(name, ""), name);
+        }
+    }
+    assert_starts(flag("initial-cluster", "").flag("discovery-srv", "example.com"), "discovery");
+}
+
+#[test]
 fn all_defaults_of_a_release_are_accepted_together() {
     for release in &RELEASES[1..] {
         let flags = flags_of(release);
