@@ -24,6 +24,7 @@ mod migration;
 mod peers;
 mod promote;
 mod requests;
+mod sessions;
 mod small_files;
 mod snapshots;
 mod space;
@@ -61,6 +62,7 @@ use leases::Leases;
 use lifecycle::Lifecycle;
 use lifecycle::swapped_directory::refuse_swapped_directory;
 use peers::KnownPeers;
+use sessions::SessionExpiry;
 use small_files::{SmallFile, SmallFiles};
 use snapshots::Snapshots;
 use space::Space;
@@ -92,6 +94,7 @@ pub(crate) struct Replica {
     leases: Leases,
     /// The clock by which v2 keys expire.
     expiry: KeyExpiry,
+    sessions: SessionExpiry,
     /// The quota, its alarm, and compaction.
     space: Space,
     /// Readiness after the start, and shutdown.
@@ -150,6 +153,7 @@ impl Replica {
             clients: Clients::default(),
             leases: Leases::new(&config.bounds),
             expiry: KeyExpiry::new(now),
+            sessions: SessionExpiry::default(),
             space: Space::new(&config, now.mono),
             lifecycle,
             cx: Context::new(config, owner, now, raft, state, join_members, booted.join_version),
@@ -300,6 +304,7 @@ impl Replica {
         clients.resume_deferred(cx, space);
         leases.serve(cx, &mut clients.reads, fx);
         space.compactor.compact_if_due(cx);
+        self.sessions.remove_expired(cx);
         clients.finish_transfers(cx);
         space.sweep(cx, |record| self.snapshots.record_dropped(record));
         let serve_lease = |cx: &mut Context, request| leases.respond(cx, request);
@@ -359,6 +364,9 @@ impl Replica {
             return;
         }
         let cx = &self.cx;
+        let ready = cx.ready && !self.corruption.is_out_of_service();
+        let timers = self.sessions.update_timers(cx, ready, self.expiry.clock.at(cx.now));
+        let users = cx.state.users.image().with_timers(timers);
         let mut keys = cx.state.keys.image();
         keys.transfers = self.snapshots.take_transfers().map(Arc::new);
         keys.activity = Some(cx.published_activity.clone());
@@ -379,12 +387,12 @@ impl Replica {
             peers: self.peers.known().clone(),
             formed: true,
             unlisted: BTreeSet::new(),
-            ready: cx.ready && !self.corruption.is_out_of_service(),
+            ready,
             cluster: cx.members().clone(),
             auth: cx.state.auth.clone(),
             store: cx.state.store.image(),
             keys,
-            users: cx.state.users.image().with_provisional(!self.lifecycle.knows_auth(cx)),
+            users: users.with_provisional(!self.lifecycle.knows_auth(cx)),
             alarms: cx.state.alarms.clone(),
             has_v3: cx.state.has_v3_state,
             tally: self.clients.counters,
@@ -434,6 +442,7 @@ impl Replica {
             (self.expiry.deadline(cx).filter(|_| is_leader), Timer::Expire),
             (is_leader.then_some(self.versions.next_poll()), Timer::Version),
             (self.leases.deadline(cx), Timer::Expire),
+            (self.sessions.deadline(cx), Timer::Expire),
             (self.space.compactor.deadline(), Timer::Expire),
             (self.clients.v3_deadline(), Timer::Request),
             (self.space.deadline(), Timer::Request),

@@ -304,6 +304,8 @@ bugs! {
     IgnoreGapInPermissions,
     /// A session stays valid after its user's password has changed.
     KeepSessionOfOldPassword,
+    /// A member compares the timestamp of a session with its own wall clock.
+    ExpireSessionsByWallClock,
     /// An anonymous client of a proxy acts as the user in the proxy's certificate.
     LendProxyCertificate,
     /// The alarm `NOSPACE` also refuses deletions.

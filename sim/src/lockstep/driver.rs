@@ -229,6 +229,8 @@ impl<M: Machine> World<M> {
             Output::Publish(view) => {
                 let verdict = self.oracles.on_publish(process.host, &view);
                 self.check(verdict);
+                let now = self.hosts[process.host].clock.now(self.time);
+                self.oracles.v3().admission.time_sessions(process.host, &view, now);
                 let view = self.oracles.releases.as_reported(process.host, view, self.time);
                 if let Some(running) = self.hosts[process.host].process(process) {
                     running.view = Some(view);
@@ -255,6 +257,7 @@ impl<M: Machine> World<M> {
             }
             Note::Formed => self.crash_first_member(process),
             Note::ClusterVersion { .. } => self.import_version(process),
+            Note::SnapshotInstalled { .. } => self.oracles.v3().admission.on_snapshot(process.host),
             Note::Voted { .. } => self.on_election(process),
             Note::BecameFollower { .. } | Note::QuorumLost { .. } => running.leader_term = None,
             Note::CheckpointTransfer {

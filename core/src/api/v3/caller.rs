@@ -111,11 +111,11 @@ impl Credentials<'_> {
         if !view.users.enabled() {
             return Identification { is_early, ..identified(Ok(RequestHeader::ANONYMOUS)) };
         }
-        let now = view.clock.read(now);
         if let Some(claims) = self.signed {
-            let user = view.users.identify_jwt(claims, now);
+            let user = view.users.identify_jwt(claims, view.clock.read(now));
             return Identification { is_early, ..identified(user) };
         }
+        let now = view.users.session_time(token, view.clock, now);
         let found = view.users.identify(Some(token), None, now, ttl);
         let renews = view.users.renewal(token, now, ttl);
         Identification { is_early, renews, ..identified(found) }
@@ -282,13 +282,13 @@ impl StreamGuard {
     /// The token has expired.
     pub fn check_token(&self, view: &View, now: Now, ttl: Duration) -> Result<Option<u64>, Status> {
         let users = &view.users;
-        let now = view.clock.read(now);
         match &self.caller.token {
             None => Ok(None),
             Some(CallerToken::Signed(claims, _)) => {
-                Ok(users.identify_jwt(claims, now).map(|_| None)?)
+                Ok(users.identify_jwt(claims, view.clock.read(now)).map(|_| None)?)
             }
             Some(CallerToken::Session(token)) => {
+                let now = users.session_time(token.expose(), view.clock, now);
                 users.identify(Some(token.expose()), None, now, ttl)?;
                 Ok(users.renewal(token.expose(), now, ttl))
             }

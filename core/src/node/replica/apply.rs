@@ -18,6 +18,7 @@ use crate::proto::log::Proposal;
 use crate::raft::Entry;
 use crate::state::entry::command::ClockUpdate;
 use crate::state::machine::{Applied, MalformedEntry, Record, Rejection, State, V3Change};
+use crate::state::v3::auth::login_index;
 use crate::state::v3::keyspace::KeyspaceImage;
 use crate::storage::checkpoint::Completion;
 
@@ -170,7 +171,14 @@ impl Replica {
                 self.leases.handle_alarms(&mut self.cx, &alarms);
                 WriteOutcome::Alarm(alarms)
             }
-            V3Change::Authenticate(response) => WriteOutcome::Authenticate(response),
+            V3Change::Authenticate(response) => {
+                self.sessions.record_renewals(login_index(&response.token));
+                WriteOutcome::Authenticate(response)
+            }
+            V3Change::Sessions(logins) => {
+                self.sessions.record_renewals(logins);
+                WriteOutcome::Done
+            }
             V3Change::Done => WriteOutcome::Done,
         })
     }
@@ -185,6 +193,7 @@ impl Replica {
         cx.view_dirty = true;
         self.clients.watches.catch_up(cx, notified_index);
         self.expiry.restore_clock(cx);
+        self.sessions.handle_snapshot();
         self.lifecycle.retry_publish(cx.now);
         if cx.is_removed() {
             self.lifecycle.stop.mark_removed(cx.now);

@@ -44,8 +44,7 @@ pub(super) fn renew_sessions(
 }
 
 fn renew(cx: &mut Context, clock: &ExpiryClock, logins: impl IntoIterator<Item = u64>) {
-    let now = clock.at(cx.now);
+    let now = cx.state.users.as_image().next_timestamp(clock.at(cx.now));
     cx.state.users.renew_sessions(logins, now);
-    cx.state.users.expire_sessions(now, cx.config.v3.session_ttl);
     cx.view_dirty = true;
 }

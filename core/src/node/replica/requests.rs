@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 
 use super::clients::reads::ReadKind;
-use super::{Replica, etcd_ttls, promote};
+use super::{Replica, etcd_ttls, promote, sessions};
 use crate::base::id::ClientId;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeRequest, WriteRequest};
@@ -61,10 +61,14 @@ impl Replica {
                 NodeRequest::Write(WriteRequest { proposal: Proposal::Sessions(used), .. })
                     if cx.state.is_migrating() && !planted!(LogSessionsAmongEtcd) =>
                 {
+                    self.sessions.record_renewals(used.logins.iter().copied());
                     let response = etcd_ttls::renew_sessions(cx, &self.expiry.clock, used);
                     cx.reply(client, Response::V3(response));
                 }
-                NodeRequest::Write(write) => clients.add_v3(cx, &mut self.space, client, write),
+                NodeRequest::Write(mut write) => {
+                    sessions::stamp_renewal(cx, &mut write.proposal);
+                    clients.add_v3(cx, &mut self.space, client, write);
+                }
                 NodeRequest::Latest => clients.reads.add(cx.now, client, ReadKind::View),
                 NodeRequest::MoveLeader(to) => clients.move_leader(cx, client, to),
                 NodeRequest::KeepAlive(_)

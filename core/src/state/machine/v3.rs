@@ -35,6 +35,8 @@ pub(crate) enum V3Change {
     },
     Alarm(Vec<AlarmMember>),
     Authenticate(AuthenticateResponse),
+    /// The sessions of these logins were renewed.
+    Sessions(Vec<u64>),
     /// The request has no result to report.
     Done,
 }
@@ -136,7 +138,7 @@ impl State {
                 let time = WallTime::from_unix_nanos(request.time);
                 self.users.renew_sessions(request.logins.iter().copied(), time);
                 self.users.expire_sessions(time, Duration::from_secs(request.ttl));
-                V3Change::Done
+                V3Change::Sessions(request.logins.clone())
             }
             Proposal::AuthEnable(_)
             | Proposal::AuthDisable(_)

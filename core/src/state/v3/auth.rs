@@ -26,6 +26,7 @@ mod permissions;
 mod read;
 mod role;
 mod session;
+mod timers;
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -41,6 +42,7 @@ pub use error::AuthError;
 pub use permissions::UserPermissions;
 pub(crate) use role::covers_keys;
 pub use session::{MAX_SESSIONS, generate_token, internal_header, login_index};
+pub(crate) use timers::SessionTimers;
 
 use role::RoleEntry;
 use session::Sessions;
@@ -60,6 +62,8 @@ pub struct UsersImage {
     state: Arc<UsersState>,
     /// Whether the member may not yet have applied the entry that enables auth.
     is_provisional: bool,
+    /// Empty except in a view.
+    timers: SessionTimers,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -120,7 +124,7 @@ impl Default for Users {
 
 impl UsersImage {
     fn new(state: UsersState) -> Self {
-        Self { state: Arc::new(state), is_provisional: false }
+        Self { state: Arc::new(state), is_provisional: false, timers: SessionTimers::default() }
     }
 
     /// Sets whether the member may not yet have applied the entry that enables auth. See

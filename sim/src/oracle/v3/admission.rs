@@ -73,6 +73,7 @@ struct Host {
     /// The most bytes that the quota has ever ignored, because only the next compaction frees them.
     uncounted: u64,
     stream: Option<tokens::OpenStream>,
+    ages: tokens::SessionAges,
 }
 
 /// What calls can learn from one view.
@@ -114,6 +115,7 @@ impl Admission {
     pub(crate) fn on_config(&mut self, node: usize, config: &Config) {
         if let Some(host) = self.hosts.get_mut(node) {
             (host.settings, host.compared, host.stream) = (V3Settings::of(config), None, None);
+            host.ages = tokens::SessionAges::default();
         }
     }
 
@@ -159,6 +161,11 @@ impl Admission {
             }
             let mut after = self.state_at(index);
             let result = after.apply(index, &caller, &proposal);
+            if matches!(proposal, Proposal::Sessions(_))
+                && !self.removes_only_idle(&self.state_at(index).users, &after.users, now)
+            {
+                return Err(fail("a session is removed before its TTL has elapsed"));
+            }
             self.entries.push(Entry { index, committed: now, caller, proposal, result, after });
         }
         Ok(())

@@ -103,7 +103,7 @@ impl Continuation {
         }
         let ttl = context.settings.session_ttl;
         if view.users.check_password_unchanged(&request.name, revision).is_ok()
-            && let Some(token) = view.users.shared_token(&request.name, time, ttl)
+            && let Some(token) = view.users.shared_token(&request.name, view.clock, now, ttl)
         {
             let header = Some(header(view, view.keys.revision()));
             return done(AuthenticateResponse { header, token: token.into() });
@@ -113,7 +113,11 @@ impl Continuation {
             password: String::new(),
             simple_token: generate_token(entropy),
             // Among etcd, each member times its sessions itself.
-            time: if view.store.is_migrating() { 0 } else { time.unix_nanos() },
+            time: if view.store.is_migrating() {
+                0
+            } else {
+                view.users.next_timestamp(time).unix_nanos()
+            },
         };
         let proposal = Proposal::Authenticate(login);
         let write = WriteRequest { proposal, user: String::new(), auth_revision: revision };

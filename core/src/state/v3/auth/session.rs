@@ -4,7 +4,7 @@
 //! unused for its TTL. To save log entries, a member proposes a [renewal](UsersImage::renewal) only
 //! after a tenth of the TTL, so a session lives up to a tenth longer than its TTL.
 //!
-//! All times come from the leader's TTL clock.
+//! The timestamps come from the members' TTL clocks. `timers.rs` measures the age of a session.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -14,7 +14,7 @@ use archery::ArcTK;
 use rpds::{RedBlackTreeMap, RedBlackTreeSet};
 
 use super::{AuthError, ROOT, Users, UsersImage, UsersState};
-use crate::base::time::{Duration, WallTime};
+use crate::base::time::{Duration, ExpiryClock, Now, WallTime};
 use crate::proto::auth::AuthenticateResponse;
 use crate::proto::log::{LoginRequest, RequestHeader};
 
@@ -78,6 +78,24 @@ impl Sessions {
         self.by_index.values()
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.by_index.size()
+    }
+
+    pub(super) fn renewed(&self, login: u64) -> Option<WallTime> {
+        self.by_index.get(&login).map(|session| session.renewed)
+    }
+
+    /// The timestamp and the login index of each session, oldest first.
+    pub(super) fn renewals(&self) -> impl DoubleEndedIterator<Item = (WallTime, u64)> {
+        self.by_renewal.iter().copied()
+    }
+
+    /// The first of the renewals. Unlike an iterator, this does not allocate.
+    pub(super) fn oldest_renewal(&self) -> Option<(WallTime, u64)> {
+        self.by_renewal.first().copied()
+    }
+
     pub(super) fn insert(&mut self, index: u64, session: Session) {
         self.remove(index);
         if self.by_index.size() >= MAX_SESSIONS
@@ -107,7 +125,7 @@ fn expires_at(renewed: WallTime, ttl: Duration) -> WallTime {
     add_duration(renewed, ttl.saturating_add(ttl / RENEWALS_PER_TTL))
 }
 
-fn add_duration(time: WallTime, elapsed: Duration) -> WallTime {
+pub(super) fn add_duration(time: WallTime, elapsed: Duration) -> WallTime {
     let nanos = i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX);
     WallTime::from_unix_nanos(time.unix_nanos().saturating_add(nanos))
 }
@@ -125,7 +143,7 @@ impl UsersImage {
     /// - `token` is a session token. For a JWT, use [`identify_jwt`](Self::identify_jwt).
     /// - `common_name` comes from a required and verified client certificate, and is used only
     ///   without a token. If no such user exists, the client has no permissions.
-    /// - `now` is the time on the leader's TTL clock, and `ttl` is the idle timeout of a session.
+    /// - `now` is compared with the session's timestamp, and `ttl` is its idle timeout.
     ///
     /// # Errors
     /// - The token is invalid. This member may not have applied the login yet; see
@@ -188,10 +206,18 @@ impl UsersImage {
 
     /// Returns an existing token to reuse for a successful login. Tokens are reused only if there
     /// are many sessions, and the user's latest one has a full `ttl` left.
-    pub(crate) fn shared_token(&self, user: &str, now: WallTime, ttl: Duration) -> Option<&str> {
+    pub(crate) fn shared_token(
+        &self,
+        user: &str,
+        clock: ExpiryClock,
+        now: Now,
+        ttl: Duration,
+    ) -> Option<&str> {
         let Sessions { by_index, latest, .. } = &self.state().sessions;
         let index = latest.get(user).filter(|_| by_index.size() >= TOKEN_SHARING_THRESHOLD)?;
-        let token = &self.session(&by_index.get(index)?.token, now, ttl)?.token;
+        let token = &by_index.get(index)?.token;
+        let now = self.session_time(token, clock, now);
+        self.session(token, now, ttl)?;
         self.renewal(token, now, ttl).is_none().then_some(token)
     }
 

@@ -15,7 +15,7 @@ use quorate_core::proto::watch::WatchCreateRequest;
 use quorate_core::state::v3::keyspace::watch::WatchStream;
 
 use super::users::{Users, lifetime, login_index};
-use super::{Admission, NAME, Violation};
+use super::{Admission, Host, NAME, Violation};
 use crate::workload::v3::TENANT_RANGES;
 
 /// For how many entries a stream stays open.
@@ -31,7 +31,48 @@ pub(super) struct OpenStream {
     watches: BTreeMap<i64, WatchCreateRequest>,
 }
 
+/// The ages that the sessions must have at one process.
+#[derive(Debug, Default)]
+pub(super) struct SessionAges {
+    /// By login: the session's timestamp, and the monotonic time in nanoseconds when its age was 0.
+    origins: BTreeMap<u64, (i64, i64)>,
+    /// Whether the process has served without interruption, and so must not use its wall clock.
+    is_current: bool,
+}
+
 impl Admission {
+    /// Records that a member has skipped entries by installing a snapshot.
+    pub(crate) fn on_snapshot(&mut self, node: usize) {
+        if let Some(host) = self.hosts.get_mut(node) {
+            host.ages.is_current = false;
+        }
+    }
+
+    /// Times the logins and renewals that are new in a view, which is published at `now`.
+    pub(crate) fn time_sessions(&mut self, node: usize, view: &View, now: Now) {
+        let Some(Host { ages, views, .. }) = self.hosts.get_mut(node) else { return };
+        let was_current = std::mem::replace(&mut ages.is_current, view.ready);
+        let Some(published) = views.last().filter(|_| view.ready) else { return };
+        for (login, renewed) in published.state.users.renewals() {
+            if ages.origins.get(&login).is_none_or(|(known, _)| *known != renewed) {
+                let age = if was_current { 0 } else { view.clock.read(now).unix_nanos() - renewed };
+                ages.origins
+                    .insert(login, (renewed, now.mono.as_nanos().cast_signed() - age.max(0)));
+            }
+        }
+    }
+
+    /// Whether an entry, committed at the true time `now`, removes only sessions whose timestamps
+    /// the log had reached a whole TTL ago.
+    pub(super) fn removes_only_idle(&self, before: &Users, after: &Users, now: u64) -> bool {
+        let kept: BTreeMap<_, _> = after.renewals().collect();
+        let removed = before.renewals().filter(|(login, _)| !kept.contains_key(login));
+        let Some(newest) = removed.map(|(_, renewed)| renewed).max() else { return true };
+        let ttl = self.hosts.iter().map(|host| host.settings.session_ttl).min().unwrap_or_default();
+        let old = self.entries.iter().filter(|it| u128::from(now - it.committed) >= ttl.as_nanos());
+        old.rev().flat_map(|it| it.after.users.renewals()).any(|(_, renewed)| renewed >= newest)
+    }
+
     /// Checks the identification of a token against `view`, at the member's time `now`.
     ///
     /// # Errors
@@ -48,16 +89,17 @@ impl Admission {
         let Some(host) = self.hosts.get_mut(node) else { return Ok(()) };
         let fail = |detail| Violation::safety(NAME, node, detail).at(view.applied);
         let ttl = host.settings.session_ttl;
-        let time = view.clock.read(now).unix_nanos();
-        let session = users.session(token).filter(|it| time < it.renewed + lifetime(ttl.as_secs()));
+        let login = login_index(token);
+        let origin = login.and_then(|login| host.ages.origins.get(&login));
+        let age = origin.map_or(0, |(_, origin)| now.mono.as_nanos().cast_signed() - origin);
+        let session = users.session(token).filter(|_| age < lifetime(ttl.as_secs()));
         let name = session.map_or("", |session| &session.user);
         // A session is renewed after a tenth of its TTL.
-        let is_due = session.is_some_and(|it| time >= it.renewed + lifetime(ttl.as_secs()) / 11);
-        let login = login_index(token);
+        let is_due = session.is_some() && age >= lifetime(ttl.as_secs()) / 11;
         let expected = (name, login > Some(view.applied), login.filter(|_| is_due));
         let actual = (found.caller.name(), found.is_early, found.renews);
         if actual != expected {
-            return Err(fail(format!("{token} is {actual:?}, not {expected:?}, at {time}")));
+            return Err(fail(format!("{token} is {actual:?}, not {expected:?}, at age {age} ns")));
         }
         let guard = StreamGuard::new(found.caller.clone());
         let is_accepted = session.is_some() || !users.enabled;

@@ -44,7 +44,7 @@ pub(super) struct Session {
     pub(super) user: Arc<str>,
     auth_revision: u64,
     /// In Unix nanoseconds.
-    pub(super) renewed: i64,
+    renewed: i64,
 }
 
 /// What a client may do.
@@ -84,6 +84,11 @@ impl Users {
 
     pub(super) fn oldest_renewal(&self) -> Option<i64> {
         self.sessions.values().map(|session| session.renewed).min()
+    }
+
+    /// The login index and the timestamp of each session.
+    pub(super) fn renewals(&self) -> impl Iterator<Item = (u64, i64)> {
+        self.sessions.iter().map(|(login, session)| (*login, session.renewed))
     }
 
     /// The session of a token, which may have expired.
