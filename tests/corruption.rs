@@ -175,7 +175,11 @@ fn operator_can_override_the_verdict() {
     let marker = cluster.data_dir(0).join("quorate/out-of-service");
     wait_until("the member is out of service", || marker.exists());
     for flag in ["-corrupt-check=false", "-force-new-cluster"] {
-        cluster.kill(0);
+        if flag == "-force-new-cluster" {
+            cluster.kill_all();
+        } else {
+            cluster.kill(0);
+        }
         let mut command = cluster.command(0);
         command.arg(flag);
         cluster.start_with(0, command);

@@ -72,6 +72,7 @@ mod released_example;
 mod restart_messages;
 mod restrictions;
 mod scheduled_backups;
+mod second_cluster;
 mod stale_data_dir;
 mod stalled_disk;
 mod static_bootstrap;

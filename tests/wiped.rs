@@ -235,7 +235,7 @@ fn wiped_initial_members_form_no_cluster_beside_an_added_member() {
         cluster.await_member(member);
     }
     cluster.put(0, "/kept", "yes");
-    let added = add(&cluster, 0, 3);
+    add(&cluster, 0, 3);
     join(&mut cluster, 3, &[0, 1, 2, 3]);
     cluster.await_member(3);
     wait_until("the learner is promoted", || learner_count(&cluster, 3) == 0);
@@ -247,12 +247,16 @@ fn wiped_initial_members_form_no_cluster_beside_an_added_member() {
         cluster.start(member);
     }
     for member in 0..3 {
-        wait_until("the member logs which peers it waits for", || {
+        wait_until("the member has exited", || {
             assert_no_write(&cluster.client, &cluster.url(member, "/v2/keys/lost"));
-            assert!(cluster.process(member).is_running(), "member {member} exited");
-            let log = cluster.process(member).log();
-            log.contains(&format!("{added} (it contacted this member for the same cluster"))
+            !cluster.process(member).is_running()
         });
+        let log = cluster.process(member).log();
+        assert!(
+            log.contains(" has already been bootstrapped\n") && log.contains("-force-new-cluster"),
+            "{log}"
+        );
+        cluster.mark_exited(member);
     }
     assert_eq!(cluster.get_local(3, "/kept").ok().at("/node/value"), "yes");
 

@@ -28,6 +28,7 @@ pub mod v3;
 pub mod versions;
 
 mod corruption;
+mod forming;
 pub(crate) mod path;
 
 pub use crate::compat::api::*;

@@ -171,7 +171,11 @@ fn handle_booting(
         Input::Peer { message: Message { from, .. }, .. }
         | Input::Met { peer: from, .. }
         | Input::Unlisted { from } => {
-            boot.record_contact(from);
+            boot.record_contact(now.mono, from, Vec::new());
+            Ok(())
+        }
+        Input::UnlistedAt { from, urls } => {
+            boot.record_contact(now.mono, from, urls);
             Ok(())
         }
         // These concern only a running member or a proxy.
@@ -240,6 +244,7 @@ fn handle_proxying(
         | Input::Met { .. }
         | Input::Stranger { .. }
         | Input::Unlisted { .. }
+        | Input::UnlistedAt { .. }
         | Input::Link { .. }
         | Input::Computed { .. }
         | Input::Gone { .. }

@@ -13,6 +13,7 @@ pub(crate) mod etcd_files;
 pub mod etcd_snapshot;
 pub mod identity;
 pub(crate) mod join_members;
+pub(crate) mod origin;
 pub mod peers;
 pub mod provenance;
 pub mod snap;

@@ -107,6 +107,14 @@ pub enum Input {
     },
     /// Shut down gracefully: transfer leadership, respond to pending requests, then halt.
     Stop,
+    /// As [`Input::Unlisted`], with the sender's address. The node can then ask the sender whether
+    /// it belongs to an earlier cluster with the same ID.
+    UnlistedAt {
+        /// The ID that the sender claims.
+        from: MemberId,
+        /// The peer URLs that the sender claims.
+        urls: Vec<Url>,
+    },
 }
 
 /// Why a listener failed. The text names the URL or the file.

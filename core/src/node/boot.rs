@@ -22,6 +22,7 @@ pub mod forming;
 mod join;
 mod list_check;
 pub(crate) mod lost_files;
+pub(crate) mod members_response;
 mod new_cluster;
 mod outcome;
 mod probe;
@@ -52,14 +53,17 @@ use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::time::Instant;
+use crate::base::url::Url;
 use crate::config::{Config, MemberSource};
 use crate::interface::{Effects, ListenError, Output, TaskResult};
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::Completion;
+use crate::storage::origin::{MemberFlags, Origin, OriginKind};
 use discovering::DiscoveryDecision;
 use first_log::InitialWal;
 use force::ForceNewCluster;
+use forming::FormDecision;
 pub(crate) use outcome::{BootOutcome, BootResult, RestoredSnapshot};
 use probe::{DirProbe, ProbeResult};
 use restore::{LoadResult, MemberLoader};
@@ -86,6 +90,8 @@ pub(crate) struct Boot {
     join_version: Option<Version>,
     /// See [`BootOutcome::is_marked_migrating`].
     is_marked_migrating: bool,
+    /// The origin file that a restart has read.
+    origin: Option<Origin>,
     result: Option<BootResult>,
 }
 
@@ -102,6 +108,7 @@ impl Boot {
             blank_segments: Vec::new(),
             join_version: None,
             is_marked_migrating: false,
+            origin: None,
             result: None,
         }
     }
@@ -110,6 +117,9 @@ impl Boot {
     pub(crate) fn take_result(&mut self) -> Option<BootResult> {
         if let Some(BootResult::Member(booted)) = &mut self.result {
             booted.is_marked_migrating = self.is_marked_migrating;
+            if let Some(origin) = self.origin.take() {
+                booted.origin = origin;
+            }
         }
         self.result.take()
     }
@@ -120,6 +130,16 @@ impl Boot {
             BootStage::Idle => {
                 self.stage = BootStage::Probing(DirProbe::begin(&self.config, fx.ops));
             }
+            // A list of one gets no response that could trigger the decision.
+            BootStage::Forming(cluster, forming)
+                if cluster.list.len() == 1 && forming.decision(now) == FormDecision::Form =>
+            {
+                if let Some(identity) = self.identity {
+                    let initial_wal = InitialWal::begin(&self.config, cluster, identity, fx.ops);
+                    self.stage = BootStage::CreatingLog(Box::new(initial_wal));
+                }
+            }
+            BootStage::Forcing(forcing) => forcing.wake(now, fx),
             BootStage::Forming(cluster, forming) => {
                 if let Some(srv_refresh) = &mut self.srv_refresh {
                     srv_refresh.wake(now, &cluster.list, &forming.differences(), fx)?;
@@ -170,9 +190,9 @@ impl Boot {
     }
 
     /// Records that a member with the same cluster ID has contacted this member.
-    pub(crate) fn record_contact(&mut self, from: MemberId) {
+    pub(crate) fn record_contact(&mut self, now: Instant, from: MemberId, urls: Vec<Url>) {
         if let BootStage::Forming(_, forming) = &mut self.stage {
-            forming.record_contact(from);
+            forming.record_contact_at(now, from, urls);
         }
     }
 
@@ -204,9 +224,9 @@ impl Boot {
     ) -> Result<(), Refusal> {
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::CreatingLog(mut initial_wal) => {
-                if initial_wal.handle_disk(&self.config, &done, fx.ops)? {
+                if let Some(wal) = initial_wal.handle_disk(&self.config, &done, fx.ops)? {
                     fx.log(if initial_wal.joined { Note::Joined } else { Note::Formed });
-                    let booted = initial_wal.into_booted(self.join_version, fx.ops);
+                    let booted = initial_wal.into_booted(wal, self.join_version, fx.ops);
                     self.result = Some(BootResult::Member(Box::new(booted)));
                 } else {
                     self.stage = BootStage::CreatingLog(initial_wal);
@@ -219,6 +239,8 @@ impl Boot {
                 if forcing.handle_disk(&self.config, &done, fx.ops)?
                     && let Some(identity) = self.identity
                 {
+                    self.log_restart(&forcing.loaded, fx);
+                    fx.log(Note::Forced { removed: forcing.rewrite.removed.clone() });
                     self.result = Some(BootResult::Member(Box::new(forcing.into_booted(identity))));
                 } else {
                     self.stage = BootStage::Forcing(forcing);
@@ -226,6 +248,11 @@ impl Boot {
             }
             BootStage::ReadingIdentity(ticket, path) if ticket == done.ticket => {
                 self.handle_identity(now, path, done.result, fx)?;
+            }
+            BootStage::ReadingOrigin(ticket) if ticket == done.ticket => {
+                self.origin = Some(check_origin(&self.config, done.result)?);
+                let loader = MemberLoader::begin(&self.config, fx.ops);
+                self.stage = BootStage::Loading(Box::new(loader));
             }
             BootStage::Discovering(discovering) => {
                 let discovering = discovering.handle_disk(&self.config, now, done, fx)?;
@@ -292,10 +319,8 @@ impl Boot {
     ) -> Result<(), Refusal> {
         match loader.handle(completion, fx)? {
             None => self.stage = BootStage::Loading(loader),
-            Some(LoadResult::Member(loaded)) if self.config.force_new_cluster => {
-                self.log_restart(&loaded, fx);
-                let forcing = ForceNewCluster::begin(&self.config, *loaded, fx.ops)?;
-                fx.log(Note::Forced { removed: forcing.removed.clone() });
+            Some(LoadResult::Member(loaded)) if self.should_force() => {
+                let forcing = ForceNewCluster::begin(&self.config, *loaded, now)?;
                 self.stage = BootStage::Forcing(Box::new(forcing));
             }
             Some(LoadResult::Member(loaded)) => {
@@ -307,6 +332,13 @@ impl Boot {
             Some(LoadResult::Blank(segments)) => self.start_over(now, segments, fx)?,
         }
         Ok(())
+    }
+
+    /// Whether `-force-new-cluster` is set, and is not left over from an earlier forced start.
+    fn should_force(&self) -> bool {
+        let kind = self.origin.as_ref().map(|origin| &origin.kind);
+        let is_left = kind == Some(&OriginKind::Forced { is_flag_left: true });
+        self.config.force_new_cluster && (!is_left || planted!(ForceAtEveryStart))
     }
 
     /// Handles the success of a disk operation that returns no data.
@@ -489,6 +521,10 @@ impl Boot {
                 let decision = forming.handle_response(now, call, result);
                 self.stage = self.after_forming(now, cluster, forming, decision, fx)?;
             }
+            BootStage::Forcing(mut forcing) => {
+                forcing.handle_response(call, &result)?;
+                self.stage = BootStage::Forcing(forcing);
+            }
             BootStage::Joining(mut join) => match join.handle_response(now, call, result, fx)? {
                 None => self.stage = BootStage::Joining(join),
                 Some(joined) => {
@@ -518,6 +554,24 @@ impl Boot {
         }
         Ok(())
     }
+}
+
+/// Decodes the origin file, and refuses a directory whose cluster duplicates an earlier one.
+fn check_origin(config: &Config, result: Result<OpOutput, DiskError>) -> Result<Origin, Refusal> {
+    let Some(file) = optional_file(config, result)? else { return Ok(Origin::default()) };
+    let origin = Origin::decode(&file, &config.data_dir)?;
+    match &origin.kind {
+        OriginKind::Duplicate(clusters) if !config.force_new_cluster => {
+            Err(refusals::duplicate_cluster(clusters, &config.data_dir))
+        }
+        _ => Ok(origin),
+    }
+}
+
+/// The flags that say which member this process is meant to be.
+pub(super) fn member_flags(config: &Config) -> MemberFlags {
+    let peer_urls = config.first_start.text("initial-advertise-peer-urls").unwrap_or_default();
+    MemberFlags { name: config.name.clone(), peer_urls: peer_urls.into() }
 }
 
 /// A directory listing: the ticket of the request, and the entries once they have arrived.

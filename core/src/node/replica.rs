@@ -21,6 +21,7 @@ mod inputs;
 mod leases;
 mod lifecycle;
 mod migration;
+mod origin;
 mod peers;
 mod promote;
 mod requests;
@@ -61,6 +62,7 @@ use expiry::KeyExpiry;
 use leases::Leases;
 use lifecycle::Lifecycle;
 use lifecycle::swapped_directory::refuse_swapped_directory;
+use origin::OriginCheck;
 use peers::KnownPeers;
 use sessions::SessionExpiry;
 use small_files::{SmallFile, SmallFiles};
@@ -86,6 +88,7 @@ pub(crate) struct Replica {
     deferred_exit: Option<Exit>,
     snapshots: Snapshots,
     peers: KnownPeers,
+    origin: OriginCheck,
     data_loss: DataLossDetector,
     corruption: CorruptionDetector,
     /// The cluster version, and the upgrades that depend on the versions of the members.
@@ -141,6 +144,7 @@ impl Replica {
             files: SmallFiles::open(&config, fx.ops),
             snapshots,
             peers: KnownPeers::default(),
+            origin: OriginCheck::default(),
             data_loss: DataLossDetector::new(
                 booted.identity,
                 booted.is_marked_migrating,
@@ -163,6 +167,7 @@ impl Replica {
         }
         replica.replay_log(clock_updates, now, fx);
         let cx = &mut replica.cx;
+        replica.origin.load(cx, booted.origin);
         refuse_swapped_directory(cx);
         // A snapshot may have replaced the entry that removed this member.
         if cx.is_removed() && !planted!(IgnoreRemovalInSnapshot) {
@@ -281,6 +286,7 @@ impl Replica {
     fn write_files(&mut self, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
         self.snapshots.run(cx, &mut self.log, &self.peers, self.data_loss.incarnation(), fx);
+        self.origin.write(cx, &mut self.files, fx.ops);
         if let Some(records) = self.peers.begin_write(cx.now, &cx.state.cluster.removed) {
             self.files.track(SmallFile::Peers, crate::storage::peers::write(&records, fx.ops));
         }
@@ -437,6 +443,7 @@ impl Replica {
             ),
             (self.directory.deadline(), Timer::DiskRetry),
             (self.peers.deadline(), Timer::Remember),
+            (self.origin.deadline(), Timer::DiskRetry),
             (self.lifecycle.stop.deadline(), Timer::Stop),
             (self.lifecycle.publish_deadline(cx, &self.data_loss), Timer::Publish),
             (self.expiry.deadline(cx).filter(|_| is_leader), Timer::Expire),

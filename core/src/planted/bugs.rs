@@ -38,6 +38,14 @@ macro_rules! bugs {
 bugs! {
     /// A majority of the listed members forms the cluster without hearing from the others.
     FormWithMajority,
+    /// A member that lists only itself forms its cluster without listening for an earlier one.
+    FormAloneAtOnce,
+    /// A founder keeps serving after a member of an earlier cluster with its ID has reached it.
+    IgnoreEarlierCluster,
+    /// `-force-new-cluster` does not ask whether the peers have a quorum (as in etcd).
+    ForceUnasked,
+    /// A `-force-new-cluster` that was left in place removes the peers again (as in etcd).
+    ForceAtEveryStart,
     /// A member that starts late accepts one peer's claim that the cluster has formed.
     LateByOne,
     /// Members with different lists form a cluster.

@@ -40,6 +40,11 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             "discovery token ignored since a cluster has already been initialized. Valid log \
              found at {data_dir}"
         ),
+        Note::FlagIgnored { flag: flag @ "force-new-cluster", data_dir } => warn!(
+            flag,
+            "-{flag} is ignored, and no member is removed: the flag has been set ever since an \
+             earlier start forced {data_dir}. Remove it. To force again, first start once without it"
+        ),
         Note::FlagIgnored { flag, data_dir } => {
             info!(flag, "-{flag} is ignored: the data directory {data_dir} already holds a member");
         }

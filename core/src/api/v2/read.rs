@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::error::{V2Code, V2Error};
 use crate::api::corruption::out_of_service;
+use crate::api::forming;
 use crate::base::http::Reply;
 pub use crate::compat::api::v2::read::*;
 use crate::interface::response::failure_message;
@@ -78,7 +79,8 @@ pub fn not_ready(view: Option<&View>) -> Reply {
     } else {
         "this member is still waiting to form a cluster"
     };
-    let cause = format!("{timeout}: {reason}{peers}; see its log for what is missing");
+    let remedy = forming::remedy(view).map(|remedy| format!("; {remedy}")).unwrap_or_default();
+    let cause = format!("{timeout}: {reason}{peers}; see its log for what is missing{remedy}");
     V2Error::new(V2Code::RaftInternal, cause).reply(view.cluster_id)
 }
 

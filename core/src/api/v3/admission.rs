@@ -1,12 +1,15 @@
 //! Decides whether a member can serve a v3 request in its current state.
 
+use alloc::format;
+
 use super::error::RpcError;
 use super::method::RpcMethod;
 use super::status::{GrpcCode, Status};
 use crate::api::corruption::out_of_service;
-use crate::api::is_learner;
+use crate::api::{forming, is_learner};
 pub use crate::compat::api::v3::admission::*;
-use crate::interface::View;
+use crate::interface::response::failure_message;
+use crate::interface::{RequestFailure, View};
 
 /// These methods describe the member itself, so they are served in any cluster state.
 const fn is_always_served(method: RpcMethod) -> bool {
@@ -20,6 +23,13 @@ pub const fn is_ready(method: RpcMethod, view: &View) -> bool {
         RpcMethod::HealthCheck => true,
         _ => view.ready || is_always_served(method) && view.knows_users(),
     }
+}
+
+/// The error for a request that has waited in vain for [`is_ready`].
+pub fn not_ready(view: &View) -> Status {
+    let Some(remedy) = forming::remedy(view) else { return RpcError::TimedOut.into() };
+    let timeout = failure_message(&RequestFailure::TimedOut);
+    Status::new(GrpcCode::Unavailable, format!("{timeout}: the cluster has not formed; {remedy}"))
 }
 
 /// Checks that no corruption check has taken this member out of service. Call this instead of

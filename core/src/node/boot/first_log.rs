@@ -1,11 +1,13 @@
 //! Writes the initial WAL of a member that forms or joins a cluster.
+//!
+//! The origin file is written first, so that no crash leaves a log without it.
 
 use alloc::vec::Vec;
 
 use super::join::JoinInfo;
 use super::new_cluster::NewCluster;
-use super::{BootOutcome, refusals};
-use crate::base::disk::{DiskOps, OpResult, Ticket};
+use super::{BootOutcome, member_flags, refusals};
+use crate::base::disk::{AtomicWrite, DiskOps, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
@@ -14,19 +16,22 @@ use crate::raft::{Entry, HardState, Log};
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::SegmentFiles;
+use crate::storage::origin::{Origin, OriginKind};
 use crate::storage::snap::SnapshotDir;
 use crate::storage::wal::{self, Wal};
 
 /// The initial log of a member, while it is being made durable.
 #[derive(Debug)]
 pub(super) struct InitialWal {
-    wal: Wal,
-    ticket: Ticket,
+    origin: Origin,
+    origin_file: AtomicWrite,
+    /// The log and its first write, once the origin is durable.
+    wal: Option<(Wal, Ticket)>,
     pub(super) owner: LogOwner,
     pub(super) members: Vec<Member>,
     identity: Identity,
     hard: HardState,
-    log: Log,
+    entries: Vec<Entry>,
     /// Whether the member campaigns at once, without waiting for the election timeout.
     pub(super) campaign: bool,
     /// Whether the member joins an existing cluster.
@@ -47,7 +52,8 @@ impl InitialWal {
         let hard = HardState { term: 1, vote: None, commit: entries.len() as u64 };
         let members = cluster.members();
         let campaign = members.first().is_some_and(|lowest| lowest.id == owner.member);
-        Self { members, campaign, ..Self::write(config, owner, identity, hard, entries, ops) }
+        let kind = OriginKind::Formed { founders: members.len() };
+        Self { members, hard, entries, campaign, ..Self::write(config, owner, identity, kind, ops) }
     }
 
     /// Starts writing the log of a joining member. The log is empty: the leader sends the entries.
@@ -57,8 +63,7 @@ impl InitialWal {
         identity: Identity,
         ops: &mut DiskOps,
     ) -> Self {
-        let initial_wal =
-            Self::write(config, joined.owner, identity, HardState::default(), Vec::new(), ops);
+        let initial_wal = Self::write(config, joined.owner, identity, OriginKind::Other, ops);
         Self { members: joined.members, joined: true, ..initial_wal }
     }
 
@@ -66,34 +71,26 @@ impl InitialWal {
         config: &Config,
         owner: LogOwner,
         identity: Identity,
-        hard: HardState,
-        entries: Vec<Entry>,
+        kind: OriginKind,
         ops: &mut DiskOps,
     ) -> Self {
-        let mut wal = Wal::create(
-            owner,
-            config.wal_entropy(),
-            config.wal_segment_bytes,
-            HardState::default(),
-            LogId::default(),
-            ops,
-        );
-        let batch = wal::WalBatch { hard_state: Some(hard), entries: &entries, mark: None };
+        let origin = Origin { kind, first_flags: Some(member_flags(config)) };
         Self {
-            ticket: wal.append(&batch, ops),
-            wal,
+            origin_file: origin.write(ops),
+            origin,
+            wal: None,
             owner,
             members: Vec::new(),
             identity,
-            hard,
-            log: Log::new(LogId::default(), entries),
+            hard: HardState::default(),
+            entries: Vec::new(),
             campaign: false,
             joined: false,
             max_snapshots: config.storage.snapshots,
         }
     }
 
-    /// Handles the result of a disk operation. Returns true once the log is durable.
+    /// Handles the result of a disk operation. Returns the log once it is durable.
     ///
     /// # Errors
     /// The disk failed, or is full.
@@ -102,18 +99,43 @@ impl InitialWal {
         config: &Config,
         done: &OpResult,
         ops: &mut DiskOps,
-    ) -> Result<bool, Refusal> {
-        let fault = match self.wal.handle(done, ops) {
-            wal::WalEvent::Durable(ticket) if ticket == self.ticket => return Ok(true),
+    ) -> Result<Option<Wal>, Refusal> {
+        let Some((wal, first_write)) = &mut self.wal else {
+            done.result.as_ref().map_err(|error| refusals::disk(&config.data_dir, error))?;
+            if self.origin_file.done(done.ticket, ops) {
+                self.wal = Some(self.create_wal(config, ops));
+            }
+            return Ok(None);
+        };
+        let fault = match wal.handle(done, ops) {
+            wal::WalEvent::Durable(ticket) if ticket == *first_write => {
+                return Ok(self.wal.take().map(|(wal, _)| wal));
+            }
             wal::WalEvent::Fault(error) => Some(error),
             _ if planted!(AwaitSpaceForFirstLog) => None,
-            _ => self.wal.space_error().cloned(),
+            _ => wal.space_error().cloned(),
         };
-        fault.map_or(Ok(false), |error| Err(refusals::disk(&config.data_dir, &error)))
+        fault.map_or(Ok(None), |error| Err(refusals::disk(&config.data_dir, &error)))
+    }
+
+    fn create_wal(&self, config: &Config, ops: &mut DiskOps) -> (Wal, Ticket) {
+        let mut wal = Wal::create(
+            self.owner,
+            config.wal_entropy(),
+            config.wal_segment_bytes,
+            HardState::default(),
+            LogId::default(),
+            ops,
+        );
+        let batch =
+            wal::WalBatch { hard_state: Some(self.hard), entries: &self.entries, mark: None };
+        let ticket = wal.append(&batch, ops);
+        (wal, ticket)
     }
 
     pub(super) fn into_booted(
         self,
+        wal: Wal,
         join_version: Option<Version>,
         ops: &mut DiskOps,
     ) -> BootOutcome {
@@ -122,11 +144,12 @@ impl InitialWal {
             identity: self.identity,
             is_marked_migrating: false,
             is_first_start: true,
-            wal: self.wal,
+            origin: self.origin,
+            wal,
             snap_dir: SnapshotDir::with_max_files(self.max_snapshots, &[], &[], ops),
             segments: SegmentFiles::default(),
             hard: self.hard,
-            log: self.log,
+            log: Log::new(LogId::default(), self.entries),
             snapshot: None,
             campaign: self.campaign,
             join_members: if self.joined { self.members } else { Vec::new() },

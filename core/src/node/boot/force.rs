@@ -5,6 +5,9 @@
 //! is configuration changes that are not known to be committed: they are dropped. Then all other
 //! members are removed. IDs do not change, so a returning member learns that it was removed.
 
+mod survey;
+
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -13,9 +16,12 @@ use super::restore::LoadedMember;
 use super::{BootOutcome, refusals};
 use crate::base::disk::{DiskOps, OpResult, Ticket};
 use crate::base::error::Refusal;
-use crate::base::id::MemberId;
+use crate::base::http::CallResponse;
+use crate::base::id::{CallId, MemberId};
 use crate::base::member::Member;
+use crate::base::time::Instant;
 use crate::config::Config;
+use crate::interface::Effects;
 use crate::raft::{Entry, EntryKind, HardState, Log};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::identity::Identity;
@@ -23,35 +29,86 @@ use crate::state::cluster::json::ConfChangeContext;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::state::v2::store::{Command, Store, StoreImage, Verb};
 use crate::storage::wal;
+use survey::QuorumSurvey;
 
-/// A member whose rewritten log is being made durable.
+/// A forced start in progress.
 #[derive(Debug)]
 pub(super) struct ForceNewCluster {
-    loaded: LoadedMember,
-    ticket: Ticket,
-    pub(super) removed: Vec<MemberId>,
+    pub(super) loaded: LoadedMember,
+    pub(super) rewrite: LogRewrite,
+    step: ForceStep,
 }
 
-struct LogRewrite {
+#[derive(Debug)]
+enum ForceStep {
+    Asking(QuorumSurvey),
+    Writing(Ticket),
+}
+
+#[derive(Debug)]
+pub(super) struct LogRewrite {
     /// The new entries, from the first one that differs.
     tail: Vec<Entry>,
-    removed: Vec<MemberId>,
+    pub(super) removed: Vec<MemberId>,
+    /// The membership before the removals.
+    cluster: Cluster,
 }
 
 impl ForceNewCluster {
-    /// Rewrites the log and starts writing it.
+    /// Prepares the new log. It is written only if the peers show no quorum.
     ///
     /// # Errors
     /// According to its own log, this member is not in the cluster.
     pub(super) fn begin(
         config: &Config,
-        mut loaded: LoadedMember,
-        ops: &mut DiskOps,
+        loaded: LoadedMember,
+        now: Instant,
     ) -> Result<Self, Refusal> {
         let local = loaded.owner.member;
         let image = loaded.snapshot.as_ref().map(|snapshot| &snapshot.content.state.store);
-        let LogRewrite { tail, removed } = rewrite_log(local, image, loaded.hard, &loaded.log)
+        let rewrite = rewrite_log(local, image, loaded.hard, &loaded.log)
             .map_err(|cluster| refusals::not_a_member(local, &cluster, &config.data_dir))?;
+        // The commit index on disk lags, so an addition after it may have been committed.
+        let hard = HardState { commit: loaded.log.last().index, ..loaded.hard };
+        let latest = rewrite_log(local, image, hard, &loaded.log)
+            .map_or_else(|cluster| cluster, |it| it.cluster);
+        let mut survey = QuorumSurvey::new(loaded.owner, rewrite.cluster.nonce, now);
+        survey.add_peers(rewrite.cluster.iter().chain(latest.iter()));
+        Ok(Self { loaded, rewrite, step: ForceStep::Asking(survey) })
+    }
+
+    pub(super) const fn deadline(&self) -> Option<Instant> {
+        match &self.step {
+            ForceStep::Asking(survey) => Some(survey.deadline()),
+            ForceStep::Writing(_) => None,
+        }
+    }
+
+    pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
+        if let ForceStep::Asking(survey) = &mut self.step
+            && survey.poll(now, fx)
+        {
+            self.step = ForceStep::Writing(self.write_log(fx.ops));
+        }
+    }
+
+    /// Handles the result of an HTTP call.
+    ///
+    /// # Errors
+    /// The peers have a quorum.
+    pub(super) fn handle_response(
+        &mut self,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+    ) -> Result<(), Refusal> {
+        match &mut self.step {
+            ForceStep::Asking(survey) => survey.handle_response(call, result),
+            ForceStep::Writing(_) => Ok(()),
+        }
+    }
+
+    fn write_log(&mut self, ops: &mut DiskOps) -> Ticket {
+        let Self { loaded, rewrite: LogRewrite { tail, removed, .. }, .. } = self;
         let base = loaded.log.base();
         let first = tail.first().map(|entry| entry.index);
         let retained = (base.index + 1..=loaded.log.last().index)
@@ -63,12 +120,12 @@ impl ForceNewCluster {
         loaded.log = Log::new(base, entries);
         loaded.hard.term = loaded.hard.term.max(loaded.log.last().term);
         loaded.hard.commit = loaded.log.last().index;
-        let batch = wal::WalBatch { hard_state: Some(loaded.hard), entries: &tail, mark: None };
+        let batch = wal::WalBatch { hard_state: Some(loaded.hard), entries: tail, mark: None };
         let ticket = loaded.wal.append(&batch, ops);
         if planted!(ForceWithoutCommit) {
             loaded.hard.commit -= removed.len() as u64;
         }
-        Ok(Self { loaded, ticket, removed })
+        ticket
     }
 
     /// Handles the result of a disk operation. Returns true once the log is durable.
@@ -82,7 +139,10 @@ impl ForceNewCluster {
         ops: &mut DiskOps,
     ) -> Result<bool, Refusal> {
         let fault = match self.loaded.wal.handle(done, ops) {
-            wal::WalEvent::Durable(ticket) if ticket >= self.ticket => return Ok(true),
+            wal::WalEvent::Durable(ticket) if matches!(self.step, ForceStep::Writing(last) if ticket >= last) =>
+            {
+                return Ok(true);
+            }
             wal::WalEvent::Fault(error) => Some(error),
             _ => self.loaded.wal.space_error().cloned(),
         };
@@ -138,7 +198,7 @@ fn rewrite_log(
         kind: EntryKind::ConfChange,
         data: change.encode(),
     }));
-    Ok(LogRewrite { tail, removed })
+    Ok(LogRewrite { tail, removed, cluster })
 }
 
 fn apply_membership(entry: &Entry, cluster: &mut Cluster, store: &mut Store) {

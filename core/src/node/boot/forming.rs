@@ -9,10 +9,9 @@
 //! all of them, and from the voters added since: any of them may know that the member has run
 //! before.
 //!
-//! A member that was added at run time is on no list, so it is never polled. But it keeps
-//! contacting its peers. Such a contact proves that the cluster was formed before, so the contacted
-//! member does not form it again. That member reports the contact in its responses, which stops the
-//! other members too.
+//! A member that was added at run time is on no list, but it keeps contacting its peers. Such a
+//! contact shows that the cluster was formed before, so the contacted member does not form it again,
+//! and polls the sender too. It reports the contact in its responses, which stops the other members.
 //!
 //! The responses also carry each member's incarnation (the random ID of its data directory). From
 //! then on, a process with the same flags but another directory is not accepted as that member.
@@ -231,8 +230,16 @@ impl ClusterFormation {
         calls
     }
 
-    /// When [`ClusterFormation::due_requests`] has the next request.
+    /// When [`ClusterFormation::due_requests`] has the next request. Without peers: when the
+    /// decision or a report is due.
     pub fn deadline(&self) -> Option<Instant> {
+        if self.peers.is_empty() {
+            return Some(if self.unlisted.is_empty() {
+                self.listen_until
+            } else {
+                self.report_due
+            });
+        }
         self.peers.values().filter_map(|peer| peer.due).min()
     }
 
@@ -309,6 +316,8 @@ impl ClusterFormation {
                     peer.url_index += 1;
                 }
                 peer.state = state;
+                // Otherwise a removed voter would be awaited forever, because it listed itself.
+                peer.voters.clear();
                 self.decision(now)
             }
             ResponseOutcome::Late(members) => {

@@ -14,7 +14,6 @@
 //! wait *announces* itself: it binds its ports, locks its directory, and reports that it has no data.
 
 mod locator;
-mod response;
 mod round;
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -23,6 +22,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::list_check::HostLookups;
+use super::members_response::{ClusterInfo, MembersResponse};
 use super::refusals;
 use super::versions::{VersionCheck, VersionStatus};
 use crate::base::dns;
@@ -41,7 +41,6 @@ use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::Version;
 use locator::MemberLocator;
-use response::{ClusterInfo, MembersResponse};
 use round::{JoinRound, RoundResult};
 
 /// The timeout of a request to a peer, as in etcd.

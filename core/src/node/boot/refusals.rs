@@ -6,13 +6,56 @@ use alloc::string::String;
 use crate::base::disk::{DiskError, DiskErrorKind};
 use crate::base::error::Refusal;
 use crate::base::id::{LogOwner, MemberId};
+use crate::base::member::Member;
 use crate::base::units::format_bytes;
 use crate::config::Config;
 use crate::interface::ListenError;
 use crate::state::cluster::Cluster;
+use crate::state::cluster::list::describe_members;
 use crate::storage::disk_state::{self, DiskState, PROXY, ROOT};
 use crate::storage::etcd::LATER_FORMAT_HINT;
 use crate::storage::etcd_files::{IMPORTED_SUFFIX, IMPORTING, MEMBER};
+use crate::storage::origin::{self, DuplicateCluster};
+
+/// A member can be replaced only while its cluster has a quorum.
+const NO_QUORUM_HINT: &str = "if that cluster has lost its quorum for good, first restart one of \
+                              its members with -force-new-cluster";
+
+/// `-force-new-cluster` is set, but the `running` peers show that `members` have a quorum.
+pub(super) fn peers_have_quorum(
+    owner: LogOwner,
+    running: &[Member],
+    members: &[Member],
+) -> Refusal {
+    let LogOwner { member, cluster } = owner;
+    Refusal::new(format!(
+        "-force-new-cluster: cluster {cluster} has a quorum without member {member}"
+    ))
+    .hint(format!("the cluster consists of {}", describe_members(members)))
+    .hint(format!("these members responded: {}", describe_members(running)))
+    .hint("no member was removed; start this member without -force-new-cluster")
+    .hint("to discard the other members and the writes that only they have, stop them first")
+}
+
+/// The cluster in `dir` was formed although an earlier one with its ID still had members.
+pub(crate) fn duplicate_cluster(clusters: &DuplicateCluster, dir: &str) -> Refusal {
+    let DuplicateCluster { id, earlier_members, local_members } = clusters;
+    Refusal::new(format!("this member has formed a second cluster with the ID {id}"))
+        .hint(format!("the earlier cluster consists of {earlier_members}"))
+        .hint(format!(
+            "the second cluster consists of {local_members}; it began empty, and its writes are \
+             kept in {dir}"
+        ))
+        .hint(format!(
+            "to return to the earlier cluster, move {dir} away, remove this member from that \
+             cluster and add it again, then start it with the flags that 'member add' prints"
+        ))
+        .hint(NO_QUORUM_HINT)
+        .hint(format!(
+            "to keep the second cluster instead, stop the earlier one, and delete {dir}/{}",
+            origin::PATH
+        ))
+}
 
 /// `-force-new-cluster` is set, but this member is not in the `cluster` that its log describes.
 pub(super) fn not_a_member(local: MemberId, cluster: &Cluster, dir: &str) -> Refusal {
@@ -63,6 +106,7 @@ pub(super) fn already_bootstrapped(owner: LogOwner, name: &str, dir: &str) -> Re
             "if its data is lost, remove the member from the cluster and add it again, then start \
              it with -initial-cluster-state existing",
         )
+        .hint(NO_QUORUM_HINT)
 }
 
 /// There is a log, but no identity file.

@@ -26,6 +26,7 @@ use crate::storage::checkpoint::{
 };
 use crate::storage::disk_state::{JOIN_MEMBERS, ROOT};
 use crate::storage::join_members;
+use crate::storage::origin::Origin;
 use crate::storage::snap::{self, SnapshotCandidate, SnapshotDir};
 use crate::storage::wal::{self, RecoveredWal, Wal, WalReader};
 
@@ -101,6 +102,7 @@ impl LoadedMember {
         BootOutcome {
             owner: self.owner,
             identity,
+            origin: Origin::default(),
             is_marked_migrating: false,
             is_first_start: false,
             wal: self.wal,

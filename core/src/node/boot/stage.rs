@@ -55,9 +55,10 @@ pub(super) enum BootStage {
     /// Records the members of the cluster that this member joins.
     WritingJoinedMembers(AtomicWrite, Identity, JoinInfo),
     CreatingLog(Box<InitialWal>),
+    ReadingOrigin(Ticket),
     /// An ordinary restart: loads the snapshot and the WAL.
     Loading(Box<MemberLoader>),
-    /// Rewrites the log for `-force-new-cluster`.
+    /// Queries the peers, then rewrites the log for `-force-new-cluster`.
     Forcing(Box<ForceNewCluster>),
     /// The boot sequence has a result, or was refused.
     Finished,
@@ -95,6 +96,7 @@ impl BootStage {
         match self {
             Self::Idle => Some(Instant::default()),
             Self::Forming(_, forming) => forming.deadline(),
+            Self::Forcing(forcing) => forcing.deadline(),
             Self::RequestingMemberAdd(enroll) => enroll.deadline(),
             Self::Joining(join) => join.deadline(),
             Self::Discovering(discovering) => discovering.deadline(),

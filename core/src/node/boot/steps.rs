@@ -13,7 +13,7 @@ use super::join::ClusterJoin;
 use super::list_check::ListCheck;
 use super::new_cluster::{ClusterParams, NewCluster};
 use super::probe::ProbeResult;
-use super::restore::{LoadedMember, MemberLoader};
+use super::restore::LoadedMember;
 use super::srv::{SrvList, SrvRefresh, SrvSearch};
 use super::stage::{BootPath, BootStage};
 use super::table::{self, BootPlan};
@@ -32,8 +32,8 @@ use crate::interface::{Effects, Output};
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{self, DiskState};
-use crate::storage::join_members;
 use crate::storage::peers::write_initial;
+use crate::storage::{join_members, origin};
 
 impl Boot {
     /// Decides how to start from the contents of the data directory.
@@ -150,7 +150,7 @@ impl Boot {
                 BootStage::ReadingIdentity(read_file(disk_state::IDENTITY.into(), fx.ops), path)
             }
             (BootPath::Restart, Some(_)) => {
-                BootStage::Loading(Box::new(MemberLoader::begin(&self.config, fx.ops)))
+                BootStage::ReadingOrigin(read_file(origin::PATH.into(), fx.ops))
             }
             (BootPath::Form(cluster), Some(identity)) => self.form(now, cluster, identity, fx),
             (BootPath::Join(joined), Some(identity)) => {
@@ -196,6 +196,7 @@ impl Boot {
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
         self.identity = None;
+        self.origin = None;
         self.blank_segments = segments;
         self.decide(now, ProbeResult::Dir(DiskState::Empty), fx)
     }
@@ -221,12 +222,11 @@ impl Boot {
         let forming = ClusterFormation::new(local.clone(), members, owner.cluster, directory, now)
             .with_may_join(*may_join)
             .with_srv_token(self.srv_refresh.is_some().then(|| params.token.clone()));
-        let alone = forming.decision(now) == FormDecision::Form;
-        if alone || params.form == FormPolicy::Majority && !may_join {
+        if params.form == FormPolicy::Majority && !may_join && new_cluster.list.len() > 1 {
             let mut initial_wal = InitialWal::begin(&self.config, &new_cluster, identity, fx.ops);
-            // This member has not polled its peers, which may be forming the cluster too. Unless it
-            // is alone, it waits for its election timeout.
-            initial_wal.campaign &= alone;
+            // This member has not polled its peers, which may be forming the cluster too. So it
+            // waits for its election timeout.
+            initial_wal.campaign = false;
             return BootStage::CreatingLog(Box::new(initial_wal));
         }
         BootStage::Forming(new_cluster, forming)
@@ -272,7 +272,9 @@ impl Boot {
     pub(super) fn log_restart(&self, loaded: &LoadedMember, fx: &mut Effects<'_>) {
         let LogOwner { member, cluster } = loaded.owner;
         fx.log(Note::BootDecided { member, cluster, restart: true });
-        for flag in self.config.ignored_with_data() {
+        let is_force_ignored = self.config.force_new_cluster && !self.should_force();
+        let force = is_force_ignored.then_some("force-new-cluster");
+        for flag in self.config.ignored_with_data().chain(force) {
             let data_dir = self.config.data_dir.clone();
             fx.log(Note::FlagIgnored { flag, data_dir });
         }

@@ -32,6 +32,7 @@ use crate::state::v2::store::{Command, Store};
 use crate::state::v3::auth::{Users, internal_header};
 use crate::state::v3::keyspace::Keyspace;
 use crate::storage::dump::{StateSnapshot, V3State};
+use crate::storage::origin::Origin;
 use leadership::Leadership;
 use migration::MigrationContext;
 
@@ -40,6 +41,7 @@ use migration::MigrationContext;
 pub(crate) struct Context {
     pub(crate) config: Arc<Config>,
     pub(crate) owner: LogOwner,
+    pub(super) origin: Origin,
     /// The time of the input that is being handled.
     pub(super) now: Instant,
     pub(crate) raft: Raft,
@@ -112,6 +114,7 @@ impl Context {
             migration: MigrationContext::new(join_version, config.exposure().v2_keys),
             config,
             owner,
+            origin: Origin::default(),
             now: now.mono,
             raft,
             state,

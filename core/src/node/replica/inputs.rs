@@ -48,6 +48,7 @@ impl Replica {
             Input::Http { call, result } => {
                 self.snapshots.handle_report(cx, call, &result, fx);
                 self.snapshots.handle_chunk(cx, &mut self.log, call, &result, fx);
+                self.origin.handle_response(cx, call, &result);
                 self.leases.handle_response(cx, call, &result);
                 self.clients.promotions.handle_response(cx, call, &result);
                 self.clients.conf_changes.handle_response(cx, call, &result);
@@ -60,6 +61,7 @@ impl Replica {
             Input::Dns { .. } | Input::Listening { .. } | Input::EndpointFailed { .. } => {}
             // The sender may have been added a moment ago, and will retry.
             Input::Unlisted { .. } => {}
+            Input::UnlistedAt { from, urls } => self.origin.handle_contact(cx, from, &urls, fx),
         }
     }
 
@@ -227,6 +229,7 @@ impl Replica {
                     fx.out.push(Output::Peers(Vec::new()));
                 }
             }
+            SmallFile::Origin => self.origin.handle_written(cx, done),
             SmallFile::RootReset => self.lifecycle.root_reset.handle_read(cx.now, done, fx),
             SmallFile::Quarantine => self.corruption.handle_file(cx, done, fx),
             SmallFile::WalLocation => {

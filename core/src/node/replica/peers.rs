@@ -32,6 +32,7 @@ use crate::raft::{Body, Integrity, Message};
 use crate::state::cluster::boots::{AckPosition, Boot, BootHistory, KnownPeer, PeerHistory};
 use crate::state::cluster::identity::{Introduction, Nonce};
 use crate::state::cluster::version::Version;
+use crate::storage::origin::OriginKind;
 use crate::storage::peers::{self, PeerRecords};
 use connections::Connections;
 use refusals::RefusalLimiter;
@@ -314,6 +315,8 @@ impl KnownPeers {
             Admission::Refused("it uses the ID of this member".into())
         } else if cx.state.cluster.removed.contains(&from) {
             Admission::Refused("it was removed from the cluster".into())
+        } else if is_from_earlier_cluster(cx, intro) {
+            Admission::Refused("it belongs to an earlier cluster with the same ID".into())
         } else {
             self.check(cx.now, from, intro, cx.state.cluster.nonce, cx.is_migrating())
         }
@@ -389,6 +392,17 @@ impl KnownPeers {
             );
         cx.exit = Some(Exit::Refused(refusal));
     }
+}
+
+/// Whether this member is alone, and the sender is from a cluster that this one has replaced. Its
+/// leader would overwrite the log, even before a nonce tells the clusters apart.
+fn is_from_earlier_cluster(cx: &Context, intro: Introduction) -> bool {
+    let cluster = &cx.state.cluster;
+    // An older copy of a directory must hear from the members that were added since.
+    let may_be_older_copy = intro.nonce.is_some()
+        && intro.nonce == cluster.nonce
+        && !matches!(cx.origin.kind, OriginKind::Forced { .. });
+    !may_be_older_copy && cluster.members.keys().eq([&cx.owner.member])
 }
 
 fn last_boot(boots: Option<BootHistory>) -> Boot {

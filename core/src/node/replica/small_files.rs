@@ -30,6 +30,8 @@ pub(super) enum SmallFile {
     RootReset,
     /// Why this member is out of service.
     Quarantine,
+    /// How the data directory got its cluster.
+    Origin,
 }
 
 /// The meaning of a disk result for the small files.

@@ -87,13 +87,10 @@ impl LocalMember<'_> {
         }
         let list = header(MEMBERS).map(|list| sanitize(&redact(&list)));
         let members_clause = list.as_ref().map(|list| format!(" with the members {list}"));
-        let reason = match &list {
-            Some(list) if same_urls(list, &self.member_list()) => SAME_LIST_REASON,
-            _ => {
-                "one of the two members was started with the data of another cluster, or with \
-                 another -initial-cluster or -initial-cluster-token"
-            }
-        };
+        let reason = list.and_then(|list| similar_list_reason(&list, &self.member_list())).unwrap_or(
+            "one of the two members was started with the data of another cluster, or with another \
+             -initial-cluster or -initial-cluster-token",
+        );
         Some(format!(
             "it answered with status {status}: cluster ID mismatch: it belongs to cluster \
              {remote}{}, and this member to cluster {} with the members {}; {reason}",
@@ -105,8 +102,8 @@ impl LocalMember<'_> {
 
     /// The likely reason why a member of another cluster with these URLs contacts this member.
     fn mismatch_reason(&self, urls: &[Url], list: Option<&str>) -> String {
-        if list.is_some_and(|list| same_urls(list, &self.member_list())) {
-            return SAME_LIST_REASON.into();
+        if let Some(reason) = list.and_then(|list| similar_list_reason(list, &self.member_list())) {
+            return reason.into();
         }
         let has_url = |member: &&Member| member.peer_urls.iter().any(|url| urls.contains(url));
         match self.cluster.iter().find(has_url) {
@@ -142,6 +139,15 @@ fn sanitize(list: &str) -> String {
         text.push_str("...");
     }
     text
+}
+
+/// Why two clusters have different IDs, if their lists have the same addresses.
+fn similar_list_reason(one: &str, other: &str) -> Option<&'static str> {
+    if same_urls(one, other) {
+        return Some(SAME_LIST_REASON);
+    }
+    same_urls(&one.to_ascii_lowercase(), &other.to_ascii_lowercase())
+        .then_some("the lists differ only in letter case, but IDs depend on the spelling")
 }
 
 fn same_urls(one: &str, other: &str) -> bool {

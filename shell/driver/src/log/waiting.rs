@@ -3,6 +3,10 @@
 use quorate_core::base::member::{Member, display_name};
 use quorate_core::base::note::Note;
 
+const FORMING_REMEDY: &str = "; start all listed members with the same list. With \
+    -initial-cluster-state new and -initial-cluster-form majority, a majority does not wait, but \
+    forms a second cluster if a missing member has data";
+
 /// Describes what a member is waiting for. Returns `None` if the log event is not about waiting.
 #[expect(clippy::wildcard_enum_match_arm, reason = "`note_with_names` logs the other notes")]
 pub(crate) fn describe_wait(note: &Note) -> Option<String> {
@@ -24,7 +28,10 @@ pub(crate) fn describe_wait(note: &Note) -> Option<String> {
             format!("waiting for the list of members in DNS: {}", missing.join("; "))
         }
         Note::WaitingToForm { missing } => {
-            format!("waiting to form the cluster: {}", format_causes(missing))
+            let causes = format_causes(missing);
+            // A contact from an unlisted member shows that a cluster exists already.
+            let remedy = if causes.contains(" contacted ") { "" } else { FORMING_REMEDY };
+            format!("waiting to form the cluster: {causes}{remedy}")
         }
         Note::WaitingToComeLate { missing } => format!(
             "the cluster was formed without this member. Before it joins, every voter must confirm \

@@ -205,7 +205,10 @@ impl<P: Platform> PeerPort<P> {
         self.context.shared.metrics.registry.record_peer_refusal();
         let foreign = local.foreign_sender(head);
         let foreign = foreign.map(|(from, cause)| Input::Stranger { from, cause });
-        let unlisted = || local.unlisted_sender(head).map(|from| Input::Unlisted { from });
+        let unlisted = || {
+            let from = local.unlisted_sender(head)?;
+            Some(Input::UnlistedAt { from, urls: sender_peer_urls(head) })
+        };
         let incompatible =
             || local.unsupported_sender(head).map(|(peer, intro)| Input::Met { peer, said: intro });
         if let Some(input) = foreign.or_else(unlisted).or_else(incompatible) {

@@ -9,10 +9,12 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::{ClusterFormation, PeerState};
+use super::{ClusterFormation, FormingPeer, PeerState};
 use crate::base::http::CallResponse;
 use crate::base::id::MemberId;
+use crate::base::member::Member;
 use crate::base::time::Instant;
+use crate::base::url::Url;
 use crate::peer::members::UNLISTED_HEADER;
 
 /// The maximum number of unlisted members to remember. One is enough to block formation.
@@ -41,6 +43,18 @@ impl ClusterFormation {
         }
     }
 
+    /// Like [`Self::record_contact`]. Also polls an unlisted member, if its `peer_urls` are known.
+    pub(crate) fn record_contact_at(&mut self, now: Instant, id: MemberId, peer_urls: Vec<Url>) {
+        self.record_contact(id);
+        if self.unlisted.contains(&id) && !peer_urls.is_empty() && !self.is_late() {
+            let (name, client_urls) = Default::default();
+            let member = Member { id, name, peer_urls, client_urls, learner: false };
+            self.peers
+                .entry(id)
+                .or_insert_with(|| FormingPeer { added: true, ..FormingPeer::new(member, now) });
+        }
+    }
+
     /// The members that have contacted this member, but are not on the list.
     pub const fn unlisted(&self) -> &BTreeSet<MemberId> {
         &self.unlisted
@@ -49,7 +63,10 @@ impl ClusterFormation {
     /// Whether the listen time is over, and no unlisted member has contacted any listed member.
     pub(super) fn may_form(&self, now: Instant) -> bool {
         let reported = || self.peers.values().any(|peer| peer.unlisted_cause.is_some());
-        self.peers.is_empty() || self.unlisted.is_empty() && !reported() && now >= self.listen_until
+        if planted!(FormAloneAtOnce) && self.peers.is_empty() {
+            return true;
+        }
+        self.unlisted.is_empty() && !reported() && now >= self.listen_until
     }
 
     /// The unlisted contacts that block formation, for a report. Empty for a late member.

@@ -5,11 +5,11 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::response::ClusterInfo;
 use crate::base::error::Refusal;
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
 use crate::base::url::Url;
+use crate::node::boot::members_response::ClusterInfo;
 use crate::node::boot::name_or_id;
 use crate::state::cluster::list::{InitialCluster, ResolvedHosts, describe_members};
 

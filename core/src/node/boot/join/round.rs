@@ -17,11 +17,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::response::{ClusterInfo, ConfirmedBy};
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
+use crate::node::boot::members_response::{ClusterInfo, ConfirmedBy};
 
 /// The minimum time between two reports of missing responses.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -165,6 +165,7 @@ mod tests {
         ClusterInfo {
             responder,
             cluster,
+            nonce: None,
             members,
             confirmed_by,
             incarnations_header: String::new(),

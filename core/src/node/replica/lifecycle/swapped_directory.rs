@@ -2,6 +2,9 @@
 //!
 //! The data directory determines the member ID. On the wrong directory, a process would act as the
 //! other member, at the wrong address. So a member may be renamed, but not to a peer's name.
+//!
+//! The log lacks the names that are not published yet. Until it has all, the flags of the
+//! directory's first start decide: another name together with other peer URLs means another member.
 
 use alloc::format;
 use alloc::string::String;
@@ -10,8 +13,13 @@ use crate::base::error::Refusal;
 use crate::base::id::MemberId;
 use crate::config::Config;
 use crate::interface::Exit;
+use crate::node::boot::member_flags;
 use crate::node::replica::context::Context;
 use crate::state::cluster::Cluster;
+use crate::storage::origin::MemberFlags;
+
+const SWAP_BACK_HINT: &str =
+    "if the two data directories were swapped, start each member on its own directory";
 
 /// Exits the process if the membership shows that the directory belongs to another member.
 pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
@@ -20,18 +28,53 @@ pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
     }
     let Config { name, data_dir: dir, .. } = &*cx.config;
     let local = cx.owner.member;
-    let Some((owner, other)) = find_name_conflict(&cx.state.cluster, local, name) else { return };
+    let flags = member_flags(&cx.config);
+    let first = cx.origin.first_flags.as_ref();
+    // The log may have a name that another process published from this directory.
+    if first == Some(&flags) {
+        return;
+    }
+    let Some((owner, other)) = find_name_conflict(&cx.state.cluster, local, name) else {
+        if let Some(first) =
+            first.filter(|first| may_be_unnamed_peer(cx.members(), local, first, &flags))
+        {
+            let owner = &first.name;
+            let refusal = Refusal::new(format!(
+                "the data directory {dir} belongs to member {owner} ({local}), but -name is {name}, \
+                 and the peer URLs differ too"
+            ))
+            .hint(SWAP_BACK_HINT)
+            .hint(format!("if this is member {owner}, start it with -name {owner}"))
+            .hint("a member that has moved can be renamed once all members have started");
+            cx.exit = Some(Exit::Refused(refusal));
+        }
+        return;
+    };
     let refusal = Refusal::new(format!(
         "the data directory {dir} belongs to member {owner} ({local}), but -name {name} belongs to \
          member {other}"
     ))
-    .hint("if the two data directories were swapped, start each member on its own directory")
+    .hint(SWAP_BACK_HINT)
     .hint(format!("if this is member {owner}, start it with -name {owner}"))
     .hint(format!(
         "if the directory of member {name} is lost, remove {other} from the cluster and add it \
          again, then start it with an empty directory and -initial-cluster-state existing"
     ));
     cx.exit = Some(Exit::Refused(refusal));
+}
+
+/// Whether `flags` may be those of a peer, although the names in `cluster` show no conflict.
+fn may_be_unnamed_peer(
+    cluster: &Cluster,
+    local: MemberId,
+    first: &MemberFlags,
+    flags: &MemberFlags,
+) -> bool {
+    let member = cluster.members.get(&local);
+    let lacks_names = member.is_none()
+        || cluster.members.len() > 1 && cluster.iter().any(|it| it.client_urls.is_empty());
+    let is_renamed = flags.name != first.name && member.is_none_or(|it| it.name != flags.name);
+    lacks_names && is_renamed && flags.peer_urls != first.peer_urls
 }
 
 /// If `name` belongs to another member, returns the recorded name of `local` and that member's ID.

@@ -20,8 +20,10 @@ pub(crate) fn spelling_mismatch(ours: &[Url], theirs: &[Member]) -> Option<Strin
         return None;
     }
     let (here, there) = ours.values().zip(theirs.values()).find(|(here, there)| here != there)?;
+    let is_case = ours.values().zip(theirs.values()).all(|(a, b)| a.eq_ignore_ascii_case(b));
+    let kind = if is_case { "letter case" } else { "spelling" };
     Some(format!(
-        "the lists differ only in spelling, but IDs depend on the spelling: {there} there, {here} \
+        "the lists differ only in {kind}, but IDs depend on the spelling: {there} there, {here} \
          here"
     ))
 }
@@ -42,6 +44,7 @@ mod tests {
         assert_eq!(mismatch("a=http://Node1:2380"), None);
         let mismatch = mismatch("a=http://Node1:2380,b=http://[2001:DB8::1]:2380")
             .expect("only the case differs");
+        assert!(mismatch.starts_with("the lists differ only in letter case"), "{mismatch}");
         assert!(
             mismatch.ends_with("http://[2001:DB8::1]:2380 there, http://[2001:db8::1]:2380 here")
         );

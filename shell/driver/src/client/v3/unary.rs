@@ -6,7 +6,9 @@ use std::task::Poll;
 use bytes::Bytes;
 use quorate_core::api::budget::Reservation;
 use quorate_core::api::usage::RequestRecord;
-use quorate_core::api::v3::admission::{check_in_service, is_ready, is_v3_support_undecided};
+use quorate_core::api::v3::admission::{
+    check_in_service, is_ready, is_v3_support_undecided, not_ready,
+};
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, PasswordClaim, begin};
 use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
@@ -216,7 +218,7 @@ impl<P: Platform> ClientPort<P> {
         let timeout = self.shared.options.request_timeout;
         let ready = self.shared.published.wait_while_in_service(move |view| serves(view, method));
         let view = Box::pin(with_timeout(&self.platform, timeout, ready)).await;
-        let view = view.ok_or(RpcError::TimedOut)?;
+        let Some(view) = view else { return Err(self.with_view(not_ready)?) };
         if serves(&view, method) { Ok(()) } else { check_in_service(&view) }
     }
 

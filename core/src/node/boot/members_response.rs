@@ -1,4 +1,4 @@
-//! Parses a peer's response to a joining member: the member list, and how reliable it is.
+//! Parses a peer's response to `GET /members`: the member list, and how reliable it is.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -11,24 +11,25 @@ use crate::peer::members::{
     self, CONFIRMED_BY_QUORUM, CONFIRMED_HEADER, KNOWN_HEADER, MEMBER_HEADER, STATE_FORMING,
     STATE_HEADER, UNCONFIRMED_AS_MIXED,
 };
-use crate::state::cluster::identity::Incarnation;
+use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
 use crate::state::cluster::json;
 
 /// The response of a running member.
 #[derive(Debug)]
-pub(super) struct ClusterInfo {
+pub(crate) struct ClusterInfo {
     /// The responding member, if it sends its ID. The list may have another member at that URL.
-    pub(super) responder: Option<MemberId>,
-    pub(super) cluster: ClusterId,
-    pub(super) members: Vec<Member>,
-    pub(super) confirmed_by: ConfirmedBy,
+    pub(crate) responder: Option<MemberId>,
+    pub(crate) cluster: ClusterId,
+    pub(crate) nonce: Option<Nonce>,
+    pub(crate) members: Vec<Member>,
+    pub(crate) confirmed_by: ConfirmedBy,
     /// The raw header with the incarnations (data directory IDs) of the responder's peers.
-    pub(super) incarnations_header: String,
+    pub(crate) incarnations_header: String,
 }
 
-/// A response that a joining member can use.
+/// A usable response.
 #[derive(Debug)]
-pub(super) enum MembersResponse {
+pub(crate) enum MembersResponse {
     Running(ClusterInfo),
     /// The responder has an empty data directory, and is waiting for its cluster.
     Empty {
@@ -39,7 +40,7 @@ pub(super) enum MembersResponse {
 
 /// Which members have confirmed that the member list in a response is current.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum ConfirmedBy {
+pub(crate) enum ConfirmedBy {
     Quorum,
     /// None, because the cluster has etcd members. As in etcd, the first response is trusted.
     Mixed,
@@ -49,7 +50,7 @@ pub(super) enum ConfirmedBy {
 
 impl MembersResponse {
     /// Parses a response, or returns why it is unusable.
-    pub(super) fn parse(response: &CallResponse) -> Result<Self, String> {
+    pub(crate) fn parse(response: &CallResponse) -> Result<Self, String> {
         if response.status != 200 {
             return Err(format!("it answered with {}", response.summary()));
         }
@@ -75,6 +76,7 @@ impl MembersResponse {
         Ok(Self::Running(ClusterInfo {
             responder,
             cluster,
+            nonce: Introduction::read(|name| response.header(name)).nonce,
             members,
             confirmed_by,
             incarnations_header: known,
@@ -83,16 +85,30 @@ impl MembersResponse {
 }
 
 impl ClusterInfo {
+    /// Parses the result of a call, if a running member of a cluster with this ID has responded.
+    pub(crate) fn of(cluster: ClusterId, result: &Result<CallResponse, String>) -> Option<Self> {
+        match MembersResponse::parse(result.as_ref().ok()?) {
+            Ok(MembersResponse::Running(info)) if info.cluster == cluster => Some(info),
+            _ => None,
+        }
+    }
+
+    /// Whether a majority of the listed voters passes `test`.
+    pub(crate) fn has_majority(&self, test: impl Fn(MemberId) -> bool) -> bool {
+        let voters = self.members.iter().filter(|member| !member.learner);
+        voters.clone().filter(|voter| test(voter.id)).count() * 2 > voters.count()
+    }
+
     /// The peers that may have counted this member towards a quorum. A confirmed learner has not,
     /// because a voter never becomes a learner.
-    pub(super) fn required_peers(&self, local: MemberId) -> impl Iterator<Item = MemberId> {
+    pub(crate) fn required_peers(&self, local: MemberId) -> impl Iterator<Item = MemberId> {
         let confirmed = self.confirmed_by == ConfirmedBy::Quorum;
         let others = self.members.iter().filter(move |member| member.id != local);
         others.filter(move |member| !(confirmed && member.learner)).map(|member| member.id)
     }
 
     /// The incarnation by which the responder knows `member`.
-    pub(super) fn incarnation_of(&self, member: MemberId) -> Option<Incarnation> {
+    pub(crate) fn incarnation_of(&self, member: MemberId) -> Option<Incarnation> {
         members::find_incarnation(member, &self.incarnations_header)
     }
 }

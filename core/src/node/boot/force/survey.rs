@@ -1,0 +1,140 @@
+//! Asks the peers of a forced start whether they have a quorum without this member.
+//!
+//! A majority that responds counts as a quorum even during an election, and even if it runs etcd.
+//! One peer is enough if a quorum confirms its response: the others may be unreachable from here.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::base::error::Refusal;
+use crate::base::http::{Call, CallResponse};
+use crate::base::id::{CallId, LogOwner, MemberId};
+use crate::base::member::Member;
+use crate::base::time::{Duration, Instant};
+use crate::base::tls::TlsRole;
+use crate::interface::Effects;
+use crate::node::boot::members_response::{ClusterInfo, ConfirmedBy};
+use crate::node::boot::refusals;
+use crate::peer::members::CONFIRM_QUERY;
+use crate::state::cluster::identity::Nonce;
+
+/// The survey counts rounds instead of time, so that a paused process still asks.
+const ROUNDS: u32 = 5;
+
+const ROUND_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug)]
+pub(super) struct QuorumSurvey {
+    owner: LogOwner,
+    nonce: Option<Nonce>,
+    /// The URLs to query, each with the member that was last listed there.
+    peers: BTreeMap<String, MemberId>,
+    calls: BTreeMap<CallId, MemberId>,
+    running: BTreeSet<MemberId>,
+    rounds_left: u32,
+    due: Instant,
+}
+
+impl QuorumSurvey {
+    pub(super) fn new(owner: LogOwner, nonce: Option<Nonce>, now: Instant) -> Self {
+        let (peers, calls, running) = Default::default();
+        Self { owner, nonce, peers, calls, running, rounds_left: ROUNDS, due: now }
+    }
+
+    pub(super) fn add_peers<'a>(&mut self, members: impl IntoIterator<Item = &'a Member>) {
+        for peer in members.into_iter().filter(|member| member.id != self.owner.member) {
+            self.peers.extend(peer.peer_urls.iter().map(|url| (format!("{url}/members"), peer.id)));
+        }
+    }
+
+    pub(super) const fn deadline(&self) -> Instant {
+        self.due
+    }
+
+    /// Sends the requests that are due. Returns true once the survey has ended without a quorum.
+    pub(super) fn poll(&mut self, now: Instant, fx: &mut Effects<'_>) -> bool {
+        if now < self.due {
+            return false;
+        }
+        if self.rounds_left == 0 || self.peers.is_empty() || planted!(ForceUnasked) {
+            return true;
+        }
+        let timeout = ROUND_INTERVAL * self.rounds_left;
+        for (url, peer) in &self.peers {
+            // Without a leader, a peer does not respond to the second request in time.
+            for url in [url.clone(), format!("{url}?{CONFIRM_QUERY}")] {
+                self.calls.insert(fx.http(Call::get(url, TlsRole::Peer, timeout)), *peer);
+            }
+        }
+        self.rounds_left -= 1;
+        self.due = now + ROUND_INTERVAL;
+        false
+    }
+
+    /// Handles the result of an HTTP call. Fails if the peers have a quorum.
+    pub(super) fn handle_response(
+        &mut self,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+    ) -> Result<(), Refusal> {
+        let Some(peer) = self.calls.remove(&call) else { return Ok(()) };
+        let Some(info) = ClusterInfo::of(self.owner.cluster, result) else { return Ok(()) };
+        // A wiped peer may have formed another cluster with the same ID.
+        if self.nonce.zip(info.nonce).is_some_and(|(local, remote)| local != remote) {
+            return Ok(());
+        }
+        self.running.insert(info.responder.unwrap_or(peer));
+        self.add_peers(&info.members);
+        let is_running = |id| self.running.contains(&id);
+        if info.confirmed_by != ConfirmedBy::Quorum && !info.has_majority(is_running) {
+            return Ok(());
+        }
+        let running: Vec<Member> =
+            info.members.iter().filter(|member| is_running(member.id)).cloned().collect();
+        Err(refusals::peers_have_quorum(self.owner, &running, &info.members))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::ToString as _;
+
+    use super::*;
+    use crate::base::id::ClusterId;
+    use crate::peer::members::{
+        CONFIRMED_BY_QUORUM, CONFIRMED_HEADER, STATE_FORMED, STATE_FORMING, STATE_HEADER,
+    };
+    use crate::state::cluster::json;
+    use crate::state::cluster::list::InitialCluster;
+
+    /// Whether member 0 of three is refused after these peers have responded with `headers`.
+    fn is_refused(peers: &[usize], headers: &[(&str, &str)]) -> bool {
+        let members =
+            InitialCluster::parse("a=http://a:1,b=http://b:1,c=http://c:1").unwrap().members("t");
+        let owner = LogOwner { member: members[0].id, cluster: ClusterId(7) };
+        let mut survey = QuorumSurvey::new(owner, Some(Nonce::new(&[1; 32])), Instant::default());
+        let headers = headers.iter().chain(&[("x-etcd-cluster-id", "7")]);
+        let headers = headers.map(|&(name, value)| (name.into(), value.into())).collect();
+        let response =
+            Ok(CallResponse { status: 200, headers, body: json::encode_members(&members).into() });
+        peers.iter().any(|peer| {
+            survey.calls.insert(CallId(1), members[*peer].id);
+            survey.handle_response(CallId(1), &response).is_err()
+        })
+    }
+
+    #[test]
+    fn forced_start_is_refused_only_by_a_quorum_of_its_own_cluster() {
+        assert!(is_refused(&[1, 2], &[]), "etcd confirms nothing");
+        assert!(!is_refused(&[1, 1], &[]));
+        assert!(is_refused(
+            &[1],
+            &[(STATE_HEADER, STATE_FORMED), (CONFIRMED_HEADER, CONFIRMED_BY_QUORUM)]
+        ));
+        assert!(!is_refused(&[1, 2], &[(STATE_HEADER, STATE_FORMING)]));
+        assert!(!is_refused(&[1, 2], &[("x-etcd-cluster-id", "8")]));
+        assert!(!is_refused(&[1, 2], &[("x-quorate-nonce", &Nonce::new(&[2; 32]).to_string())]));
+    }
+}
