@@ -257,7 +257,13 @@ impl DiscoveryClient {
             }
         };
         match (outcome, self.step) {
-            (Outcome::Size(size), _) => self.schedule(NextCall::List { size }, now),
+            (Outcome::Size(size), _) => {
+                // The service is up. If it has just lost a registration, the backoff continues.
+                if !self.just_created {
+                    self.failures = 0;
+                }
+                self.schedule(NextCall::List { size }, now);
+            }
             (Outcome::Listing(listing), NextCall::List { size }) => {
                 return self.handle_listing(now, &listing, size);
             }
@@ -318,7 +324,8 @@ impl DiscoveryClient {
                 local.registration.key = local.registration.key.chars().rev().collect();
             }
         }
-        let step = if self.step == NextCall::Create { NextCall::Create } else { NextCall::Size };
+        // Only the failed call is repeated, so progress needs no run of successful calls.
+        let step = if is_watch { NextCall::Size } else { self.step };
         self.schedule(step, now + pause);
         DiscoveryStatus::Wait
     }
