@@ -116,6 +116,12 @@ branches! {
     Recover,
     /// A member restarts with `-force-new-cluster`.
     ForceNewCluster,
+    /// A restart ignores a `-force-new-cluster` that was left in place.
+    IgnoreForceFlag,
+    /// A forced start is refused: the peers have a quorum, or the directory has no member.
+    RefuseForce,
+    /// A founder exits: it has formed its cluster a second time.
+    RefuseSecondCluster,
     /// A starting process is asked to stop.
     StopWhileBooting,
     /// A start is refused: the disk is full.
@@ -155,7 +161,7 @@ branches! {
 
     @not_modelled
     /// A member that is on no list keeps wiped members from forming a second cluster.
-    WaitForUnlistedMember: "faults never wipe all initial members",
+    WaitForUnlistedMember: "the founders can usually query that member, and are refused at once",
     /// A restarted member reports that its flags differ from the membership.
     ReportStaleFlags: "a peer URL changes only between the name and the address of its host",
     /// A leader's heartbeat reveals a data loss.

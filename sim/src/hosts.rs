@@ -11,6 +11,7 @@ pub(crate) mod liveness;
 mod lost_files;
 mod membership;
 mod quorum;
+pub(crate) mod splits;
 mod triggers;
 
 use std::ops::{Index, IndexMut};
@@ -94,6 +95,9 @@ pub(crate) struct HostState {
     published: bool,
     /// Whether another process may have published its own name for the member.
     may_be_misnamed: bool,
+    /// Whether processes start with `-force-new-cluster`.
+    pub(crate) has_force_flag: bool,
+    split: splits::SplitWatch,
     /// An earlier copy of the data directory.
     backup: Option<FileSystem>,
     /// Whether the member may have lost acknowledged data, and so does not count toward a quorum.
@@ -117,6 +121,8 @@ pub(crate) struct HostStates {
     operations: Vec<ChangeRequest>,
     /// Two hosts that have each other's directory.
     swapped: Option<(usize, usize)>,
+    /// Whether wiped founders may form their cluster again.
+    allows_second_cluster: bool,
     /// Whether members are added as learners.
     manual_learners: bool,
     triggers: Triggers,
@@ -224,6 +230,7 @@ impl HostStates {
             all,
             operations: Vec::new(),
             swapped: None,
+            allows_second_cluster: false,
             manual_learners,
             triggers: Triggers::default(),
         }
@@ -251,6 +258,7 @@ impl HostStates {
         // The process must identify itself again, because its directory may be a different one.
         self[host].member = None;
         self[host].boot = BootObserver::default();
+        self[host].split = splits::SplitWatch::default();
         self.triggers.on_start(host);
         for operation in &mut self.operations {
             operation.down.remove(&host);

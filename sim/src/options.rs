@@ -4,6 +4,7 @@
 //! Each run enables a random subset of the faults at random rates (swarm testing): if everything
 //! failed at once, the faults would mask each other.
 
+mod careless;
 mod features;
 mod migration;
 mod themes;
@@ -173,6 +174,12 @@ options! {
     old_copy_mean_ms,
     /// Whether wipes may hit all members but one, so that the cluster is lost.
     wipe_most,
+    /// Whether a single founder gets two peers, and is then wiped.
+    grows,
+    /// Whether an added member is wiped before it has published its name.
+    wipes_joiner,
+    /// How often a member gets `-force-new-cluster` by mistake.
+    forced_starts,
     /// Mean time between two swaps of the directories of two members.
     swap_mean_ms,
     /// Mean time between two starts of an impostor ("twin"): a process that runs as the member of
@@ -414,6 +421,7 @@ impl Options {
         options.draw_v3_discovery(seed);
         options.draw_corruption_checks(seed);
         options.draw_features(seed);
+        options.draw_careless(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;
@@ -427,9 +435,8 @@ impl Options {
         if self.discovery > 0 {
             self.srv = 0;
             // A member notices a lost long poll only at the timeout, and its backoff may have grown
-            // by then. If that happened all the time, the cluster would never form.
+            // by then.
             self.liveness_ms = self.liveness_ms.max(120_000);
-            self.http_fail_ppm = self.http_fail_ppm.min(30_000);
             // A member that registers from two directories uses up the token.
             self.wrong_list_mean_ms = 0;
             self.swap_mean_ms = 0;
@@ -525,7 +532,8 @@ impl Options {
         let length_ms = rng.between(200, 3000);
         if by_service && self.srv == 0 {
             self.discovery = 1;
-            self.http_fail_ppm /= 10;
+            // A lost call costs 10 s, which leaves a run little time for writes.
+            self.http_fail_ppm /= if length_ms.is_multiple_of(8) { 1 } else { 10 };
             self.discovery_mean_ms = mean_ms;
             self.discovery_length_ms = length_ms;
             self.extra = u64::from(extra);

@@ -154,6 +154,11 @@ impl Oracles {
         self.time = time;
     }
 
+    /// The true time.
+    pub(crate) const fn time(&self) -> u64 {
+        self.time
+    }
+
     /// Sets the clock drift and the election timeout from the options of the run.
     pub fn set_options(&mut self, options: &Options) {
         self.ttl.set_drift(options.drift_ppm);

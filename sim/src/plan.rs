@@ -8,6 +8,7 @@
 //! entry that cannot apply does nothing, for example if its host is already down or does not exist.
 
 mod aimed;
+mod careless;
 mod display;
 mod draw;
 mod lost_files;
@@ -188,8 +189,7 @@ pub enum Fault {
         /// Until the fault is cleared.
         length_us: u64,
     },
-    /// A member loses all its data while it is down. This happens only after all members have
-    /// formed their cluster, and to a minority of the hosts at most.
+    /// A member loses all its data while it is down. This affects at most a minority of the hosts.
     Wipe {
         /// The host.
         host: usize,
@@ -204,6 +204,13 @@ pub enum Fault {
         down_us: u64,
         /// From then until the directories are swapped back.
         length_us: u64,
+    },
+    /// A member restarts with `-force-new-cluster`. The flag stays until a start with it fails.
+    Force {
+        /// The host.
+        host: usize,
+        /// Until it starts again.
+        down_us: u64,
     },
     /// A process that impersonates another host's member starts on a host without a member. It has
     /// that member's name and initial cluster, and an empty directory.
@@ -368,6 +375,7 @@ impl Fault {
             | Self::Twin { host, .. }
             | Self::LoseFiles { host, .. }
             | Self::LoseDirectory { host, .. }
+            | Self::Force { host, .. }
             | Self::Copy { host }
             | Self::Restore { host, .. } => Some(*host),
         }

@@ -42,6 +42,10 @@ pub enum RngStream {
     FileLossOptions = 141,
     /// The losses of files themselves.
     FileLosses = 142,
+    /// The options for mistakes with directories and flags.
+    Careless = 61,
+    /// Those mistakes themselves.
+    CarelessFaults = 62,
     /// The options of v3 discovery.
     Discovery = 12,
     /// The options of corruption checks.

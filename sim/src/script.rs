@@ -118,6 +118,7 @@ pub(crate) enum HostAction {
     /// Replaces the data directory with that copy.
     Restore,
     Wipe,
+    DropOrigin,
     /// The next read of the newest snapshot returns a flipped bit.
     Misread,
     /// The next sync fails, of a file whose path contains this text.

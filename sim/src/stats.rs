@@ -144,6 +144,12 @@ counters! {
     files_lost,
     /// Directories that were taken away from running members.
     directories_lost,
+    /// Members that got `-force-new-cluster` among faults.
+    force_flags,
+    /// Forced starts that reached no quorum, and that the operator interrupted.
+    forces_interrupted,
+    /// Wiped founders that no added member reached in time, and that the operator interrupted.
+    foundings_interrupted,
     /// Members that lost all their data.
     wiped,
     /// Starts refused because the member had lost its data.

@@ -93,6 +93,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "promotions_refused"
         );
         let min = match (optional, rare) {
+            _ if matches!(name, "forces_interrupted" | "foundings_interrupted") => 0,
             (true, _) => 0,
             (_, true) => percent(1),
             _ => percent(5),
@@ -106,6 +107,11 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         .filter(|(_, seen)| *seen < percent(1))
         .collect();
     assert!(untested.is_empty(), "too few runs took these branches: {untested:?}");
+    // No member can tell unreachable peers from lost ones.
+    let forced = runs_with(&|s| s.forces_interrupted > 0);
+    assert!(forced <= percent(15), "a forced start reached no quorum in {forced} runs");
+    let founded = runs_with(&|s| s.foundings_interrupted > 0);
+    assert!(founded <= percent(4), "no peer reached a wiped founder in {founded} runs");
     let unnamed = runs_with(&|s| s.branches.get(Branch::RefuseOther) > 0);
     assert_eq!(unnamed, 0, "these runs had a refusal that needs a branch of its own");
     let stranded = runs_with(&|s| s.stranded > 0);

@@ -43,6 +43,8 @@ const RARE_COUNTERS: [&str; 29] = [
     "damage_exits",
     "transfers_interrupted",
     "first_deaths",
+    "forces_interrupted",
+    "foundings_interrupted",
     "imports",
     "divergences",
     "taken_out",

@@ -1,8 +1,7 @@
 //! Faults that change a host's data directory, or the `-initial-cluster` list of its process.
 
-use quorate_core::storage::snap;
-
 use super::faults::{FaultEvent, Hosts, WorldParts};
+use super::splits::ORIGIN;
 use super::{DataLoss, HostState};
 use crate::disk::FileSystem;
 use crate::disk::rot::Rot;
@@ -24,25 +23,23 @@ pub(super) fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot) {
     }
 }
 
-/// Deletes all data of a host. An added member is wiped only after the log has its name. Before
-/// that, it may legitimately join as if for the first time, if the peers that met it are gone.
+/// Deletes all data of a host.
 pub(super) fn wipe(world: &mut impl Hosts, host: usize, down_us: u64) {
     let WorldParts { options, host_states, oracles, .. } = world.parts();
-    if !host_states[host].is_initial() && !host_states[host].published {
-        return;
-    }
     let may_lose_cluster = options.wipe_most > 0 && host_states.may_lose_quorum(host, oracles);
-    // In a single-member cluster, no peer can tell the member that it existed before.
-    if options.members == 1 && host_states[host].is_initial() {
-        return;
-    }
     if !may_lose_data(world, host) && !may_lose_cluster {
         return;
     }
     replace(world, host, FileSystem::default(), down_us);
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
     host_states[host].permanent_loss = Some(DataLoss::Wiped);
-    oracles.on_wipe(host);
+    if host_states[host].is_initial() || host_states[host].published {
+        oracles.on_wipe(host);
+    } else {
+        // The member may join again if the log lacks its start, and no peer has counted it. The
+        // `bootstrap` oracle checks that join like a first one.
+        oracles.on_host_reset(host);
+    }
     stats.wiped += 1;
 }
 
@@ -81,42 +78,27 @@ fn is_healthy(host_state: &HostState) -> bool {
 }
 
 /// Stops the process of a host and replaces its data.
-fn replace(world: &mut impl Hosts, host: usize, data: FileSystem, down_us: u64) {
+pub(super) fn replace(world: &mut impl Hosts, host: usize, data: FileSystem, down_us: u64) {
     restart(world, host, down_us);
     world.files(host).replace(data);
     world.parts().oracles.on_data_replaced(host);
 }
 
-/// Swaps the directories of two members, unless that could cost one of them its name.
-pub(super) fn swap(world: &mut impl Hosts, a: usize, b: usize, down_us: u64, length_us: u64) {
-    if a.max(b) < world.parts().host_states.count() && is_named(world, a) && is_named(world, b) {
-        swap_any(world, a, b, down_us, length_us);
-    }
-}
-
-/// Whether a host's directory has the name of its member. If not, and a process publishes that name
-/// from another member's directory, that member needs a new `-name`.
-fn is_named(world: &mut impl Hosts, host: usize) -> bool {
-    let WorldParts { options, host_states, .. } = world.parts();
-    let is_static = options.srv == 0;
-    host_states[host].published || has_listed_names(world.files(host), is_static)
-}
-
-/// Whether a directory has the names from the initial member list. A list from DNS has none, and a
-/// snapshot keeps only the published ones.
-fn has_listed_names(files: &FileSystem, is_static: bool) -> bool {
-    is_static && files.list(snap::DIR).is_empty()
-}
-
 /// Swaps the directories of two members. Returns false if one of them lacks data.
-pub(super) fn swap_any(
+pub(super) fn swap(
     world: &mut impl Hosts,
     a: usize,
     b: usize,
     down_us: u64,
     length_us: u64,
 ) -> bool {
-    let may_be_misnamed = !is_named(world, a) || !is_named(world, b);
+    if a.max(b) >= world.parts().host_states.count() {
+        return false;
+    }
+    // A directory of an earlier release does not know its own name.
+    let may_be_misnamed = [a, b].into_iter().any(|host| {
+        world.files(host).peek(ORIGIN).is_none() && !world.parts().host_states[host].published
+    });
     let host_states = world.parts().host_states;
     let is_intact = |host: usize| is_healthy(&host_states[host]) && !host_states[host].data_lost;
     if a == b || host_states.has_swapped() || !is_intact(a) || !is_intact(b) {
@@ -180,24 +162,9 @@ pub(super) fn fix_list(world: &mut impl Hosts, host: usize) {
     }
 }
 
-fn restart(world: &mut impl Hosts, host: usize, down_us: u64) {
+pub(super) fn restart(world: &mut impl Hosts, host: usize, down_us: u64) {
     if world.is_running(host) {
         world.kill_process(host, Crash::Kill);
         world.schedule_start(host, down_us);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn listed_names_last_until_the_first_snapshot() {
-        let mut files = FileSystem::default();
-        files.make_dir(snap::DIR);
-        assert!(has_listed_names(&files, true));
-        assert!(!has_listed_names(&files, false));
-        files.create(&format!("{}/0000000000000002-0000000000000032.snap", snap::DIR)).unwrap();
-        assert!(!has_listed_names(&files, true));
     }
 }

@@ -209,8 +209,11 @@ impl HostStates {
         let removed = !wrong_dir && host_state.is_removal_exit(exit, configs);
         stats.removed += u64::from(removed);
         stats.stopped += u64::from(stop_requested && exit.code() == 0);
+        // The operator follows the hint, and removes the flag.
+        let is_force_refused = matches!(exit, Exit::Refused(refusal) if refusal.message.starts_with("-force-new-cluster"))
+            && std::mem::take(&mut host_state.has_force_flag);
         let explained = match exit {
-            _ if removed => true,
+            _ if removed || is_force_refused => true,
             Exit::Stopped { .. } => stop_requested,
             Exit::Refused(refusal) | Exit::Fault(refusal) if reasons.explains(refusal) => {
                 let lacks_fds = reasons.booting && refusal.message.contains(NO_FILES);
@@ -224,9 +227,10 @@ impl HostStates {
             {
                 false
             }
-            Exit::Refused(refusal) if host_state.may_be_misnamed => {
-                refusal.message.contains("but -name")
-                    && refusal.hints.iter().any(|hint| hint.contains("start it with -name"))
+            Exit::Refused(refusal)
+                if host_state.may_be_misnamed && refusal.message.contains("but -name") =>
+            {
+                refusal.hints.iter().any(|hint| hint.contains("start it with -name"))
             }
             Exit::Refused(refusal) => {
                 let cause = swapped.or_else(|| reasons.cause(host_state, files));

@@ -13,7 +13,7 @@ use crate::stats::Stats;
 
 use super::membership::{self, ChangeResult};
 use super::triggers::{Firing, HostEvent};
-use super::{HostStates, data, lost_files};
+use super::{HostStates, data, lost_files, splits};
 
 /// A crash that is armed for a particular [`Moment`].
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +47,10 @@ pub(crate) enum FaultEvent {
     PutBack(usize),
     /// Swapped directories are swapped back.
     SwapBack,
+    /// The operator interrupts a forced start.
+    InterruptForce(usize),
+    /// The operator interrupts a wiped founder.
+    InterruptForming(usize),
     /// The impostor (a duplicate of another host's member) on a host is stopped.
     StopImpostor(usize),
     /// The discovery service works again.
@@ -66,6 +70,8 @@ impl FaultEvent {
             Self::RetryChange(number) => (25, number),
             Self::PutBack(host) => (57, host),
             Self::SwapBack => (26, 0),
+            Self::InterruptForce(host) => (61, host),
+            Self::InterruptForming(host) => (62, host),
             Self::StopImpostor(host) => (27, host),
             Self::FixDiscovery => (28, 0),
             Self::FixCertificate(host) => (29, host),
@@ -178,6 +184,8 @@ pub(crate) trait Injector: Hosts + Sized {
             FaultEvent::RetryChange(number) => membership::send_change(self, number),
             FaultEvent::PutBack(host) => lost_files::put_back(self, host),
             FaultEvent::SwapBack => data::swap_back(self),
+            FaultEvent::InterruptForce(host) => splits::interrupt_force(self, host),
+            FaultEvent::InterruptForming(host) => splits::interrupt_forming(self, host),
             FaultEvent::StopImpostor(host) => membership::stop_impostor(self, host),
             FaultEvent::FixDiscovery => self.set_discovery_fault(None),
         }
@@ -261,6 +269,7 @@ pub(crate) trait Injector: Hosts + Sized {
             Fault::Swap { hosts: (a, b), down_us, length_us } => {
                 data::swap(self, a, b, down_us, length_us);
             }
+            Fault::Force { host, down_us } => splits::force(self, host, down_us),
             Fault::Twin { host, of, length_us } => {
                 membership::start_impostor(self, host, of, length_us);
             }
@@ -279,11 +288,13 @@ pub(crate) trait Injector: Hosts + Sized {
     fn observe_input(&mut self, host: usize, input: &Input) {
         let WorldParts { host_states, stats, .. } = self.parts();
         host_states[host].boot.on_input(input, &mut stats.branches);
+        splits::on_input(&mut host_states[host], input);
         observe(self, host, || HostEvent::of_input(input));
     }
 
     /// Passes an output of a host's node to the triggers.
     fn observe_output(&mut self, host: usize, output: &Output) {
+        splits::on_output(self, host, output);
         observe(self, host, || HostEvent::of_output(output));
     }
 
@@ -292,10 +303,9 @@ pub(crate) trait Injector: Hosts + Sized {
         membership::request_change(self, change, Some(via))
     }
 
-    /// Swaps two directories, even if their members have not published their names. Returns false
-    /// if that cannot apply.
+    /// Swaps two directories. Returns false if that cannot apply.
     fn swap_directories(&mut self, a: usize, b: usize, length_us: u64) -> bool {
-        data::swap_any(self, a, b, 0, length_us)
+        data::swap(self, a, b, 0, length_us)
     }
 
     /// Records the result of the membership change with this number.

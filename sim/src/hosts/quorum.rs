@@ -17,8 +17,8 @@ impl HostStates {
     /// are about to join stay healthy too, unless their removal was requested.
     ///
     /// Returns `None` if no quorum is left. Either one of two members was removed, and exited
-    /// before the other learned that the removal is committed. Or a member that has not formed the
-    /// cluster waits for a peer that is gone.
+    /// before the other learned that the removal is committed. Or the quorum needs a member that
+    /// has not formed the cluster, and that waits for a voter which is gone.
     pub(crate) fn choose_quorum(
         &mut self,
         plan: &LivenessPlan,
@@ -33,7 +33,6 @@ impl HostStates {
         let members = self.hosts_of(&config.voters);
         let lost = |host: usize| self[host].permanent_loss.is_some();
         let intact: Vec<usize> = members.iter().copied().filter(|host| !lost(*host)).collect();
-        let formed = intact.iter().all(|host| self[*host].formed);
         let (leaving, learners): (Vec<usize>, Vec<usize>) = self
             .hosts_of(&config.learners)
             .into_iter()
@@ -49,13 +48,21 @@ impl HostStates {
             && all_known_voters_stay
             && leaving.iter().all(|host| !self[*host].formed)
             && (0..self.count()).all(|host| !self[host].is_initial() || intact.contains(&host));
-        if !formed && !all_stay {
-            return None;
+        // A quorum lets lagging peers learn of removals, so only the current voters must respond.
+        let running = self.healthy_voters(None, oracles);
+        let voters_stay = intact.len() == config.voters.len()
+            && leaving.iter().all(|host| !self[*host].formed)
+            && self.is_quorum(&running, oracles);
+        let mut intact = intact;
+        if !all_stay && !voters_stay {
+            intact.retain(|host| self[*host].formed);
         }
+        let formed = intact.iter().all(|host| self[*host].formed);
+        let absent = |host: usize| !intact.contains(&host);
         // A member that lost data cannot help its peers before they have helped it recover.
         let data_lost = |host: &usize| self[*host].data_lost;
         let chosen =
-            formed.then(|| plan.quorum_of(&members, |host| lost(host) || data_lost(&host)));
+            formed.then(|| plan.quorum_of(&members, |host| absent(host) || data_lost(&host)));
         let recovering = intact.iter().copied().filter(data_lost).collect::<Vec<_>>();
         let intact: Vec<usize> = intact.into_iter().filter(|host| !data_lost(host)).collect();
         let all: Vec<usize> = intact.iter().chain(&learners).copied().collect();
@@ -139,30 +146,31 @@ impl HostStates {
         })
     }
 
-    /// Whether the cluster survives if this host is lost permanently and not replaced. A cluster
-    /// that has not formed yet cannot lose any member.
+    /// Whether the cluster survives if this host is lost permanently and not replaced. A late
+    /// founder needs one founder with data, or it may form a new cluster with the wiped ones.
     pub(super) fn may_lose_data(&self, host: usize, oracles: &Oracles) -> bool {
         let is_missing = |state: &HostState| {
             state.is_initial() && !state.formed && state.permanent_loss.is_none()
         };
+        let left = self.healthy_voters(Some(host), oracles);
         if oracles.committed_log().last_index() == 0
             || !self[host].formed
             || self.is_swapped(host)
             || self.others(host).any(is_missing)
+                && !left.iter().any(|left| self[*left].is_initial())
         {
             return false;
         }
-        self.is_quorum(&self.healthy_voters(Some(host), oracles), oracles)
+        self.is_quorum(&left, oracles)
     }
 
-    /// Whether this host may lose its data in a run that may lose the whole cluster. An initial
-    /// member must remain as a voter with intact data, to stop the wiped members from forming a new
-    /// cluster. A member that was added later can only warn them, and may be too late.
+    /// Whether this host may lose its data in a run that may lose the whole cluster. One voter
+    /// must keep its data, to stop the wiped members from forming a new cluster.
     pub(super) fn may_lose_quorum(&self, host: usize, oracles: &Oracles) -> bool {
         self.all.iter().all(|state| !state.is_initial() || state.formed)
             && self[host].formed
             && !self.is_swapped(host)
-            && self.healthy_voters(Some(host), oracles).iter().any(|left| self[*left].is_initial())
+            && !self.healthy_voters(Some(host), oracles).is_empty()
     }
 
     /// Whether the cluster survives the addition of a voter that never starts.

@@ -123,6 +123,7 @@ impl<M: Machine> Operator<'_, M> {
             self.observe_election()?;
             self.use_tokens()?;
         }
+        self.duplicate_cluster()?;
         self.force_new_cluster()
     }
 

@@ -32,7 +32,8 @@ impl<M: Machine> World<M> {
         if let Some(other) = host.named_after {
             config.name = format!("m{other}");
         }
-        config.force_new_cluster = host.forces_new_cluster;
+        config.force_new_cluster =
+            host.forces_new_cluster || self.host_states[process.host].has_force_flag;
         self.oracles.v3().admission.on_config(process.host, &config);
         let call_server = CallServer::new(&config);
         self.oracles.on_config(process.host, &self.options, &config);

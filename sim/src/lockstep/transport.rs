@@ -14,7 +14,7 @@ use super::event::{Event, PeerAddr, Process};
 use super::host::Link;
 use super::world::{MS, World};
 use crate::machine::Machine;
-use crate::members::{has_host_name, host_number};
+use crate::members::{has_host_name, host_number, peer_url};
 use crate::record::{Actor, Traced};
 use crate::rng::{MessageRng, Traffic};
 
@@ -307,6 +307,12 @@ impl<M: Machine> World<M> {
             message: Box::new(message.clone()),
         });
         if let Some(process) = self.process_on(to) {
+            // This stands for the sender's streams, which a member refuses from unlisted peers.
+            let view = self.hosts[to].view();
+            if view.is_some_and(|view| !view.cluster.members.contains_key(&message.from)) {
+                let urls = vec![peer_url(&self.options, from.host)];
+                self.deliver_input(process, Input::UnlistedAt { from: message.from, urls });
+            }
             self.add_unknown_peer(process, message.from, from.host);
             self.deliver_input(process, Input::Peer { message, said: intro });
         }

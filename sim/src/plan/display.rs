@@ -85,6 +85,9 @@ impl fmt::Display for Fault {
                 let length = for_us(*length_us);
                 write!(f, "n{a} and n{b} get each other's data {length}, down {}", for_us(*down_us))
             }
+            Self::Force { host, down_us } => {
+                write!(f, "n{host} gets -force-new-cluster, down {}", for_us(*down_us))
+            }
             Self::Twin { host, of, length_us } => {
                 write!(f, "n{host} is started as the member of n{of} {}", for_us(*length_us))
             }

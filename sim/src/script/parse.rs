@@ -125,6 +125,7 @@ fn parse_host_action(verb: &str, arguments: &[&str]) -> Result<Option<HostAction
         ("free", []) => HostAction::Free,
         ("copy", []) => HostAction::Copy,
         ("restore", []) => HostAction::Restore,
+        ("drop-origin", []) => HostAction::DropOrigin,
         ("wipe", []) => HostAction::Wipe,
         ("misread", []) => HostAction::Misread,
         ("elect", []) => HostAction::Elect,

@@ -170,6 +170,7 @@ fn halve(fault: &mut Fault) {
         | Fault::LoseDirectory { length_us, .. }
         | Fault::WrongList { length_us, .. } => half(length_us),
         Fault::Crash { down_us, .. }
+        | Fault::Force { down_us, .. }
         | Fault::Stop { down_us, .. }
         | Fault::Wipe { down_us, .. }
         | Fault::Restore { down_us, .. } => half(down_us),

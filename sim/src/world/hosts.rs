@@ -39,6 +39,7 @@ impl World {
             state.host_states.on_start(process.host, configs, &mut state.stats);
         let mut config =
             config(&state.scenario.options, process.host, identity_host, &first_start, entropy);
+        config.force_new_cluster = state.host_states[process.host].has_force_flag;
         if let millis @ 1.. = state.scenario.options.v3_progress_ms {
             config.v3.progress_interval = Duration::from_millis(millis);
         }

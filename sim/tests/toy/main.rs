@@ -36,6 +36,8 @@ fn options(seed: u64) -> Options {
         change_mean_ms: 0,
         spares: 0,
         swap_mean_ms: 0,
+        grows: 0,
+        forced_starts: 0,
         old_copy_mean_ms: 0,
         discovery: 0,
         discovery_mean_ms: 0,

@@ -8,10 +8,13 @@ use quorate_core::storage::disk_state::PEERS;
 use quorate_core::storage::peers;
 
 use super::{Failure, Operator, expect};
-use crate::hosts::Hosts as _;
-use crate::lockstep::world::MS;
+use crate::branches::Branch;
+use crate::disk::FileSystem;
+use crate::hosts::{Hosts as _, splits};
+use crate::lockstep::event::{Event, Process};
+use crate::lockstep::world::{MS, World};
 use crate::machine::Machine;
-use crate::members::peer_url_at;
+use crate::members::{initial_id, peer_url_at};
 use crate::plan::{Crash, Fault};
 use crate::workload::request;
 
@@ -39,6 +42,46 @@ impl<M: Machine> Operator<'_, M> {
         Ok(())
     }
 
+    /// Lets the wiped founder of a grown cluster form a second one behind a partition. It must exit
+    /// once the partition heals, and again at its next start, which no peer reaches.
+    pub(super) fn duplicate_cluster(&mut self) -> Result<(), Failure> {
+        let founder = initial_id(&self.world.options, 0);
+        let peers: Vec<usize> = self.hosts.iter().copied().filter(|host| *host != 0).collect();
+        let cluster = self.view(self.hosts[0])?.cluster.clone();
+        let voters = cluster.iter().filter(|member| !member.learner).count();
+        let has_quorum = peers.iter().filter(|host| !self.is_learner(**host)).count() > voters / 2;
+        let is_static = self.world.options.members == 1 && self.world.options.discovery == 0;
+        if !is_static || !has_quorum || !cluster.members.contains_key(&founder) {
+            return Ok(());
+        }
+        (self.hosts, self.epochs) = Default::default();
+        self.world.kill_process(0, Crash::Kill);
+        self.world.files(0).replace(FileSystem::default());
+        self.world.host_states.allow_second_cluster(0);
+        self.world.healthy = Some(peers.clone());
+        self.start_isolated(0);
+        self.wait_until("the second cluster", |world| {
+            world.hosts[0].view().is_some_and(|view| view.ready)
+        })?;
+        self.world.network.heal_all();
+        let refusals = |world: &World<M>| world.stats.branches.get(Branch::RefuseSecondCluster);
+        self.wait_until("the second cluster to stop", |world| refusals(world) == 1)?;
+        self.start_isolated(0);
+        self.wait_until("its restart to be refused", |world| refusals(world) == 2)?;
+        // The recovery that follows starts from a leader among the peers.
+        self.wait_until("a leader", |world| peers.iter().any(|host| world.is_leader(*host)))?;
+        self.epochs = self.world.epochs(&peers);
+        self.hosts = peers;
+        Ok(())
+    }
+
+    fn start_isolated(&mut self, host: usize) {
+        let isolation = Fault::Isolate { host, length_us: 0 };
+        self.world.network.cut(isolation.directions(self.world.hosts.len()));
+        let process = Process { host, boot: self.world.hosts[host].boot };
+        self.world.queue.push(self.world.time, Event::Start(process));
+    }
+
     /// Destroys all members but one, which restarts with `-force-new-cluster`, and then without it.
     /// Each time, it must serve alone, with all acknowledged writes.
     pub(super) fn force_new_cluster(&mut self) -> Result<(), Failure> {
@@ -57,6 +100,12 @@ impl<M: Machine> Operator<'_, M> {
             self.world.hosts[other].boot += 1;
         }
         (self.hosts, self.epochs) = Default::default();
+        self.world.host_states[host].has_force_flag = false;
+        // As the warning says, a flag that was left in place needs one start without it.
+        if splits::is_flag_left(self.world.files(host)) {
+            self.world.schedule_start(host, 0);
+            self.sleep(QUIET_TIME)?;
+        }
         for (is_forced, key) in [(true, "/1/ops/forced"), (false, "/1/ops/restarted")] {
             self.world.hosts[host].forces_new_cluster = is_forced;
             self.world.kill_process(host, Crash::Power);

@@ -4,9 +4,11 @@ use quorate_core::base::id::ClientId;
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Input, Request, Response};
 use quorate_core::state::v2::store::{Command, Expiry, Verb};
+use quorate_core::storage::disk_state::ROOT;
 
 use super::ScriptRun;
 use crate::disk::rot::{Corruption, FileKind, Rot};
+use crate::hosts::splits::ORIGIN;
 use crate::hosts::{FaultEvent, Hosts as _, Injector as _};
 use crate::lockstep::event::{Event, Process};
 use crate::lockstep::host::ScriptRequest;
@@ -105,6 +107,11 @@ impl<M: Machine> World<M> {
             }
             (HostAction::Stall, Some(_)) => Fault::Stall { host, length_us: FOREVER_US },
             (HostAction::Unstall, _) => return self.unstall_disk(host),
+            (HostAction::DropOrigin, _) => {
+                self.files(host).remove(ORIGIN.into());
+                self.files(host).sync_dir(ROOT);
+                return true;
+            }
             (HostAction::Free, _) => return self.set_full(host, false),
             (HostAction::FailSync(path), _) => {
                 self.hosts[host].disk.fail_next_sync_of(path);
