@@ -14,7 +14,7 @@ use super::event::{Event, PeerAddr, Process};
 use super::host::Link;
 use super::world::{MS, World};
 use crate::machine::Machine;
-use crate::members::{has_host_name, host_number, peer_url};
+use crate::members::{has_host_name, host_address, host_number, peer_url, peer_url_at};
 use crate::record::{Actor, Traced};
 use crate::rng::{MessageRng, Traffic};
 
@@ -310,7 +310,9 @@ impl<M: Machine> World<M> {
             // This stands for the sender's streams, which a member refuses from unlisted peers.
             let view = self.hosts[to].view();
             if view.is_some_and(|view| !view.cluster.members.contains_key(&message.from)) {
-                let urls = vec![peer_url(&self.options, from.host)];
+                let address = host_address(from.host).to_string();
+                let urls =
+                    vec![peer_url(&self.options, from.host), peer_url_at(&self.options, &address)];
                 self.deliver_input(process, Input::UnlistedAt { from: message.from, urls });
             }
             self.add_unknown_peer(process, message.from, from.host);

@@ -216,6 +216,12 @@ fn failures_are_reported_and_retried_with_backoff() {
     assert_eq!(client.take_notes(), [], "a closed watch is not reported");
     assert!(delay_after(&mut client, Err("closed")) < RETRY_DELAY * 2);
     assert_eq!(client.take_notes().len(), 1, "a failed read is reported");
+    // Every other call fails, so the size and the listing never arrive in a row.
+    let mut client = self::member("a=http://a:1", None);
+    delay_after(&mut client, Err("closed"));
+    delay_after(&mut client, Ok(SIZE));
+    assert!(delay_after(&mut client, Err("closed")) < RETRY_DELAY * 2, "the backoff starts over");
+    assert!(matches!(client.step, NextCall::List { .. }), "the size is not read again");
 }
 
 #[test]

@@ -337,8 +337,15 @@ impl ClusterFormation {
     /// is required as long as any response lists it.
     fn update_peers(&mut self, members: &[Member], now: Instant) {
         for (id, peer) in &mut self.peers {
-            if !peer.added && members.iter().all(|member| member.id != *id) {
+            let current = members.iter().find(|member| member.id == *id);
+            if !peer.added && current.is_none() {
                 peer.state = PeerState::Removed;
+            }
+            // The peer may have moved. Its other URLs stay, because the responder may lag.
+            for url in current.iter().flat_map(|member| &member.peer_urls) {
+                if !peer.urls.contains(url) {
+                    peer.urls.push(url.clone());
+                }
             }
         }
         let local_id = self.local.member.id;

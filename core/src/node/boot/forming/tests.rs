@@ -227,3 +227,34 @@ fn member_without_url_is_not_queried() {
     harness.send_due_requests();
     assert_eq!(harness.respond_formed("b", id("b"), &current), FormDecision::Late);
 }
+
+#[test]
+fn late_start_follows_moved_peer_and_forgets_removed_voter() {
+    let mut harness = Harness::begin();
+    let mut moved = members();
+    moved.retain(|member| member.id != id("b"));
+    moved.push(added("new", id("b").0, false));
+    let with_d = [moved.clone(), vec![added("d", 0xd, false)]].concat();
+    harness.respond_formed("a", id("a"), &with_d);
+    harness.send_due_requests();
+    harness.respond_formed("d", MemberId(0xd), &with_d);
+    harness.send_due_requests();
+    for gone in ["b", "d"] {
+        let response = CallResponse { status: 503, headers: Vec::new(), body: Bytes::new() };
+        harness.respond(gone, Instant::default(), response);
+    }
+    harness.send_due_requests();
+    assert_eq!(harness.respond_formed("a", id("a"), &moved), FormDecision::Wait);
+    assert_eq!(harness.respond_formed("new", id("b"), &moved), FormDecision::Late);
+}
+
+#[test]
+fn late_start_finds_its_cluster_through_an_added_member() {
+    let mut harness = Harness::begin();
+    let d = added("d", 0xd, false);
+    harness.forming.record_contact_at(Instant::default(), d.id, d.peer_urls.clone());
+    harness.send_due_requests();
+    let current: Vec<Member> =
+        members().into_iter().filter(|it| it.id == id("c")).chain([d]).collect();
+    assert_eq!(harness.respond_formed("d", MemberId(0xd), &current), FormDecision::Late);
+}
