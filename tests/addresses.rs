@@ -132,6 +132,24 @@ fn srv_lookup_follows_the_system_resolver_config() {
     assert!(exit.output.contains("_etcd-server._tcp.db: no SRV record"), "{exit:#?}");
 }
 
+#[test]
+#[ignore = "slow: runs in CI"]
+fn srv_lookup_skips_a_silent_name_server() {
+    let test = "srv_lookup_skips_a_silent_name_server";
+    if !enter_sandbox(test, "nameserver 127.0.0.2\nnameserver 127.0.0.1\noptions timeout:1\n") {
+        return;
+    }
+    let _silent = UdpSocket::bind("127.0.0.2:53").expect("the port is free");
+    let server = MockDnsServer::start_at("127.0.0.1:53");
+    let mut cluster = Cluster::new(1);
+    server.set_srv("_etcd-server._tcp.example.com", &[("node.example.com", 2380)]);
+    server.set_host("node.example.com", &[cluster.host()]);
+    let mut command = cluster.command(0);
+    command.args(["-discovery-srv", "example.com."]);
+    cluster.start_with(0, command);
+    cluster.await_ready();
+}
+
 /// The system resolver would retry for minutes.
 #[test]
 fn unresponsive_name_server_does_not_delay_shutdown() {

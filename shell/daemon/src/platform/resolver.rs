@@ -74,13 +74,21 @@ impl DnsResolver {
     /// failed, the absence of records for the other names proves nothing, so the failure is
     /// returned.
     async fn lookup_srv(&self, name: &str) -> Result<Vec<SrvRecord>, DnsError> {
-        let (resolver, names) = match self.configured {
-            Some(server) => (servers::for_server(server)?, vec![to_fqdn(name)]),
+        let (resolvers, names) = match self.configured {
+            Some(server) => (vec![servers::for_server(server)?], vec![to_fqdn(name)]),
             None => servers::from_resolv_conf(name)?,
         };
         let mut outcome = DnsError::Absent;
         for name in names {
-            match resolver.srv_lookup(name).await {
+            let mut result = Err(NetError::NoConnections);
+            // The next server is asked only if this one fails: they may serve different zones.
+            for resolver in &resolvers {
+                result = resolver.srv_lookup(name.as_str()).await;
+                if matches!(result.as_ref().map_err(failure), Ok(_) | Err(DnsError::Absent)) {
+                    break;
+                }
+            }
+            match result {
                 Ok(found) => {
                     let records: Vec<_> = found.answers().iter().filter_map(srv_record).collect();
                     if !records.is_empty() {

@@ -5,9 +5,7 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
 use hickory_resolver::Resolver;
-use hickory_resolver::config::{
-    LookupIpStrategy, NameServerConfig, ResolverConfig, ResolverOpts, ServerOrderingStrategy,
-};
+use hickory_resolver::config::{LookupIpStrategy, NameServerConfig, ResolverConfig, ResolverOpts};
 use quorate_core::base::dns::DnsError;
 use quorate_core::base::dns::resolv_conf::{NameServer, ResolvConf};
 
@@ -27,19 +25,20 @@ pub(super) fn for_server(server: SocketAddr) -> Result<Resolver<ZoneAwareProvide
     resolver(&[server], options())
 }
 
-/// Returns a resolver for the system's name servers, and the search list for `name`.
+/// Returns a resolver for each attempt at the system's name servers, and the search list for `name`.
+/// One resolver for all servers would spend its whole timeout on a silent first one.
 pub(super) fn from_resolv_conf(
     name: &str,
-) -> Result<(Resolver<ZoneAwareProvider>, Vec<String>), DnsError> {
+) -> Result<(Vec<Resolver<ZoneAwareProvider>>, Vec<String>), DnsError> {
     let conf = ResolvConf::read(&read_resolv_conf(), &host_name());
     let servers: Vec<SocketAddr> = conf.servers.iter().filter_map(address).collect();
     let mut options = options();
     options.timeout = conf.timeout.unwrap_or(QUERY_TIMEOUT);
-    options.attempts = conf.attempts.unwrap_or(QUERY_ATTEMPTS);
-    // Query the next server only if the previous one fails: they may serve different zones.
-    options.num_concurrent_reqs = 1;
-    options.server_ordering_strategy = ServerOrderingStrategy::UserProvidedOrder;
-    Ok((resolver(&servers, options)?, conf.names(name)))
+    // hickory counts only the retries.
+    options.attempts = 0;
+    let attempts = servers.repeat(conf.attempts.unwrap_or(QUERY_ATTEMPTS));
+    let resolvers = attempts.into_iter().map(|server| resolver(&[server], options.clone()));
+    Ok((resolvers.collect::<Result<_, _>>()?, conf.names(name)))
 }
 
 /// Reads resolv.conf and appends the environment's overrides. A missing file counts as empty.
