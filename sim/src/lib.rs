@@ -77,6 +77,7 @@ mod convergence;
 pub mod digests;
 pub mod disk;
 mod etcd;
+pub mod explanation;
 pub mod external;
 mod hosts;
 mod lease_calls;

@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
+use crate::explanation::Explanation;
 use crate::lockstep::World;
 use crate::machine::Machine;
 use crate::record::Recorder;
@@ -13,7 +14,8 @@ use crate::report::Report;
 use crate::scenario::Scenario;
 use crate::worlds::WorldKind;
 
-/// A run with a violation, and its world. Displayed with the commands that reproduce it.
+/// A run with a violation, and its world. Displayed with an [`Explanation`], and the commands that
+/// reproduce it. A run that was not recorded is repeated for that.
 #[derive(Clone, Debug)]
 pub struct FailedRun(pub WorldKind, pub Report);
 
@@ -21,12 +23,16 @@ impl fmt::Display for FailedRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(world, report) = self;
         let Scenario { seed, options, .. } = &report.scenario;
-        if let Some((time, violation)) = &report.violation {
-            writeln!(f, "{:?}: {violation}", violation.kind)?;
-            writeln!(f, "simulated time {}.{:09} s", time / 1_000_000_000, time % 1_000_000_000)?;
+        let mut report = report.clone();
+        // The trace of a run that does not end would fill the memory.
+        let has_ended = report.violation.as_ref().is_some_and(|(_, it)| it.oracle != "progress");
+        if report.recording.is_empty() && has_ended {
+            let repeated = world.run(&report.scenario, true);
+            if repeated.digest == report.digest {
+                report.recording = repeated.recording;
+            }
         }
-        writeln!(f, "seed {seed}, options:\n{options}")?;
-        writeln!(f, "counters: {}", report.stats)?;
+        write!(f, "{}", Explanation(*world, &report))?;
         if Scenario::with(*seed, options.clone()) != report.scenario {
             return write!(f, "its plan was not drawn from the seed: run the scenario file again");
         }

@@ -1,5 +1,6 @@
 //! `sim replay`: runs one scenario and prints its event log.
 
+use sim::explanation::Explanation;
 use sim::record::TraceLine;
 use sim::runner::FailedRun;
 
@@ -21,17 +22,18 @@ impl Replay {
         for recorded in &report.recording {
             print_line(TraceLine(recorded));
         }
-        let kind = report.violation.as_ref().map(|(_, v)| v.kind);
-        if let Some((_, violation)) = report.violation.as_ref().filter(|_| self.source.is_script())
-        {
-            print_line(format_args!("\n{violation}"));
-        } else if kind.is_some() {
-            print_line(format_args!("\n{}", FailedRun(world, report)));
+        let scenario = &report.scenario;
+        print_line(format_args!("\nseed {}, options:\n{}", scenario.seed, scenario.options));
+        print_line(format_args!("{}\ndigest {:016x}", report.stats, report.digest));
+        let Some((_, violation)) = &report.violation else { return Ok(None) };
+        let kind = violation.kind;
+        // The explanation abbreviates long values.
+        print_line(format_args!("\n{violation}\n"));
+        if self.source.is_script() {
+            print_line(Explanation(world, &report));
         } else {
-            let scenario = &report.scenario;
-            print_line(format_args!("\nseed {}, options:\n{}", scenario.seed, scenario.options));
-            print_line(format_args!("{}\ndigest {:016x}", report.stats, report.digest));
+            print_line(FailedRun(world, report));
         }
-        Ok(kind)
+        Ok(Some(kind))
     }
 }
