@@ -14,6 +14,7 @@ mod etcd_snapshots;
 pub mod event_history;
 mod false_alarms;
 mod full_disk;
+pub(crate) mod health;
 mod incarnations;
 pub mod index_history;
 pub mod leader_completeness;
@@ -99,6 +100,9 @@ pub struct Oracles {
     rules: Option<rules::Rules>,
     transfers: transfers::Transfers,
     full_disk: full_disk::FullDisk,
+    health: Vec<health::ProcessHealth>,
+    /// In nanoseconds.
+    election_timeout: u64,
     restarts: restarts::Restarts,
     restores: restores::Restores,
     etcd_snapshots: etcd_snapshots::EtcdSnapshots,
@@ -140,6 +144,8 @@ impl Oracles {
             rules: None,
             transfers: transfers::Transfers::default(),
             full_disk: full_disk::FullDisk::new(members),
+            health: vec![health::ProcessHealth::default(); members],
+            election_timeout: 0,
             restarts: restarts::Restarts::default(),
             restores: restores::Restores::default(),
             etcd_snapshots: etcd_snapshots::EtcdSnapshots::default(),
@@ -169,6 +175,7 @@ impl Oracles {
         self.v3.set_features(options);
         self.v3.set_drift(options.drift_ppm);
         self.v3.set_election_timeout(options.election_ms * 1_000_000);
+        self.election_timeout = options.election_ms * 1_000_000;
         self.quorum_check.set_election_timeout(options.election_ms * 1_000_000);
     }
 
@@ -431,6 +438,7 @@ impl Oracles {
         {
             rules.forget(node);
         }
+        self.health[node].on_input(input, self.time);
         if let (Some(rules), Some(member)) = (&mut self.rules, machine.as_node()) {
             rules.on_input(node, member, now.mono, input, self.committed_log.last_index());
         }
@@ -446,6 +454,7 @@ impl Oracles {
         machine: &M,
         outputs: &[Output],
     ) -> Result<(), Violation> {
+        self.health[node].on_outputs(outputs, self.time);
         match (&mut self.rules, machine.as_node()) {
             (Some(rules), Some(member)) => rules.on_outputs(node, member, outputs, self.time),
             _ => Ok(()),
@@ -531,6 +540,7 @@ impl Oracles {
         if !self.releases.has_old_member() {
             v3_enabled::on_loop_iteration(node, machine, configs)?;
         }
+        self.health[node].check(node, self.time, self.election_timeout)?;
         self.releases.on_loop_iteration(node, machine, self.time)?;
         self.v3.compaction.on_loop_iteration(node, machine, self.time)?;
         self.quorum_check.on_loop_iteration(

@@ -88,7 +88,8 @@ impl HealthQuery {
 /// Whether there is a leader to ask for a read index. In a mixed cluster with v2 data, the leader may
 /// be etcd 2.3, which has none. Knowing a leader is then enough.
 fn can_read(view: &View) -> bool {
-    view.leader.is_some() && (view.cluster.nonce.is_some() || view.store.is_migrating())
+    !HealthVerdict::of(view).has(HealthProblem::NoLeader)
+        && (view.cluster.nonce.is_some() || view.store.is_migrating())
 }
 
 const fn read_error(response: &Response) -> Option<&'static str> {

@@ -27,4 +27,6 @@ pub struct Activity {
     pub is_disk_full: bool,
     /// Whether this member has lost acknowledged data, which the leader has not restored yet.
     pub has_lost_data: bool,
+    /// Whether this member follows a leader that has been silent for two election timeouts.
+    pub is_leader_silent: bool,
 }

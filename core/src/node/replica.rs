@@ -444,6 +444,7 @@ impl Replica {
             (self.directory.deadline(), Timer::DiskRetry),
             (self.peers.deadline(), Timer::Remember),
             (self.origin.deadline(), Timer::DiskRetry),
+            (cx.raft.leader_silent_at().filter(|_| !cx.activity.is_leader_silent), Timer::Election),
             (self.lifecycle.stop.deadline(), Timer::Stop),
             (self.lifecycle.publish_deadline(cx, &self.data_loss), Timer::Publish),
             (self.expiry.deadline(cx).filter(|_| is_leader), Timer::Expire),

@@ -65,6 +65,13 @@ impl Raft {
         Duration::from_nanos(self.rng.below(nanos))
     }
 
+    /// When a follower's leader will have been silent for the longest election timeout. A follower
+    /// that may not campaign, such as a learner, still names that leader afterwards.
+    pub(crate) fn leader_silent_at(&self) -> Option<Instant> {
+        let follows = self.leader.is_some() && !self.leads();
+        follows.then(|| self.leader_contact + self.settings.election_timeout * 2)
+    }
+
     /// Whether this member ignores candidates, because it leads or has heard from its leader within
     /// the election timeout.
     pub(super) fn in_lease(&self, now: Instant) -> bool {

@@ -10,6 +10,7 @@ use super::faults::{FaultEvent, Injector, WorldParts};
 use crate::convergence::{MemberStatus, unconverged, unpromoted};
 use crate::machine::{Machine, ReadResponse};
 use crate::oracle::Violation;
+use crate::oracle::health::stale_problem;
 use crate::plan::{Crash, Fault};
 use crate::workload::{Workload, request};
 
@@ -139,6 +140,11 @@ pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> O
         .or_else(|| unpromoted(&learners))
         .or_else(|| world.missing_event())
         .or_else(|| overdue(world, healthy))
+        .or_else(|| {
+            healthy
+                .iter()
+                .find_map(|host| world.inspect(*host, |_, view| stale_problem(*host, view?))?)
+        })
 }
 
 /// The leader's reason for not promoting the learner on a host.

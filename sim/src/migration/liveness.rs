@@ -4,6 +4,7 @@
 use super::host::Server;
 use super::world::{MS, World};
 use crate::oracle::Violation;
+use crate::oracle::health::stale_problem;
 use crate::oracle::migration::Observed;
 use crate::record::{Actor, Traced};
 
@@ -83,6 +84,9 @@ impl World {
             let state = state.ok_or_else(|| format!("n{number} has not applied entry {commit}"))?;
             if let Some(lease) = state.keys().leases().next() {
                 return Err(format!("lease {} has not expired", lease.id()));
+            }
+            if let Some(problem) = host.view().and_then(|view| stale_problem(number, view)) {
+                return Err(problem);
             }
             states.push((number, state));
         }

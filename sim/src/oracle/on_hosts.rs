@@ -3,7 +3,7 @@
 use quorate_core::Config;
 use quorate_core::interface::Exit;
 
-use super::{Oracles, Violation, rules};
+use super::{Oracles, Violation, health, rules};
 use crate::machine::Machine;
 use crate::options::Options;
 
@@ -26,6 +26,7 @@ impl Oracles {
         self.swapped_directories.on_start(node);
         self.repetition.on_start(node);
         self.full_disk.on_start(node);
+        self.health[node] = health::ProcessHealth::default();
         self.restarts.on_start(node);
         self.v3.on_start(node);
     }
@@ -41,6 +42,7 @@ impl Oracles {
 
     /// Records that a process resumes after a pause.
     pub fn on_resume(&mut self, node: usize) {
+        self.health[node].on_resume(self.time);
         self.quorum_check.on_resume(node, self.time);
         self.lost_directories.on_resume(node, self.time);
     }

@@ -74,7 +74,7 @@ problems! {
     AlarmNospace = "alarm_nospace",
         "has a full store, and refuses writes",
         "delete keys and compact the history, or raise -quota-backend-bytes on all members";
-    /// The member knows no leader.
+    /// The member knows no leader, or has not heard from it for two election timeouts.
     NoLeader = "no_leader",
         "has no leader, so its writes and linearizable reads fail",
         "check its log, its peer URLs (quorate ctl member list), and firewalls between the members";
@@ -119,6 +119,8 @@ impl HealthVerdict {
     /// [`HealthReport`] adds.
     pub fn of(view: &View) -> Self {
         let activity = view.activity();
+        let is_leader_silent =
+            if planted!(TrustSilentLeader) { false } else { activity.is_leader_silent };
         Self::default()
             .with(HealthProblem::OutOfService, view.is_out_of_service())
             .with(HealthProblem::DirectoryLost, activity.is_directory_lost)
@@ -126,7 +128,7 @@ impl HealthVerdict {
             .with(HealthProblem::DiskFull, activity.is_disk_full)
             .with(HealthProblem::AlarmCorrupt, view.alarms.has(AlarmType::Corrupt))
             .with(HealthProblem::AlarmNospace, view.alarms.has(AlarmType::Nospace))
-            .with(HealthProblem::NoLeader, view.leader.is_none())
+            .with(HealthProblem::NoLeader, view.leader.is_none() || is_leader_silent)
             .with(HealthProblem::Starting, !view.ready && !view.is_out_of_service())
             .with(HealthProblem::DataLost, activity.has_lost_data)
     }

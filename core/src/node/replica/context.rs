@@ -142,6 +142,8 @@ impl Context {
 
     /// Requests a new view if the activity has changed since the last one.
     pub(super) fn update_activity(&mut self, is_rewriting_segments: bool) {
+        self.activity.is_leader_silent =
+            self.raft.leader_silent_at().is_some_and(|at| self.now >= at);
         self.activity.has_lost_data = self.raft.integrity() == Integrity::Behind;
         self.activity.is_installing_snapshot = self.raft.is_installing();
         self.activity.is_rewriting_segments = is_rewriting_segments;

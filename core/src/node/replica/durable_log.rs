@@ -120,8 +120,9 @@ impl DurableLog {
     /// Whether the next segment, or the leader's entries or snapshot, have found no room.
     pub(super) fn lacks_space(&self, cx: &Context) -> bool {
         // The WAL forgets its error during each retry.
-        self.retry_at.is_some()
-            || self.stalled.is_some_and(|(last, _)| last == cx.raft.log().last())
+        let is_full =
+            if planted!(HealthyWhileRetrying) { self.is_full() } else { self.retry_at.is_some() };
+        is_full || self.stalled.is_some_and(|(last, _)| last == cx.raft.log().last())
     }
 
     /// Whether a full disk was reported, and has space again.
@@ -145,6 +146,7 @@ impl DurableLog {
         match (full, self.retry_at) {
             (Some((DiskErrorKind::NoFiles, cause)), None) => fx.log(Note::NoFiles { cause }),
             (Some((_, cause)), None) => fx.log(Note::DiskFull { cause }),
+            (None, Some(_)) if self.wal.is_allocating() => return,
             (None, Some(_)) => fx.log(Note::DiskRecovered),
             _ => {}
         }

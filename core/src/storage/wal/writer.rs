@@ -438,6 +438,11 @@ impl Wal {
         }
     }
 
+    /// Whether the next segment is being allocated, which may still fail for lack of space.
+    pub(crate) const fn is_allocating(&self) -> bool {
+        self.spare.ticket().is_some()
+    }
+
     /// Retries the operations that failed because the disk was full.
     pub fn retry(&mut self, ops: &mut DiskOps) {
         if self.failed {
