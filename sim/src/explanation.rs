@@ -81,8 +81,11 @@ fn wrap(text: &str) -> Vec<String> {
 /// The last events of the member in question, or of all if the violation names none.
 fn last_events<'a>(trace: &'a [TraceEntry], time: u64, at: &Violation) -> Vec<&'a TraceEntry> {
     let is_relevant = |entry: &&TraceEntry| {
-        let is_own = at.node.is_none_or(|node| entry.actor == Actor::Node(node));
-        entry.time <= time && (is_own || entry.actor == Actor::World)
+        let concerns = |node| match &entry.event {
+            Traced::Fault(fault) => fault.host().is_none_or(|host| host == node),
+            _ => [Actor::Node(node), Actor::World].contains(&entry.actor),
+        };
+        entry.time <= time && at.node.is_none_or(concerns)
     };
     let mut earlier = trace.iter().rev().filter(is_relevant);
     // The last heartbeats do not explain a timeout.

@@ -39,12 +39,12 @@ impl<'a> Value<'a> {
         self.parts.iter().find(|(other, _)| other == segment).map(|(_, value)| value)
     }
 
-    /// This value, and what it wraps, as `Some(…)` or a list of one do.
-    fn layers(&self) -> impl Iterator<Item = &Self> {
-        std::iter::successors(Some(self), |value| match &value.parts[..] {
-            [(_, inner)] if !inner.head.is_empty() => Some(inner),
-            _ => None,
-        })
+    /// The value inside wrappers such as `Some(…)`, which say nothing about its type.
+    fn unwrapped(&self) -> &Self {
+        match &self.parts[..] {
+            [(segment, inner)] if segment.is_empty() && !inner.head.is_empty() => inner.unwrapped(),
+            _ => self,
+        }
     }
 }
 
@@ -81,11 +81,10 @@ pub(super) fn find(message: &str) -> Vec<String> {
     let words = words(message).into_iter().map(|word| word.trim_end_matches([',', ';', ':', '.']));
     let values: Vec<_> = words.map(Value::parse).filter(|value| !value.head.is_empty()).collect();
     let mut found = Vec::new();
-    for (at, second) in values.iter().enumerate().rev() {
-        for first in values[..at].iter().rev().flat_map(Value::layers) {
-            if let Some(second) = second.layers().find(|second| second.head == first.head) {
-                compare(first.name(), Some(first), Some(second), &mut found);
-            }
+    for (at, second) in values.iter().map(Value::unwrapped).enumerate().rev() {
+        let earlier = values[..at].iter().rev().map(Value::unwrapped);
+        for first in earlier.filter(|first| first.head == second.head) {
+            compare(first.name(), Some(first), Some(second), &mut found);
             if !found.is_empty() {
                 return found;
             }
@@ -149,7 +148,7 @@ mod tests {
             (r#"K { k: b"\", }", v: 1 } here, K { k: b"\", }", v: 2 } there"#, &["K.v: 1 vs 2"]),
             ("counts {1, 3}, but the log has {1, 2, 3}", &["{2}: nothing vs 2"]),
             ("[1, 2] after [0]", &["[0]: 1 vs 0", "[1]: 2 vs nothing"]),
-            ("sends A { x: 1 } with B { x: 2 }", &[]),
+            ("sends Ok(A { x: 1 }) with Ok(B { x: 2 })", &[]),
             ("a ) stray é] and a cut A { x: \"é…", &[]),
         ] {
             assert_eq!(find(message), expected, "{message}");
