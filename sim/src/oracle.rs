@@ -540,7 +540,10 @@ impl Oracles {
         if !self.releases.has_old_member() {
             v3_enabled::on_loop_iteration(node, machine, configs)?;
         }
-        self.health[node].check(node, self.time, self.election_timeout)?;
+        // Such a member runs no timers. `lost_directories` checks what it reports.
+        if !self.lost_directories.has_noticed(node) {
+            self.health[node].check(node, self.time, self.election_timeout)?;
+        }
         self.releases.on_loop_iteration(node, machine, self.time)?;
         self.v3.compaction.on_loop_iteration(node, machine, self.time)?;
         self.quorum_check.on_loop_iteration(

@@ -82,8 +82,6 @@ bugs! {
     IgnoreLostDirectory,
     /// A member with a full disk is healthy whenever it retries the allocation.
     HealthyWhileRetrying,
-    /// A member that may not campaign stays healthy while it is cut off from its leader.
-    TrustSilentLeader,
     /// A member that has lost acknowledged data votes and acknowledges again.
     CountBehind,
     /// A joining member trusts the member list of a peer that may lag (as in etcd).

@@ -50,7 +50,8 @@ pub(super) fn findings(
         return found.0;
     }
     health::check_leaders(report, results, &mut found);
-    let has_quorum = check_quorum(report, &mut found);
+    let has_disk_fault = members.iter().any(|(_, own)| own.verdict().disk_fault().is_some());
+    let has_quorum = check_quorum(report, has_disk_fault, &mut found);
     health::check(report, members, has_quorum, &mut found);
     if let Some((capacity, source)) = store {
         capacity::check(capacity, source, &mut found);
@@ -158,7 +159,7 @@ fn check_releases(report: &ClusterReport, is_migrating: bool, found: &mut Findin
 }
 
 /// Returns whether a leader has a quorum, and reports how many more failures the cluster tolerates.
-fn check_quorum(report: &ClusterReport, found: &mut FindingList) -> bool {
+fn check_quorum(report: &ClusterReport, has_disk_fault: bool, found: &mut FindingList) -> bool {
     let voters: Vec<&MemberReport> = report.members.iter().filter(|member| member.votes).collect();
     let present = voters.iter().filter(|member| member.is_reachable()).count();
     let majority = voters.len() / 2 + 1;
@@ -182,7 +183,12 @@ fn check_quorum(report: &ClusterReport, found: &mut FindingList) -> bool {
         }
         let missing = voters.iter().filter(|member| !member.is_reachable());
         let missing: Vec<&str> = missing.map(|member| member.label()).collect();
-        found.add(Severity::Error, problem, quorum_remedy(report, &missing, present < majority));
+        let remedy = if has_disk_fault && missing.is_empty() {
+            "follow the remedy for each disk or data directory below".to_string()
+        } else {
+            quorum_remedy(report, &missing, present < majority)
+        };
+        found.add(Severity::Error, problem, remedy);
     }
     for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
         let silent = report.silent.iter().find(|silent| silent.url == member.url);

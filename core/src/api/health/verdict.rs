@@ -54,7 +54,7 @@ problems! {
     OutOfService = "out_of_service", "is out of service", corruption::REMEDY;
     /// The data directory, or a file that a restart needs, was deleted.
     DirectoryLost = "directory_lost",
-        "has lost its data directory, or a file in it, and refuses writes",
+        "has lost its data directory, or a file in it, and takes no part in the cluster",
         "before you stop it, save its data with quorate backup -local. If the other members have a \
          quorum, run quorate join -replace on its machine; otherwise restore that backup";
     /// A write of the log takes longer than an election timeout.
@@ -119,8 +119,6 @@ impl HealthVerdict {
     /// [`HealthReport`] adds.
     pub fn of(view: &View) -> Self {
         let activity = view.activity();
-        let is_leader_silent =
-            if planted!(TrustSilentLeader) { false } else { activity.is_leader_silent };
         Self::default()
             .with(HealthProblem::OutOfService, view.is_out_of_service())
             .with(HealthProblem::DirectoryLost, activity.is_directory_lost)
@@ -128,7 +126,7 @@ impl HealthVerdict {
             .with(HealthProblem::DiskFull, activity.is_disk_full)
             .with(HealthProblem::AlarmCorrupt, view.alarms.has(AlarmType::Corrupt))
             .with(HealthProblem::AlarmNospace, view.alarms.has(AlarmType::Nospace))
-            .with(HealthProblem::NoLeader, view.leader.is_none() || is_leader_silent)
+            .with(HealthProblem::NoLeader, view.leader.is_none() || activity.is_leader_silent)
             .with(HealthProblem::Starting, !view.ready && !view.is_out_of_service())
             .with(HealthProblem::DataLost, activity.has_lost_data)
     }

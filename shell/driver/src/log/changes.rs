@@ -11,23 +11,17 @@ use quorate_core::interface::View;
 use quorate_core::state::cluster::Cluster;
 use tracing::{error, info};
 
-/// The problems that have no note, each with the line that reports its end.
-const LOGGED_PROBLEMS: [(HealthProblem, &str); 2] = [
-    (HealthProblem::DiskStalled, "the disk is no longer stalled"),
-    (HealthProblem::DirectoryLost, "the data directory is complete again"),
-];
-
 pub(crate) fn view_changes(before: &View, after: &View) {
     let (old, new) = (HealthVerdict::of(before), HealthVerdict::of(after));
-    for (problem, recovery) in LOGGED_PROBLEMS {
-        let (description, remedy) = (problem.description(), problem.remedy());
-        match (old.has(problem), new.has(problem)) {
-            (false, true) => {
-                error!(problem = problem.name(), "this member {description}; {remedy}")
-            }
-            (true, false) => info!(problem = problem.name(), "{recovery}"),
-            _ => {}
+    // The other problems have notes.
+    for problem in [HealthProblem::DiskStalled, HealthProblem::DirectoryLost] {
+        if new.has(problem) && !old.has(problem) {
+            let (description, remedy) = (problem.description(), problem.remedy());
+            error!(problem = problem.name(), "this member {description}; {remedy}");
         }
+    }
+    if old.has(HealthProblem::DiskStalled) && !new.has(HealthProblem::DiskStalled) {
+        info!("the disk is no longer stalled");
     }
     // A start loads the membership, which is no change.
     if before.applied > 0 && !Arc::ptr_eq(&before.cluster, &after.cluster) {

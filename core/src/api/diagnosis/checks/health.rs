@@ -45,6 +45,7 @@ fn check_member(
             | HealthProblem::CertificateExpiring => continue,
             // These only follow from another finding.
             HealthProblem::NoLeader | HealthProblem::Starting if !has_quorum => continue,
+            HealthProblem::NoLeader if verdict.has(HealthProblem::DirectoryLost) => continue,
             HealthProblem::Starting if verdict.has(HealthProblem::NoLeader) => continue,
             HealthProblem::DiskFull => condition.map_or("", |condition| &condition.disk_full),
             HealthProblem::DataLost => condition.map_or("", |condition| &condition.lost_data),
