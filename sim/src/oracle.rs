@@ -512,7 +512,6 @@ impl Oracles {
         self.lost_directories.on_handled(node, machine, self.time)?;
         self.old_copies.on_handled(node, machine);
         self.full_disk.on_handled(node, machine);
-        self.repetition.on_handled(node, machine);
         let verdict = self.durability.on_handled(node, machine);
         self.excuse_undetected_loss(node, verdict)?;
         let own_id = self.membership.member(node);

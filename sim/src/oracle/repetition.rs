@@ -1,16 +1,13 @@
 //! The `repetition` oracle: a leader resends entries only if they may be lost.
 //!
 //! This is checked only after the faults have ended: before, the leader has reasons that an
-//! observer cannot see. Only delivered entries count, so lost messages do not matter. Entries that a
-//! follower drops while it prepares the next WAL segment are lost too.
+//! observer cannot see. Only delivered entries count, so lost messages do not matter.
 
 use std::collections::BTreeSet;
 
-use quorate_core::base::id::LogId;
 use quorate_core::raft::{Body, Message};
 
 use super::Violation;
-use crate::machine::Machine;
 
 const NAME: &str = "repetition";
 
@@ -27,19 +24,6 @@ const RESEND_ALLOWANCE: usize = 300;
 pub struct Repetition {
     in_liveness: bool,
     followers: Vec<Arrivals>,
-    log_ends: Vec<LogEnd>,
-}
-
-/// The last entry of a member's log, and what has happened since it became the last.
-#[derive(Clone, Debug, Default)]
-struct LogEnd {
-    last: LogId,
-    /// The term of the append being handled, and the entry that precedes its entries.
-    append: Option<(u64, LogId)>,
-    /// Whether the member was sent a snapshot. The leader then knows that it accepts no entries.
-    has_snapshot: bool,
-    /// Whether the member has dropped the entries that follow `last`.
-    drops_entries: bool,
 }
 
 /// The entries delivered to one member from the leader of one term.
@@ -53,11 +37,7 @@ struct Arrivals {
 
 impl Repetition {
     pub(super) fn new(members: usize) -> Self {
-        Self {
-            in_liveness: false,
-            followers: vec![Arrivals::default(); members],
-            log_ends: vec![LogEnd::default(); members],
-        }
+        Self { in_liveness: false, followers: vec![Arrivals::default(); members] }
     }
 
     pub(super) const fn end_faults(&mut self) {
@@ -66,7 +46,6 @@ impl Repetition {
 
     /// Resets the count at a start, because the member has lost its unsynced entries.
     pub(super) fn on_start(&mut self, node: usize) {
-        self.log_ends[node] = LogEnd::default();
         self.followers[node] = Arrivals::default();
     }
 
@@ -76,32 +55,16 @@ impl Repetition {
     }
 
     pub(super) fn on_deliver(&mut self, node: usize, message: &Message) {
-        self.log_ends[node].has_snapshot |= matches!(message.body, Body::Snapshot(_));
-        let Body::Append { prev, entries, .. } = &message.body else { return };
+        let Body::Append { entries, .. } = &message.body else { return };
         if !self.in_liveness {
             return;
         }
-        self.log_ends[node].append = (!entries.is_empty()).then_some((message.term, *prev));
         let arrivals = &mut self.followers[node];
         if arrivals.term != message.term {
             *arrivals = Arrivals { term: message.term, ..Arrivals::default() };
         }
         for entry in entries {
             arrivals.resent += usize::from(!arrivals.indexes.insert(entry.index));
-        }
-    }
-
-    /// Forgets the deliveries beyond the log of a member that drops entries.
-    pub(super) fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) {
-        let (end, last) = (&mut self.log_ends[node], machine.last());
-        if end.last != last {
-            *end = LogEnd { last, ..LogEnd::default() };
-        }
-        if let Some(append) = end.append.take().filter(|_| !end.has_snapshot) {
-            end.drops_entries |= machine.raft_status().is_some_and(|it| append == (it.term, last));
-        }
-        if end.drops_entries {
-            self.followers[node].indexes.retain(|index| *index <= last.index);
         }
     }
 
@@ -122,35 +85,16 @@ impl Repetition {
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::base::id::MemberId;
+    use quorate_core::base::id::{LogId, MemberId};
     use quorate_core::raft::{Entry, EntryKind};
 
     use super::*;
-    use crate::oracle::fake::FakeNode;
 
     fn append(term: u64) -> Message {
         let entry = |index| Entry { term: 1, index, kind: EntryKind::Normal, data: "x".into() };
         let entries = (1..=100).map(entry).collect();
         let body = Body::Append { prev: LogId::default(), entries, commit: 0 };
         Message { from: MemberId(1), to: MemberId(2), term, body }
-    }
-
-    #[test]
-    fn resends_count_only_if_the_follower_has_kept_the_entries() {
-        let mut repetition = Repetition::new(1);
-        repetition.end_faults();
-        let mut follower = FakeNode::default();
-        follower.status.term = 1;
-        let mut resend_to = |follower: &FakeNode| {
-            for _ in 0..10 {
-                repetition.on_deliver(0, &append(1));
-                repetition.on_handled(0, follower);
-            }
-            repetition.on_converged(0)
-        };
-        assert_eq!(resend_to(&follower), Ok(()));
-        follower.push(1, EntryKind::Normal, "x");
-        assert!(resend_to(&follower).is_err());
     }
 
     #[test]

@@ -183,8 +183,8 @@ impl DurableLog {
         fits
     }
 
-    /// Whether the entries in a message fit. If not, the caller drops the message: the leader
-    /// resends an append, but a forwarded proposal is lost.
+    /// Whether the entries in a message are accepted. Only a full disk refuses them. The caller then
+    /// drops the message: the leader resends an append, but a forwarded proposal is lost.
     pub(super) fn reserve_for_message(
         &mut self,
         cx: &mut Context,
@@ -195,6 +195,9 @@ impl DurableLog {
             Body::Append { entries, .. } | Body::Propose { entries } if !entries.is_empty() => {
                 let bytes = entries.iter().map(|entry| entry.data.len()).sum();
                 let fits = self.reserve(cx, entries.len(), bytes, fx.ops)
+                    // The WAL queues them until its next segment is ready. Raft's flow control
+                    // bounds that queue.
+                    || !(self.is_full() || self.retry_at.is_some() || planted!(NeverMakeRoom))
                     // There may be room without the entries that arrived out of order.
                     || self.is_full()
                         && cx.raft.clear_reordered()
