@@ -303,7 +303,12 @@ impl Raft {
     fn respond_to_stale_term(&mut self, from: MemberId, body: &Body) {
         match *body {
             Body::Append { .. } | Body::Heartbeat { .. } if self.release.has_leases() => {
-                self.send(from, Gate::HardState, Body::Appended { index: 0 });
+                // The sender may lead this term by now, and counts any member that acknowledges.
+                let response = match self.integrity {
+                    Integrity::Sound => Body::Appended { index: 0 },
+                    _ => Body::HeartbeatResponse { context: Bytes::new() },
+                };
+                self.send(from, Gate::HardState, response);
             }
             Body::Vote { pre: true, .. } => {
                 let rejection = Body::VoteResponse { pre: true, granted: false };

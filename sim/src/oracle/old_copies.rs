@@ -174,10 +174,6 @@ impl OldCopies {
         };
         let acked_to = member.acked_to.entry(message.to).or_default();
         *acked_to = acked.max(*acked_to);
-        // Index 0 acknowledges nothing. It only tells the receiver that its term is over.
-        if matches!(message.body, Body::Appended { index: 0 }) {
-            return Ok(());
-        }
         let action = || format!("promises {acked:?} to {}", message.to);
         member.check_no_loss(node, machine, action)
     }

@@ -24,6 +24,21 @@ fn with_data_loss(retained: &[u64], integrity: Integrity) -> Network {
 }
 
 #[test]
+fn response_to_a_stale_term_does_not_return_a_member_to_the_quorum() {
+    let mut net = with_data_loss(&[], Integrity::Behind);
+    net.isolated.insert(id(3));
+    let before = net.raft(1).commit();
+    net.propose(1, "y");
+    net.advance(HEARTBEAT * 3);
+    let late = Body::Heartbeat { commit: 0, context: bytes::Bytes::new() };
+    net.raft(2).respond_to_stale_term(id(1), &late);
+    let response = net.raft(2).take_messages().last().expect("a response").message;
+    let now = net.now;
+    net.raft(1).step(now, response);
+    assert_eq!(net.raft(1).commit(), before);
+}
+
+#[test]
 fn member_with_lost_data_is_replicated_to_but_not_in_quorum() {
     let mut net = with_data_loss(&[], Integrity::Behind);
     net.isolated.insert(id(3));

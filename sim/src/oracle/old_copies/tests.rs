@@ -62,9 +62,8 @@ fn member_with_lost_data_counts_only_after_recovery() {
     assert!(send(&mut oracle, &node, Body::Appended { index: 7 }).is_err());
     let elected = Note::BecameLeader { term: 3, last: LogId::default() };
     assert!(oracle.on_note(0, &node, &elected).is_err());
-    for body in [Body::Held { index: 7 }, Body::Appended { index: 0 }] {
-        assert_eq!(send(&mut oracle, &node, body), Ok(()), "this message counts toward no quorum");
-    }
+    assert!(send(&mut oracle, &node, Body::Appended { index: 0 }).is_err());
+    assert_eq!(send(&mut oracle, &node, Body::Held { index: 7 }), Ok(()), "it counts in no quorum");
     oracle.on_start(0);
     assert!(send(&mut oracle, &node, vote()).is_err(), "the data loss was persisted");
     assert_eq!(oracle.on_note(0, &node, &Note::BroughtBack), Ok(()));

@@ -91,6 +91,9 @@ impl Following {
         let mut is_installing = before.is_installing;
         match &message.body {
             Body::Snapshot(_) if is_stale => {}
+            _ if is_stale && before.integrity != Integrity::Sound => {
+                expected.responses[0] = Some(Body::HeartbeatResponse { context: Bytes::new() });
+            }
             _ if is_stale => expected.responses[0] = Some(Body::Appended { index: 0 }),
             Body::Heartbeat { commit, context } => {
                 if before.integrity == Integrity::Behind {
