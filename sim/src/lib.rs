@@ -48,7 +48,8 @@
 //! - `stranded`: no quorum remains, because a majority has lost its data, or only members that have
 //!   left knew of the last removal. Only liveness is excused, in at most 3 % of the runs.
 //! - `untold`: a member runs on an older copy of its directory, and no remaining peer can detect
-//!   that. It may violate safety unknowingly. At most 2 % of the random runs may end this way.
+//!   that. Only the consequences of its forgotten votes and entries are excused, and printed. At
+//!   most 2 % of the random runs may end this way.
 //!
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs.

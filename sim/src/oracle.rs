@@ -45,6 +45,7 @@ mod swapped_directories;
 mod token;
 mod transfers;
 pub mod ttl;
+mod undetected_loss;
 pub mod v3;
 mod v3_enabled;
 mod violation;
@@ -107,9 +108,7 @@ pub struct Oracles {
     restores: restores::Restores,
     etcd_snapshots: etcd_snapshots::EtcdSnapshots,
     v3: v3::V3Oracles,
-    /// Whether a member with a rolled-back data directory has violated safety because of a data
-    /// loss that it could not detect.
-    undetected_loss: bool,
+    undetected_loss: Option<undetected_loss::UndetectedLoss>,
     /// The true time, in nanoseconds since the start of the run.
     time: u64,
 }
@@ -150,7 +149,7 @@ impl Oracles {
             restores: restores::Restores::default(),
             etcd_snapshots: etcd_snapshots::EtcdSnapshots::default(),
             v3: v3::V3Oracles::new(members),
-            undetected_loss: false,
+            undetected_loss: None,
             time: 0,
         }
     }
@@ -408,26 +407,6 @@ impl Oracles {
         self.old_copies.on_send(node, machine, message)?;
         let verdict = self.durability.on_send(node, machine, message, &self.committed_log);
         self.excuse_undetected_loss(node, verdict)
-    }
-
-    /// Excuses a violation by a member that runs on an older copy of its directory, if no peer has
-    /// told it of the data loss. Later violations may follow from that, and do not count either.
-    fn excuse_undetected_loss(
-        &mut self,
-        node: usize,
-        verdict: Result<(), Violation>,
-    ) -> Result<(), Violation> {
-        if verdict.is_err() && self.old_copies.may_have_undetected_loss(node) {
-            self.undetected_loss = true;
-            return Ok(());
-        }
-        verdict
-    }
-
-    /// Whether a member with a rolled-back data directory has violated safety because of a data
-    /// loss that it could not detect. Later violations may follow from that.
-    pub const fn has_undetected_loss(&self) -> bool {
-        self.undetected_loss
     }
 
     /// Records an input that a member is about to handle.

@@ -18,6 +18,8 @@ pub struct Report {
     pub digest: u64,
     /// The first violation, with its simulated time in nanoseconds.
     pub violation: Option<(u64, Violation)>,
+    /// The violation that ended the run without a verdict, and why it does not count.
+    pub excused: Option<String>,
     /// The events in order, if the run was recorded.
     pub recording: Vec<TraceEntry>,
 }

@@ -121,6 +121,8 @@ fn swarm_passes_is_deterministic_and_covers_counters() {
     // A cluster forms only with all its members. In some runs, one is down until the faults end.
     let written = runs_with(&|s| s.acknowledged >= 5);
     assert!(written >= percent(85), "5 writes were acknowledged in {written} runs only");
+    let excused: Vec<_> = reports.iter().filter_map(|report| report.excused.as_ref()).collect();
+    assert!(excused.len() as u64 <= percent(2), "too many runs have no verdict: {excused:#?}");
     let mut too_rare = Vec::new();
     for (at, (name, _)) in Stats::default().values().enumerate() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));

@@ -25,6 +25,9 @@ impl Replay {
         let scenario = &report.scenario;
         print_line(format_args!("\nseed {}, options:\n{}", scenario.seed, scenario.options));
         print_line(format_args!("{}\ndigest {:016x}", report.stats, report.digest));
+        if let Some(excused) = &report.excused {
+            print_line(format_args!("\nno verdict: {excused}"));
+        }
         let Some((_, violation)) = &report.violation else { return Ok(None) };
         let kind = violation.kind;
         // The explanation abbreviates long values.

@@ -134,6 +134,10 @@ impl Run {
             {
                 error = Some(e);
             }
+            if let Some(excused) = &report.excused {
+                progress
+                    .print(&format!("seed {} has no verdict: {excused}\n", report.scenario.seed));
+            }
             let kind = report.violation.as_ref().map(|(_, v)| v.kind);
             if kind.is_some() {
                 progress.print(&format!("{}\n", FailedRun(world, report)));

@@ -214,6 +214,7 @@ impl<M: Machine> World<M> {
             stats: self.stats,
             digest: self.digest.value(),
             violation: self.violation.map(|v| (self.time, v)),
+            excused: self.oracles.excused(),
             recording: self.recorder.take(),
         }
     }
@@ -267,7 +268,7 @@ impl<M: Machine> World<M> {
     /// Records a violation; only the first one is reported. If a member runs on an older copy of
     /// its data and could not have detected that, the run ends without a verdict instead.
     pub(super) fn fail(&mut self, violation: Violation) {
-        if self.oracles.has_undetected_loss() {
+        if self.oracles.excuses(&violation) {
             self.stats.untold = 1;
             self.done = true;
         } else {

@@ -101,6 +101,7 @@ pub(crate) fn run(scenario: &Scenario, record: bool) -> Report {
         stats: world.stats,
         digest: world.digest.value(),
         violation: world.violation.map(|violation| (world.time, violation)),
+        excused: None,
         recording: world.recorder.take(),
     }
 }

@@ -5,8 +5,7 @@
 //! recovered through the leader. No other member reports a data loss.
 //!
 //! A member cannot detect a loss without evidence: for example, if the copy is from the same boot,
-//! and the leader that remembers more is gone. It may then violate safety, and cause further
-//! violations. The first one ends the run without a verdict; the counter `untold` counts such runs.
+//! and the leader that remembers more is gone. [`super::undetected_loss`] excuses the consequences.
 
 use std::collections::{BTreeMap, BTreeSet};
 

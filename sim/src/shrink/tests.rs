@@ -22,7 +22,14 @@ fn fake_run(scenario: &Scenario) -> Report {
         _ => None,
     };
     let scenario = scenario.clone();
-    Report { scenario, stats: Stats::default(), digest: 0, violation, recording: Vec::new() }
+    Report {
+        scenario,
+        stats: Stats::default(),
+        digest: 0,
+        violation,
+        excused: None,
+        recording: Vec::new(),
+    }
 }
 
 fn failing() -> Scenario {

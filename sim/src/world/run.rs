@@ -210,6 +210,7 @@ impl WorldState {
             stats: self.stats.clone(),
             digest: self.digest.value(),
             violation: self.violation.take(),
+            excused: self.oracles.excused(),
             recording: recorder.take(),
         }
     }

@@ -175,7 +175,7 @@ impl WorldState {
     /// older copy of its data and could not have detected that, the run has no verdict instead.
     pub(super) fn fail(&mut self, violation: Violation) {
         let now = self.now();
-        if self.oracles.has_undetected_loss() {
+        if self.oracles.excuses(&violation) {
             self.stats.untold = 1;
             self.done = true;
         } else {
