@@ -3,7 +3,6 @@
 //!
 //! The other oracles assume equal states, so they have ended before, and the clients are idle.
 
-use quorate_core::base::note::Note;
 use quorate_core::interface::{Output, View};
 
 use super::event::Event;
@@ -98,11 +97,7 @@ impl<M: Machine> World<M> {
         let Some(DivergencePhase { oracle, .. }) = &mut self.divergence else { return };
         let verdict = outputs.iter().try_for_each(|output| match output {
             Output::Publish(view) => oracle.on_publish(host, view),
-            Output::Send(message) => oracle.on_send(host, self.hosts[host].view(), message),
-            Output::Note(Note::SnapshotInstalled { last }) => {
-                self.done |= oracle.is_overtaken_by(host, last.index);
-                Ok(())
-            }
+            Output::Send(message) => Divergence::on_send(host, self.hosts[host].view(), message),
             _ => Ok(()),
         });
         self.violation = self.violation.take().or_else(|| verdict.err());
@@ -111,8 +106,19 @@ impl<M: Machine> World<M> {
     /// Moves on to the next stage once the members have done what this one demands.
     pub(super) fn check_divergence(&mut self) {
         let Some(mut phase) = self.divergence.take() else { return };
+        let others = phase.hosts.iter().filter(|host| **host != phase.oracle.host);
+        let unconfirmed = others
+            .filter(|host| self.files(**host).peek("quorate/unconfirmed-copy").is_some())
+            .count();
         let views = phase.hosts.iter().map(|host| Some((*host, self.hosts[*host].view()?)));
         let unmet = match views.collect::<Option<Vec<_>>>() {
+            Some(views)
+                if phase.stage == Stage::Damaged
+                    && phase.oracle.is_settled_by_snapshots(&views, unconfirmed) =>
+            {
+                self.done = true;
+                return;
+            }
             Some(views) => phase.oracle.unmet_condition(&views),
             None => Some("a member is not running".to_owned()),
         };

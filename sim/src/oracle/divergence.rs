@@ -4,8 +4,8 @@
 //! A member that is out of service serves no reads, gives up leadership and sends no snapshot. It
 //! is still out after a restart, and returns only once its state matches again.
 //!
-//! A snapshot can overtake the checks: it repairs the member before they find the damage, or copies
-//! the damage to a follower. The phase then ends without a verdict.
+//! A diverged leader may copy its damage to followers by snapshot. They must not outvote a healthy
+//! member, and all must report the mismatch. Snapshots can also make all states equal before a check.
 
 use std::collections::BTreeSet;
 
@@ -112,8 +112,8 @@ pub struct Divergence {
     was_out: bool,
     /// Whether its last view was out of service. A snapshot from the leader can repair it.
     is_out: bool,
-    /// The indexes of the snapshots that it has sent since the damage.
-    sent_snapshots: BTreeSet<u64>,
+    /// The members to which the damage was copied.
+    copies: BTreeSet<MemberId>,
 }
 
 impl Divergence {
@@ -127,7 +127,7 @@ impl Divergence {
             is_restarting: false,
             was_out: false,
             is_out: false,
-            sent_snapshots: BTreeSet::new(),
+            copies: BTreeSet::new(),
         }
     }
 
@@ -142,14 +142,16 @@ impl Divergence {
     /// If the wrong member is accused, or the diverged one serves again.
     pub fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
         let fail = |detail: String| Err(Violation::safety(NAME, node, detail));
+        self.copies.extend(view.member.filter(|_| node != self.host && self.damage.is_in(view)));
+        let is_diverged = |member| member == self.member || self.copies.contains(&member);
         for &(member, verdict) in &view.corruption().mismatches {
-            let may_be_outvoted = self.has_majority && member == self.member;
+            let may_be_outvoted = self.has_majority && is_diverged(member);
             if verdict.is_outvoted() && !may_be_outvoted || !self.damage.is_named_by(verdict) {
                 return fail(format!("{self:?}, but the verdict on {member} is {verdict:?}"));
             }
         }
         let is_out = view.is_out_of_service();
-        if is_out && (view.ready || node != self.host || !self.has_majority) {
+        if is_out && (view.ready || !view.member.is_some_and(is_diverged) || !self.has_majority) {
             return fail(format!("is out of service (ready: {}), but {self:?}", view.ready));
         }
         // A view without a store comes from a member that is still booting.
@@ -170,28 +172,25 @@ impl Divergence {
     ///
     /// # Errors
     /// If it is out of service, and sends a snapshot or campaigns.
-    pub fn on_send(
-        &mut self,
-        node: usize,
-        view: Option<&View>,
-        message: &Message,
-    ) -> Result<(), Violation> {
+    pub fn on_send(node: usize, view: Option<&View>, message: &Message) -> Result<(), Violation> {
         let is_forbidden = matches!(message.body, Body::Snapshot(_) | Body::Vote { .. });
         if is_forbidden && view.is_some_and(View::is_out_of_service) {
             let detail = format!("is out of service, but sends {:?}", message.body);
             return Err(Violation::safety(NAME, node, detail));
         }
-        if let Body::Snapshot(snapshot) = &message.body
-            && node == self.host
-        {
-            self.sent_snapshots.insert(snapshot.last.index);
-        }
         Ok(())
     }
 
-    /// Whether a member overtakes the checks by installing the snapshot at `index`.
-    pub fn is_overtaken_by(&self, node: usize, index: u64) -> bool {
-        if node == self.host { !self.was_out } else { self.sent_snapshots.contains(&index) }
+    /// Whether snapshots have led to an outcome other than the planned one, and the members report
+    /// it correctly. `unconfirmed` is the number of other members with an unconfirmed snapshot.
+    pub fn is_settled_by_snapshots(&self, views: &[(usize, &View)], unconfirmed: usize) -> bool {
+        let damaged = views.iter().filter(|(_, view)| self.damage.is_in(view)).count();
+        if damaged == views.len() || damaged == 0 && !self.was_out {
+            return true;
+        }
+        let lacks_witnesses = unconfirmed > 0 && views.len() - 1 - unconfirmed < 2;
+        (lacks_witnesses || !self.copies.is_empty())
+            && views.iter().all(|(_, view)| view.corruption().has_mismatch())
     }
 
     /// Describes what the reachable members, given by their views, have yet to do.
@@ -220,40 +219,5 @@ impl Divergence {
     /// The violation if that condition is not met in time.
     pub fn timeout_violation(&self, why: &str) -> Violation {
         Violation::liveness(NAME, format!("{self:?}: {why}"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_core::raft::{ConfState, LogId, Snapshot};
-
-    use super::*;
-
-    const DIVERGED: usize = 0;
-
-    fn oracle() -> Divergence {
-        Divergence::new(DIVERGED, MemberId(1), Damage::V2Key, true)
-    }
-
-    fn snapshot(index: u64) -> Message {
-        let last = LogId { term: 1, index };
-        let snapshot = Snapshot { last, conf: ConfState::default(), data: "state".into() };
-        let body = Body::Snapshot(snapshot);
-        Message { from: MemberId(1), to: MemberId(2), term: 1, body }
-    }
-
-    #[test]
-    fn repair_overtakes_the_checks_only_before_they_find_the_damage() {
-        assert!(oracle().is_overtaken_by(DIVERGED, 9));
-        assert!(!Divergence { was_out: true, ..oracle() }.is_overtaken_by(DIVERGED, 9));
-    }
-
-    #[test]
-    fn follower_overtakes_the_checks_only_with_a_snapshot_of_the_diverged_member() {
-        let mut oracle = oracle();
-        oracle.on_send(2, None, &snapshot(9)).unwrap();
-        oracle.on_send(DIVERGED, None, &snapshot(12)).unwrap();
-        assert!(!oracle.is_overtaken_by(1, 9));
-        assert!(oracle.is_overtaken_by(1, 12));
     }
 }

@@ -194,6 +194,7 @@ impl Replica {
         self.clients.watches.catch_up(cx, notified_index);
         self.expiry.restore_clock(cx);
         self.sessions.handle_snapshot();
+        self.corruption.origin.record_snapshot(last.index, fx.ops);
         self.lifecycle.retry_publish(cx.now);
         if cx.is_removed() {
             self.lifecycle.stop.mark_removed(cx.now);

@@ -16,6 +16,7 @@
 
 mod comparison;
 mod hashing;
+mod origin;
 mod promotion;
 mod quarantine;
 mod schedule;
@@ -41,6 +42,7 @@ use crate::state::entry::check::CheckEntry;
 use crate::storage::checkpoint::HashProgress;
 use comparison::{HashComparison, Inputs, Outcome};
 use hashing::Hashing;
+use origin::StateOrigin;
 use promotion::SelfPromotion;
 use quarantine::Quarantine;
 pub(super) use schedule::CheckSchedule;
@@ -53,6 +55,7 @@ pub(super) struct CorruptionDetector {
     pub(super) schedule: CheckSchedule,
     hashing: Hashing,
     verdicts: Verdicts,
+    pub(super) origin: StateOrigin,
     pub(super) comparison: HashComparison,
     promotion: SelfPromotion,
     quarantine: Quarantine,
@@ -68,6 +71,11 @@ impl CorruptionDetector {
             schedule: CheckSchedule::new(checks, now),
             hashing: Hashing::default(),
             verdicts: Verdicts::default(),
+            origin: if start == Start::First {
+                StateOrigin::Independent
+            } else {
+                StateOrigin::Unread
+            },
             comparison: HashComparison::new(checks.interval),
             promotion: SelfPromotion::new(config),
             // Without checks, nothing could end a quarantine. So turning them off overrides it.
@@ -119,11 +127,11 @@ impl CorruptionDetector {
                     self.hashing.enqueue(cx);
                 }
             }
-            CheckEntry::Report { member, index, digest } => {
+            CheckEntry::Report { member, index, digest, is_copy } => {
                 if member == cx.owner.member {
                     self.hashing.confirm_report(index);
                 }
-                self.verdicts.record(member, index, digest);
+                self.verdicts.record(member, index, digest, is_copy);
             }
         }
     }
@@ -161,6 +169,7 @@ impl CorruptionDetector {
         if !self.is_enabled {
             return false;
         }
+        self.origin.load(files, fx.ops);
         let mut matched_at = self.status.matched_at;
         // Before that, the membership may be too old to count a majority.
         let changed = if cx.ready && self.is_loaded() {
@@ -170,6 +179,10 @@ impl CorruptionDetector {
         };
         if let Some(changed) = &changed {
             log_peers(cx, changed, fx);
+            let confirmed = self.verdicts.last_confirmed(cx.owner.member, &cx.raft.conf().voters);
+            if let Some(index) = confirmed.filter(|index| self.hashing.is_recent(*index)) {
+                self.origin.confirm(index, fx.ops);
+            }
             if self.judge_self(cx, changed, fx) {
                 matched_at = Some(now.wall);
             }
@@ -183,7 +196,7 @@ impl CorruptionDetector {
             self.update_status(cx, matched_at, fx);
         }
         self.quarantine.sync_file(cx.now, files, fx.ops);
-        self.hashing.advance(cx, fx);
+        self.hashing.advance(cx, self.origin.may_be_copy(), fx);
         if self.next_check(cx).is_some_and(|due| due <= cx.now) {
             let is_proposed = cx.propose(CheckEntry::Begin.to_command()).is_some();
             self.schedule.retry_at(cx.now + hashing::retry_delay(cx, is_proposed));

@@ -32,6 +32,8 @@ pub(super) enum SmallFile {
     Quarantine,
     /// How the data directory got its cluster.
     Origin,
+    /// Whether the state is an unconfirmed copy of a leader's.
+    UnconfirmedCopy,
 }
 
 /// The meaning of a disk result for the small files.

@@ -90,7 +90,7 @@ impl Hashing {
     }
 
     /// Starts the queued hash, and proposes the report if that is due.
-    pub(super) fn advance(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+    pub(super) fn advance(&mut self, cx: &mut Context, is_copy: bool, fx: &mut Effects<'_>) {
         if self.running.is_none()
             && let Some((index, state)) = self.queued.take()
         {
@@ -101,8 +101,12 @@ impl Hashing {
         if self.deadline(cx).is_some_and(|due| due <= cx.now)
             && let Some(PendingReport { index, digest, propose_at }) = &mut self.report
         {
-            let report =
-                CheckEntry::Report { member: cx.owner.member, index: *index, digest: *digest };
+            let report = CheckEntry::Report {
+                member: cx.owner.member,
+                index: *index,
+                digest: *digest,
+                is_copy,
+            };
             let is_proposed = cx.propose(report.to_command()).is_some();
             *propose_at = cx.now + retry_delay(cx, is_proposed);
         }

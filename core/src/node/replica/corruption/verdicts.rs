@@ -14,24 +14,62 @@ const MAX_CHECKS: usize = 16;
 
 type Digests = BTreeMap<MemberId, StateDigest>;
 
+/// The reports of one check.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Check {
+    digests: Digests,
+    /// The members whose state is an unconfirmed copy of another's.
+    copies: BTreeSet<MemberId>,
+}
+
+impl Check {
+    /// Whether two voters have arrived at this digest independently, or all voters have it.
+    fn confirms(&self, digest: StateDigest, voters: &BTreeSet<MemberId>) -> bool {
+        let agrees = |voter: &MemberId| self.digests.get(voter) == Some(&digest);
+        voters.difference(&self.copies).filter(|voter| agrees(voter)).count() >= 2
+            || voters.iter().all(agrees)
+            || planted!(OutvoteWithoutMajority)
+    }
+}
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Verdicts {
     /// The reports of the latest checks, by the index at which each began.
-    checks: BTreeMap<u64, Digests>,
+    checks: BTreeMap<u64, Check>,
     /// The checks with reports that were not compared yet.
     pending: BTreeSet<u64>,
     latest: BTreeMap<MemberId, Verdict>,
 }
 
 impl Verdicts {
-    pub(super) fn record(&mut self, member: MemberId, index: u64, digest: StateDigest) {
-        self.checks.entry(index).or_default().insert(member, digest);
+    pub(super) fn record(
+        &mut self,
+        member: MemberId,
+        index: u64,
+        digest: StateDigest,
+        is_copy: bool,
+    ) {
+        let check = self.checks.entry(index).or_default();
+        check.digests.insert(member, digest);
+        check.copies.extend(is_copy.then_some(member));
         self.pending.insert(index);
         if self.checks.len() > MAX_CHECKS
             && let Some((oldest, _)) = self.checks.pop_first()
         {
             self.pending.remove(&oldest);
         }
+    }
+
+    /// The index of the last check that has confirmed the digest of `member`.
+    pub(super) fn last_confirmed(
+        &self,
+        member: MemberId,
+        voters: &BTreeSet<MemberId>,
+    ) -> Option<u64> {
+        let mut checks = self.checks.iter().rev();
+        checks.find_map(|(index, check)| {
+            check.confirms(*check.digests.get(&member)?, voters).then_some(*index)
+        })
     }
 
     /// The members whose latest comparison found a difference.
@@ -55,17 +93,22 @@ impl Verdicts {
         self.latest.retain(|id, _| counts(id));
         let before = self.latest.clone();
         while let Some(index) = self.pending.pop_first() {
-            let mut digests = self.checks.get(&index).cloned().unwrap_or_default();
-            digests.retain(|id, _| counts(id));
-            self.compare(index, digests, voters);
+            let mut check = self.checks.get(&index).cloned().unwrap_or_default();
+            check.digests.retain(|id, _| counts(id));
+            self.compare(index, check, voters);
         }
         let mut changed = self.latest.clone();
         changed.retain(|id, verdict| before.get(id) != Some(verdict));
         Some(changed)
     }
 
-    fn compare(&mut self, index: u64, mut digests: Digests, voters: &BTreeSet<MemberId>) {
-        if let Some(majority) = majority_digest(&digests, voters) {
+    fn compare(&mut self, index: u64, check: Check, voters: &BTreeSet<MemberId>) {
+        // A diverged leader and its copies must not outvote the member that is right.
+        let majority = majority_digest(&check.digests, voters).filter(|majority| {
+            check.confirms(*majority, voters) || check.digests.values().all(|it| it == majority)
+        });
+        let mut digests = check.digests;
+        if let Some(majority) = majority {
             for (member, digest) in digests {
                 let parts = digest.difference(majority);
                 self.set(member, Verdict { index, parts, has_majority: true });
@@ -129,12 +172,14 @@ mod tests {
             }
         }
 
-        /// Each letter is the digest of one member, and `-` is a missing report. Returns `x` for
+        /// Each letter is the digest of one member, and `-` is a missing report. A capital is
+        /// an unconfirmed copy. Returns `x` for
         /// each outvoted member, `?` for a mismatch without a majority, and `.` for the rest.
         fn check(&mut self, index: u64, digests: &str) -> String {
             for (id, letter) in (1..).zip(digests.bytes()).filter(|(_, letter)| *letter != b'-') {
-                let digest = StateDigest { keys: letter.into(), leases: 0, users: 0 };
-                self.verdicts.record(MemberId(id), index, digest);
+                let digest =
+                    StateDigest { keys: letter.to_ascii_lowercase().into(), leases: 0, users: 0 };
+                self.verdicts.record(MemberId(id), index, digest, letter.is_ascii_uppercase());
                 self.verdicts.update(&self.cluster, &self.voters);
             }
             self.verdicts.update(&self.cluster, &self.voters);
@@ -159,6 +204,11 @@ mod tests {
             (3, 0, "aaa", "..."),
             (3, 0, "baa", "x.."),
             (3, 0, "aab", "..x"),
+            (3, 0, "aAb", "???"),
+            (3, 0, "aaB", "..x"),
+            (3, 0, "aAA", "..."),
+            (5, 0, "aAAbb", "?????"),
+            (5, 0, "aaAbb", "...xx"),
             (3, 0, "aa-", "..."),
             (3, 0, "ab-", "??."),
             (3, 0, "abc", "???"),
@@ -171,6 +221,21 @@ mod tests {
             (3, 2, "ab-aa", "??.??"),
         ] {
             assert_eq!(TestCluster::new(voters, learners).check(9, digests), expected, "{digests}");
+        }
+    }
+
+    #[test]
+    fn copy_is_not_confirmed_by_its_source_alone() {
+        for (digests, expected) in
+            [("Aa-", None), ("Aab", None), ("Aaa", Some(9)), ("AAa", Some(9))]
+        {
+            let mut cluster = TestCluster::new(3, 0);
+            cluster.check(9, digests);
+            assert_eq!(
+                cluster.verdicts.last_confirmed(MemberId(1), &cluster.voters),
+                expected,
+                "{digests}"
+            );
         }
     }
 
@@ -202,7 +267,7 @@ mod tests {
     fn only_the_latest_checks_are_kept() {
         let mut verdicts = Verdicts::default();
         for index in 0..100 {
-            verdicts.record(MemberId(1), index, StateDigest::default());
+            verdicts.record(MemberId(1), index, StateDigest::default(), false);
         }
         assert_eq!(Vec::from_iter(verdicts.checks.into_keys()), Vec::from_iter(84..100));
         assert_eq!(verdicts.pending.len(), MAX_CHECKS);
