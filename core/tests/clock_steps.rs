@@ -173,6 +173,18 @@ fn wall_clock_step_is_remembered_across_restart() {
     }
 }
 
+/// The entry with the step is the last in the log, so a start does not know that it is committed.
+#[test]
+fn wall_clock_step_just_before_a_crash_is_remembered() {
+    let mut member = Harness::start(Disk::default(), SECOND, 0);
+    member.put("lock", 600);
+    member.skew_s = HOUR_S;
+    member.advance(SECOND * 6 / 10);
+    let mut member = member.restart(SECOND, HOUR_S);
+    member.advance(SECOND);
+    assert!(member.contains("lock"));
+}
+
 /// The skew in the log applies only to the wall clock of the last leader.
 #[test]
 fn correct_wall_clock_ignores_skew_of_previous_leader() {

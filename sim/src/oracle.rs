@@ -87,7 +87,7 @@ pub struct Oracles {
     events: event_history::EventHistory,
     watches: watch::WatchOracle,
     store_model: store_model::StoreOracle,
-    ttl: ttl::TtlOracle,
+    pub(crate) ttl: ttl::TtlOracle,
     bootstrap: bootstrap::Bootstrap,
     membership: membership::Membership,
     publications: publications::Publications,
@@ -166,6 +166,7 @@ impl Oracles {
 
     /// Sets the clock drift and the election timeout from the options of the run.
     pub fn set_options(&mut self, options: &Options) {
+        self.ttl.add_wall_error(2 * options.skew_ms);
         self.ttl.set_drift(options.drift_ppm);
         self.replicated.is_off = options.skips_views > 0;
         self.store_model.log.set_on(options.v2_wide > 0);
@@ -197,7 +198,11 @@ impl Oracles {
         self.old_copies.on_note(node, machine, note)?;
         match note {
             Note::BecameLeader { term, .. } => {
-                self.ttl.on_elected(node, *term, self.time);
+                self.ttl.on_elected(
+                    node,
+                    self.time,
+                    self.committed_log.configurations().all_quorate(),
+                );
                 let verdict = self.durability.on_elected(node, *term, machine);
                 self.excuse_undetected_loss(node, verdict)?;
                 self.election.on_elected(node, *term)?;
@@ -221,7 +226,7 @@ impl Oracles {
                 self.bootstrap.on_apply(node);
                 let from = self.committed_log.applied_index(node);
                 self.committed_log.on_apply(node, *last, machine)?;
-                self.ttl.on_apply(node, self.time, last.index, machine);
+                self.ttl.on_apply(node, last.index, machine);
                 self.state.on_apply(node, last.index, *store_index, machine)?;
                 self.v3.admission.on_commit(last.index, machine, self.time)?;
                 self.v3.on_apply(node, last.index, self.time, machine)?;

@@ -220,6 +220,7 @@ pub(crate) trait Injector: Hosts + Sized {
             Fault::Pause { host, length_us } => self.pause(host, length_us),
             Fault::Jump { host, by_ms } => {
                 self.jump_clock(host, by_ms);
+                self.parts().oracles.ttl.add_wall_error(by_ms.unsigned_abs());
                 self.parts().stats.jumps += 1;
             }
             Fault::Change { changes } => membership::request_changes(self, &changes),

@@ -6,10 +6,8 @@
 //! That keys do not live much longer is checked once the cluster is idle: its leader has no key
 //! with a longer TTL than any client requested.
 //!
-//! There is one exception. Only its wall clock tells a member how long it was down, and that clock
-//! may have jumped meanwhile. So a leader is not checked for keys that are older than the first
-//! SYNC entry that it has applied since its start. Later leaders continue from its time, so they
-//! are not checked for those keys either.
+//! Only its wall clock tells a member how long it was down. So each leader that has not applied a
+//! new SYNC entry since its start may shorten the TTLs by the error of the wall clocks, but no more.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -26,6 +24,9 @@ const SECOND: u64 = 1_000_000_000;
 /// How fast the expiry clock is slewed towards the wall clock, in parts per million.
 const SLEW_PPM: u64 = 1000;
 
+/// A leader logs the offset between its clocks only in steps, and rounds a small one to zero.
+const OFFSET_PRECISION: u64 = SECOND / 5;
+
 /// Identifies a TTL by path and expiry. The index of the write does not: a directory keeps its
 /// index when its TTL changes.
 type TtlKey = (String, i64);
@@ -35,22 +36,22 @@ type TtlKey = (String, i64);
 pub struct TtlOracle {
     /// How far monotonic clocks may drift, in parts per million.
     drift_ppm: u64,
-    /// The leader of each term.
-    leaders: BTreeMap<u64, usize>,
     /// The state of each member's expiry clock.
     clocks: Vec<ClockState>,
-    /// The last time at which a leader with an unsynchronized expiry clock was elected. All later
-    /// leaders continue from the time that it wrote.
-    resumed_at: u64,
+    /// By how much two readings of wall clocks may disagree, through skew and the jumps so far.
+    wall_error: u64,
+    /// When leaders with an unsynchronized expiry clock were elected, and by how much each may have
+    /// advanced it. All later leaders continue from their time.
+    resumptions: Vec<(u64, u64)>,
     writes: BTreeMap<TtlKey, TtlWrite>,
-    expired: BTreeMap<TtlKey, Expiration>,
+    /// When the first member applied each expiry.
+    expired: BTreeMap<TtlKey, u64>,
 }
 
 /// Whether a member's expiry clock follows the times in the SYNC entries.
 #[derive(Clone, Copy, Debug)]
 enum ClockState {
-    /// The clock has followed them since this true time.
-    SyncedAt(u64),
+    Synced,
     /// The member has applied no new SYNC entry since its start. Entries after this index are new;
     /// initially it is the end of the log at startup, once that is known.
     Unsynced(Option<u64>),
@@ -64,21 +65,13 @@ struct TtlWrite {
     ttl_s: u64,
 }
 
-/// An expiry, as the first member applied it.
-#[derive(Clone, Copy, Debug)]
-struct Expiration {
-    at: u64,
-    /// Since when the expiry clock of the leader that expired the key was synchronized.
-    synced_at: u64,
-}
-
 impl TtlOracle {
     pub(super) fn new(members: usize) -> Self {
         Self {
             drift_ppm: 0,
-            leaders: BTreeMap::new(),
-            clocks: vec![ClockState::SyncedAt(0); members],
-            resumed_at: 0,
+            clocks: vec![ClockState::Synced; members],
+            wall_error: 0,
+            resumptions: Vec::new(),
             writes: BTreeMap::new(),
             expired: BTreeMap::new(),
         }
@@ -95,29 +88,27 @@ impl TtlOracle {
     }
 
     /// Records that a member applied the entries up to `last`.
-    pub(super) fn on_apply<M: Machine>(&mut self, node: usize, now: u64, last: u64, machine: &M) {
+    pub(super) fn on_apply<M: Machine>(&mut self, node: usize, last: u64, machine: &M) {
         let ClockState::Unsynced(start) = self.clocks[node] else { return };
         // The entries that the member applies first were in its log at startup.
         let start = start.unwrap_or_else(|| machine.last().index);
         let mut entries = (start + 1..=last).filter_map(|index| machine.entry(index));
         let synced = entries.any(|entry| sync_time(entry).is_some());
-        self.clocks[node] = if synced {
-            ClockState::SyncedAt(now)
-        } else {
-            ClockState::Unsynced(Some(start.max(last)))
-        };
+        self.clocks[node] =
+            if synced { ClockState::Synced } else { ClockState::Unsynced(Some(start.max(last))) };
     }
 
-    pub(super) fn on_elected(&mut self, node: usize, term: u64, now: u64) {
-        self.leaders.entry(term).or_insert(node);
-        self.resumed_at = self.resumed_at.max(self.synced_since(node, now));
+    /// Records that wall clocks are skewed, or that one has jumped, by this many milliseconds.
+    pub(crate) const fn add_wall_error(&mut self, millis: u64) {
+        self.wall_error = self.wall_error.saturating_add(millis.saturating_mul(1_000_000));
     }
 
-    /// Since when a member's expiry clock has been synchronized.
-    fn synced_since(&self, node: usize, now: u64) -> u64 {
-        match self.clocks[node] {
-            ClockState::SyncedAt(since) => since,
-            ClockState::Unsynced(_) => now,
+    /// Records an election. Only a cluster without etcd members `logs_offsets` of its clock.
+    pub(super) fn on_elected(&mut self, node: usize, now: u64, logs_offsets: bool) {
+        if matches!(self.clocks[node], ClockState::Unsynced(_)) {
+            let drift = now / 1_000_000 * (self.drift_ppm + SLEW_PPM);
+            let error = self.wall_error.saturating_add(drift + OFFSET_PRECISION);
+            self.resumptions.push((now, if logs_offsets { error } else { u64::MAX }));
         }
     }
 
@@ -170,11 +161,7 @@ impl TtlOracle {
             return Ok(());
         }
         let entries = entries.filter(|index| *index > base).filter_map(|i| machine.entry(i));
-        let sweeps: Vec<(u64, i64)> = entries.filter_map(sync_time).collect();
-        let swept = sweeps.iter().map(|(_, time)| *time).max();
-        let leaders = sweeps.iter().filter_map(|(term, _)| self.leaders.get(term));
-        let synced_at = leaders.map(|leader| self.synced_since(*leader, now)).max().unwrap_or(now);
-        let synced_at = synced_at.max(self.resumed_at);
+        let swept = entries.filter_map(sync_time).max();
         let history = machine.history();
         let events = events.filter_map(|index| history?.event(index));
         for event in events.filter(|event| event.action == Action::Expire) {
@@ -188,7 +175,7 @@ impl TtlOracle {
             };
             let key = (path.clone(), expiry);
             let write = self.writes.get(&key).copied();
-            let expiration = *self.expired.entry(key).or_insert(Expiration { at: now, synced_at });
+            let expiration = *self.expired.entry(key).or_insert(now);
             if let Some(write) = write {
                 self.check(node, event.index, write, expiration)?;
             }
@@ -201,10 +188,13 @@ impl TtlOracle {
         node: usize,
         index: u64,
         TtlWrite { called, ttl_s }: TtlWrite,
-        Expiration { at, synced_at }: Expiration,
+        at: u64,
     ) -> Result<(), Violation> {
         let tolerance = ttl_s * SECOND / 1_000_000 * (self.drift_ppm + SLEW_PPM);
-        if synced_at > called || at + tolerance >= called + ttl_s * SECOND {
+        let resumptions = self.resumptions.iter().filter(|(time, _)| (called..=at).contains(time));
+        if resumptions.map(|(_, error)| *error).fold(at + tolerance, u64::saturating_add)
+            >= called + ttl_s * SECOND
+        {
             return Ok(());
         }
         let detail = format!("a key with a TTL of {ttl_s} s, set at {called}, expired at {at}");
@@ -212,13 +202,13 @@ impl TtlOracle {
     }
 }
 
-/// The term and time of a SYNC entry.
-fn sync_time(entry: &Entry) -> Option<(u64, i64)> {
+/// The time of a SYNC entry.
+fn sync_time(entry: &Entry) -> Option<i64> {
     if entry.kind != EntryKind::Normal || entry.data.is_empty() {
         return None;
     }
     let request = Command::decode(&entry.data).ok()?;
-    (request.verb == Verb::Sync).then_some((entry.term, request.time))
+    (request.verb == Verb::Sync).then_some(request.time)
 }
 
 #[cfg(test)]

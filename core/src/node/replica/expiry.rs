@@ -33,6 +33,10 @@ pub(super) struct KeyExpiry {
     needed_until: u64,
     /// The last term in which this member, as the leader, wrote its time.
     synced_term: u64,
+    /// The last term in which it led, and the last clock offset in its log then.
+    logged_offset: Option<(u64, i64)>,
+    /// The wall clock at the current input.
+    wall: WallTime,
     arrivals: ArrivalTimes,
 }
 
@@ -44,12 +48,15 @@ impl KeyExpiry {
             sync_at: now.mono,
             needed_until: 0,
             synced_term: 0,
+            logged_offset: None,
+            wall: now.wall,
             arrivals: ArrivalTimes::default(),
         }
     }
 
     /// Advances the clock, and tells it whether any TTL depends on it.
     pub(super) fn tick(&mut self, cx: &Context, peers: &KnownPeers, now: Now) {
+        self.wall = now.wall;
         let needed = self.needs_clock(cx, peers);
         if needed && !self.clock.is_monotonic() && !self.has_synced_time(cx) {
             self.resume_clock();
@@ -223,10 +230,11 @@ impl KeyExpiry {
         }
         self.clock.slew(now, SYNC_INTERVAL);
         self.propose_time(cx);
-        self.propose_skew(cx, now);
     }
 
     fn propose_time(&mut self, cx: &mut Context) {
+        // First, so that no log has a time or a TTL without the offset that belongs to it.
+        self.propose_skew(cx);
         self.sync_at = cx.now + SYNC_INTERVAL;
         self.synced_term = cx.raft.term();
         self.log_clock = Some(self.clock);
@@ -237,15 +245,19 @@ impl KeyExpiry {
 
     /// Logs the offset (`distance`) between the leader's expiry clock and its wall clock. Otherwise
     /// a member that starts later could not know that the wall clock was stepped while TTLs ran.
-    fn propose_skew(&self, cx: &mut Context, now: Now) {
-        let clock = self.clock.at(now.mono).unix_nanos();
-        let distance = clock.saturating_sub(now.wall.unix_nanos());
+    fn propose_skew(&mut self, cx: &mut Context) {
+        let clock = self.clock.at(cx.now).unix_nanos();
+        let distance = clock.saturating_sub(self.wall.unix_nanos());
         let distance = if distance.saturating_abs() < SKEW_TOLERANCE_NANOS { 0 } else { distance };
-        let known = cx.state.store.as_image().leader_clock().distance;
+        let term = cx.raft.term();
+        let own = self.logged_offset.filter(|(logged_in, _)| *logged_in == term);
+        let known = own.map_or_else(|| last_offset(cx), |(_, offset)| offset);
+        self.logged_offset = Some((term, known));
         let has_changed = distance.saturating_sub(known).saturating_abs() >= SKEW_TOLERANCE_NANOS;
         if cx.state.cluster.nonce.is_some() && has_changed {
             let command = Command::new(Verb::Quorate, CLOCK_OFFSET_PATH);
-            cx.propose(Command { time: distance, ..command });
+            self.logged_offset =
+                cx.propose(Command { time: distance, ..command }).map(|_| (term, distance));
         }
     }
 }
@@ -257,9 +269,19 @@ fn time_at_start(cx: &Context, wall: WallTime) -> WallTime {
     let clock = cx.state.store.as_image().leader_clock();
     let last = last_unapplied_time(cx).map_or(clock.time, |(_, time)| time.unix_nanos());
     let local = wall.unix_nanos();
-    let adjusted = local.saturating_add(clock.distance);
+    let adjusted = local.saturating_add(last_offset(cx));
     let is_nearer = local.abs_diff(last) < adjusted.abs_diff(last);
     WallTime::from_unix_nanos(if is_nearer { local } else { adjusted })
+}
+
+/// The last clock offset in the log, applied or not.
+fn last_offset(cx: &Context) -> i64 {
+    let unapplied =
+        unapplied_commands(cx).rev().find_map(|(_, command)| match command.clock_update()? {
+            ClockUpdate::Distance(offset) => Some(offset),
+            ClockUpdate::Time(_) => None,
+        });
+    unapplied.unwrap_or_else(|| cx.state.store.as_image().leader_clock().distance)
 }
 
 /// The last leader time in the unapplied entries, with the index of its entry.

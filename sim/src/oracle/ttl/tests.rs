@@ -9,10 +9,10 @@ const WALL: i64 = 1_600_000_000_000_000_000;
 
 const SECONDS: i64 = SECOND as i64;
 
-/// Member 0 leads in term 2.
+/// Member 0 leads.
 fn oracle() -> TtlOracle {
     let mut ttl = TtlOracle::new(2);
-    ttl.on_elected(0, 2, 0);
+    ttl.on_elected(0, 0, true);
     ttl
 }
 
@@ -58,9 +58,8 @@ fn is_ok(ttl: &TtlOracle, now: u64) -> bool {
     let event = member.history().and_then(|h| h.event(1)).expect("it was written").clone();
     let verdicts = [true, false].map(|response_first| {
         let mut ttl = TtlOracle {
-            leaders: ttl.leaders.clone(),
             clocks: ttl.clocks.clone(),
-            resumed_at: ttl.resumed_at,
+            resumptions: ttl.resumptions.clone(),
             drift_ppm: ttl.drift_ppm,
             ..TtlOracle::new(2)
         };
@@ -84,29 +83,33 @@ fn key_expiring_before_its_ttl_is_detected() {
 }
 
 #[test]
-fn restarted_leader_is_not_checked_for_older_keys() {
+fn restarted_leader_may_shorten_a_ttl_only_by_the_error_of_the_wall_clocks() {
     let mut ttl = oracle();
     ttl.on_start(1);
-    assert!(!is_ok(&ttl, 3 * SECOND), "the restarted member is not the leader");
-    ttl.on_start(0);
-    assert!(is_ok(&ttl, 3 * SECOND));
-    let leaders_time = swept(WALL, WALL, &sync(WALL));
-    ttl.on_apply(0, SECOND / 2, 2, &leaders_time);
-    assert!(is_ok(&ttl, 3 * SECOND), "the SYNC entry was in the log at startup");
-    ttl.on_start(0);
-    ttl.on_apply(0, 0, 0, &FakeNode::default());
-    ttl.on_apply(0, SECOND / 2, 2, &leaders_time);
-    assert!(!is_ok(&ttl, 3 * SECOND));
+    ttl.on_elected(1, 2 * SECOND, true);
+    assert!(!is_ok(&ttl, 5 * SECOND), "the wall clocks are right");
+    ttl.add_wall_error(2000);
+    ttl.on_elected(0, 2 * SECOND, true);
+    assert!(!is_ok(&ttl, 5 * SECOND), "this leader has not restarted");
+    ttl.on_elected(1, SECOND / 2, true);
+    assert!(!is_ok(&ttl, 5 * SECOND), "the key was requested later");
+    ttl.on_elected(1, 2 * SECOND, true);
+    assert!(is_ok(&ttl, 4 * SECOND) && !is_ok(&ttl, 3 * SECOND));
 }
 
 #[test]
-fn successor_of_restarted_leader_is_not_checked_for_older_keys() {
-    let mut ttl = oracle();
-    ttl.on_start(1);
-    ttl.on_elected(1, 1, SECOND / 2);
-    assert!(!is_ok(&ttl, 3 * SECOND), "the key was requested later");
-    ttl.on_elected(1, 1, 2 * SECOND);
-    assert!(is_ok(&ttl, 3 * SECOND));
+fn only_a_new_sync_entry_synchronizes_a_restarted_member() {
+    for is_new in [false, true] {
+        let mut ttl = oracle();
+        ttl.add_wall_error(60_000);
+        ttl.on_start(0);
+        if is_new {
+            ttl.on_apply(0, 0, &FakeNode::default());
+        }
+        ttl.on_apply(0, 2, &swept(WALL, WALL, &sync(WALL)));
+        ttl.on_elected(0, 2 * SECOND, true);
+        assert_eq!(is_ok(&ttl, 3 * SECOND), !is_new);
+    }
 }
 
 #[test]
