@@ -73,6 +73,10 @@ impl OldCopies {
             CopyState { replaced, max_boot, recovered_at, loss, persisted, ..CopyState::default() };
     }
 
+    pub(super) const fn hosts(&self) -> std::ops::Range<usize> {
+        0..self.members.len()
+    }
+
     /// Whether a member may have lost data without knowing it.
     pub(super) fn may_have_undetected_loss(&self, node: usize) -> bool {
         let CopyState { replaced, recovered_at, loss, .. } = &self.members[node];

@@ -1,8 +1,8 @@
 //! Excuses the consequences of an older copy of a directory that no peer could report.
 //!
 //! Its member breaks promises that it has forgotten. That can elect a second leader or one that
-//! lacks a committed entry, or confirm a deposed one. The first such violation ends the run without
-//! a verdict. Any other violation still fails it.
+//! lacks a committed entry, confirm a deposed one, or keep such a member from catching up. The first
+//! such violation ends the run without a verdict. Any other violation still fails it.
 
 use super::{Oracles, Violation};
 
@@ -42,7 +42,14 @@ impl Oracles {
     /// Whether a violation follows from such a broken promise. If so, the run must end.
     pub(crate) fn excuses(&mut self, violation: &Violation) -> bool {
         let Some(loss) = &mut self.undetected_loss else { return false };
-        if CONSEQUENCES.contains(&violation.oracle) {
+        // A leader does not resend the entries that a member has acknowledged before.
+        let is_stuck = |node| {
+            self.old_copies.may_have_undetected_loss(node)
+                && self.committed_log.applied_index(node) < self.committed_log.last_index()
+        };
+        if CONSEQUENCES.contains(&violation.oracle)
+            || violation.oracle == "liveness" && self.old_copies.hosts().any(is_stuck)
+        {
             loss.consequence.get_or_insert_with(|| violation.clone());
         }
         loss.consequence.is_some()
