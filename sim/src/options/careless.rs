@@ -15,6 +15,8 @@ impl Options {
             (self.grows, self.spares, self.operations) = (1, 2, 80);
             // Other losses would leave no quorum that can spare the founder.
             (self.wipe_mean_ms, self.rot_mean_ms, self.old_copy_mean_ms) = (0, 0, 0);
+            // An impostor would occupy a spare, and the other last phases replace the operations.
+            (self.twin_mean_ms, self.divergence, self.lasting_faults) = (0, 0, 0);
         } else {
             self.wipes_joiner = u64::from(rng.below(5) == 0);
         }
