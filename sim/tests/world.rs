@@ -20,7 +20,7 @@ const RUNS: u64 = 145;
 const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: inherently rare events, and those of `lockstep` only.
-const RARE_COUNTERS: [&str; 29] = [
+const RARE_COUNTERS: &[&str] = &[
     // Few of these short runs fill their quota.
     "over_quota",
     "undecided",

@@ -10,7 +10,6 @@ use alloc::format;
 use alloc::string::String;
 
 use super::is_learner;
-use crate::api::v3::RpcError;
 use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::health::*;
@@ -164,7 +163,7 @@ impl ProbeCheck {
                 (true, "the disk is stalled")
             }
             Self::LinearizableRead => {
-                (verdict.has(HealthProblem::NoLeader), RpcError::NoLeader.text())
+                (verdict.has(HealthProblem::NoLeader), "etcdserver: no leader")
             }
             Self::NonLearner => (is_learner(view), "not supported for learner"),
             Self::Disk => return verdict.disk_fault().map(HealthProblem::name),

@@ -71,7 +71,7 @@ impl Replica {
             Input::Disk(done) if self.deferred_exit.is_some() => {
                 self.handle_listing(&done, fx);
             }
-            Input::Stop => self.cx.exit = Some(Exit::Stopped { lines: Vec::new() }),
+            Input::Stop => self.cx.exit = Some(self.lifecycle.stop.exit()),
             _ => {}
         }
     }

@@ -74,7 +74,9 @@ impl DurableLog {
     ) -> Ticket {
         let batch = wal::WalBatch { hard_state: Some(hard), entries: &[], mark: Some(mark) };
         let ticket = self.wal.append(&batch, ops);
-        self.durability.record_submitted(ticket, Some(hard), None);
+        // A new term or vote has its own batch. Heartbeats must not wait for this one, or each
+        // snapshot on a slow disk would cause an election.
+        self.durability.record_submitted(ticket, None, None);
         ticket
     }
 

@@ -39,6 +39,7 @@ impl Replica {
             Input::Client { id, request } => self.handle_request(now, id, request),
             Input::Gone { id } => self.clients.cancel(id),
             Input::Disk(done) => {
+                self.log.latency.record_progress(now.mono);
                 if !self.handle_listing(&done, fx) {
                     self.handle_disk(&done, fx);
                     self.defer_exit(&done, fx);
@@ -193,7 +194,6 @@ impl Replica {
     /// Finds the owner of a disk operation: a small file, the log, or otherwise the snapshots.
     fn handle_disk(&mut self, done: &OpResult, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
-        self.log.latency.record_progress(cx.now);
         match self.files.handle(cx, done, fx.ops) {
             FileEvent::Finished(file) => return self.handle_small_file(file, done, fx),
             FileEvent::Handled => return,

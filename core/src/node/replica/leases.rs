@@ -267,14 +267,19 @@ impl LeaseTimers {
     }
 
     /// Keeps a lease from expiring because its renewal is delayed at this leader. The client has
-    /// renewed it in time.
+    /// renewed it in time, and may not try again before the request times out.
     fn extend(&mut self, cx: &Context, request: &LeaseRequest) {
+        self.restart_at(cx, request, cx.now.max(request.since + cx.request_timeout()));
+    }
+
+    /// Counts the TTL of a renewed lease from `start`, which is not in the past.
+    fn restart_at(&mut self, cx: &Context, request: &LeaseRequest, start: Instant) {
         if planted!(ExpireWhileRenewing | IgnoreRenewal) {
             return;
         }
         let lease = cx.state.keys.as_image().lease(request.lease).filter(|_| request.is_renewal);
         if let Some((lease, &timer)) = lease.zip(self.by_id.get(&request.lease)) {
-            let expires = timer.expires.max(cx.now + seconds(lease.granted_ttl()));
+            let expires = start + seconds(lease.granted_ttl());
             self.set(request.lease, LeaseTimer { expires, ..timer });
         }
     }

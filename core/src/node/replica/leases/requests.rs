@@ -207,7 +207,7 @@ impl Leases {
         for request in mem::take(&mut self.requests.logging) {
             // The client counts the TTL from the response.
             if let Some(timers) = &mut self.timers {
-                timers.extend(cx, &request);
+                timers.restart_at(cx, &request, cx.now);
             }
             let ttl = self.lease_ttl(cx, request.lease, None);
             cx.reply(request.client, Response::V3(NodeResponse::Lease(ttl)));

@@ -58,23 +58,27 @@ impl StopState {
 
     /// Sets the exit once shutdown is due. Returns whether to reject the waiting clients now.
     pub(crate) fn advance(&self, cx: &mut Context) -> bool {
-        let lines = match *self {
+        match *self {
             Self::Running => return cx.exit.is_some(),
             Self::Requested { deadline } => {
                 let transferring = cx.raft.leads() && cx.raft.transfer(cx.now);
                 if transferring && cx.now < deadline {
                     return false;
                 }
-                Vec::new()
             }
             Self::Removed { at } if cx.now < at => {
                 // A transfer spares the peers an election timeout.
                 cx.raft.transfer(cx.now);
                 return false;
             }
-            Self::Removed { .. } => REMOVED_LINES.to_vec(),
-        };
-        cx.exit.get_or_insert(Exit::Stopped { lines });
+            Self::Removed { .. } => {}
+        }
+        cx.exit.get_or_insert_with(|| self.exit());
         true
+    }
+
+    pub(crate) fn exit(&self) -> Exit {
+        let is_removed = matches!(self, Self::Removed { .. });
+        Exit::Stopped { lines: if is_removed { REMOVED_LINES.to_vec() } else { Vec::new() } }
     }
 }
