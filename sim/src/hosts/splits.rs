@@ -103,7 +103,8 @@ pub(super) fn on_input(state: &mut HostState, input: &Input) {
 }
 
 pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
-    if let Err(detail) = check_founder(world, host, output).and(check_forced(world, host, output)) {
+    let verdict = check_founder(world, host, output);
+    if let Err(detail) = verdict.and_then(|()| check_forced(world, host, output)) {
         world.check(Err(Violation::safety("one_cluster", host, detail.to_owned())));
     }
     // A joining member publishes its name too soon for a wipe at a random time.

@@ -96,7 +96,7 @@ impl<P: Platform> ClientPort<P> {
             ready_at = self.platform.mono();
             if view.auth.enabled {
                 trace.update(|record| {
-                    record.set_v2_user(head, head.certified_user(common_name(caller)))
+                    record.set_v2_user(head, head.certified_user(common_name(caller)));
                 });
             }
         } else if let Some(name) = head.certified_user(common_name(caller)) {
