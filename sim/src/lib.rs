@@ -56,11 +56,11 @@
 //! - In `world`: several threads; TLS for clients; v3 discovery; WebSockets, gzip and `Snapshot`
 //!   streams; fragments of watch responses; members of older releases.
 //! - Client certificates, the memory limit of the store, v2 writes to a full store; wide clients
-//!   together with tenants. v2 users, JWTs, `Observe` and `-force-new-cluster` run only without
-//!   faults, in the operations phase of `lockstep`.
+//!   together with tenants. v2 users, JWTs, `Observe` and a forced start that removes members run
+//!   only without faults, in the operations phase of `lockstep`.
 //! - In `migration`: failing, full or damaged disks; lost data; TLS, JWTs, watches and v2 clients;
 //!   etcd's own Raft, its lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.
-//! - Members that lose their data before the cluster has formed, or before the log has their name;
+//! - Members that lose their data before the cluster has formed;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum
 //!   is left without them.
 //! - Media errors; backups, `quorate join`, `-wal-dir` and

@@ -348,7 +348,7 @@ options! {
     lasting_faults,
     /// Whether the operator repeats membership changes, and retires the old URL of a moved member.
     careless_changes,
-    /// Whether members run with `-strict-reconfig-check=false`. Only scripts set this.
+    /// Whether members run with `-strict-reconfig-check=false`. Random runs then remove no member.
     unchecked_changes,
     /// The minor release of the etcd members: 5 or 6. This option and the next ones apply only in
     /// `migration`.
@@ -595,6 +595,9 @@ impl Options {
         self.triggers /= 4;
         self.file_losses /= 2;
         self.aimed_triggers = 0;
+        if self.unchecked_changes > 0 {
+            (self.unchecked_changes, self.election_ms) = (0, self.heartbeat_ms * 10);
+        }
         self.old_copy_mean_ms /= 3;
         self.extra = 0;
         // The parity of a drawn length serves as a random bit, which saves a new draw.

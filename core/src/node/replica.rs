@@ -441,7 +441,7 @@ impl Replica {
                 if planted!(NoIdentityTimer) { None } else { self.data_loss.deadline() },
                 Timer::DiskRetry,
             ),
-            (self.directory.deadline(), Timer::DiskRetry),
+            (self.directory.deadline().filter(|_| !planted!(NoIdentityTimer)), Timer::DiskRetry),
             (self.peers.deadline(), Timer::Remember),
             (self.origin.deadline(), Timer::DiskRetry),
             (cx.raft.leader_silent_at().filter(|_| !cx.activity.is_leader_silent), Timer::Election),

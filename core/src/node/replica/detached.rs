@@ -66,6 +66,8 @@ impl Replica {
             }
             Input::Client { id, request } => {
                 let response = self.respond_detached(&request);
+                // Later non-quorum reads must not report older indexes than this response.
+                self.cx.view_dirty = true;
                 self.cx.reply(id, response);
             }
             Input::Disk(done) if self.deferred_exit.is_some() => {

@@ -17,7 +17,7 @@ use crate::base::id::LogId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::interface::{Effects, RequestFailure};
-use crate::raft::{Body, HardState, WriteBatch};
+use crate::raft::{Body, WriteBatch};
 use crate::storage::wal::{self, SnapshotMark, Wal, WalEvent};
 
 /// How often allocation is retried on a full disk.
@@ -68,12 +68,17 @@ impl DurableLog {
     /// Writes the mark that makes a snapshot valid for recovery. Returns the ticket of the write.
     pub(super) fn write_mark(
         &mut self,
-        hard: HardState,
+        cx: &Context,
         mark: SnapshotMark,
         ops: &mut DiskOps,
     ) -> Ticket {
-        let batch = wal::WalBatch { hard_state: Some(hard), entries: &[], mark: Some(mark) };
+        let batch = wal::WalBatch {
+            hard_state: Some(cx.raft.hard_state()),
+            entries: &[],
+            mark: Some(mark),
+        };
         let ticket = self.wal.append(&batch, ops);
+        self.latency.record_write(cx.now, ticket, None);
         // A new term or vote has its own batch. Heartbeats must not wait for this one, or each
         // snapshot on a slow disk would cause an election.
         self.durability.record_submitted(ticket, None, None);

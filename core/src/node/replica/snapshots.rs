@@ -331,7 +331,7 @@ impl Snapshots {
         mark: SnapshotMark,
         fx: &mut Effects<'_>,
     ) {
-        let ticket = log.write_mark(cx.raft.hard_state(), mark, fx.ops);
+        let ticket = log.write_mark(cx, mark, fx.ops);
         self.job = SnapshotJob::Marking { ticket, last: mark.id() };
         self.schedule.set_due(mark.id().index.saturating_add(cx.config.snapshot_count));
     }

@@ -15,6 +15,8 @@ fn disk_errors() -> [Status; 2] {
 
 /// Parses the error of a call. It is malformed unless both its text and its code are known.
 pub(super) fn parse(method: RpcMethod, code: u64, message: &str) -> RpcFailure {
+    // A timeout names its cause while the cluster is forming.
+    let message = message.split(": the cluster has not formed; ").next().unwrap_or(message);
     let at_follower = |status| Status { code: GrpcCode::Unavailable, ..status };
     let others =
         [Status::NO_ELECTED_LEADER, Status::NOT_ELECTED, Status::LOST_LOCK, Status::NO_LEADER_KEY];
