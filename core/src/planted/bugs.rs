@@ -443,6 +443,8 @@ bugs! {
     IgnoreRemovalInSnapshot,
     /// A member does not record the incarnations of the peers with which it forms the cluster.
     ForgetFoundingPeers,
+    /// A leader without space for the checkpoint that a follower needs stays leader.
+    LeadWithoutCheckpoint,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug`].

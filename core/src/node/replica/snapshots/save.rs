@@ -54,6 +54,8 @@ pub(super) struct SnapshotSchedule {
     dropped_bytes: u64,
     /// Whether the last attempt has failed for lack of space or descriptors.
     has_failed: bool,
+    /// Whether this member has given up leadership since its last snapshot.
+    has_resigned: bool,
     /// How often the rewrite budget was halved, because the disk had no space.
     halvings: u32,
     /// Nothing is written before this time.
@@ -112,6 +114,7 @@ impl SnapshotSchedule {
         self.segment_bytes = catalog.map_or(0, Catalog::len);
         self.garbage_budget = catalog.map_or(0, Catalog::garbage_headroom);
         self.has_failed = false;
+        self.has_resigned = false;
         self.dropped_bytes = dropped_bytes;
     }
 
@@ -513,6 +516,12 @@ impl Snapshots {
         self.schedule.retry_at = Some(cx.now + RETRY_INTERVAL);
         let wait = (cx.config.snapshot_count / 10).max(1);
         self.schedule.due = cx.raft.applied_index().saturating_add(wait);
+        // Another leader may have space for the checkpoint that a follower needs. Each member
+        // resigns once, or leadership would circle among full disks.
+        let is_needed = self.uploads.needing_offer().next().is_some();
+        if is_needed && !self.schedule.has_resigned && !planted!(LeadWithoutCheckpoint) {
+            self.schedule.has_resigned = cx.raft.transfer(cx.now);
+        }
         self.fail_offers(cx, &error.message, fx);
         fx.log(Note::SnapshotFailed { cause: error.message });
     }

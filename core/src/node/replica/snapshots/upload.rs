@@ -101,7 +101,7 @@ impl Uploads {
         offered.map(|checkpoint| checkpoint.files.clone())
     }
 
-    fn needing_offer(&self) -> impl Iterator<Item = MemberId> {
+    pub(super) fn needing_offer(&self) -> impl Iterator<Item = MemberId> {
         let waiting = self.followers.iter().filter(|(_, f)| f.stage == UploadStage::NeedsOffer);
         waiting.map(|(id, _)| *id)
     }
