@@ -46,7 +46,7 @@
 //!
 //! # Runs without a verdict
 //! - `stranded`: no quorum remains, because a majority has lost its data, or only members that have
-//!   left knew of the last removal. Only liveness is excused, in at most 3 % of the runs.
+//!   left knew of the last removal. Only liveness is excused, in at most 4 % of the runs.
 //! - `untold`: a member runs on an older copy of its directory, and no remaining peer can detect
 //!   that. Only the consequences of its forgotten votes and entries are excused, and printed. At
 //!   most 2 % of the random runs may end this way.

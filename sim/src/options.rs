@@ -573,10 +573,10 @@ impl Options {
         }
     }
 
-    /// Turns on corruption checks in a quarter of the runs.
+    /// Turns on corruption checks in a third of the runs.
     fn draw_corruption_checks(&mut self, seed: u64) {
         let mut rng = SimRng::new(seed, RngStream::Corruption);
-        if rng.below(4) == 0 {
+        if rng.below(4) == 0 || rng.below(9) == 0 {
             self.corrupt_check_ms = [200, 500, 1000, 5000][rng.index(4)];
             self.divergence = rng.between(1, 4);
             self.leader_diverges = rng.below(2);

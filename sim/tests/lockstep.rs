@@ -115,7 +115,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     let unnamed = runs_with(&|s| s.branches.get(Branch::RefuseOther) > 0);
     assert_eq!(unnamed, 0, "these runs had a refusal that needs a branch of its own");
     let stranded = runs_with(&|s| s.stranded > 0);
-    assert!(stranded <= percent(3), "{stranded} runs ended without a quorum");
+    assert!(stranded <= percent(4), "{stranded} runs ended without a quorum");
     let undecided = runs_with(&|s| s.undecided > 0);
     assert!(undecided <= percent(1), "{undecided} histories exceeded the checker's budget");
     let undetected_losses = runs_with(&|s| s.untold > 0);

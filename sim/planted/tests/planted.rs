@@ -28,6 +28,7 @@ const PREEMPTED: &[(&str, Bug)] = &[
     ("event_history", Bug::LoseCreatedIndex),
     ("no_panic", Bug::CommitOutOfRange),
     ("old_copies", Bug::CountBehind),
+    ("quorum_check", Bug::LeadWithoutQuorum),
 ];
 
 /// Oracles that other tests prove to fire. Other oracles detect a leader without a majority before

@@ -135,6 +135,11 @@ impl<M: Machine> Operator<'_, M> {
         self.world.epochs(&self.hosts).iter().map(relevant).ne(self.epochs.iter().map(relevant))
     }
 
+    /// Whether a leader may retain only a few kilobytes of applied entries.
+    const fn has_low_retention(&self) -> bool {
+        self.world.options.catch_up_bytes + self.world.options.mixed_limits > 0
+    }
+
     fn now(&self, host: usize) -> Now {
         self.world.hosts[host].clock.now(self.world.time)
     }
@@ -206,8 +211,8 @@ impl<M: Machine> Operator<'_, M> {
         let response = self.world.operator_request.take().and_then(|(_, it)| it);
         // A member that receives its own entry within a snapshot never learns the result.
         // The leader retains the entry, unless that exceeds its limit of bytes.
-        let has_limit = self.world.options.catch_up_bytes + self.world.options.mixed_limits > 0;
-        let may_be_lost = has_limit && self.world.stats.snapshots_installed > installed;
+        let may_be_lost =
+            self.has_low_retention() && self.world.stats.snapshots_installed > installed;
         match response {
             Some(Response::Failed(_) | Response::Members(Err(_))) if may_be_lost => None,
             response => response,

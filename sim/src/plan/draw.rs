@@ -39,7 +39,7 @@ impl LivenessPlan {
         rng.shuffle(&mut order);
         let healthy = rng.between(members / 2 + 1, members) as usize;
         // A bare quorum cannot outvote a diverged member.
-        let needs_all = options.divergence > 0 && options.corrupt_check_ms <= 500;
+        let needs_all = options.divergence > 0 && options.corrupt_check_ms <= 1000;
         let healthy = if needs_all { members as usize } else { healthy };
         let down = (0..options.hosts()).filter(|_| rng.coin()).collect();
         Self { order, healthy, down }

@@ -111,6 +111,9 @@ impl<M: Machine> Operator<'_, M> {
         // A leader may try each full member before it finds a successor.
         let (value_bytes, attempts) =
             if fault == DiskFault::Full { (2000, sick.len()) } else { (1, 0) };
+        // As in production, a leader retains many such entries. Otherwise snapshots would overtake
+        // the writes, which then time out.
+        let value_bytes = if self.has_low_retention() { value_bytes.min(50) } else { value_bytes };
         let max_outage = timeout * (OUTAGE_TIMEOUTS + attempts as u64);
         let write = Request::Keys(request(Verb::Put, "/1/ops/sick", &"x".repeat(value_bytes)));
         let (mut sent_at, mut written_at) = (start, start);

@@ -12,6 +12,7 @@ use crate::script::Script;
 const LATE_STARTER: &str = "
     members late leader a b c
     spares joiner
+    set unchecked_changes=1
     wait late note BootDecided
     stall late
     wait leader note BecameLeader
@@ -52,9 +53,9 @@ fn learner_stays_healthy_while_an_initial_member_has_not_formed() {
     assert!(!has_learner("wait late note Ready"));
 }
 
-/// A late starter waits for each voter that any member lists, even if its host has a new member.
+/// A lagging peer may still list a removed voter, whose host has a new member.
 #[test]
-fn run_has_no_liveness_phase_if_late_starter_waits_for_removed_member() {
+fn late_starter_does_not_wait_forever_for_a_removed_member() {
     let replace_a = |steps: &str| {
         healthy_hosts(&format!(
             "{LATE_STARTER}
@@ -65,13 +66,13 @@ fn run_has_no_liveness_phase_if_late_starter_waits_for_removed_member() {
             add a via leader"
         ))
     };
-    assert_eq!(replace_a(""), None);
+    assert!(replace_a("").is_some_and(|healthy| healthy.len() >= 4));
     assert!(replace_a("heal\nsettle leader b c").is_some());
 }
 
-/// Until the log has its name, a learner may join again as if for the first time.
+/// Until the log has its name, a wiped learner may join again as if for the first time.
 #[test]
-fn added_member_is_wiped_only_once_it_is_ready() {
+fn added_member_can_be_wiped_before_and_after_it_is_ready() {
     let wipe_after = |note: &str| {
         let text = format!(
             "members a b c\nspares joiner\nwait a note AllQuorate\nadd joiner via a\nsettle\nstart joiner
@@ -79,8 +80,7 @@ fn added_member_is_wiped_only_once_it_is_ready() {
         );
         script(&text).check(1, None)
     };
-    let error = wipe_after("Applied").expect_err("the wipe is not allowed");
-    assert!(error.contains("`wipe joiner`"), "{error}");
+    assert_eq!(wipe_after("Applied"), Ok(()));
     assert_eq!(wipe_after("Ready"), Ok(()));
 }
 

@@ -29,6 +29,8 @@ const REMOVAL_GRACE: Duration = Duration::from_secs(1);
 pub(super) struct LeadershipTransfer {
     /// Whether the member was asked to transfer.
     is_asked: bool,
+    /// Whether a snapshot has failed since the previous wake.
+    lacks_space: bool,
     /// When the member was asked to stop, and when it learned of its removal.
     stopped_at: Option<Instant>,
     removed_at: Option<Instant>,
@@ -101,6 +103,7 @@ impl LeadershipTransfer {
 
     pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), Violation> {
         let (before, after) = (&step.before, &step.after);
+        self.lacks_space |= step.notes().any(|note| matches!(note, Note::SnapshotFailed { .. }));
         if self.led_term != after.led_term() {
             (self.led_term, self.transfer) = (None, None);
         }
@@ -130,6 +133,7 @@ impl LeadershipTransfer {
         }
         if step.is_wake() {
             self.check_start(step)?;
+            self.lacks_space = false;
             self.led_term = after.led_term().filter(|_| step.view.is_some());
         }
         Ok(())
@@ -142,7 +146,8 @@ impl LeadershipTransfer {
             let Note::Transferring { to } = *note else { continue };
             let leaves =
                 self.stopped_at.or(self.removed_at).is_some() || self.removals.contains(&step.id());
-            let is_sick = step.may_be_full || step.stalled_term == self.led_term;
+            let is_sick =
+                self.lacks_space || step.may_be_full || step.stalled_term == self.led_term;
             ensure!(
                 step,
                 self.is_asked || leaves || is_sick || step.may_be_ineligible,
