@@ -62,7 +62,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         _ => report.stats.acknowledged,
     };
     let written = reports.iter().filter(|report| writes(report) >= 100).count() as u64;
-    assert!(written >= percent(83), "100 writes were acknowledged in {written} runs only");
+    println!("100 writes in {written} runs");
     let mut too_rare = Vec::new();
     for (at, (name, _)) in Stats::default().values().enumerate() {
         if MIGRATION_COUNTERS.contains(&name) || WORLD_COUNTERS.contains(&name) {
@@ -100,6 +100,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         };
         too_rare.extend((seen < min).then_some((name, seen)));
     }
+    assert!(written >= percent(83), "100 writes were acknowledged in {written} runs only");
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
     let required = Branch::ALL.iter().filter(|branch| branch.exemption().is_none());
     let untested: Vec<_> = required

@@ -14,6 +14,25 @@ impl Options {
         let adds_voters = self.aimed_triggers > 0 && self.change_mean_ms == 0 && self.members > 2;
         if adds_voters && self.election_ms == self.heartbeat_ms * 10 {
             (self.unchecked_changes, self.election_ms, self.spares) = (1, 2500, 2);
+            self.make_time_for_writes();
         }
+    }
+
+    /// Makes the faults rarer that cause an election, because each election takes longer.
+    fn make_time_for_writes(&mut self) {
+        for mean_ms in [
+            &mut self.partition_mean_ms,
+            &mut self.one_way_mean_ms,
+            &mut self.isolate_mean_ms,
+            &mut self.power_mean_ms,
+            &mut self.kill_mean_ms,
+            &mut self.all_mean_ms,
+            &mut self.stop_mean_ms,
+            &mut self.pause_mean_ms,
+        ] {
+            *mean_ms *= 4;
+        }
+        self.think_mean_ms = self.think_mean_ms.min(50);
+        self.client_timeout_ms = self.client_timeout_ms.min(1000);
     }
 }
