@@ -210,10 +210,11 @@ impl KeyExpiry {
         let Some(stamped) = Command::stamp(&data, self.clock.at(cx.now)) else { return data };
         if cx.raft.leads() && !peers.is_mixed(cx) {
             // Later leaders must know which clock the expiry time refers to.
-            if !self.needs_clock(cx, peers) || self.synced_term != cx.raft.term() {
-                self.propose_time(cx);
+            let is_logged = self.needs_clock(cx, peers) && self.synced_term == cx.raft.term();
+            // If Raft drops the time, it drops this entry too, and the next TTL tries again.
+            if is_logged || self.propose_time(cx) {
+                self.needed_until = cx.raft.log().last().index + offset;
             }
-            self.needed_until = cx.raft.log().last().index + offset;
         }
         stamped
     }
@@ -232,15 +233,19 @@ impl KeyExpiry {
         self.propose_time(cx);
     }
 
-    fn propose_time(&mut self, cx: &mut Context) {
+    /// Returns whether the entry was appended.
+    fn propose_time(&mut self, cx: &mut Context) -> bool {
         // First, so that no log has a time or a TTL without the offset that belongs to it.
         self.propose_skew(cx);
         self.sync_at = cx.now + SYNC_INTERVAL;
-        self.synced_term = cx.raft.term();
-        self.log_clock = Some(self.clock);
         let early = if planted!(ExpireAhead) { SYNC_INTERVAL } else { Duration::ZERO };
         let time = self.clock.at(cx.now + early).unix_nanos();
-        cx.propose(Command { time, ..Command::new(Verb::Sync, "") });
+        let is_appended = cx.propose(Command { time, ..Command::new(Verb::Sync, "") }).is_some();
+        if is_appended {
+            self.synced_term = cx.raft.term();
+            self.log_clock = Some(self.clock);
+        }
+        is_appended
     }
 
     /// Logs the offset (`distance`) between the leader's expiry clock and its wall clock. Otherwise
