@@ -154,7 +154,7 @@ const REASONS: &[(&str, ReasonPredicate)] = &[
     ("a member without a name cannot be distinguished from one that never started", |s, _| {
         s.title == "empty -name"
     }),
-    ("an empty value is accepted, as in etcd 3.4", |s, _| s.title == "-listen-peer-urls ''"),
+    ("an empty value is accepted, as in etcd 3.4", |s, _| s.title.ends_with("-urls ''")),
     ("the port is above 65535, and the message says so", |s, _| s.title.contains(":99999")),
     ("the message names the host and what it resolved to", |s, _| {
         s.title.contains("listen") && s.title.contains("nohost.invalid")
