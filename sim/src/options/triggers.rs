@@ -12,7 +12,8 @@ impl Options {
         self.aimed_triggers = u64::from(rng.below(3) > 0);
         // The aimed faults add voters beside a stalled leader, which must not resign before that.
         let adds_voters = self.aimed_triggers > 0 && self.change_mean_ms == 0 && self.members > 2;
-        if adds_voters && self.election_ms == self.heartbeat_ms * 10 {
+        // Runs with a discovery service keep their faults, which rare cases of registration need.
+        if adds_voters && self.discovery == 0 && self.election_ms == self.heartbeat_ms * 10 {
             (self.unchecked_changes, self.election_ms, self.spares) = (1, 2500, 2);
             self.make_time_for_writes();
         }
