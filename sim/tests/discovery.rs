@@ -35,6 +35,11 @@ fn options(seed: u64) -> Options {
     options.swap_mean_ms = 0;
     options.twin_mean_ms = 0;
     // Only the bootstrap matters.
+    (options.forced_starts, options.file_losses) = (0, 0);
+    // Some runs draw only v3 clients, and v2 writes show that the cluster works.
+    if options.registers + options.inserters == 0 {
+        options = Options { registers: 2, ..options.without_v3() };
+    }
     options.safety_ms = 40_000;
     options.liveness_ms = 120_000;
     options
