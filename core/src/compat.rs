@@ -1,7 +1,7 @@
 //! The public paths of earlier releases, so that programs that use them still compile.
 //!
 //! Each module below holds the former names of the module with the same path, which re-exports them
-//! in one line. No other code may use this file. `tests/released_api.rs` names every released path.
+//! in one line. No other code may use this file. `tests/releases/` names every released path.
 
 use alloc::{collections::BTreeMap, collections::BTreeSet, string::String, vec::Vec};
 use bytes::Bytes;

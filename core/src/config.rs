@@ -30,6 +30,7 @@ mod peer_links;
 mod proxy;
 mod refusals;
 mod resources;
+mod runtime;
 mod sanitize;
 pub mod security;
 mod settings;
@@ -61,6 +62,7 @@ pub use proxy::{ProxyConfig, ProxyMode};
 pub use refusals::not_supported;
 pub(crate) use resources::store_memory_limit;
 pub use resources::{Keepalive, Resources};
+pub(crate) use runtime::RuntimeFlags;
 pub use sanitize::sanitize_value;
 pub use security::Security;
 pub use settings::{GivenValue, Settings, ValueSource, variable_name};
@@ -98,7 +100,7 @@ pub struct Config {
     pub advertise_client_urls: Vec<Url>,
     /// Flags that are kept as they were given, despite the name not only for the first start. A
     /// member with data ignores the bootstrap flags, so [`Config::bootstrap`] checks them only when
-    /// they are needed. [`Config::exposure`] and [`Resources`] read their flags at every start.
+    /// they are needed. A member and its driver parse the others once, at every start.
     pub first_start: Settings,
     /// The client URLs of the cluster that a new member adds itself to; see [`Config::joining`].
     pub endpoints: Vec<Url>,
@@ -159,17 +161,12 @@ impl Config {
 
     /// `-migrate-from-etcd`
     pub(crate) fn migrates_from_etcd(&self) -> bool {
-        self.first_start.is_on("migrate-from-etcd")
+        self.kept_flags().is_on("migrate-from-etcd")
     }
 
     /// Whether the path of `-wal-dir` leads through a directory with this name.
     pub(crate) fn has_wal_dir_below(&self, name: &str) -> bool {
         self.storage.wal_dir.iter().flat_map(|dir| dir.split('/')).any(|part| part == name)
-    }
-
-    /// `-max-learners`: how many members may wait for a client to promote them.
-    pub(crate) fn max_learners(&self) -> usize {
-        self.first_start.count("max-learners")
     }
 }
 

@@ -294,6 +294,10 @@ impl Raft {
             Body::Append { .. } | Body::Heartbeat { .. } | Body::Snapshot(_) => Some(from),
             _ => None,
         };
+        if planted!(LeadInLaterTerm) && self.leads() {
+            self.term = term;
+            return false;
+        }
         self.become_follower(now, term, leader);
         true
     }

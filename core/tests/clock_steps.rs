@@ -1,10 +1,5 @@
 //! Tests that TTLs follow elapsed time, however the wall clock is stepped.
 
-#[path = "support/disk.rs"]
-mod disk;
-#[path = "support/member.rs"]
-mod member;
-
 use std::time::Duration;
 
 use quorate_core::base::id::ClientId;
@@ -12,7 +7,8 @@ use quorate_core::base::time::Now;
 use quorate_core::interface::{Input, Output, Request, Response, View};
 use quorate_core::state::v2::store::{Command, Expiry, Verb};
 
-use disk::Disk;
+use crate::support::disk::Disk;
+use crate::support::member::{self, Member};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR_S: i64 = 3600;
@@ -20,7 +16,7 @@ const START_UNIX_S: i64 = 1_600_000_000;
 
 /// A single-member cluster.
 struct Harness {
-    process: member::Member,
+    process: Member,
     /// The time since the machine booted.
     elapsed: Duration,
     /// The error of the wall clock, in seconds.
@@ -31,7 +27,7 @@ struct Harness {
 
 impl Harness {
     fn start(disk: Disk, elapsed: Duration, skew_s: i64) -> Self {
-        let process = member::Member::start(disk, now(elapsed, skew_s), |config| {
+        let process = Member::start(disk, now(elapsed, skew_s), |config| {
             config.wal_segment_bytes = 1 << 20;
         });
         let mut member = Self { process, elapsed, skew_s, responses: 0, requests: 0 };

@@ -42,7 +42,9 @@ fn core_imports_only_from_lower_layers() {
 
 #[test]
 fn sibling_modules_form_no_import_cycle() {
-    let cycles = ["src", "../shell/driver/src"].map(|root| cycles(&read_sources(root))).concat();
+    let roots =
+        ["src", "../shell/driver/src", "../shell/ctl/src", "../shell/daemon/src", "../sim/src"];
+    let cycles = roots.map(|root| cycles(&read_sources(root))).concat();
     assert!(cycles.is_empty(), "import cycles:\n{}", cycles.join("\n"));
 }
 

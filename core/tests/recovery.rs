@@ -1,11 +1,6 @@
 //! Tests that a start recovers all data, even if a snapshot is corrupt or another process has just
 //! written the directory.
 
-#[path = "support/disk.rs"]
-mod disk;
-#[path = "support/member.rs"]
-mod member;
-
 use std::sync::Arc;
 
 use quorate_core::base::disk::Op;
@@ -14,8 +9,8 @@ use quorate_core::base::id::ClientId;
 use quorate_core::interface::{Exit, Input, Output, Request};
 use quorate_core::state::v2::store::{Command, Verb};
 
-use disk::Disk;
-use member::Member;
+use crate::support::disk::Disk;
+use crate::support::member::{self, Member};
 
 /// The machine of a single-member cluster.
 #[derive(Clone)]

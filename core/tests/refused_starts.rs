@@ -1,18 +1,13 @@
 //! Tests that a refused start changes nothing in the data directory, and names the remedy.
 
-#[path = "support/disk.rs"]
-mod disk;
-#[path = "support/member.rs"]
-mod member;
-
 use std::collections::BTreeMap;
 
 use quorate_core::base::disk::{DiskError, DiskErrorKind, Op, OpOutput};
 use quorate_core::base::error::Refusal;
 use quorate_core::interface::{Exit, Output};
 
-use disk::Disk;
-use member::Member;
+use crate::support::disk::Disk;
+use crate::support::member::{self, Member};
 
 const IDENTITY: &str = "quorate/identity";
 

@@ -253,7 +253,8 @@ impl Reservation {
         let bytes = bytes.min(self.bytes);
         if bytes > 0 {
             for counter in self.account.counters() {
-                counter.fetch_sub(bytes, Relaxed);
+                let held = counter.fetch_sub(bytes, Relaxed);
+                assert!(held >= bytes, "bytes return to the counters that they were charged to");
             }
             self.bytes -= bytes;
         }
@@ -283,6 +284,14 @@ impl Reservation {
 impl Drop for Reservation {
     fn drop(&mut self) {
         self.release(self.bytes);
+    }
+}
+
+impl Drop for ConnectionUsage {
+    fn drop(&mut self) {
+        // Each reservation keeps its connection's counters alive.
+        let is_settled = self.held.iter_mut().all(|held| *held.get_mut() == 0);
+        assert!(is_settled, "a closed connection has returned all its bytes");
     }
 }
 

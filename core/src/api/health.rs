@@ -87,8 +87,7 @@ impl HealthQuery {
 /// Whether there is a leader to ask for a read index. In a mixed cluster with v2 data, the leader may
 /// be etcd 2.3, which has none. Knowing a leader is then enough.
 fn can_read(view: &View) -> bool {
-    !HealthVerdict::of(view).has(HealthProblem::NoLeader)
-        && (view.cluster.nonce.is_some() || view.store.is_migrating())
+    !HealthVerdict::of(view).has(HealthProblem::NoLeader) && view.mode().excludes_old_etcd()
 }
 
 const fn read_error(response: &Response) -> Option<&'static str> {
@@ -318,7 +317,7 @@ mod tests {
             (Activity { is_directory_lost: true, ..idle }, "DIRECTORY LOST"),
         ] {
             let mut view = view();
-            view.keys.activity = Some(activity.into());
+            view.status_mut().activity = activity;
             assert_eq!(HealthQuery::new("").failure(&view).as_deref(), Some(reason));
             assert_eq!(HealthQuery::new("serializable=true").failure(&view), None);
             let status = |path: &str| Probe::find(path.as_bytes(), "").unwrap().reply(&view).status;

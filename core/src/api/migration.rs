@@ -119,7 +119,7 @@ pub fn parse_finish(body: &[u8], view: &View) -> Result<Request, Reply> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     match serde_json::from_slice(body) {
         Ok(FinishBody { confirm: true }) => Ok(finish_request()),
-        Ok(_) if view.cluster.nonce.is_some() => Err(finished()),
+        Ok(_) if view.mode().is_pure() => Err(finished()),
         Ok(_) if view.migration().is_none() => {
             Err(reply::message(409, &FinishError::NotMigrating.to_string()))
         }

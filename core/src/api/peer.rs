@@ -4,6 +4,7 @@
 mod hash;
 pub mod leases;
 pub mod promotion;
+mod releases;
 mod transfer;
 
 use alloc::string::ToString as _;
@@ -19,8 +20,9 @@ use crate::interface::{MembershipConfirmation, Response, View};
 use crate::peer::hash::HASH_MATCHED_HEADER;
 use crate::peer::members as headers;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
-use crate::state::cluster::version::NOT_DECIDED;
+use crate::state::cluster::version::{NOT_DECIDED, Version};
 pub use hash::{HASH_PATH, HashQuery, hash_reply, parse_hash_request};
+pub use releases::check_release;
 
 /// Returns whether a request asks for a member list that a quorum confirms, and the cluster has
 /// formed. If so, the driver has the node contact a quorum, then sends [`quorum_check_reply`].
@@ -52,13 +54,14 @@ pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
         let (Ok(reply) | Err(reply)) = transfer::chunk(head, name, view);
         return Some(reply);
     }
-    let resource = match head.path.as_str() {
+    let version = |view: &View| version_with(view, releases::version_after_migration(head, view));
+    let resource: &dyn Fn(&View) -> Reply = match head.path.as_str() {
         "/raft/probing" => return Some(probing(now)),
-        "/members" => members,
+        "/members" => &members,
         "/version" if is_etcd(head) && view.said.boots.is_none() => return Some(no_version()),
-        "/version" => version,
-        "/downgrade/enabled" if view.migration().is_some() => downgrade_enabled,
-        STATUS_PATH => transfer::status,
+        "/version" => &version,
+        "/downgrade/enabled" if view.migration().is_some() => &downgrade_enabled,
+        STATUS_PATH => &transfer::status,
         _ => return None,
     };
     if head.method != Method::Get {
@@ -100,9 +103,14 @@ pub fn members(view: &View) -> Reply {
 
 /// `GET /version`: the etcd release whose peer protocol this member speaks, and the cluster version.
 pub fn version(view: &View) -> Reply {
+    version_with(view, None)
+}
+
+fn version_with(view: &View, cluster: Option<Version>) -> Reply {
     // The state of a joining member may show an earlier version.
-    let migrating = view.migration().map(|status| status.version.to_string());
-    let cluster = migrating.as_deref().or(view.cluster.version.as_deref()).unwrap_or(NOT_DECIDED);
+    let migrating = view.migration().map(|status| status.version);
+    let cluster = cluster.or(migrating).map(|version| version.to_string());
+    let cluster = cluster.as_deref().or(view.cluster.version.as_deref()).unwrap_or(NOT_DECIDED);
     let mut body = JsonWriter::default();
     body.object(|fields| {
         fields.plain_string("etcdserver", view.personality.server);

@@ -53,6 +53,9 @@ fn write_member(
     fields.plain_string("id", member.id);
     fields.string("name", record.map_or(b"", |record| record.name.as_bytes()));
     fields.plain_string("role", if learner { "learner" } else { "voter" });
+    if let Some(release) = stats.release(member.id) {
+        fields.plain_string("version", release);
+    }
     if let Some(followed) = &member.followed {
         fields.uint("match", followed.matched);
         fields.uint("behind", followed.behind);
@@ -169,7 +172,7 @@ mod tests {
         let transfer = TransferStatus { index: 7, received: 20, total: 50, failure };
         let mut view = view();
         let outgoing = vec![(OTHER, transfer.clone())];
-        view.keys.transfers = Some(Transfers { outgoing, ..Transfers::default() }.into());
+        view.status_mut().transfers = Transfers { outgoing, ..Transfers::default() };
         let reply = reply(&progress(None), &view, &MemberStats::new(Now::default()));
         let body: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
         let transfer_at = |index: usize| body["members"][index]["transfer"].clone();

@@ -36,7 +36,7 @@ impl ClientVersions {
             return Self { server, cluster: agreed, storage };
         }
         // While etcd may be a member, the cluster has the version of its oldest member.
-        let all_run_quorate = view.cluster.nonce.is_some();
+        let all_run_quorate = view.mode().is_pure();
         let cluster = agreed.map(|agreed| if all_run_quorate { STORAGE_VERSION } else { agreed });
         Self { server: ETCD_RELEASE, cluster, storage: Some(STORAGE_VERSION) }
     }

@@ -29,4 +29,6 @@ pub struct Activity {
     pub has_lost_data: bool,
     /// Whether this member follows a leader that has been silent for two election timeouts.
     pub is_leader_silent: bool,
+    /// Whether this data directory takes, or took, part in a migration from etcd.
+    pub(crate) has_migrated: bool,
 }

@@ -4,6 +4,8 @@
 //! order of equal keys decides what a later grant replaces. So a member among etcd must reach the
 //! same order. Go uses pattern-defeating quicksort (Peters, arXiv:2106.05123), and this module has
 //! the parameters of Go 1.24 and later.
+//!
+//! The main loop follows Go's, which is copyright The Go Authors. `NOTICE` has its BSD licence.
 
 use alloc::vec::Vec;
 

@@ -6,6 +6,8 @@
 mod expiry;
 pub mod rfc3339;
 
+use alloc::format;
+use alloc::string::{String, ToString as _};
 use core::ops::Add;
 
 use serde::{Deserialize, Serialize};
@@ -67,4 +69,47 @@ pub struct Now {
     pub mono: Instant,
     /// The wall clock, for expiry times.
     pub wall: WallTime,
+}
+
+/// Formats a duration as Go does: `1h2m3.5s`, `12.5ms`, `0s`.
+pub fn go_duration(duration: Duration) -> String {
+    let nanos = duration.as_nanos();
+    let decimal = |nanos: u128, unit: u128| {
+        let digits = unit.ilog10() as usize;
+        let text = format!("{}.{:0digits$}", nanos / unit, nanos % unit);
+        text.trim_end_matches('0').trim_end_matches('.').to_string()
+    };
+    let minutes = duration.as_secs() / 60;
+    let seconds = decimal(nanos % 60_000_000_000, 1_000_000_000);
+    match nanos {
+        0 => "0s".to_string(),
+        1..1_000 => format!("{nanos}ns"),
+        1_000..1_000_000 => decimal(nanos, 1_000) + "µs",
+        1_000_000..1_000_000_000 => decimal(nanos, 1_000_000) + "ms",
+        _ if minutes == 0 => format!("{seconds}s"),
+        _ if minutes < 60 => format!("{minutes}m{seconds}s"),
+        _ => format!("{}h{}m{seconds}s", minutes / 60, minutes % 60),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_are_formatted_as_in_go() {
+        for (nanos, printed) in [
+            (0, "0s"),
+            (999, "999ns"),
+            (1_500, "1.5µs"),
+            (2_000_000, "2ms"),
+            (12_345_678, "12.345678ms"),
+            (1_000_000_000, "1s"),
+            (61_500_000_000, "1m1.5s"),
+            (3_600_000_000_000, "1h0m0s"),
+            (90_061_000_000_001, "25h1m1.000000001s"),
+        ] {
+            assert_eq!(go_duration(Duration::from_nanos(nanos)), printed);
+        }
+    }
 }

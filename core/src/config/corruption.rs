@@ -8,16 +8,13 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-use super::feature_gates::{self, FeatureGate};
+use super::feature_gates::FeatureGate;
 use super::{Settings, grammar};
 use crate::base::time::Duration;
 
 const SWITCH: &str = "corrupt-check";
 const INTERVAL: &str = "corrupt-check-time";
 const COMPACTION_INTERVAL: &str = "compact-hash-check-time";
-
-/// The flags that a running member reads.
-pub(super) const FLAGS: [&str; 4] = [SWITCH, INTERVAL, COMPACTION_INTERVAL, feature_gates::FLAG];
 
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -28,7 +25,7 @@ const DEFAULT_COMPACTION_INTERVAL: Duration = Duration::from_secs(60);
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// When the leader begins a corruption check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CorruptionChecks {
     /// Whether a check follows the start of any member.
     pub(crate) at_start: bool,

@@ -47,7 +47,7 @@ pub struct DiscoveryTls {
 impl Config {
     /// The TLS settings of v3 discovery, if this member uses it.
     pub fn discovery_tls(&self) -> Option<DiscoveryTls> {
-        let settings = &self.first_start;
+        let settings = &self.kept_flags();
         let text = |flag| settings.non_empty(flag).map(String::from);
         settings.given("discovery-endpoints").map(|_| DiscoveryTls {
             identity: text("discovery-cert").zip(text("discovery-key")),
@@ -175,7 +175,7 @@ fn credentials(settings: &Settings) -> Result<Option<(String, Secret)>, Refusal>
 
 /// Reads a timeout. Zero means the default.
 fn timeout(settings: &Settings, flag: &str) -> Duration {
-    let default = || grammar::duration(flags::default_of(flag)).unwrap_or_default();
+    let default = || grammar::duration(flags::get(flag).default).unwrap_or_default();
     let given = Some(settings.duration(flag)).filter(|given| !given.is_zero());
     given.unwrap_or_else(default).clamp(Duration::from_millis(1), MAX_TIMEOUT)
 }

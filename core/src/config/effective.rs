@@ -54,6 +54,7 @@ impl Settings {
     }
 
     pub(super) fn value(&self, flag: &str) -> String {
+        self.check_name(flag);
         self.effective(flag).0
     }
 
@@ -101,7 +102,7 @@ impl Settings {
             // but not lower it: requests that etcd accepts by default must be accepted here.
             "max-body-bytes"
                 if self.number("max-request-bytes")
-                    > grammar::number(flags::default_of(flag)).unwrap_or_default() =>
+                    > grammar::number(flags::get(flag).default).unwrap_or_default() =>
             {
                 (self.value("max-request-bytes"), Origin::Derived("max-request-bytes"))
             }
@@ -119,7 +120,7 @@ impl Settings {
             "initial-cluster" => {
                 (self.single_member_list(), Origin::Derived("initial-advertise-peer-urls"))
             }
-            _ => (flags::default_of(flag).to_owned(), Origin::Default),
+            _ => (flags::find(flag).map_or("", |it| it.default).to_owned(), Origin::Default),
         }
     }
 

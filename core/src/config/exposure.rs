@@ -9,10 +9,6 @@ use super::{Config, Settings};
 use crate::base::error::Refusal;
 use crate::base::url::Url;
 
-/// The flags that [`Config::exposure`] reads.
-pub(super) const FLAGS: [&str; 5] =
-    ["ca-file", "client-cert-auth", "enable-grpc-gateway", "enable-v2", "v2-deprecation"];
-
 /// The APIs that the client port serves, and to which clients.
 /// [`api::exposure`](crate::api::exposure) enforces it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,8 +79,7 @@ impl Config {
             (tls.own != CertSource::Nothing && tls.authorities.is_some() && !tls.demand)
                 .then_some(prefix)
         });
-        // `first_start` also keeps this module's flags, which apply at every start.
-        Exposure { optional_certificates: optional.collect(), ..Exposure::read(&self.first_start) }
+        Exposure { optional_certificates: optional.collect(), ..Exposure::read(&self.kept_flags()) }
     }
 }
 

@@ -112,10 +112,10 @@ impl Config {
     /// # Errors
     /// A value is invalid, or flags are mutually exclusive. The message is etcd's.
     pub fn bootstrap(&self) -> Result<Bootstrap, Refusal> {
-        let settings = &self.first_start;
+        let settings = &self.kept_flags();
         for (flag, given) in settings.iter() {
             let Some(known) = flags::find(flag) else { continue };
-            check_value(settings, known, given)?;
+            check_value(&self.first_start, known, given)?;
         }
         check_single_source(settings)?;
         check_conflict(settings, "initial-advertise-peer-urls", "peer-addr")?;

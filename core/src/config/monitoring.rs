@@ -4,10 +4,6 @@ use super::resources::store_memory_limit;
 use super::{Config, Settings, flags, grammar};
 use crate::base::time::Duration;
 
-/// The flags that [`Monitoring`] is read from. A [`Config`] keeps them as they were given.
-pub(super) const FLAGS: [&str; 3] =
-    ["trace-requests", "warning-unary-request-duration", "warning-apply-duration"];
-
 /// How a member observes its requests and its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -25,7 +21,7 @@ pub struct Monitoring {
 impl Monitoring {
     /// The monitoring settings of a configuration.
     pub fn of(config: &Config) -> Self {
-        Self::read(&config.first_start)
+        Self::read(&config.kept_flags())
     }
 
     /// Reads the flags, whose syntax must already have been checked.
@@ -33,7 +29,7 @@ impl Monitoring {
         // 0 selects the default. etcd's help shows it as the default of the unary threshold.
         let threshold = |flag| {
             let given = grammar::duration(&settings.value(flag)).ok();
-            let default = || grammar::duration(flags::default_of(flag)).ok();
+            let default = || grammar::duration(flags::get(flag).default).ok();
             given.filter(|time| !time.is_zero()).or_else(default).unwrap_or_default()
         };
         Self {
@@ -58,7 +54,9 @@ mod tests {
     #[test]
     fn thresholds_default_to_those_of_etcd() {
         let thresholds = |value| {
-            let settings = Settings::new().flag(FLAGS[1], value).flag(FLAGS[2], value);
+            let settings = Settings::new()
+                .flag("warning-unary-request-duration", value)
+                .flag("warning-apply-duration", value);
             let Monitoring { slow_request, slow_apply, .. } = Monitoring::read(&settings);
             [slow_request.as_millis(), slow_apply.as_millis()]
         };

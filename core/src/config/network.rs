@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
-use super::feature_gates::{self, FeatureGate};
+use super::feature_gates::FeatureGate;
 use super::refusals::flag_error;
 use super::security::{CertSource, incomplete_pair};
 use super::{Config, Security, Settings, grammar};
@@ -13,18 +13,6 @@ use crate::base::listen::{differ_only_in_tls, is_same_address};
 use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
 use crate::base::url::{Scheme, Url};
-
-/// The flags that [`NetworkConfig`] is read from. A [`Config`] keeps them as they were given.
-pub(super) const FLAGS: [&str; 8] = [
-    feature_gates::FLAG,
-    HTTP_URLS,
-    "client-cert-file",
-    "client-key-file",
-    "peer-client-cert-file",
-    "peer-client-key-file",
-    VALIDITY,
-    "socket-reuse-port",
-];
 
 const CLIENT_URLS: &str = "listen-client-urls";
 const HTTP_URLS: &str = "listen-client-http-urls";
@@ -58,8 +46,7 @@ pub struct NetworkConfig {
 impl NetworkConfig {
     /// The network settings of a configuration.
     pub fn of(config: &Config) -> Self {
-        // `first_start` also keeps this module's flags, which apply at every start.
-        let settings = &config.first_start;
+        let settings = &config.kept_flags();
         let http_urls = http_urls(settings);
         let shared_urls = [&config.listen_client_urls, &http_urls].into_iter().flat_map(|urls| {
             let is_shared = |url: &&Url| urls.iter().any(|other| differ_only_in_tls(url, other));

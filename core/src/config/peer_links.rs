@@ -3,10 +3,6 @@
 use super::{Config, Settings};
 use crate::base::time::Duration;
 
-/// The flags that [`PeerLinkConfig`] is read from. A [`Config`] keeps them as they were given.
-pub(super) const FLAGS: [&str; 3] =
-    ["raft-read-timeout", "raft-write-timeout", "peer-skip-client-san-verification"];
-
 /// As in etcd, shorter timeouts are raised to this: an idle peer sends only three link heartbeats
 /// in this time.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,7 +23,7 @@ pub struct PeerLinkConfig {
 impl PeerLinkConfig {
     /// The settings of a configuration.
     pub fn of(config: &Config) -> Self {
-        Self::read(&config.first_start)
+        Self::read(&config.kept_flags())
     }
 
     fn read(settings: &Settings) -> Self {

@@ -3,18 +3,6 @@
 use super::{Config, Settings, grammar};
 use crate::base::time::Duration;
 
-/// The flags that [`Resources`] are read from. A [`Config`] keeps them as they were given.
-pub(super) const FLAGS: [&str; 8] = [
-    "max-client-memory-bytes",
-    "max-concurrent-streams",
-    "max-watchers",
-    "send-timeout",
-    "grpc-keepalive-interval",
-    "grpc-keepalive-timeout",
-    "max-request-bytes",
-    "max-body-bytes",
-];
-
 /// By default, clients get the usable memory divided by this. The store takes up to 40 %.
 const MEMORY_DIVISOR: u64 = 4;
 
@@ -69,8 +57,7 @@ pub struct Keepalive {
 impl Resources {
     /// The resource limits of a configuration.
     pub fn of(config: &Config) -> Self {
-        // `first_start` also keeps this module's flags, which apply at every start.
-        Self::read(&config.first_start)
+        Self::read(&config.kept_flags())
     }
 
     /// Reads the flags, whose syntax must already have been checked.

@@ -92,7 +92,7 @@ impl Settings {
                 && given.source == ValueSource::Flag
                 && DEFAULT_IF_EMPTY.contains(&name.trim_start_matches("experimental-"))
             {
-                given.text = flags::default_of(&name).to_owned();
+                given.text = flags::find(&name).map_or("", |flag| flag.default).to_owned();
             }
             self.set(&name, given);
         }

@@ -34,6 +34,9 @@ pub struct Settings {
     pub(super) literal_dir: Option<String>,
     #[serde(skip)]
     provenance: Option<Provenance>,
+    /// Whether only the flags that validation keeps may be read. Never set outside this crate.
+    #[serde(skip)]
+    is_strict: bool,
 }
 
 /// A value that was given.
@@ -73,6 +76,7 @@ impl Settings {
             disk: None,
             free_disk: None,
             provenance: None,
+            is_strict: false,
         }
     }
 
@@ -98,7 +102,7 @@ impl Settings {
     pub fn expose(&self, flag: &str) -> String {
         let mut whole = self.clone();
         whole.restore_secrets();
-        whole.value(flag)
+        whole.effective(flag).0
     }
 
     pub(super) fn restore_secrets(&mut self) {
@@ -110,6 +114,10 @@ impl Settings {
     /// The value that was given for a flag, with its source. It may have been given under the
     /// flag's former `experimental-` name.
     pub fn given(&self, flag: &str) -> Option<&GivenValue> {
+        // Other crates may ask for any name.
+        if self.is_strict || cfg!(test) {
+            self.check_name(flag);
+        }
         self.given.get(self.former_name_in_use(flag).unwrap_or(flag))
     }
 
@@ -128,8 +136,20 @@ impl Settings {
         self.given(flag).map(|given| given.text.as_str())
     }
 
-    pub(super) fn non_empty(&self, flag: &str) -> Option<&str> {
+    pub(crate) fn non_empty(&self, flag: &str) -> Option<&str> {
+        self.check_name(flag);
         self.text(flag).filter(|text| !text.is_empty())
+    }
+
+    pub(super) fn into_strict(self) -> Self {
+        Self { is_strict: true, ..self }
+    }
+
+    /// Checks a name in the code. A misspelt or dropped flag would read as 0 or as its default.
+    pub(super) fn check_name(&self, flag: &str) {
+        let flag = flags::get(flag).name;
+        let is_present = !self.is_strict || is_selected(flag, &flags::is_kept);
+        assert!(is_present, "the flag -{flag} is not in KEPT_FLAGS");
     }
 
     /// The name under which a flag was given, for messages.
@@ -229,15 +249,17 @@ impl Settings {
     /// Keeps only the flags for which `keep` returns true, and the flags that they replaced.
     #[must_use]
     pub fn only(mut self, keep: impl Fn(&str) -> bool) -> Self {
-        let keep = |flag: &str| {
-            keep(flag)
-                || flags::renamings().any(|(former, successor)| former == flag && keep(successor))
-                || feature_gates::is_former_flag(flag) && keep(feature_gates::FLAG)
-        };
-        self.given.retain(|flag, _| keep(flag));
-        self.secrets.retain(|flag, _| keep(flag));
+        self.given.retain(|flag, _| is_selected(flag, &keep));
+        self.secrets.retain(|flag, _| is_selected(flag, &keep));
         self
     }
+}
+
+/// Whether `keep` accepts a flag, or the flag that has replaced it.
+fn is_selected(flag: &str, keep: &impl Fn(&str) -> bool) -> bool {
+    keep(flag)
+        || flags::renamings().any(|(former, successor)| former == flag && keep(successor))
+        || feature_gates::is_former_flag(flag) && keep(feature_gates::FLAG)
 }
 
 /// Redacts the passwords in the value of a flag.

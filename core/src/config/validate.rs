@@ -31,7 +31,7 @@ impl Config {
     pub fn validate(mut settings: Settings, entropy: [u8; 32]) -> Result<Self, Refusal> {
         check_syntax(&settings)?;
         for (new, old, _) in LEGACY_FLAGS {
-            if !is_first_start_flag(new) {
+            if flags::get(new).scope != Scope::FirstStart {
                 check_conflict(&settings, new, old)?;
             }
         }
@@ -91,17 +91,7 @@ impl Config {
             snapshot_count,
             snapshot_catch_up_entries: settings.number("snapshot-catchup-entries"),
             wal_segment_bytes: wal_segment_bytes(settings.memory()),
-            // The flags that are parsed later: at bootstrap, by `Exposure` or by `Resources`.
-            first_start: settings.only(|flag| {
-                ["name", "peer-addr", "max-learners", "migrate-from-etcd"].contains(&flag)
-                    || super::peer_links::FLAGS.contains(&flag)
-                    || exposure::FLAGS.contains(&flag)
-                    || super::network::FLAGS.contains(&flag)
-                    || super::resources::FLAGS.contains(&flag)
-                    || super::monitoring::FLAGS.contains(&flag)
-                    || super::corruption::FLAGS.contains(&flag)
-                    || is_first_start_flag(flag)
-            }),
+            first_start: settings.only(flags::is_kept),
             entropy,
         })
     }
@@ -121,10 +111,6 @@ fn wal_segment_bytes(memory: Option<u64>) -> u64 {
     const MIB: u64 = 1 << 20;
     let share = memory.map_or(u64::MAX, |memory| memory / 16 / MIB * MIB);
     share.clamp(16 * MIB, wal::SEGMENT_BYTES)
-}
-
-fn is_first_start_flag(flag: &str) -> bool {
-    flags::find(flag).is_some_and(|flag| flag.scope == Scope::FirstStart)
 }
 
 /// Checks the syntax of each value. An error on the command line is reported first. Otherwise, as
@@ -214,7 +200,7 @@ fn require_advertised(settings: &Settings) -> Result<(), Refusal> {
     if advertised || may_be_proxy {
         return Ok(());
     }
-    let default = flags::default_of("advertise-client-urls");
+    let default = flags::get("advertise-client-urls").default;
     Err(flag_error("-advertise-client-urls is required when -listen-client-urls is set explicitly")
         .hint(format!(
             "-listen-client-urls is {listen}; -advertise-client-urls is not set, and its default \

@@ -27,7 +27,7 @@ pub fn finish_result(response: &Response, view: &View) -> Result<(), FinishError
     match (response, view.migration()) {
         (Response::Confirmed(MembershipConfirmation::Quorum), _) => Ok(()),
         (Response::Failed(failure), _) => Err(FinishError::Failed(failure.clone())),
-        (_, None) if view.cluster.nonce.is_some() => Ok(()),
+        (_, None) if view.mode().is_pure() => Ok(()),
         (_, None) => Err(FinishError::NotMigrating),
         (_, Some(status)) => {
             let named = status.remaining().map(|(id, runs)| (view.cluster.display_name(id), runs));

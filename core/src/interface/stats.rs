@@ -18,12 +18,17 @@ pub use follower::{FollowerStats, Latency};
 pub use recent::RecentStats;
 pub use traffic::Traffic;
 
+use crate::base::http::RequestHead;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
+use crate::base::release::{RELEASE, UNREPORTED_RELEASE};
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::time::{Now, WallTime};
+use crate::base::version::Version;
 use crate::interface::condition::{HostInfo, LeaderLoss, MemberCondition};
+use crate::peer::intro::RELEASE_HEADER;
 use crate::raft::{Body, Message};
+use crate::state::cluster::identity::Introduction;
 use events::EventHistory;
 
 /// The statistics of one member since its start.
@@ -40,6 +45,8 @@ pub struct MemberStats {
     /// Appends received from leaders.
     pub received: Traffic,
     followers: BTreeMap<MemberId, FollowerStats>,
+    /// The release of Quorate with which each peer last connected; `None` for etcd.
+    releases: BTreeMap<MemberId, Option<Version>>,
     member: Option<MemberId>,
     events: EventHistory,
 }
@@ -54,6 +61,7 @@ impl MemberStats {
             sent: Traffic::default(),
             received: Traffic::default(),
             followers: BTreeMap::new(),
+            releases: BTreeMap::new(),
             member: None,
             events: EventHistory::default(),
         }
@@ -63,7 +71,7 @@ impl MemberStats {
     pub fn condition(&self, host: HostInfo) -> MemberCondition {
         let HostInfo { disks, certificates } = host;
         MemberCondition {
-            version: env!("CARGO_PKG_VERSION").into(),
+            version: RELEASE.into(),
             started: Rfc3339(self.started.unix_nanos()).to_string(),
             disks,
             certificates,
@@ -102,6 +110,21 @@ impl MemberStats {
         }
         self.leader_changes += u64::from(current.is_some());
         self.leader = leader.map(|leader| (leader, now));
+    }
+
+    /// Records the release of Quorate that `peer` reports in its request for a stream.
+    pub fn record_release(&mut self, peer: MemberId, head: &RequestHead) {
+        let runs_quorate = Introduction::read(|name| head.header(name)).incarnation.is_some();
+        let reported = head.header(&RELEASE_HEADER.to_ascii_lowercase()).and_then(Version::parse);
+        self.releases.insert(peer, runs_quorate.then_some(reported.unwrap_or(UNREPORTED_RELEASE)));
+    }
+
+    /// The release of Quorate that a member runs, as far as this member knows.
+    pub(crate) fn release(&self, member: MemberId) -> Option<Version> {
+        if self.member == Some(member) {
+            return Version::parse(RELEASE);
+        }
+        *self.releases.get(&member)?
     }
 
     /// Counts a message that was handed to the transport.

@@ -14,6 +14,7 @@ use crate::base::corruption::CorruptionStatus;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::migration::MigrationStatus;
+use crate::base::status::MemberStatus;
 use crate::base::time::ExpiryClock;
 use crate::base::transfer::Transfers;
 use crate::peer::etcd_transfer::OutgoingSnapshot;
@@ -21,6 +22,7 @@ use crate::peer::headers::LocalMember;
 use crate::state::cluster::Cluster;
 use crate::state::cluster::boots::KnownPeer;
 use crate::state::cluster::identity::Introduction;
+use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::version::VersionProfile;
 use crate::state::v2::auth::Auth;
 use crate::state::v2::store::{Store, StoreImage};
@@ -92,9 +94,28 @@ impl View {
         self.ready || !self.users.is_provisional()
     }
 
+    /// The mode of the cluster, according to the applied state.
+    pub(crate) fn mode(&self) -> ClusterMode {
+        ClusterMode::of(&self.cluster, &self.store, self.has_v3)
+    }
+
+    fn status(&self) -> Option<&MemberStatus> {
+        self.keys.view_status.as_deref()
+    }
+
+    pub(crate) fn with_status(mut self, status: MemberStatus) -> Self {
+        self.keys.view_status = Some(Arc::new(status));
+        self
+    }
+
+    #[cfg(test)]
+    pub(crate) fn status_mut(&mut self) -> &mut MemberStatus {
+        Arc::make_mut(self.keys.view_status.get_or_insert_default())
+    }
+
     /// The checkpoint transfers from and to this member.
     pub fn transfers(&self) -> &Transfers {
-        self.keys.transfers.as_deref().unwrap_or(Transfers::NONE)
+        self.status().map_or(Transfers::NONE, |status| &status.transfers)
     }
 
     /// The snapshots that the driver must now [send to etcd](crate::peer::etcd_transfer). Each is in
@@ -111,17 +132,17 @@ impl View {
 
     /// The events and the background work of this member.
     pub fn activity(&self) -> Activity {
-        self.keys.activity.as_deref().copied().unwrap_or_default()
+        self.status().map(|status| status.activity).unwrap_or_default()
     }
 
     /// The results of corruption checks.
     pub fn corruption(&self) -> &CorruptionStatus {
-        self.keys.corruption.as_deref().unwrap_or(CorruptionStatus::NONE)
+        self.status().map_or(CorruptionStatus::NONE, |status| &status.corruption)
     }
 
     /// The state of the migration from etcd. `None` unless the cluster is migrating.
     pub fn migration(&self) -> Option<&MigrationStatus> {
-        self.keys.migration.as_deref()
+        self.status()?.migration.as_ref()
     }
 
     /// Whether this member serves no data, because its state differs from that of the majority.

@@ -20,3 +20,10 @@ mod source;
 
 pub use forward::{FORWARDED_FOR, forwarded_for, is_end_to_end, is_retryable};
 pub(crate) use machine::Proxy;
+
+/// Decodes the file in which a proxy records the members, for a fuzz target.
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub fn check_record(file: &[u8]) -> Option<crate::base::error::Refusal> {
+    record::decode(file).err()
+}

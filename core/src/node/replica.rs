@@ -40,9 +40,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::note::Note;
 use crate::base::rng::{Rng, RngStream};
+use crate::base::status::MemberStatus;
 use crate::base::time::{Duration, Instant, Now};
 use crate::base::timer::Timer;
-use crate::config::Config;
+use crate::config::{Config, RuntimeFlags};
 use crate::interface::progress::Progress;
 use crate::interface::{Effects, Exit, Output, View};
 use crate::node::boot::{BootOutcome, RestoredSnapshot};
@@ -50,7 +51,6 @@ use crate::raft::{Body, InitialState, Message, Raft, RaftSettings};
 use crate::state::cluster::boots::AckPosition;
 use crate::state::cluster::identity::Introduction;
 use crate::state::entry::redactor::Redactor;
-use crate::state::machine::State;
 use crate::storage::dump::StateSnapshot;
 use clients::Clients;
 use context::{Context, Start};
@@ -137,11 +137,13 @@ impl Replica {
         raft.set_limits(config.bounds.raft);
         let state = snapshot.into_state(last.term);
         let join_members = booted.join_members.into_iter().collect();
+        let cx = Context::new(config, owner, now, raft, state, join_members, booted.join_version);
+        let config = &cx.config;
         let mut replica = Self {
             directory: DirectoryCheck::new(now.mono, start),
             deferred_exit: None,
             log: DurableLog::new(booted.wal.with_end_markers(), config.storage.segments),
-            files: SmallFiles::open(&config, fx.ops),
+            files: SmallFiles::open(config, fx.ops),
             snapshots,
             peers: KnownPeers::default(),
             origin: OriginCheck::default(),
@@ -152,15 +154,15 @@ impl Replica {
                 wait_until,
                 start,
             ),
-            corruption: CorruptionDetector::new(&config, start, now.mono),
+            corruption: CorruptionDetector::new(&cx, start, now.mono),
             versions: Versions::new(now.mono),
             clients: Clients::default(),
             leases: Leases::new(&config.bounds),
             expiry: KeyExpiry::new(now),
             sessions: SessionExpiry::default(),
-            space: Space::new(&config, now.mono),
+            space: Space::new(config, now.mono),
             lifecycle,
-            cx: Context::new(config, owner, now, raft, state, join_members, booted.join_version),
+            cx,
         };
         if planted!(ReadTooEarly) {
             replica.cx.ready = true;
@@ -365,6 +367,7 @@ impl Replica {
 
     fn publish_view(&mut self, fx: &mut Effects<'_>) {
         self.cx.activity.is_disk_full = self.log.lacks_space(&self.cx);
+        self.cx.activity.has_migrated = self.data_loss.is_marked_migrating;
         self.cx.update_activity(self.snapshots.is_rewriting());
         if !self.may_publish_view() || !core::mem::take(&mut self.cx.view_dirty) {
             return;
@@ -373,12 +376,13 @@ impl Replica {
         let ready = cx.ready && !self.corruption.is_out_of_service();
         let timers = self.sessions.update_timers(cx, ready, self.expiry.clock.at(cx.now));
         let users = cx.state.users.image().with_timers(timers);
-        let mut keys = cx.state.keys.image();
-        keys.transfers = self.snapshots.take_transfers().map(Arc::new);
-        keys.activity = Some(cx.published_activity.clone());
-        keys.corruption = Some(self.corruption.status());
-        keys.migration = cx.migration_status(self.corruption.comparison.last_match()).map(Arc::new);
-        fx.out.push(Output::Publish(Arc::new(View {
+        let status = MemberStatus {
+            transfers: self.snapshots.take_transfers().unwrap_or_default(),
+            activity: cx.activity,
+            corruption: self.corruption.status(),
+            migration: cx.migration_status(self.corruption.comparison.last_match()),
+        };
+        let view = View {
             member: Some(cx.owner.member),
             cluster_id: Some(cx.owner.cluster),
             personality: self.versions.profile(cx),
@@ -397,17 +401,18 @@ impl Replica {
             cluster: cx.members().clone(),
             auth: cx.state.auth.clone(),
             store: cx.state.store.image(),
-            keys,
+            keys: cx.state.keys.image(),
             users: users.with_provisional(!self.lifecycle.knows_auth(cx)),
             alarms: cx.state.alarms.clone(),
-            has_v3: cx.state.has_v3_state,
+            has_v3: cx.state.mode().has_v3(),
             tally: self.clients.counters,
             clock: self.expiry.clock,
             stamp: cx.index_stamp(),
             applied: cx.raft.applied_index(),
             term: cx.raft.term(),
             leader: cx.raft.leader(),
-        })));
+        };
+        fx.out.push(Output::Publish(Arc::new(view.with_status(status))));
     }
 
     /// Asserts the invariants that hold between wakes. No input can violate them.
@@ -506,9 +511,11 @@ impl Replica {
         self.snapshots.zero_dropped_records();
     }
 
-    /// Adds the replicated state to a deserialized replica.
+    /// Adds the replicated state and the parsed flags to a deserialized replica.
     pub(crate) fn restore(&mut self, snapshot: StateSnapshot) {
-        let state = &mut self.cx.state;
-        *state = State { cluster: state.cluster.clone(), ..snapshot.into_state(state.term) };
+        self.cx.flags = RuntimeFlags::of(&self.cx.config);
+        let cluster = self.cx.state.cluster.clone();
+        self.cx.state = snapshot.into_state(self.cx.state.term);
+        self.cx.state.cluster = cluster;
     }
 }

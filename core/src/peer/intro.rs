@@ -3,6 +3,7 @@
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use crate::base::release::RELEASE;
 use crate::state::cluster::boots::{BootHistory, KnownPeer};
 use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
 use crate::state::cluster::version::Version;
@@ -17,6 +18,8 @@ pub const API: &str = "X-Quorate-API";
 pub const BOOTS: &str = "X-Quorate-Boots";
 /// The sender's record of the receiver, from which the receiver can detect its own data loss.
 pub const EVIDENCE: &str = "X-Quorate-Evidence";
+/// The sender's version of Quorate. etcd and Quorate 0.1.0 neither send nor read it.
+pub(crate) const RELEASE_HEADER: &str = "X-Quorate-Version";
 
 impl Introduction {
     /// Parses an introduction. `header` looks up a header by its lower-case name.
@@ -31,14 +34,16 @@ impl Introduction {
         }
     }
 
-    /// Encodes the introduction as headers, except for the version, which has etcd's own header.
+    /// Encodes the introduction as headers, with the release of Quorate. The server version is left
+    /// out, because it has etcd's own header.
     pub fn headers(self) -> Vec<(&'static str, String)> {
         let incarnation = self.incarnation.map(|it| (INCARNATION, it.to_string()));
         let nonce = self.nonce.map(|it| (NONCE, it.to_string()));
         let boots = self.boots.map(|it| (BOOTS, it.to_string()));
         let evidence = self.evidence.map(|it| (EVIDENCE, it.text()));
         let api = self.knows_v3.then(|| (API, "3".to_string()));
-        incarnation.into_iter().chain(nonce).chain(boots).chain(evidence).chain(api).collect()
+        let release = self.incarnation.map(|_| (RELEASE_HEADER, RELEASE.to_string()));
+        [incarnation, nonce, boots, evidence, api, release].into_iter().flatten().collect()
     }
 }
 

@@ -80,6 +80,8 @@ bugs! {
     IgnoreLostLogEnd,
     /// A running member does not check whether its data directory still exists.
     IgnoreLostDirectory,
+    /// A member whose disk hangs reports that it is healthy.
+    HealthyWhileStalled,
     /// A member with a full disk is healthy whenever it retries the allocation.
     HealthyWhileRetrying,
     /// A member that has lost acknowledged data votes and acknowledges again.
@@ -114,6 +116,8 @@ bugs! {
     ForgetTerm,
     /// A vote of an older term stays in force.
     KeepVote,
+    /// A leader that learns of a later term adopts it, and stays leader.
+    LeadInLaterTerm,
     /// A vote is sent before it is durable.
     VoteBeforeSync,
     /// Voters compare the last terms of logs, but not their lengths.

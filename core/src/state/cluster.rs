@@ -7,6 +7,7 @@ pub mod identity;
 pub mod json;
 pub(crate) mod learner;
 pub mod list;
+pub(crate) mod mode;
 mod random_id;
 pub mod record;
 pub mod strict;

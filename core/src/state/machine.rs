@@ -17,6 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::cluster::Cluster;
 use super::cluster::change::{AppliedChange, ConfChangeError};
 use super::cluster::entry::ClusterEntry;
+use super::cluster::mode::ClusterMode;
 use super::cluster::record::WriteEffect;
 use super::entry::check::CheckEntry;
 use super::entry::command::{ClockUpdate, CommandError};
@@ -49,10 +50,7 @@ pub(crate) struct State {
     /// The users and roles of the v2 API, as recorded in `store`.
     pub(crate) auth: Arc<Auth>,
     /// Whether `keys`, `users` and `alarms` exist, and belong in snapshots. If not, they are empty.
-    pub(crate) has_v3_state: bool,
-    /// Whether all members run Quorate with the v3 API, so that the log may hold Quorate's private
-    /// v3 entries. It is false while the cluster is migrating.
-    pub(crate) allows_v3_entries: bool,
+    has_v3_state: bool,
     pub(crate) keys: Keyspace,
     pub(crate) users: Users,
     pub(crate) alarms: Arc<Alarms>,
@@ -107,7 +105,6 @@ impl State {
             auth: Arc::new(Auth::from_image(store.as_image())),
             has_v3_state: store.as_image().is_migrating(),
             store,
-            allows_v3_entries: false,
             keys: Keyspace::new(),
             users: Users::new(),
             alarms: Arc::default(),
@@ -116,14 +113,16 @@ impl State {
     }
 
     /// Enables the v3 API. A cluster has v3 state only once all its members can apply v3 entries.
-    pub(crate) fn enable_v3(&mut self) {
+    pub(crate) const fn enable_v3(&mut self) {
         self.has_v3_state = true;
-        self.allows_v3_entries = !self.is_migrating();
     }
 
-    /// Whether etcd's rules apply. See [`StoreImage::is_migrating`](super::v2::store::StoreImage::is_migrating).
+    pub(crate) fn mode(&self) -> ClusterMode {
+        ClusterMode::of(&self.cluster, self.store.as_image(), self.has_v3_state)
+    }
+
     pub(crate) fn is_migrating(&self) -> bool {
-        self.store.as_image().is_migrating()
+        self.mode().is_migrating()
     }
 
     /// Applies the next committed entry.
@@ -138,7 +137,6 @@ impl State {
         entry: Entry,
         wants_response: impl FnOnce(u64, &Proposal, &KeyspaceImage) -> bool,
     ) -> Result<Applied, MalformedEntry> {
-        debug_assert!(self.has_v3_state || !self.allows_v3_entries, "v3 entries need v3 state");
         self.term = entry.term;
         Ok(match entry.kind {
             // The no-op of a new leader, or a membership change that Raft has dropped.
@@ -153,21 +151,22 @@ impl State {
         entry: &Entry,
         wants_response: impl FnOnce(u64, &Proposal, &KeyspaceImage) -> bool,
     ) -> Result<Applied, CommandError> {
-        if !self.has_v3_state && self.cluster.nonce.is_some() {
+        let mode = self.mode();
+        if mode == ClusterMode::PureV2 {
             // No member may propose a v3 request yet, so it fails to decode.
             return Ok(self.apply_v2(&Command::decode(&entry.data)?));
         }
         Ok(match EntryRequest::decode(&entry.data) {
             Ok(EntryRequest::V2(command)) => {
-                let was_migrating = self.is_migrating();
                 let applied = self.apply_v2(&command);
-                if was_migrating && !self.is_migrating() {
+                if mode.is_migrating() && !self.is_migrating() {
                     self.end_migration(entry.index);
                 }
                 applied
             }
             Ok(EntryRequest::V3(request)) => {
-                if !self.has_v3_state && request.proposal.as_ref().is_some_and(migration::is_read) {
+                let is_read = request.proposal.as_ref().is_some_and(migration::is_read);
+                if mode == ClusterMode::Mixed && is_read {
                     return Ok(Applied::Nothing);
                 }
                 self.begin_migration();

@@ -67,6 +67,7 @@ pub(super) struct ManifestEntry {
 impl Catalog {
     /// Encodes the manifest of `keys`, whose records are in these segments.
     pub(super) fn encode_manifest(&self, keys: &KeyspaceImage) -> Vec<u8> {
+        assert_eq!(self.revision, keys.revision(), "the segments end where the keyspace does");
         let segments = self.segments.iter().map(|segment| ManifestEntry {
             id: segment.id.0.get(),
             last_revision: segment.last.revision,
@@ -124,6 +125,8 @@ impl Catalog {
             }
         }
         runs.retain(|run| run.len() > 1 || self.segments[run.start].garbage > 0);
+        // The writer replaces the runs from the back, by index.
+        assert!(runs.is_sorted_by(|run, next| run.end <= next.start), "runs do not overlap");
         runs
     }
 
@@ -172,7 +175,7 @@ impl SegmentInfo {
     }
 
     pub(super) const fn live_bytes(&self) -> u64 {
-        self.len.saturating_sub(self.garbage)
+        self.len.checked_sub(self.garbage).expect("the garbage is part of the file")
     }
 
     /// Decodes the sorted IDs of the dropped records.

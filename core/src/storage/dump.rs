@@ -17,6 +17,7 @@ use core::ops::RangeInclusive;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::error::{DecodeError, corrupt};
 use crate::base::redact::Redact;
 pub use crate::compat::storage::dump::*;
 use crate::state::entry::redactor::Redactor;
@@ -68,24 +69,11 @@ pub(super) fn manifest(dump: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// An error from decoding a [`StateSnapshot`]. Each variant holds the message for the operator.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum StateDecodeError {
-    /// The data is corrupt or incomplete.
-    #[error("{0}")]
-    Damaged(String),
-    /// The data has an unknown section, or a newer version of a section. It may be intact.
-    #[error("{0}")]
-    LaterRelease(String),
-}
-
-impl StateDecodeError {
-    /// Classifies the failure to decode a section whose first byte is its format version.
-    fn in_section(content: &[u8], supported: u8, message: String) -> Self {
-        match content.first() {
-            Some(version) if *version > supported => Self::LaterRelease(message),
-            _ => Self::Damaged(message),
-        }
+/// Classifies the failure to decode a section whose first byte is its format version.
+fn section_error(content: &[u8], supported: u8, message: String) -> DecodeError {
+    match content.first() {
+        Some(version) if *version > supported => DecodeError::LaterFormat(message),
+        _ => DecodeError::Corrupt(message),
     }
 }
 
@@ -167,7 +155,7 @@ impl StateSnapshot {
     }
 
     /// Decodes a state, with a typed error. Long v3 values stay in `file`, which contains `dump`.
-    pub(crate) fn try_decode(dump: &[u8], file: Option<&Bytes>) -> Result<Self, StateDecodeError> {
+    pub(crate) fn try_decode(dump: &[u8], file: Option<&Bytes>) -> Result<Self, DecodeError> {
         match dump.split_first() {
             Some((&SECTIONS_TAG, sections)) => {
                 Self::decode_sections(sections, b"keys", |section| {
@@ -178,17 +166,14 @@ impl StateSnapshot {
                 })
             }
             Some((&SEGMENTED_TAG, _)) => {
-                Err(damaged("the v3 keys are in segments, not in the dump"))
+                Err(corrupt("the v3 keys are in segments, not in the dump"))
             }
-            _ => Ok(Self { store: StoreImage::decode(dump).map_err(damaged)?, v3: None }),
+            _ => Ok(Self { store: StoreImage::decode(dump).map_err(corrupt)?, v3: None }),
         }
     }
 
     /// Decodes a checkpoint whose `keys` were already loaded from its segments.
-    pub(super) fn decode_with_keys(
-        dump: &[u8],
-        keys: &KeyspaceImage,
-    ) -> Result<Self, StateDecodeError> {
+    pub(super) fn decode_with_keys(dump: &[u8], keys: &KeyspaceImage) -> Result<Self, DecodeError> {
         let sections = dump.strip_prefix(&[SEGMENTED_TAG]).unwrap_or_default();
         Self::decode_sections(sections, b"manifest", |_| Ok(keys.clone()))
     }
@@ -197,19 +182,18 @@ impl StateSnapshot {
         mut rest: &[u8],
         keys_name: &[u8],
         decode_keys: impl Fn(&[u8]) -> Result<KeyspaceImage, KeyspaceDecodeError>,
-    ) -> Result<Self, StateDecodeError> {
+    ) -> Result<Self, DecodeError> {
         let mut store = None;
         let mut keys = None;
         let mut users = None;
         let mut alarms = None;
         while !rest.is_empty() {
             let (name, content, after) =
-                split_section(rest).ok_or_else(|| damaged("a section of the dump is cut off"))?;
+                split_section(rest).ok_or_else(|| corrupt("a section of the dump is cut off"))?;
             rest = after;
-            let invalid =
-                |version, message| StateDecodeError::in_section(content, version, message);
+            let invalid = |version, message| section_error(content, version, message);
             match name {
-                b"store" => store = Some(StoreImage::decode(content).map_err(damaged)?),
+                b"store" => store = Some(StoreImage::decode(content).map_err(corrupt)?),
                 name if name == keys_name => {
                     let read = decode_keys(content);
                     keys =
@@ -221,16 +205,16 @@ impl StateSnapshot {
                 }
                 b"alarms" => {
                     let read = Alarms::decode(content);
-                    alarms = Some(read.map_err(|_| damaged("the alarms in the dump are damaged"))?);
+                    alarms = Some(read.map_err(|_| corrupt("the alarms in the dump are damaged"))?);
                 }
                 name => {
                     let name = String::from_utf8_lossy(name);
                     let message = format!("a later release has written the dump: it has {name:?}");
-                    return Err(StateDecodeError::LaterRelease(message));
+                    return Err(DecodeError::LaterFormat(message));
                 }
             }
         }
-        let missing = |name: &str| damaged(format!("the dump lacks {name:?}"));
+        let missing = |name: &str| corrupt(format!("the dump lacks {name:?}"));
         let keys = keys.ok_or_else(|| missing("keys"))?;
         let users = users.ok_or_else(|| missing("users"))?;
         let v3 = V3State { keys, users, alarms: alarms.ok_or_else(|| missing("alarms"))? };
@@ -248,10 +232,6 @@ impl<'de> Deserialize<'de> for StateSnapshot {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         Self::decode(&Bytes::deserialize(from)?).map_err(serde::de::Error::custom)
     }
-}
-
-fn damaged(message: impl Into<String>) -> StateDecodeError {
-    StateDecodeError::Damaged(message.into())
 }
 
 /// Returns the name and content of the first section, and the bytes after it.
@@ -309,11 +289,11 @@ mod tests {
             StateSnapshot::try_decode(&data.concat(), None).unwrap_err()
         };
         for name in ["keys", "users", "future"] {
-            assert!(matches!(decode(name, &[2]), StateDecodeError::LaterRelease(_)), "{name}");
+            assert!(matches!(decode(name, &[2]), DecodeError::LaterFormat(_)), "{name}");
         }
         for name in ["store", "keys", "users", "alarms"] {
             for content in [&[0][..], &[1, 0xff]] {
-                assert!(matches!(decode(name, content), StateDecodeError::Damaged(_)), "{name}");
+                assert!(matches!(decode(name, content), DecodeError::Corrupt(_)), "{name}");
             }
         }
     }

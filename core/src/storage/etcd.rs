@@ -10,6 +10,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::dump::V3State;
+use super::error::{DecodeError, corrupt};
 use crate::base::id::MemberId;
 pub use crate::compat::storage::etcd::*;
 use crate::proto::bbolt::read::{BoltError, Bucket, Database};
@@ -28,7 +29,7 @@ pub use header::consistent_index;
 /// The latest storage version whose format this release knows.
 const LATEST_FORMAT: Version = Version::new(3, 7, 0);
 
-/// The remedy if [`check_format`] fails.
+/// The remedy for a database with a [later format](DecodeError::LaterFormat).
 pub(crate) const LATER_FORMAT_HINT: &str =
     "use a later release of quorate, or first downgrade the cluster to etcd 3.7";
 
@@ -57,25 +58,36 @@ impl EtcdDatabaseState {
 /// # Errors
 /// Returns a message if the database is damaged, or has the format of a later etcd than 3.7.
 pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
+    try_read(file).map_err(|error| error.to_string())
+}
+
+/// Like [`read`], with a typed error.
+pub(crate) fn try_read(file: &Bytes) -> Result<EtcdDatabaseState, DecodeError> {
     read_with(file, RecordImporter::new, |_| Ok(()))
 }
 
 /// Like [`read`], for a member that must stay equal to etcd members: see [`RecordImporter::exact`].
 /// `check_heap` gets the bytes that the keys take on the heap so far, and can end the reading.
-pub(crate) fn read_exact<E: From<String>>(
+pub(crate) fn read_exact<E: From<DecodeError>>(
     file: &Bytes,
     check_heap: impl Fn(u64) -> Result<(), E>,
 ) -> Result<EtcdDatabaseState, E> {
     read_with(file, RecordImporter::exact, check_heap)
 }
 
-fn read_with<E: From<String>>(
+fn read_with<E: From<DecodeError>>(
     file: &Bytes,
     importer: fn(i64) -> RecordImporter,
     check_heap: impl Fn(u64) -> Result<(), E>,
 ) -> Result<EtcdDatabaseState, E> {
-    check_format(file)?;
-    let database = Database::open(file).map_err(|error| error.to_string())?;
+    // The records of a later etcd may mean something else.
+    if let Some(version) = storage_version(file).filter(|it| it.without_patch() > LATEST_FORMAT) {
+        let message = format!(
+            "its storageVersion is {version}, but this release reads only up to {LATEST_FORMAT}"
+        );
+        return Err(DecodeError::LaterFormat(message).into());
+    }
+    let database = Database::open(file).map_err(corrupt)?;
     let meta = read_bucket(&database, "meta")?;
     let meta = |name: &str| meta.get(name.as_bytes()).copied();
     let number = |bytes: &[u8]| bytes.first_chunk().copied().map(u64::from_be_bytes);
@@ -85,23 +97,25 @@ fn read_with<E: From<String>>(
 
     let mut records = importer(compacted.unwrap_or(-1));
     for pair in open_bucket(&database, "key")?.into_iter().flat_map(|bucket| bucket.pairs()) {
-        let (id, record) = pair.map_err(|error| error.to_string())?;
+        let (id, record) = pair.map_err(corrupt)?;
         let (id, is_tombstone) =
-            parse_revision_key(id).ok_or_else(|| "a key has an impossible revision".to_string())?;
+            parse_revision_key(id).ok_or_else(|| corrupt("a key has an impossible revision"))?;
         if record.is_empty() && compacted.is_some_and(|compacted| id.0 <= compacted) {
-            records.add_bump(id).map_err(|error| error.to_string())?;
+            records.add_bump(id).map_err(corrupt)?;
             continue;
         }
         let kv = KeyValue::decode(file.slice_ref(record));
-        let kv = kv.map_err(|error| format!("the record of revision {}: {error}", id.0))?;
-        records.add(id, is_tombstone, kv).map_err(|error| error.to_string())?;
+        let kv =
+            kv.map_err(|error| corrupt(format!("the record of revision {}: {error}", id.0)))?;
+        records.add(id, is_tombstone, kv).map_err(corrupt)?;
         check_heap(records.index_bytes())?;
     }
     for lease in read_bucket(&database, "lease")?.into_values() {
-        let lease = LeaseRecord::decode(lease).map_err(|error| format!("a lease: {error}"))?;
+        let lease =
+            LeaseRecord::decode(lease).map_err(|error| corrupt(format!("a lease: {error}")))?;
         records.lease(lease.id, lease.ttl, lease.remaining_ttl);
     }
-    let (keys, missing_leases) = records.finish().map_err(|error| error.to_string())?;
+    let (keys, missing_leases) = records.finish().map_err(corrupt)?;
 
     let auth = read_bucket(&database, "auth")?;
     let enabled = auth.get(&b"authEnabled"[..]).is_some_and(|on| *on == [1]);
@@ -110,11 +124,12 @@ fn read_with<E: From<String>>(
     let roles = read_bucket(&database, "authRoles")?.into_values();
     let users =
         auth::UsersImage::from_etcd_records(enabled, revision.unwrap_or(0).max(1), users, roles);
-    let users = users.map_err(|error| error.to_string())?;
+    let users = users.map_err(corrupt)?;
 
     let mut alarms = Alarms::default();
     for raised in read_bucket(&database, "alarm")?.into_keys() {
-        let raised = AlarmMember::decode(raised).map_err(|error| format!("an alarm: {error}"))?;
+        let raised =
+            AlarmMember::decode(raised).map_err(|error| corrupt(format!("an alarm: {error}")))?;
         let AlarmMember { member_id, alarm } = raised;
         alarms.apply(&AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm });
     }
@@ -143,42 +158,32 @@ fn cluster_row<'a>(file: &'a [u8], key: &str) -> Option<&'a [u8]> {
     read_bucket(&Database::open(file).ok()?, "cluster").ok()?.get(key.as_bytes()).copied()
 }
 
-/// Fails with a message if a later etcd wrote the database, whose records may mean something else.
-pub(crate) fn check_format(file: &[u8]) -> Result<(), String> {
-    match storage_version(file) {
-        Some(version) if version.without_patch() > LATEST_FORMAT => Err(format!(
-            "its storageVersion is {version}, but this release reads only up to {LATEST_FORMAT}"
-        )),
-        _ => Ok(()),
-    }
-}
-
 /// Reads the members and the removed IDs. Before etcd 3.6, these buckets are not reliable.
-pub(crate) fn read_members(file: &[u8]) -> Result<Cluster, String> {
-    let database = Database::open(file).map_err(|error| error.to_string())?;
+pub(crate) fn read_members(file: &[u8]) -> Result<Cluster, DecodeError> {
+    let database = Database::open(file).map_err(corrupt)?;
     let members = read_bucket(&database, "members")?.into_values();
     let members = members.map(|json| ConfChangeContext::decode(json).map(|record| record.member));
     let cluster: Result<Cluster, _> = members.collect();
-    let mut cluster = cluster.map_err(|error| format!("a member: {error}"))?;
+    let mut cluster = cluster.map_err(|error| corrupt(format!("a member: {error}")))?;
     for id in read_bucket(&database, "members_removed")?.into_keys() {
         let id = str::from_utf8(id).ok().and_then(MemberId::parse_hex);
-        cluster.removed.insert(id.ok_or("a removed member has an invalid ID")?);
+        cluster.removed.insert(id.ok_or_else(|| corrupt("a removed member has an invalid ID"))?);
     }
     Ok(cluster)
 }
 
-fn open_bucket<'a>(database: &Database<'a>, name: &str) -> Result<Option<Bucket<'a>>, String> {
-    database.bucket(name.as_bytes()).map_err(|error| error.to_string())
+fn open_bucket<'a>(database: &Database<'a>, name: &str) -> Result<Option<Bucket<'a>>, DecodeError> {
+    database.bucket(name.as_bytes()).map_err(corrupt)
 }
 
 /// Reads a small bucket. A missing bucket is empty, because older etcd releases lack some.
 fn read_bucket<'a>(
     database: &Database<'a>,
     name: &str,
-) -> Result<BTreeMap<&'a [u8], &'a [u8]>, String> {
+) -> Result<BTreeMap<&'a [u8], &'a [u8]>, DecodeError> {
     let bucket = open_bucket(database, name)?;
     let all: Result<_, BoltError> = bucket.into_iter().flat_map(|bucket| bucket.pairs()).collect();
-    all.map_err(|error| error.to_string())
+    all.map_err(corrupt)
 }
 
 /// Parses a key of the `key` bucket: the revision, `_`, the sub-revision, and `t` for a tombstone.

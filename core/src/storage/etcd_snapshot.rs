@@ -11,6 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::dump::{StateSnapshot, V3State};
+use super::error::DecodeError;
 use super::etcd;
 use super::etcd_db::{DatabaseContents, DatabaseFile, DowngradeRecord};
 use crate::base::id::MemberId;
@@ -63,8 +64,9 @@ pub(crate) enum ConversionError {
     ExceedsHeap { limit: u64 },
 }
 
-impl From<String> for ConversionError {
-    fn from(cause: String) -> Self {
+impl From<DecodeError> for ConversionError {
+    /// A later format is refused by its version, before the keys are read.
+    fn from(cause: DecodeError) -> Self {
         Self::Unusable(format!("its database is damaged: {cause}"))
     }
 }

@@ -52,6 +52,37 @@ pub(crate) struct Flag {
     pub(crate) help: &'static str,
 }
 
+impl Flag {
+    /// Returns the value from the flag's own word, or else from the `next` word. A switch takes none.
+    pub(crate) fn take_value(
+        &self,
+        inline: Option<&str>,
+        next: impl FnOnce() -> Option<String>,
+    ) -> Option<String> {
+        let implied = (self.kind == FlagKind::Switch).then_some("true");
+        inline.or(implied).map(str::to_owned).or_else(next)
+    }
+
+    /// Checks that a value has the flag's type.
+    pub(crate) fn check(&self, value: &str) -> Result<(), ValueError> {
+        match self.kind {
+            FlagKind::Switch => parse_bool(value).map(drop).ok_or(ValueError::Bool),
+            FlagKind::Number | FlagKind::Integer(_) => parse_int(value).map(drop),
+            FlagKind::Duration(_) => parse_duration(value).map(drop).ok_or(ValueError::Duration),
+            FlagKind::Text(_) | FlagKind::Texts => Ok(()),
+        }
+    }
+}
+
+/// The type that a flag's value does not have. The two syntaxes word this differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ValueError {
+    Bool,
+    Integer,
+    IntegerRange,
+    Duration,
+}
+
 /// The type of a flag's value, with the default that the help shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FlagKind {
@@ -119,23 +150,19 @@ impl ParsedArgs {
 /// The message that Go's flag parser would print.
 pub(crate) fn parse_global<'a>(
     flags: &'static [Flag],
-    args: &'a [String],
+    mut args: &'a [String],
 ) -> Result<(ParsedArgs, &'a [String]), String> {
     let mut parsed = ParsedArgs::default();
     let mut names = UsedNames::default();
-    let mut at = 0;
-    while let Some(arg) = args.get(at) {
+    while let Some(arg) = args.first().filter(|arg| looks_like_flag(arg)) {
+        args = &args[1..];
         if arg == "--" {
-            at += 1;
             break;
         }
-        if !looks_like_flag(arg) {
-            break;
-        }
-        at = parse_flag(flags, args, at, &mut parsed, &mut names)?;
+        parse_flag(flags, arg, &mut args, &mut parsed, &mut names)?;
     }
     names.check(flags)?;
-    Ok((parsed, &args[at..]))
+    Ok((parsed, args))
 }
 
 /// Parses the words after a command. Global flags may appear there too, and are added to `global`.
@@ -145,20 +172,17 @@ pub(crate) fn parse_global<'a>(
 pub(crate) fn parse_command(
     command: &'static Command,
     global_flags: &'static [Flag],
-    args: &[String],
+    mut args: &[String],
     global: &mut ParsedArgs,
 ) -> Result<ParsedArgs, String> {
     let mut parsed = ParsedArgs::default();
     let mut names = UsedNames::default();
-    let mut at = 0;
-    while let Some(arg) = args.get(at) {
+    while let Some(arg) = args.split_off_first() {
         let has_arguments = !parsed.arguments.is_empty();
         // Without a `--` separator, all remaining words belong to the nested command.
-        let is_rest =
-            has_arguments && command.takes_command && !args[at..].iter().any(|arg| arg == "--");
+        let is_rest = has_arguments && command.takes_command && !args.iter().any(|arg| arg == "--");
         if arg == "--" || is_rest {
-            let rest = args[at..].iter().skip(usize::from(arg == "--"));
-            parsed.arguments.extend(rest.cloned());
+            parsed.arguments.extend((arg != "--").then_some(arg).into_iter().chain(args).cloned());
             break;
         }
         let is_command_flag = find(command.flags, arg).is_some();
@@ -169,12 +193,11 @@ pub(crate) fn parse_command(
             (arg.len() > 2 || flag.names[0] == "help") && (!has_arguments || complete)
         });
         if is_command_flag || looks_like_flag(arg) && !has_arguments && !is_global {
-            at = parse_flag(command.flags, args, at, &mut parsed, &mut names)?;
+            parse_flag(command.flags, arg, &mut args, &mut parsed, &mut names)?;
         } else if is_global {
-            at = parse_flag(global_flags, args, at, global, &mut UsedNames::default())?;
+            parse_flag(global_flags, arg, &mut args, global, &mut UsedNames::default())?;
         } else {
             parsed.arguments.push(arg.clone());
-            at += 1;
         }
     }
     names.check(command.flags)?;
@@ -211,48 +234,38 @@ pub(crate) fn find<'a>(flags: &'a [Flag], arg: &str) -> Option<(&'a Flag, &'stat
     flags.iter().find_map(matching)
 }
 
-/// Parses the flag at index `at`, and returns the index of the next word.
+/// Parses the flag `arg`, which may take its value from `rest`.
 fn parse_flag(
     flags: &'static [Flag],
-    args: &[String],
-    at: usize,
+    arg: &str,
+    rest: &mut &[String],
     parsed: &mut ParsedArgs,
     names: &mut UsedNames,
-) -> Result<usize, String> {
-    let arg = &args[at];
+) -> Result<(), String> {
     let bare = arg.strip_prefix("--").or_else(|| arg.strip_prefix('-')).unwrap_or(arg);
     if bare.is_empty() || bare.starts_with(['-', '=']) {
         return Err(format!("bad flag syntax: {arg}"));
     }
-    let (written, value) = match bare.split_once('=') {
-        Some((name, value)) => (name, Some(value.to_owned())),
-        None => (bare, None),
-    };
+    let (written, inline) = split_value(bare);
     let Some((flag, name)) = find(flags, arg) else {
         return Err(format!("flag provided but not defined: -{written}"));
     };
     names.0.push(name);
-    let (value, next) = match (value, flag.kind) {
-        (Some(value), _) => (value, at + 1),
-        (None, FlagKind::Switch) => ("true".to_owned(), at + 1),
-        (None, _) => match args.get(at + 1) {
-            Some(value) => (value.clone(), at + 2),
-            None => return Err(format!("flag needs an argument: -{name}")),
-        },
-    };
-    let cause = match flag.kind {
-        FlagKind::Switch if parse_bool(&value).is_none() => {
-            return Err(format!("invalid boolean value {value:?} for -{name}: parse error"));
-        }
-        FlagKind::Number | FlagKind::Integer(_) => parse_int(&value).err(),
-        FlagKind::Duration(_) if parse_duration(&value).is_none() => Some("parse error"),
-        _ => None,
-    };
-    if let Some(cause) = cause {
-        return Err(format!("invalid value {value:?} for flag -{name}: {cause}"));
-    }
+    let value = flag.take_value(inline, || rest.split_off_first().cloned());
+    let value = value.ok_or_else(|| format!("flag needs an argument: -{name}"))?;
+    let invalid = |cause| format!("invalid value {value:?} for flag -{name}: {cause}");
+    flag.check(&value).map_err(|error| match error {
+        ValueError::Bool => format!("invalid boolean value {value:?} for -{name}: parse error"),
+        ValueError::IntegerRange => invalid("value out of range"),
+        ValueError::Integer | ValueError::Duration => invalid("parse error"),
+    })?;
     parsed.push(flag.names[0], value);
-    Ok(next)
+    Ok(())
+}
+
+/// Splits `name=value`.
+pub(crate) fn split_value(word: &str) -> (&str, Option<&str>) {
+    word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)))
 }
 
 /// Parses a Go duration. Unlike a member's flags, it must not be negative and needs a unit.
@@ -268,7 +281,7 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-pub(crate) fn parse_bool(text: &str) -> Option<bool> {
+fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
@@ -277,7 +290,7 @@ pub(crate) fn parse_bool(text: &str) -> Option<bool> {
 }
 
 /// Parses an integer as Go does: the prefixes `0x`, `0o`, `0b` and `0` select the base.
-pub(crate) fn parse_int(text: &str) -> Result<i64, &'static str> {
+fn parse_int(text: &str) -> Result<i64, ValueError> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
@@ -291,8 +304,8 @@ pub(crate) fn parse_int(text: &str) -> Result<i64, &'static str> {
         _ => (10, lower.as_str()),
     };
     if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(radix)) {
-        return Err("parse error");
+        return Err(ValueError::Integer);
     }
     let value = i128::from_str_radix(digits, radix).unwrap_or(i128::MAX);
-    i64::try_from(if negative { -value } else { value }).map_err(|_| "value out of range")
+    i64::try_from(if negative { -value } else { value }).map_err(|_| ValueError::IntegerRange)
 }

@@ -7,10 +7,11 @@ use std::collections::BTreeSet;
 
 use quorate_shell::Platform;
 
-use crate::args::{ArgKind, Command, Flag, FlagKind, ParsedArgs, parse_command, parse_global};
+use crate::args::{ArgKind, Command, Flag, ParsedArgs, parse_command, parse_global};
 use crate::commands::{COMMANDS, GLOBAL_FLAGS, find, visible};
 use crate::console::Console;
 use crate::dialect::{Dialect, ProgramName};
+use crate::help::clap_arg;
 use crate::keys::{KeyAction, Node};
 use crate::net::{ClusterClient, basic_auth};
 use crate::settings::{Api, Environment, Settings};
@@ -47,23 +48,7 @@ fn subcommands(new: &'static [Command], old: &'static [Command]) -> Vec<clap::Co
 
 fn args(new: &'static [Flag], old: &'static [Flag]) -> impl Iterator<Item = clap::Arg> {
     let only_old = old.iter().filter(|flag| new.iter().all(|it| it.names[0] != flag.names[0]));
-    new.iter().chain(only_old).map(arg)
-}
-
-pub(crate) fn arg(flag: &'static Flag) -> clap::Arg {
-    let mut arg = clap::Arg::new(flag.names[0]).help(flag.help.replace('`', ""));
-    for name in flag.names {
-        let mut chars = name.chars();
-        arg = match (chars.next(), chars.next()) {
-            (Some(c), None) => arg.short(c),
-            _ => arg.long(*name),
-        };
-    }
-    let action = match flag.kind {
-        FlagKind::Switch => clap::ArgAction::SetTrue,
-        _ => clap::ArgAction::Set,
-    };
-    arg.action(action)
+    new.iter().chain(only_old).map(clap_arg)
 }
 
 /// Returns the script that extends clap's static completions to call `quorate ctl complete`.

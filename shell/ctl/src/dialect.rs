@@ -96,10 +96,8 @@ impl<'a> Outline<'a> {
                         continue;
                     };
                     outline.has_v3_flag |= v2_flag.is_none();
-                    let value = match arg.split_once('=') {
-                        Some((_, value)) => Some(value),
-                        None => args.next_if(|_| flag.kind != FlagKind::Switch),
-                    };
+                    let (_, inline) = args::split_value(arg);
+                    let value = inline.or_else(|| args.next_if(|_| flag.kind != FlagKind::Switch));
                     if flag.names[0] == "api" {
                         outline.api = value.filter(|value| !value.is_empty());
                     }

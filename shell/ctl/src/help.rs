@@ -1,47 +1,12 @@
-//! Renders the help in the format of `etcdctl`.
+//! Renders the help in the format of `etcdctl`, and describes flags to clap.
 
 use std::fmt::Write as _;
 
 use crate::args::{Command, Flag, FlagKind};
-use crate::commands::{COMMANDS, GLOBAL_FLAGS, HELP, visible};
-use crate::v3;
+use crate::commands::{HELP, visible};
 
 /// The client's name in help and messages.
 pub(crate) const PROGRAM: &str = "quorate ctl";
-
-/// How a command line selects an API.
-const DESCRIPTION: &str = "\
-   The v3 and v2 APIs have separate keys and users. Use v3 unless your data is in v2:
-
-   $ quorate ctl -3 put greeting hello
-   $ quorate ctl -3 get greeting
-   $ quorate ctl -3 help get
-
-   -3 selects the commands and output of etcdctl for v3. So does a command or flag that only v3
-   has, and calling the binary through a link named etcdctl. Other lines are those of etcdctl for
-   v2; with --api 3 or ETCDCTL_API=3 they use the v3 keys. Each global option of v3 has a variable,
-   such as ETCDCTL_ENDPOINTS. 'quorate ctl status' diagnoses the cluster.";
-
-/// Returns the top-level help of `quorate ctl`.
-pub fn program() -> String {
-    let mut text = format!(
-        "NAME:\n   {PROGRAM} - A simple command line client for etcd and Quorate.\n\nUSAGE:\n   \
-         {PROGRAM} [global options] command [command options] [arguments...]\n\nVERSION:\n   \
-         {}\n\nDESCRIPTION:\n   {DESCRIPTION}\n",
-        env!("CARGO_PKG_VERSION")
-    );
-    for (prefix, commands, flags) in
-        [("V3", &v3::COMMANDS[..], &v3::GLOBAL_FLAGS[..]), ("V2", &COMMANDS, &GLOBAL_FLAGS)]
-    {
-        let _ = writeln!(text, "\n{prefix} COMMANDS:");
-        push_commands(&mut text, commands);
-        let _ = writeln!(text, "\n{prefix} GLOBAL OPTIONS:");
-        for line in option_lines(flags.iter()) {
-            let _ = writeln!(text, "   {line}");
-        }
-    }
-    text
-}
 
 /// Returns the help of a command. `path` is its full name, such as `member list`.
 pub(crate) fn command(path: &str, command: &'static Command) -> String {
@@ -74,7 +39,7 @@ fn group(command: &'static Command) -> String {
     text
 }
 
-fn push_commands(text: &mut String, commands: &'static [Command]) {
+pub(crate) fn push_commands(text: &mut String, commands: &'static [Command]) {
     let names = |command: &Command| [&[command.name], command.aliases].concat().join(", ");
     let width = visible(commands).map(|command| names(command).len()).max().unwrap_or_default();
     for command in visible(commands) {
@@ -122,4 +87,21 @@ fn flag_row(flag: &Flag) -> (String, String) {
         None => flag.help.to_owned(),
     };
     (names.collect::<Vec<_>>().join(", "), help + &default)
+}
+
+/// Describes a flag to clap, for the binary's completions and manual page.
+pub(crate) fn clap_arg(flag: &'static Flag) -> clap::Arg {
+    let mut arg = clap::Arg::new(flag.names[0]).help(flag.help.replace('`', ""));
+    for name in flag.names {
+        let mut chars = name.chars();
+        arg = match (chars.next(), chars.next()) {
+            (Some(c), None) => arg.short(c),
+            _ => arg.long(*name),
+        };
+    }
+    let action = match flag.kind {
+        FlagKind::Switch => clap::ArgAction::SetTrue,
+        _ => clap::ArgAction::Set,
+    };
+    arg.action(action)
 }

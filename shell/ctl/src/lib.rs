@@ -19,6 +19,7 @@ mod keys;
 mod layout;
 mod members;
 mod net;
+mod overview;
 mod password;
 pub mod progress;
 mod run;
@@ -48,7 +49,7 @@ use settings::{Environment, Format, Settings};
 
 pub use complete::{command, script};
 pub use dialect::ProgramName;
-pub use help::program as help;
+pub use overview::help;
 pub use settings::TlsFiles;
 pub use v3::migrate::{command as migrate_command, help as migrate_help, run as migrate};
 
@@ -119,7 +120,7 @@ async fn start_v3(
     let line = v3::CommandLine::parse(&words)?;
     let command = line.command().filter(|command| command.name != COMPLETE);
     let Some(command) = command else {
-        console.print(if line.global.is_set("version") { v3::version() } else { help::program() });
+        console.print(if line.global.is_set("version") { v3::version() } else { overview::help() });
         return Ok(());
     };
     if line.global.is_set("help") || !command.commands.is_empty() {
@@ -146,7 +147,7 @@ async fn start_v2(
     console: Console,
 ) -> Result<(), CliError> {
     let (mut global, rest) = parse_global(&GLOBAL_FLAGS, args)
-        .map_err(|cause| usage_error(console, ". ", &cause, &help::program()))?;
+        .map_err(|cause| usage_error(console, ". ", &cause, &overview::help()))?;
     let (group, command, parsed) = match parse(rest, &mut global, console)? {
         Invocation::Text(text) => {
             console.print(text);
@@ -201,14 +202,14 @@ fn parse<'a>(
     console: Console,
 ) -> Result<Invocation<'a>, CliError> {
     if global.is_set("help") {
-        return Ok(Invocation::Text(help::program()));
+        return Ok(Invocation::Text(overview::help()));
     }
     if global.is_set("version") {
         let version = env!("CARGO_PKG_VERSION");
         return Ok(Invocation::Text(format!("{PROGRAM} version: {version}\nAPI version: 2\n")));
     }
     let Some((name, rest)) = args.split_first() else {
-        return Ok(Invocation::Text(help::program()));
+        return Ok(Invocation::Text(overview::help()));
     };
     let command = find(&COMMANDS, name).ok_or_else(|| unknown_command(&COMMANDS, name))?;
     if command.name == COMPLETE {
@@ -249,7 +250,7 @@ fn help_for<'a>(
     group: &str,
 ) -> Result<Invocation<'a>, CliError> {
     let text = match args {
-        [] if group.is_empty() => help::program(),
+        [] if group.is_empty() => overview::help(),
         [] => find(&COMMANDS, group).map(|it| help::command(group, it)).unwrap_or_default(),
         [name, rest @ ..] => {
             let found = find(commands, name).ok_or_else(|| unknown_command(commands, name))?;

@@ -1,15 +1,15 @@
-//! The client's HTTP layer: requests, connection pooling and failover between members.
+//! The client's HTTP layer: requests, and failover between members.
 
 mod cluster;
-mod connection;
 pub(crate) mod discovery;
+mod transport_error;
 
 pub(crate) use cluster::{ClusterClient, Member};
-pub(crate) use connection::{PendingResponse, with_timeout};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_core::base::server_url::ServerUrl;
 use quorate_core::base::tls::TlsRole;
@@ -52,6 +52,30 @@ impl Request {
         let content_type = Some("application/json");
         Self { method, content_type, body: body.into(), ..Self::get(path) }
     }
+
+    /// Returns the server at `url`, and the message to send there.
+    fn to_message(
+        &self,
+        url: &str,
+        credentials: Option<&str>,
+    ) -> Result<(Endpoint, hyper::Request<Bytes>), String> {
+        let (server, base) = ServerUrl::parse(url)?;
+        let path = format!("{}{}", base.trim_end_matches('/'), self.path);
+        let mut message = hyper::Request::new(self.body.clone());
+        *message.method_mut() = self.method.parse().map_err(|_| "unknown method")?;
+        *message.uri_mut() = path.parse().map_err(|error| format!("{path}: {error}"))?;
+        let credentials = self.token.as_deref().or(credentials).or(server.credentials.as_deref());
+        for (name, value) in [
+            (HOST, Some(server.host_header())),
+            (CONTENT_TYPE, self.content_type),
+            (AUTHORIZATION, credentials),
+        ] {
+            let Some(value) = value.map(HeaderValue::try_from) else { continue };
+            let value = value.map_err(|_| "a header cannot have line breaks")?;
+            message.headers_mut().insert(name, value);
+        }
+        Ok((Server::from(server).endpoint, message))
+    }
 }
 
 /// Where an endpoint's URL leads.
@@ -63,8 +87,13 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn parse(url: &str) -> Result<Self, String> {
-        let (ServerUrl { scheme, host, port, credentials, .. }, _) = ServerUrl::parse(url)?;
-        Ok(Self { endpoint: Endpoint { role: TlsRole::Client, scheme, host, port }, credentials })
+        Ok(ServerUrl::parse(url)?.0.into())
+    }
+}
+
+impl From<ServerUrl> for Server {
+    fn from(ServerUrl { scheme, host, port, credentials, .. }: ServerUrl) -> Self {
+        Self { endpoint: Endpoint { role: TlsRole::Client, scheme, host, port }, credentials }
     }
 }
 

@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 
 use quorate_shell::Platform;
+use quorate_shell::outbound::PendingResponse;
 
 use crate::failure::RequestError;
 use crate::keys::{KeyAction, KeysResponse, WatchOptions, v2, v3};
-use crate::net::{ClusterClient, PendingResponse};
+use crate::net::ClusterClient;
 use crate::settings::Api;
 
 /// A client for the keys of the selected API.

@@ -10,6 +10,7 @@ mod commands;
 mod endpoints;
 mod error;
 mod go;
+mod key_range;
 mod kv;
 mod lease;
 mod lock;
@@ -27,10 +28,10 @@ use quorate_shell::Platform;
 use rustix::fs::{Access, access};
 use tokio::signal::ctrl_c;
 
-pub(crate) use args::{CommandLine, is_format_shorthand};
+pub(crate) use args::CommandLine;
 pub(crate) use commands::{COMMANDS, GLOBAL_FLAGS};
 pub(crate) use lookup::{candidates, has_key};
-pub(crate) use settings::V3Settings;
+pub(crate) use settings::{V3Settings, is_format_shorthand};
 
 use crate::Host;
 use crate::console::Console;

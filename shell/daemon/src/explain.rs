@@ -47,14 +47,12 @@ pub(crate) fn run(mut cli: CommandLine) -> ExitCode {
 fn dry_run(cli: &CommandLine) -> Result<Findings, Refusal> {
     let config = serve::config(cli)?;
     let runtime = serve::runtime()?;
-    let options = serve::options(&config)?;
+    let add_signer = serve::load_signer(&config)?;
     let platform = TokioPlatform::new(runtime.handle().clone(), &config, None).dry_run();
-    let exposure = config.exposure();
-    let explainer = Explainer::new(config, TokioPlatform::random(), platform.now());
+    let explainer = Explainer::new(config.clone(), TokioPlatform::random(), platform.now());
     let shared = SharedExplainer(Arc::new(Mutex::new(explainer)));
-    runtime.block_on(
-        Driver::new(platform.clone(), shared.clone(), options).with_exposure(exposure).run(),
-    );
+    let driver = Driver::from_config(platform.clone(), shared.clone(), &config, add_signer);
+    runtime.block_on(driver.run());
     let mut findings = shared.explainer().findings().clone();
     for peer in &mut findings.peers {
         if let Some(certificate) = runtime.block_on(platform.certificate_at(&peer.url)) {

@@ -33,10 +33,11 @@ use quorate_core::config::NetworkConfig;
 use quorate_core::config::logging::Level;
 use quorate_core::interface::condition::{CertificateSummary, HostInfo};
 use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_shell::timer::with_timeout;
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
 use tokio::net::UnixStream;
 use tokio::runtime::Handle;
-use tokio::time::{Sleep, timeout};
+use tokio::time::Sleep;
 use tracing::{Instrument as _, Span};
 
 use crate::logging;
@@ -111,18 +112,32 @@ impl TokioPlatform {
     async fn connect_socket(&self, to: &Endpoint, limit: Duration) -> io::Result<Socket> {
         let Endpoint { host, port, role, .. } = to;
         if is_socket_path(host) {
-            return with_timeout(limit, UnixStream::connect(host)).await.map(Socket::Unix);
+            let connected = with_timeout(self, limit, UnixStream::connect(host)).await;
+            return connected.unwrap_or_else(timed_out).map(Socket::Unix);
         }
         let started = StdInstant::now();
-        let addresses = match timeout(limit, self.resolver.lookup_host(host, *port)).await {
-            Ok(addresses) => addresses.map_err(|cause| format!("cannot resolve {host}: {cause}")),
-            Err(_) => Err(format!("cannot resolve {host}: no answer from the name server")),
+        let addresses = match with_timeout(self, limit, self.resolver.lookup_host(host, *port))
+            .await
+        {
+            Some(addresses) => addresses.map_err(|cause| format!("cannot resolve {host}: {cause}")),
+            None => Err(format!("cannot resolve {host}: no answer from the name server")),
         };
         let addresses = addresses.map_err(io::Error::other)?;
         let remaining = limit.saturating_sub(started.elapsed());
         let source = self.network.peer_source.filter(|_| *role == TlsRole::Peer);
         let attempt = |address| listener::connect(address, source);
         self.dialer.connect(self, (host, addresses), remaining, attempt).await
+    }
+
+    async fn start_tls(
+        &self,
+        socket: Socket,
+        to: &Endpoint,
+        limit: Duration,
+        protocols: &[&[u8]],
+    ) -> io::Result<MaybeTlsStream> {
+        let handshake = self.tls.connect(to.role, &to.host, socket, protocols);
+        with_timeout(self, limit, handshake).await.unwrap_or_else(timed_out)
     }
 
     /// Returns random bytes from the kernel.
@@ -138,12 +153,8 @@ impl TokioPlatform {
     }
 }
 
-async fn with_timeout<T>(
-    limit: Duration,
-    connecting: impl Future<Output = io::Result<T>>,
-) -> io::Result<T> {
-    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "connection timed out");
-    timeout(limit, connecting).await.map_err(timed_out)?
+fn timed_out<T>() -> io::Result<T> {
+    Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"))
 }
 
 impl Platform for TokioPlatform {
@@ -205,7 +216,7 @@ impl Platform for TokioPlatform {
             Scheme::Http => Ok(MaybeTlsStream::plain(stream)),
             Scheme::Https => {
                 let remaining = limit.saturating_sub(started.elapsed());
-                with_timeout(remaining, self.tls.connect(to.role, &to.host, stream, &[])).await
+                self.start_tls(stream, to, remaining, &[]).await
             }
         }
     }
@@ -216,8 +227,7 @@ impl Platform for TokioPlatform {
         to: &Endpoint,
         limit: Duration,
     ) -> io::Result<MaybeTlsStream> {
-        let stream = stream.into_plain()?;
-        with_timeout(limit, self.tls.connect(to.role, &to.host, stream, &[])).await
+        self.start_tls(stream.into_plain()?, to, limit, &[]).await
     }
 
     async fn secure_http2(
@@ -226,8 +236,7 @@ impl Platform for TokioPlatform {
         to: &Endpoint,
         limit: Duration,
     ) -> io::Result<MaybeTlsStream> {
-        let stream = stream.into_plain()?;
-        with_timeout(limit, self.tls.connect(to.role, &to.host, stream, &[b"h2"])).await
+        self.start_tls(stream.into_plain()?, to, limit, &[b"h2"]).await
     }
 
     async fn resolve(&self, query: DnsQuery) -> dns::DnsResult {

@@ -10,9 +10,7 @@ use quorate_core::Node;
 use quorate_core::api::discovery_service::ServiceConfig;
 use quorate_core::base::error::Refusal;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
-use quorate_core::config::{
-    Config, Monitoring, PeerLinkConfig, RecordingConfig, Resources, Settings,
-};
+use quorate_core::config::{Config, RecordingConfig, Settings};
 use quorate_core::interface::Exit;
 use quorate_core::storage::provenance::Provenance;
 use quorate_shell::{
@@ -142,8 +140,10 @@ impl MemberRunner {
         span: Option<Span>,
     ) -> Result<Self, Refusal> {
         let platform = TokioPlatform::new(runtime.handle().clone(), config, span.clone());
-        let options = DriverOptions { command_line: command_line.into(), ..options(config)? };
-        Ok(Self::build(config, platform, options, recording, span))
+        let add_signer = load_signer(config)?;
+        let customize =
+            |options| DriverOptions { command_line: command_line.into(), ..add_signer(options) };
+        Ok(Self::build(config, platform, customize, recording, span))
     }
 
     /// Creates the embedded member of a public discovery service.
@@ -153,25 +153,21 @@ impl MemberRunner {
         service: ServiceConfig,
     ) -> Self {
         let platform = TokioPlatform::new(runtime.handle().clone(), config, None);
-        let options =
-            DriverOptions { tokens: Some(Arc::new(service)), ..DriverOptions::of(config) };
-        Self::build(config, platform, options, &RecordingConfig::default(), None)
+        let customize = |options| DriverOptions { tokens: Some(Arc::new(service)), ..options };
+        Self::build(config, platform, customize, &RecordingConfig::default(), None)
     }
 
     fn build(
         config: &Config,
         platform: TokioPlatform,
-        options: DriverOptions,
+        customize: impl FnOnce(DriverOptions) -> DriverOptions,
         recording: &RecordingConfig,
         span: Option<Span>,
     ) -> Self {
         let node = Node::new(config.clone(), platform.entropy(), platform.now());
         let recorded = RecordedNode::new(node, config, recording);
         let recording = recorded.toggle();
-        let driver = Driver::new(platform, recorded, options).with_exposure(config.exposure());
-        let driver = driver.with_resources(Resources::of(config));
-        let driver = driver.with_peer_links(PeerLinkConfig::of(config));
-        let driver = driver.with_monitoring(Monitoring::of(config));
+        let driver = Driver::from_config(platform, recorded, config, customize);
         Self { driver, recording, span }
     }
 
@@ -211,16 +207,18 @@ impl MemberRunner {
     }
 }
 
-/// Returns the driver's options, with the JWT keys loaded.
+/// Loads the JWT keys, if any. Returns a function that adds them to the driver's options.
 ///
 /// # Errors
 /// The keys for signed tokens cannot be used.
-pub(crate) fn options(config: &Config) -> Result<DriverOptions, Refusal> {
-    let options = DriverOptions::of(config);
-    match &config.signed_tokens {
-        Some(tokens) => Ok(options.signing(Arc::new(JwtKeys::load(tokens)?))),
-        None => Ok(options),
-    }
+pub(crate) fn load_signer(
+    config: &Config,
+) -> Result<impl FnOnce(DriverOptions) -> DriverOptions + use<>, Refusal> {
+    let keys = config.signed_tokens.as_ref().map(JwtKeys::load).transpose()?;
+    Ok(|options: DriverOptions| match keys {
+        Some(keys) => options.signing(Arc::new(keys)),
+        None => options,
+    })
 }
 
 /// Runs several members, and returns their exits in order. The first to exit stops the rest.

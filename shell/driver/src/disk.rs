@@ -65,6 +65,8 @@ pub struct DiskExecutor<F: FileOps> {
     poison: DeferredErrors,
     queue: VecDeque<Op>,
     pending_sync: Option<(FileId, Vec<Ticket>)>,
+    /// The tickets of the started operations that have no result yet, oldest first.
+    unreported: VecDeque<Ticket>,
 }
 
 /// The next step of a [`DiskExecutor`].
@@ -86,6 +88,7 @@ impl<F: FileOps> DiskExecutor<F> {
             poison: DeferredErrors::new(),
             queue: VecDeque::new(),
             pending_sync: None,
+            unreported: VecDeque::new(),
         }
     }
 
@@ -124,6 +127,14 @@ impl<F: FileOps> DiskExecutor<F> {
 
     /// Executes the next step.
     pub fn advance(&mut self, report: &mut impl FnMut(OpResult)) {
+        let mut unreported = std::mem::take(&mut self.unreported);
+        if let Some(DiskStep::Op(op)) = self.next() {
+            unreported.extend(ticket_of(op));
+        }
+        let report = &mut |done: OpResult| {
+            assert_eq!(unreported.pop_front(), Some(done.ticket), "results must be in order");
+            report(done);
+        };
         match self.next() {
             Some(DiskStep::Sync) => self.flush_sync(report),
             Some(DiskStep::Op(_)) => {
@@ -133,12 +144,18 @@ impl<F: FileOps> DiskExecutor<F> {
             }
             None => {}
         }
+        let deferred = self.pending_sync.as_ref().map_or(0, |(_, tickets)| tickets.len());
+        assert_eq!(unreported.len(), deferred, "only the result of a sync may be deferred");
+        self.unreported = unreported;
     }
 
     fn execute(&mut self, op: Op, report: &mut impl FnMut(OpResult)) {
         match op {
             Op::Sync { file, ticket } => {
-                self.pending_sync.get_or_insert_with(|| (file, Vec::new())).1.push(ticket);
+                let (syncing, tickets) =
+                    self.pending_sync.get_or_insert_with(|| (file, Vec::new()));
+                assert_eq!(*syncing, file, "only syncs of the same file may be merged");
+                tickets.push(ticket);
             }
             Op::Create { file, path } => {
                 let created = self.files.create(&path);
@@ -280,6 +297,18 @@ impl<F: FileOps> DiskExecutor<F> {
         for ticket in tickets {
             report(OpResult { ticket, result: result.clone() });
         }
+    }
+}
+
+const fn ticket_of(op: &Op) -> Option<Ticket> {
+    match *op {
+        Op::Lock { ticket }
+        | Op::List { ticket, .. }
+        | Op::Read { ticket, .. }
+        | Op::Preallocate { ticket, .. }
+        | Op::Sync { ticket, .. }
+        | Op::SyncDir { ticket, .. } => Some(ticket),
+        _ => None,
     }
 }
 

@@ -41,6 +41,7 @@ use overflow::{Overflow, Shortage};
 pub(crate) use body::{
     BodyError, BodySender, ClientBody, CollectedBody, collect_body, collect_body_sized,
 };
+pub use client::HttpClientError;
 pub(crate) use client::{ClientConnection, HttpError, authority};
 pub(crate) use forwarded::MAX_URI_BYTES;
 pub(crate) use http1::SMALL_BODY_BYTES;

@@ -8,8 +8,8 @@
 //! # Supported API
 //!
 //! The supported API consists of the items re-exported at the crate root and the modules
-//! [`platform`], [`disk`] and [`run`]. The other public modules serve the daemon and the simulator.
-//! They stay compatible, but may gain items.
+//! [`platform`], [`disk`] and [`run`]. The other public modules serve the daemon, the client and
+//! the simulator. They stay compatible, but may gain items.
 
 mod bind;
 pub mod client;
@@ -29,7 +29,7 @@ pub mod log;
 mod mailbox;
 mod metrics;
 mod node_client;
-mod outbound;
+pub mod outbound;
 pub mod peer;
 pub mod platform;
 mod proxy;
@@ -42,7 +42,7 @@ mod shutdown;
 mod sync;
 #[cfg(any(test, feature = "fuzzing"))]
 mod testing;
-mod timer;
+pub mod timer;
 mod watch_channel;
 
 #[doc(hidden)]

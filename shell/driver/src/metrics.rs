@@ -28,6 +28,7 @@ use quorate_core::api::budget::Budget;
 use quorate_core::api::health::HealthReport;
 use quorate_core::api::usage::{Interval, StallKind};
 use quorate_core::base::disk::{Op, OpResult};
+use quorate_core::base::http::RequestHead;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
@@ -113,6 +114,10 @@ impl NodeMetrics {
     pub(crate) fn record_sent(&self, now: Now, message: &Message) {
         lock(&self.stats).record_sent(now, message);
         lock(&self.latency).record_sent(now.mono, message);
+    }
+
+    pub(crate) fn record_release(&self, peer: MemberId, head: &RequestHead) {
+        lock(&self.stats).record_release(peer, head);
     }
 
     pub(crate) fn record_lost(&self, peer: MemberId) {

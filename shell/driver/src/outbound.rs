@@ -1,7 +1,7 @@
 //! Makes HTTP and gRPC calls to other servers, such as members and discovery services.
 
+mod client;
 mod grpc;
-mod pool;
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::http::{ClientBody, ClientConnection, CollectedBody, authority, collec
 use crate::platform::{Endpoint, Platform};
 use crate::shutdown::TaskGroup;
 use crate::timer::with_timeout;
-pub(crate) use pool::ConnectionPool;
+pub use client::HttpClient;
 
 /// Maximum size of a response body. Member lists and discovery responses are far smaller.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -52,15 +52,15 @@ fn no_response(timeout: Duration) -> String {
 }
 
 /// A response whose head has arrived.
-pub(crate) struct PendingResponse {
+pub struct PendingResponse {
     response: Response<Incoming>,
-    /// Keeps the connection open for the body, unless the caller owns it.
-    _connection: Option<ClientConnection>,
+    server: Endpoint,
+    connection: ClientConnection,
 }
 
 impl PendingResponse {
     /// Returns the response without its body.
-    pub(crate) fn head(&self) -> CallResponse {
+    pub fn head(&self) -> CallResponse {
         let headers = self.response.headers().iter().map(|(name, value)| {
             (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
         });
@@ -69,7 +69,7 @@ impl PendingResponse {
     }
 
     /// Returns the next bytes of the body, or `None` at its end.
-    pub(crate) async fn next_chunk(&mut self) -> Option<Result<Bytes, String>> {
+    pub async fn next_chunk(&mut self) -> Option<Result<Bytes, String>> {
         loop {
             let frame = self.response.body_mut().frame().await?;
             match frame.map(Frame::into_data) {
@@ -82,9 +82,9 @@ impl PendingResponse {
     }
 
     /// Reads the body and returns the whole response.
-    pub(crate) async fn collect(self) -> Result<CallResponse, String> {
+    pub(crate) async fn collect(&mut self) -> Result<CallResponse, String> {
         let head = self.head();
-        let body = self.response.into_body();
+        let body = self.response.body_mut();
         // A buffer that grows would copy each chunk of a snapshot transfer twice.
         let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
         match collect_body_sized(body, MAX_RESPONSE_BYTES, announced).await {
@@ -113,14 +113,14 @@ pub(crate) async fn get_all<P: Platform>(
         let url = socket.map_or_else(|| url.to_owned(), |(socket, _)| socket.join(""));
         let url = url.as_str();
         let to = RequestTarget::parse(url, role)?.endpoint;
-        let mut connection = ClientConnection::open(platform, tasks, &to, timeout).await?;
+        let client = HttpClient::in_group(platform.clone(), tasks.clone());
         for path in paths {
             let call = Call::get([url, path].concat(), role, timeout);
             let mut request = build_request(&RequestTarget::parse(&call.url, role)?, &call)?;
             request.headers_mut().remove(CONNECTION);
-            let pending =
-                PendingResponse { response: connection.send(request).await?, _connection: None };
+            let mut pending = client.send(&to, request, timeout).await?;
             responses.push(Ok(pending.collect().await?));
+            client.recycle(pending);
         }
         Ok(())
     };
@@ -145,8 +145,8 @@ pub(crate) async fn send<P: Platform>(
             .await
             .map_err(|cause| format!("the proxy {}: {cause}", authority(&via.host, via.port)))?,
     };
-    let response = connection.send(request).await?;
-    Ok(PendingResponse { response, _connection: Some(connection) })
+    let response = connection.send(request.map(ClientBody::Full)).await?;
+    Ok(PendingResponse { response, server: target.endpoint, connection })
 }
 
 /// Connects through an HTTP proxy, which forwards plain requests to `target`. If `target` uses TLS,
@@ -169,7 +169,7 @@ async fn connect_via_proxy<P: Platform>(
     let stream = connection.tunnel::<P>(&address, via.credentials.as_deref()).await?;
     let secured = platform.secure(stream, &target.endpoint, timeout).await;
     let stream = secured.map_err(|error| format!("{address} behind it: {error}"))?;
-    ClientConnection::handshake(platform, tasks, stream).await
+    Ok(ClientConnection::handshake(platform, tasks, stream).await?)
 }
 
 /// The server and the path of an absolute URL.
@@ -222,7 +222,7 @@ fn is_keep_alive(call: &Call) -> bool {
             .any(|(name, value)| name.eq_ignore_ascii_case("connection") && value == "keep-alive")
 }
 
-fn build_request(target: &RequestTarget, call: &Call) -> Result<Request<ClientBody>, String> {
+fn build_request(target: &RequestTarget, call: &Call) -> Result<Request<Bytes>, String> {
     let method = match call.method {
         Method::Get => hyper::Method::GET,
         Method::Head => hyper::Method::HEAD,
@@ -232,7 +232,7 @@ fn build_request(target: &RequestTarget, call: &Call) -> Result<Request<ClientBo
         Method::Options => hyper::Method::OPTIONS,
         Method::Other => return Err("the method of the call is unknown".to_owned()),
     };
-    let mut request = Request::new(ClientBody::Full(call.body.clone()));
+    let mut request = Request::new(call.body.clone());
     *request.method_mut() = method;
     // A forwarding proxy needs the absolute URL and the credentials.
     let proxy = call.via.as_ref().filter(|_| target.endpoint.scheme == Scheme::Http);

@@ -157,7 +157,7 @@ impl<P: Platform> Forwarder<P> {
         };
         let result = tokio::select! {
             biased;
-            result = connection.send(upstream) => result,
+            result = connection.send(upstream) => result.map_err(String::from),
             stopped = forwarding => match stopped {
                 ForwardError::ClientAborted => return AttemptResult::Truncated,
                 _ => Err("the request could not be sent in time".to_owned()),

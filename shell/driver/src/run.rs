@@ -14,6 +14,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
+use quorate_core::Config;
 use quorate_core::api::budget::Budget;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
@@ -72,7 +73,24 @@ pub struct Driver<P: Platform, M> {
 }
 
 impl<P: Platform, M: StateMachine> Driver<P, M> {
-    /// Creates a driver for a state machine that has not started yet.
+    /// Creates a driver that follows every setting of `config`, for a state machine that has not
+    /// started yet. `customize` adds the options that are not part of a configuration, such as a
+    /// [signer](DriverOptions::signing). Pass [`identity`](std::convert::identity) to add none.
+    pub fn from_config(
+        platform: P,
+        machine: M,
+        config: &Config,
+        customize: impl FnOnce(DriverOptions) -> DriverOptions,
+    ) -> Self {
+        Self::new(platform, machine, customize(DriverOptions::of(config)))
+            .with_exposure(config.exposure())
+            .with_resources(Resources::of(config))
+            .with_peer_links(PeerLinkConfig::of(config))
+            .with_monitoring(Monitoring::of(config))
+    }
+
+    /// Creates a driver that uses the flags' default values for all settings outside `options`. To
+    /// drive a [`Node`], use [`Self::from_config`].
     pub fn new(platform: P, machine: M, options: DriverOptions) -> Self {
         let (mailbox, inbox) = inbox::channels(options.queues.inputs);
         let probe = LivenessProbe::new(mailbox.control.clone());
@@ -96,7 +114,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         }
     }
 
-    /// Serves only what [`Config::exposure`](quorate_core::Config::exposure) allows. By default,
+    /// Serves only what [`Config::exposure`] allows. By default,
     /// the flags' default values apply.
     #[must_use]
     pub fn with_exposure(self, exposure: Exposure) -> Self {

@@ -79,7 +79,8 @@ pub struct DriverOptions {
 }
 
 impl DriverOptions {
-    /// Derives the options from a configuration.
+    /// Derives the options from a configuration. They are only a part of it:
+    /// [`Driver::from_config`](crate::Driver::from_config) applies all of it.
     pub fn of(config: &Config) -> Self {
         let elections = config.election_timeout.saturating_mul(2);
         Self {

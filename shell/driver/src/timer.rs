@@ -10,12 +10,13 @@ use quorate_core::base::time::Instant;
 
 use crate::platform::Platform;
 
-/// Awaits `future` for at most `timeout`. Returns `None` if the timeout elapses first.
-pub(crate) async fn with_timeout<T>(
+/// Awaits `future` for at most `timeout`, if there is one. Returns `None` if it elapses first.
+pub async fn with_timeout<T>(
     platform: &impl Platform,
-    timeout: Duration,
+    timeout: impl Into<Option<Duration>>,
     future: impl Future<Output = T>,
 ) -> Option<T> {
+    let Some(timeout) = timeout.into() else { return Some(future.await) };
     tokio::select! {
         biased;
         output = future => Some(output),

@@ -11,6 +11,7 @@ use crate::api::capacity::Capacity;
 use crate::api::corruption::CorruptionReport;
 use crate::api::health::{HealthProblem, HealthReport, HealthVerdict};
 use crate::api::migration::MigrationReport;
+use crate::api::progress;
 use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
 use crate::base::id::{ClusterId, MemberId};
@@ -41,6 +42,8 @@ pub(super) struct Responses {
     pub(super) version: VersionBody,
     /// Served only by the leader.
     pub(super) progress: Option<ProgressBody>,
+    /// Whether the server knows that resource, as every release of Quorate does.
+    pub(super) is_quorate: bool,
     pub(super) usage: Option<Usage>,
     /// Whether the member reports its usage only to root.
     pub(super) withholds_usage: bool,
@@ -68,7 +71,7 @@ pub(super) struct ListedMember {
 pub(super) struct DebugVars {
     #[serde(rename = "raft.status")]
     pub(super) raft: RaftStatus,
-    /// Absent on etcd and on earlier Quorate releases.
+    /// Absent on etcd, and on the first release of Quorate.
     pub(super) quorate: Option<MemberCondition>,
     #[serde(rename = "quorate.openings")]
     pub(super) open_access: Vec<OpenAccess>,
@@ -132,6 +135,8 @@ pub(super) struct ProgressBody {
 pub(super) struct FollowerStatus {
     pub(super) id: String,
     pub(super) role: String,
+    /// The release of Quorate with which the member last connected.
+    pub(super) version: String,
     #[serde(rename = "match")]
     matched: Option<u64>,
     behind: Option<u64>,
@@ -204,6 +209,7 @@ impl Responses {
         if let Some(id) = response.header("x-etcd-cluster-id") {
             self.cluster_id = id.to_string();
         }
+        self.is_quorate |= path == progress::PATH && matches!(response.status, 200 | 403);
         match path {
             "/health" => {
                 self.health = parse_or_default(response);

@@ -15,6 +15,7 @@ use super::status::{ClusterStatus, merge_usage};
 use crate::api::capacity::Capacity;
 use crate::api::usage;
 use crate::base::http::CallResponse;
+use crate::base::release::UNREPORTED_RELEASE;
 use crate::base::time::WallTime;
 use crate::interface::condition::Election;
 use crate::proto::cluster::MembersResponse;
@@ -255,6 +256,7 @@ fn member_report(
         client_urls: listed.client_urls.clone(),
         peer_urls: listed.peer_urls.clone(),
         votes: !learner,
+        release: follower.map(|follower| follower.version.clone()).unwrap_or_default(),
         heard: follower.is_some_and(|follower| follower.healthy),
         behind: follower.and_then(FollowerStatus::lag),
         hurdle: follower.map(|follower| follower.waits_for.clone()).unwrap_or_default(),
@@ -283,6 +285,7 @@ fn member_report(
     report.url.clone_from(url);
     report.release = match &responses.vars.quorate {
         Some(condition) => condition.version.clone(),
+        None if responses.is_quorate => format!("{UNREPORTED_RELEASE}"),
         None => format!("etcd {}", responses.version.etcdserver),
     };
     let commit = leader.map(|leader| leader.vars.raft.commit);

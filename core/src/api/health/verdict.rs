@@ -119,10 +119,11 @@ impl HealthVerdict {
     /// [`HealthReport`] adds.
     pub fn of(view: &View) -> Self {
         let activity = view.activity();
+        let is_disk_stalled = activity.is_disk_stalled && !planted!(HealthyWhileStalled);
         Self::default()
             .with(HealthProblem::OutOfService, view.is_out_of_service())
             .with(HealthProblem::DirectoryLost, activity.is_directory_lost)
-            .with(HealthProblem::DiskStalled, activity.is_disk_stalled)
+            .with(HealthProblem::DiskStalled, is_disk_stalled)
             .with(HealthProblem::DiskFull, activity.is_disk_full)
             .with(HealthProblem::AlarmCorrupt, view.alarms.has(AlarmType::Corrupt))
             .with(HealthProblem::AlarmNospace, view.alarms.has(AlarmType::Nospace))

@@ -37,7 +37,7 @@ impl HashQuery {
     pub fn read(head: &RequestHead, body: &[u8], view: &View) -> Result<Self, Reply> {
         let query = parse_hash_request(head, body)
             .map(|revision| Self { revision, current: view.keys.revision() });
-        if !view.store.is_migrating() || head.method != Method::Get {
+        if !view.mode().is_migrating() || head.method != Method::Get {
             return query;
         }
         let own_cluster = view.cluster_id.map(|id| id.to_string());
@@ -153,10 +153,11 @@ mod tests {
         keys.compact(&CompactionRequest { revision: 2, physical: false }).unwrap();
         let mut store = Store::new();
         store.begin_migration();
-        let mut keys = keys.image();
         let status = CorruptionStatus { confirmed_revision, ..CorruptionStatus::default() };
-        keys.corruption = Some(Arc::new(status));
-        View { keys, store: store.image(), cluster_id: Some(ClusterId(0xc1)), ..View::new([]) }
+        let mut view = View { keys: keys.image(), store: store.image(), ..View::new([]) };
+        view.cluster_id = Some(ClusterId(0xc1));
+        view.status_mut().corruption = Arc::new(status);
+        view
     }
 
     fn ask(view: &View, revision: i64, headers: &[(&str, &str)]) -> (u16, String) {

@@ -53,7 +53,7 @@ mod tests {
         let mut view = view();
         let offered = Some(Arc::new(BTreeMap::from([("a".into(), "content".into())])));
         let outgoing = vec![(follower, TransferStatus::default())];
-        view.keys.transfers = Some(Arc::new(Transfers { outgoing, offered, ..Default::default() }));
+        view.status_mut().transfers = Transfers { outgoing, offered, ..Default::default() };
         let call =
             chunk_request("", name, 0..0, requester, Incarnation::new(&[1; 32]), Duration::ZERO);
         let headers = call.headers.into_iter().map(|(name, value)| (name.to_lowercase(), value));

@@ -20,7 +20,9 @@ pub(crate) fn list(view: &View) -> Reply {
     });
     let mut reply = reply::with_cluster(reply::json(200, body.finish_line()), view.cluster_id);
     // `quorate join` then adds a learner through the v3 API.
-    reply.headers.extend(view.store.is_migrating().then(|| ("X-Quorate-Migrating", "true".into())));
+    reply
+        .headers
+        .extend(view.mode().is_migrating().then(|| ("X-Quorate-Migrating", "true".into())));
     reply
 }
 

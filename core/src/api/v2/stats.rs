@@ -1,13 +1,12 @@
 //! `/v2/stats`: a member's statistics about itself, its followers and its store.
 
-use alloc::format;
-use alloc::string::{String, ToString as _};
+use alloc::string::ToString as _;
 
 use crate::api::status::raft_state;
 use crate::base::http::{Reply, reply};
 use crate::base::json::{JsonWriter, ObjectWriter};
 use crate::base::time::rfc3339::Rfc3339;
-use crate::base::time::{Duration, Now};
+use crate::base::time::{Now, go_duration};
 pub use crate::compat::api::v2::stats::*;
 use crate::interface::View;
 use crate::interface::stats::{FollowerStats, Latency, MemberStats, Traffic};
@@ -139,49 +138,11 @@ fn store(StatsSources { view, watchers, .. }: StatsSources<'_>) -> Reply {
     reply::json(200, body.finish())
 }
 
-/// Formats a duration as Go does: `1h2m3.5s`, `12.5ms`, `0s`.
-fn go_duration(duration: Duration) -> String {
-    let nanos = duration.as_nanos();
-    let decimal = |nanos: u128, unit: u128| {
-        let digits = unit.ilog10() as usize;
-        let text = format!("{}.{:0digits$}", nanos / unit, nanos % unit);
-        text.trim_end_matches('0').trim_end_matches('.').to_string()
-    };
-    let minutes = duration.as_secs() / 60;
-    let seconds = decimal(nanos % 60_000_000_000, 1_000_000_000);
-    match nanos {
-        0 => "0s".to_string(),
-        1..1_000 => format!("{nanos}ns"),
-        1_000..1_000_000 => decimal(nanos, 1_000) + "µs",
-        1_000_000..1_000_000_000 => decimal(nanos, 1_000_000) + "ms",
-        _ if minutes == 0 => format!("{seconds}s"),
-        _ if minutes < 60 => format!("{minutes}m{seconds}s"),
-        _ => format!("{}h{}m{seconds}s", minutes / 60, minutes % 60),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::api::v2::fixture::{text, view};
     use crate::base::id::MemberId;
-
-    #[test]
-    fn durations_are_formatted_as_in_go() {
-        for (nanos, printed) in [
-            (0, "0s"),
-            (999, "999ns"),
-            (1_500, "1.5µs"),
-            (2_000_000, "2ms"),
-            (12_345_678, "12.345678ms"),
-            (1_000_000_000, "1s"),
-            (61_500_000_000, "1m1.5s"),
-            (3_600_000_000_000, "1h0m0s"),
-            (90_061_000_000_001, "25h1m1.000000001s"),
-        ] {
-            assert_eq!(go_duration(Duration::from_nanos(nanos)), printed);
-        }
-    }
 
     #[test]
     fn leader_stats_are_served_only_by_the_leader() {

@@ -1,7 +1,7 @@
 //! Replays the key scenarios of the transcripts recorded from etcd, with a simulated clock.
 //!
 //! Requests go through the real router, parser, store and renderer, but commands are applied at
-//! once, without a log. `tests/v2_transcripts.rs` replays all scenarios against a real process.
+//! once, without a log. `tests/v2/transcripts.rs` replays all scenarios against a real process.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::format;

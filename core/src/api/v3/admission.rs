@@ -43,7 +43,7 @@ pub fn check_in_service(view: &View) -> Result<(), Status> {
 
 /// Whether every member can apply v3 requests: it runs Quorate, or etcd 3.5 or 3.6.
 fn supports_v3(view: &View) -> bool {
-    view.cluster.nonce.is_some() || view.migration().is_some()
+    view.mode().is_pure() || view.migration().is_some()
 }
 
 /// Returns whether a new or restored cluster has yet to confirm that all members run Quorate. The

@@ -105,7 +105,7 @@ impl Credentials<'_> {
         let is_early = match self.signed {
             Some(claims) => claims.revision > view.users.revision(),
             // Among etcd, the number in a token is the index before its login.
-            None if view.store.is_migrating() => login_index(token) >= Some(view.applied),
+            None if view.mode().is_migrating() => login_index(token) >= Some(view.applied),
             None => login_index(token) > Some(view.applied),
         };
         if !view.users.enabled() {

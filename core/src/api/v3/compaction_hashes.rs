@@ -68,7 +68,6 @@ impl CompactionHashes {
     ///
     /// # Errors
     /// There is none, and the driver must run the returned task instead.
-    #[expect(clippy::result_large_err, reason = "the released signature returns the task")]
     pub fn lookup(&self, task: Task) -> Result<KvHash, Task> {
         let Task::HashKeys { revision, .. } = task else { return Err(task) };
         match self.hashes.iter().find(|(at, _)| *at == revision) {

@@ -23,6 +23,10 @@ fn legacy_address_is_https_if_its_port_has_a_certificate() {
         let settings = flag(old, "10.0.1.10:1").flag(&format!("{side}cert-file"), "c");
         assert_eq!(effective(&settings, new), "https://10.0.1.10:1", "{old}");
     }
+    let tls =
+        flag("peer-addr", "10.0.1.10:1").flag("peer-cert-file", "c").flag("peer-key-file", "k");
+    let bootstrap = validate(tls).unwrap().bootstrap().unwrap();
+    assert_eq!(bootstrap.advertise_peer_urls[0].as_str(), "https://10.0.1.10:1");
     let other_side = flag("addr", "10.0.1.10:1").flag("peer-cert-file", "c");
     assert_eq!(effective(&other_side, "advertise-client-urls"), "http://10.0.1.10:1");
 }

@@ -11,7 +11,6 @@ use super::{Replica, etcd_ttls, promote};
 use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::base::time::Now;
-use crate::config::Resources;
 use crate::interface::v3::{NodeError, NodeResponse, WriteOutcome};
 use crate::interface::{Effects, Exit, RequestFailure, Response};
 use crate::proto::log::Proposal;
@@ -43,7 +42,7 @@ impl Replica {
         let entries = self.cx.raft.to_apply(self.cx.config.bounds.apply_bytes);
         let Some(last) = entries.last().map(Entry::id) else { return false };
         for entry in entries {
-            let Context { raft, state, config, .. } = &mut self.cx;
+            let Context { raft, state, flags, .. } = &mut self.cx;
             let index = entry.index;
             assert_eq!(index, raft.applied_index() + 1, "entries are applied in log order");
             raft.applied(index);
@@ -52,8 +51,7 @@ impl Replica {
                 // from a view that may be stale.
                 let fits = |limit| keys.write_cost(proposal, limit) <= limit;
                 self.clients.proposals.contains(id)
-                    && (fits(SMALL_RESPONSE_BYTES)
-                        || fits(Resources::of(config).connection_bytes()))
+                    && (fits(SMALL_RESPONSE_BYTES) || fits(flags.connection_bytes))
             };
             match state.apply(entry, wants_response) {
                 Ok(applied) => self.handle_applied(applied, fx),
@@ -62,6 +60,8 @@ impl Replica {
             if self.cx.exit.is_some() {
                 return true;
             }
+            // A member that joins later may replay a whole migration in one batch.
+            self.data_loss.mark_if_migrating(&self.cx);
         }
         self.cx.bounds_reached.apply_bytes |= self.cx.raft.has_to_apply();
         self.cx.view_dirty = true;
@@ -205,7 +205,7 @@ impl Replica {
 
 fn cannot_apply(state: &State, index: u64, cause: &MalformedEntry) -> Exit {
     let refusal = Refusal::new(format!("cannot apply entry {index} of the log: {cause}"));
-    Exit::Fault(if state.has_v3_state {
+    Exit::Fault(if state.mode().has_v3() {
         refusal.hint("a later release may have written it: upgrade this member")
     } else {
         refusal

@@ -85,7 +85,7 @@ impl Clients {
             return cx.reply(client, Response::Keys { result, stamp: cx.index_stamp() });
         }
         // Among etcd members with only v2 data, quorum reads go through the log, as in etcd.
-        if command.verb == Verb::Get && (cx.state.cluster.nonce.is_some() || cx.is_migrating()) {
+        if command.verb == Verb::Get && cx.mode().excludes_old_etcd() {
             return self.reads.add(cx.now, client, ReadKind::Key(command));
         }
         // The API layer refuses this too, with the cause, unless its view is stale.
@@ -110,7 +110,7 @@ impl Clients {
         client: ClientId,
         write: WriteRequest,
     ) {
-        if !cx.serves_v3() {
+        if !cx.state.mode().has_v3() {
             return self.deferred.push_back((cx.now + V3_ENABLE_TIMEOUT, client, write));
         }
         let WriteRequest { proposal, user: username, auth_revision } = write;
@@ -149,7 +149,7 @@ impl Clients {
 
     /// Submits the deferred writes once the v3 API is enabled, or fails them at their deadlines.
     pub(super) fn resume_deferred(&mut self, cx: &mut Context, space: &mut Space) {
-        if cx.serves_v3() {
+        if cx.state.mode().has_v3() {
             while let Some((_, client, write)) = self.deferred.pop_front() {
                 self.add_v3(cx, space, client, write);
             }

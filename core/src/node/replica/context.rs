@@ -19,7 +19,7 @@ use crate::base::error::Refusal;
 use crate::base::id::{ClientId, LogOwner};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant, Now};
-use crate::config::{BoundsReached, Config};
+use crate::config::{BoundsReached, Config, RuntimeFlags};
 use crate::interface::{Exit, IndexStamp, Output, RequestFailure, Response};
 use crate::proto::log::{LeaseCheckpointRequest, Proposal, RaftRequest, RequestHeader};
 use crate::proto::maintenance::AlarmRequest;
@@ -40,6 +40,9 @@ use migration::MigrationContext;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Context {
     pub(crate) config: Arc<Config>,
+    /// Parsed from `config`, also after deserialization.
+    #[serde(skip)]
+    pub(super) flags: RuntimeFlags,
     pub(crate) owner: LogOwner,
     pub(super) origin: Origin,
     /// The time of the input that is being handled.
@@ -57,7 +60,7 @@ pub(crate) struct Context {
     pub(super) bounds_reached: BoundsReached,
     pub(super) activity: Activity,
     /// The activity in the last view.
-    pub(super) published_activity: Arc<Activity>,
+    published_activity: Activity,
     /// Whether readers need a new view.
     pub(super) view_dirty: bool,
     /// Responses that are sent after the next view.
@@ -112,6 +115,7 @@ impl Context {
         let start_millis = if planted!(ReuseRequestIds) { 0 } else { start_millis };
         Self {
             migration: MigrationContext::new(join_version, config.exposure().v2_keys),
+            flags: RuntimeFlags::of(&config),
             config,
             owner,
             origin: Origin::default(),
@@ -124,7 +128,7 @@ impl Context {
             last_request_id: owner.member.0 << 48 | (start_millis & 0xff_ffff_ffff) << 8,
             bounds_reached: BoundsReached::default(),
             activity: Activity::default(),
-            published_activity: Arc::default(),
+            published_activity: Activity::default(),
             view_dirty: true,
             replies: Vec::new(),
             exit: None,
@@ -147,8 +151,8 @@ impl Context {
         self.activity.has_lost_data = self.raft.integrity() == Integrity::Behind;
         self.activity.is_installing_snapshot = self.raft.is_installing();
         self.activity.is_rewriting_segments = is_rewriting_segments;
-        if self.activity != *self.published_activity {
-            self.published_activity = Arc::new(self.activity);
+        if self.activity != self.published_activity {
+            self.published_activity = self.activity;
             self.view_dirty = true;
         }
     }
@@ -224,11 +228,6 @@ impl Context {
         });
     }
 
-    /// Whether the log may hold the v3 requests of clients.
-    pub(super) fn serves_v3(&self) -> bool {
-        self.state.allows_v3_entries || self.state.is_migrating()
-    }
-
     /// The indexes in the headers of a v2 response.
     pub(super) fn index_stamp(&self) -> IndexStamp {
         IndexStamp {
@@ -270,7 +269,7 @@ impl Context {
 impl StateSnapshot {
     /// Captures a state in O(1).
     pub(crate) fn of(state: &State) -> Self {
-        let v3 = state.has_v3_state.then(|| V3State {
+        let v3 = state.mode().has_v3().then(|| V3State {
             keys: state.keys.image(),
             users: state.users.image(),
             alarms: (*state.alarms).clone(),

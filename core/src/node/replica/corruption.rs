@@ -36,7 +36,6 @@ use crate::base::disk::OpResult;
 use crate::base::id::{CallId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::{Instant, Now, WallTime};
-use crate::config::{Config, CorruptionChecks};
 use crate::interface::Effects;
 use crate::state::entry::check::CheckEntry;
 use crate::storage::checkpoint::HashProgress;
@@ -63,8 +62,8 @@ pub(super) struct CorruptionDetector {
 }
 
 impl CorruptionDetector {
-    pub(super) fn new(config: &Config, start: Start, now: Instant) -> Self {
-        let checks = CorruptionChecks::read(&config.first_start);
+    pub(super) fn new(cx: &Context, start: Start, now: Instant) -> Self {
+        let checks = cx.flags.corruption_checks;
         let is_enabled = checks.is_enabled();
         Self {
             is_enabled,
@@ -77,7 +76,7 @@ impl CorruptionDetector {
                 StateOrigin::Unread
             },
             comparison: HashComparison::new(checks.interval),
-            promotion: SelfPromotion::new(config),
+            promotion: SelfPromotion::new(&cx.config),
             // Without checks, nothing could end a quarantine. So turning them off overrides it.
             quarantine: Quarantine::new(is_enabled && start == Start::Restart),
             status: Arc::default(),
@@ -252,10 +251,9 @@ impl CorruptionDetector {
     /// When this member begins the next check, if it is the one to do so.
     fn next_check(&self, cx: &Context) -> Option<Instant> {
         let cluster = &cx.state.cluster;
-        // Without a nonce, the cluster may have etcd members.
         let may_begin = cx.is_established_leader()
             && cx.ready
-            && cluster.nonce.is_some()
+            && cx.mode().is_pure()
             && cluster.members.len() > 1
             && !self.hashing.is_busy();
         may_begin.then(|| self.schedule.due(lags(cx))).flatten()

@@ -46,7 +46,7 @@ pub(super) struct DataLossDetector {
     wait_until: Instant,
     file: IdentityFile,
     /// Whether the file marks this directory as part of a migration. The mark is never removed.
-    is_marked_migrating: bool,
+    pub(super) is_marked_migrating: bool,
     /// The boot IDs on disk. Peers must not learn of a boot ID before it is durable.
     durable_boots: Option<BootHistory>,
     retry_at: Instant,
@@ -246,12 +246,16 @@ impl DataLossDetector {
         self.durable_boots.is_some() && (!data_lost || matches!(self.file, IdentityFile::Saved))
     }
 
-    /// Starts to write the identity, if that is due.
-    pub(super) fn begin_write(&mut self, cx: &Context, ops: &mut DiskOps) -> Option<AtomicWrite> {
-        if cx.is_migrating() && !self.is_marked_migrating {
+    pub(super) fn mark_if_migrating(&mut self, cx: &Context) {
+        if !self.is_marked_migrating && cx.is_migrating() {
             self.is_marked_migrating = true;
             self.set_identity(self.identity);
         }
+    }
+
+    /// Starts to write the identity, if that is due.
+    pub(super) fn begin_write(&mut self, cx: &Context, ops: &mut DiskOps) -> Option<AtomicWrite> {
+        self.mark_if_migrating(cx);
         self.deadline().filter(|due| *due <= cx.now)?;
         self.file = IdentityFile::Writing(self.identity);
         Some(if self.is_marked_migrating {

@@ -259,7 +259,7 @@ impl KeyExpiry {
         let known = own.map_or_else(|| last_offset(cx), |(_, offset)| offset);
         self.logged_offset = Some((term, known));
         let has_changed = distance.saturating_sub(known).saturating_abs() >= SKEW_TOLERANCE_NANOS;
-        if cx.state.cluster.nonce.is_some() && has_changed {
+        if cx.mode().is_pure() && has_changed {
             let command = Command::new(Verb::Quorate, CLOCK_OFFSET_PATH);
             self.logged_offset =
                 cx.propose(Command { time: distance, ..command }).map(|_| (term, distance));

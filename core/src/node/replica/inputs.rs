@@ -153,7 +153,7 @@ impl Replica {
         cx.record_implementation(peer, intro);
         // The peer may have restarted. A new view gives it this member's current record of it.
         cx.view_dirty = true;
-        match self.peers.check(cx.now, peer, intro, cx.state.cluster.nonce, cx.is_migrating()) {
+        match self.peers.admit(cx, peer, intro) {
             Admission::Refused(cause) => self.peers.refuse(cx, peer, cause, fx),
             _ => self.check_for_data_loss(peer, intro, fx),
         }

@@ -72,11 +72,7 @@ impl OriginCheck {
         self.calls.retain(|_, (_, retry_at)| retry_at.is_none_or(|at| cx.now < at));
         let is_founder = matches!(cx.origin.kind, OriginKind::Formed { .. });
         let was_asked = self.calls.values().any(|(sender, _)| *sender == from);
-        if !is_founder
-            || was_asked
-            || cx.state.cluster.nonce.is_none()
-            || planted!(IgnoreEarlierCluster)
-        {
+        if !is_founder || was_asked || !cx.mode().is_pure() || planted!(IgnoreEarlierCluster) {
             return;
         }
         for url in urls.iter().take(MAX_CALLS - self.calls.len()) {

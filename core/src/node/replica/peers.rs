@@ -25,6 +25,7 @@ use crate::base::disk::{DiskErrorKind, OpOutput, OpResult};
 use crate::base::error::Refusal;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
+use crate::base::release::lacks_v3;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::{Effects, Exit};
@@ -58,7 +59,7 @@ pub(crate) struct KnownPeers {
     refusals: RefusalLimiter,
     /// Peers that have another data directory on record for this member.
     rejected_by: BTreeSet<MemberId>,
-    /// etcd members that would exit at the first write of this cluster.
+    /// Members whose release of etcd or Quorate cannot apply the entries of this cluster.
     incompatible: BTreeSet<MemberId>,
 }
 
@@ -97,9 +98,21 @@ impl KnownPeers {
         }
     }
 
+    /// Decides whether this member works with a peer that has introduced itself like this.
+    pub(super) fn admit(&mut self, cx: &Context, from: MemberId, intro: Introduction) -> Admission {
+        // A message from before the peer's upgrade may arrive late.
+        let record = self.known.get(&from).or_else(|| self.pending.get(&from));
+        let is_late = record.zip(intro.boots).is_some_and(|(it, boots)| !boots.holds(it.past.boot));
+        if cx.state.mode().has_v3() && intro.is_quorate_without_v3() && !is_late {
+            self.incompatible.insert(from);
+            return Admission::Refused(lacks_v3(from));
+        }
+        self.check(cx.now, from, intro, cx.state.cluster.nonce, cx.is_migrating())
+    }
+
     /// Checks a peer's introduction (its handshake) against its record, and against `local_nonce`:
     /// the random ID that the cluster adopts once all members run Quorate.
-    pub(super) fn check(
+    fn check(
         &mut self,
         now: Instant,
         from: MemberId,
@@ -238,7 +251,7 @@ impl KnownPeers {
 
     pub(super) fn check_invariants(&self) {
         let mut pending = self.pending.keys();
-        debug_assert!(pending.all(|peer| !self.known.contains_key(peer)), "a peer has one record");
+        assert!(pending.all(|peer| !self.known.contains_key(peer)), "a peer has one record");
     }
 
     /// Moves the peers in a written file from `pending` to `known`. Returns whether there were any.
@@ -318,7 +331,7 @@ impl KnownPeers {
         } else if is_from_earlier_cluster(cx, intro) {
             Admission::Refused("it belongs to an earlier cluster with the same ID".into())
         } else {
-            self.check(cx.now, from, intro, cx.state.cluster.nonce, cx.is_migrating())
+            self.admit(cx, from, intro)
         }
     }
 

@@ -100,8 +100,7 @@ pub(super) fn mark_learner(cx: &mut Context) -> bool {
 
 /// Why the leader does not promote a learner yet.
 fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker> {
-    // The cluster has a nonce once all members are known to run Quorate.
-    if cx.state.cluster.nonce.is_none() && !cx.is_migrating() {
+    if !cx.mode().excludes_old_etcd() {
         return Some(PromotionBlocker::Mixed);
     }
     if planted!(PromoteAtOnce) && !cx.raft.change_is_pending() {

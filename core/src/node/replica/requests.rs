@@ -31,7 +31,7 @@ impl Replica {
             }
             // A joining member asks whether the member list is current. With etcd members in the
             // cluster, the list is not confirmed.
-            Request::Confirm if cx.state.cluster.nonce.is_none() && self.peers.is_mixed(cx) => {
+            Request::Confirm if !cx.mode().is_pure() && self.peers.is_mixed(cx) => {
                 cx.reply(client, Response::Confirmed(MembershipConfirmation::Mixed));
             }
             _ if self.lifecycle.stop.is_stopping() => cx.fail(client, RequestFailure::Stopping),

@@ -39,7 +39,7 @@ use crate::state::cluster::identity::Incarnation;
 use crate::state::v3::keyspace::DroppedRecord;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::{
-    self, Catalog, Completion, LoadedSnapshot, SegmentFiles, SegmentVerifier,
+    Catalog, CheckpointWriter, Completion, LoadedSnapshot, SegmentFiles, SegmentVerifier,
 };
 use crate::storage::dump::StateSnapshot;
 use crate::storage::snap::{SnapshotDir, SnapshotEncoder, SnapshotWriter};
@@ -61,8 +61,6 @@ pub(super) struct Snapshots {
     files: SegmentFiles,
     /// The last snapshot on the disk.
     newest: Option<SavedSnapshot>,
-    /// The snapshot that this member is saving.
-    draft: Option<SnapshotDraft>,
     /// The compacted v3 records that were freed since the last snapshot.
     dropped: Vec<DroppedRecord>,
     /// The segments of the last snapshot whose values are still on the heap.
@@ -99,21 +97,25 @@ struct SavedSnapshot {
 enum SnapshotJob {
     #[default]
     Idle,
-    /// The applied state is being encoded as a whole.
-    Encoding { call: CallId, last: LogId, conf: ConfState, save: bool },
+    /// The applied state is being encoded as a whole. Without a draft, it is only sent.
+    Encoding { call: CallId, last: LogId, conf: ConfState, draft: Option<Box<SnapshotDraft>> },
     /// A snapshot that the leader has sent as a whole is being decoded.
     Decoding { call: CallId, snapshot: Box<Snapshot> },
-    /// A file is being written: this member's state, or the leader's that `replaces` it.
-    Saving { saver: SnapshotWriter, replaces: Option<Box<(Snapshot, StateSnapshot)>> },
-    /// The next chunk of a file is being encoded. The file has `written` bytes so far.
-    EncodingChunk { call: CallId, saver: SnapshotWriter, written: u64 },
-    /// A chunk is being written, and more follow.
-    SavingChunk { saver: SnapshotWriter, rest: SnapshotEncoder, written: u64 },
+    /// That snapshot is being written.
+    SavingDecoded { saver: SnapshotWriter, snapshot: Box<Snapshot>, state: StateSnapshot },
+    /// The next chunk of a file is being encoded.
+    EncodingChunk { call: CallId, saver: SnapshotWriter, draft: Box<SnapshotDraft> },
+    /// A file or a chunk of it is being written. `rest` has the chunks that follow.
+    Saving { saver: SnapshotWriter, rest: Option<SnapshotEncoder>, draft: Box<SnapshotDraft> },
     /// The mark is being written to the WAL.
     Marking { ticket: Ticket, last: LogId },
     /// The segments of a checkpoint are being written. Its file follows.
     #[serde(skip)]
-    WritingSegments { writer: Box<checkpoint::CheckpointWriter>, state: StateSnapshot },
+    WritingSegments {
+        writer: Box<CheckpointWriter>,
+        state: StateSnapshot,
+        draft: Box<SnapshotDraft>,
+    },
     /// The values are moving from the heap into the new segments.
     #[serde(skip)]
     Relocating(SegmentVerifier),
@@ -125,6 +127,24 @@ enum SnapshotJob {
     Converting(ConversionStage),
 }
 
+impl SnapshotJob {
+    /// The snapshot that this job saves, unless the leader has encoded it.
+    fn draft(&self) -> Option<&SnapshotDraft> {
+        match self {
+            Self::Encoding { draft, .. } => draft.as_deref(),
+            Self::EncodingChunk { draft, .. }
+            | Self::Saving { draft, .. }
+            | Self::WritingSegments { draft, .. } => Some(draft),
+            _ => None,
+        }
+    }
+
+    /// Whether this job reads or saves a snapshot from etcd.
+    fn converts(&self) -> bool {
+        matches!(self, Self::Converting(_)) || self.draft().is_some_and(|it| it.received.is_some())
+    }
+}
+
 impl Snapshots {
     /// Starts idle at the index `applied`. A snapshot is due after `count` more entries.
     pub(super) fn new(dir: SnapshotDir, files: SegmentFiles, applied: u64, count: u64) -> Self {
@@ -133,7 +153,6 @@ impl Snapshots {
             dir,
             files,
             newest: None,
-            draft: None,
             dropped: Vec::new(),
             unmapped: Vec::new(),
             counted_index: applied,
@@ -191,7 +210,7 @@ impl Snapshots {
     pub(super) fn is_copyable(&self) -> bool {
         let holds_data = matches!(
             self.job,
-            SnapshotJob::SavingChunk { .. }
+            SnapshotJob::Saving { rest: Some(_), .. }
                 | SnapshotJob::WritingSegments { .. }
                 | SnapshotJob::Relocating(_)
                 | SnapshotJob::Downloading(_)
@@ -250,7 +269,20 @@ impl Snapshots {
     }
 
     pub(super) fn check_invariants(&self, cx: &Context) {
-        assert!(self.counted_index <= cx.raft.applied_index(), "only applied entries are counted");
+        let applied = cx.raft.applied_index();
+        assert!(self.counted_index <= applied, "only applied entries are counted");
+        assert!(self.newest.iter().all(|it| it.last.index <= applied), "a snapshot is applied");
+        assert!(self.unmapped.is_empty() || self.catalog().is_some(), "segments have a catalog");
+        let has_database = self.spool.as_ref().is_some_and(Spool::is_complete);
+        assert!(!self.job.converts() || has_database, "a conversion has the whole database");
+        let installs = match self.job {
+            SnapshotJob::Decoding { .. }
+            | SnapshotJob::SavingDecoded { .. }
+            | SnapshotJob::Downloading(_) => true,
+            _ => self.job.converts(),
+        };
+        assert!(!installs || cx.raft.is_installing(), "Raft waits for an installation");
+        self.check_counters();
     }
 
     /// Continues the transfers, and starts the next job if one is due.
@@ -291,7 +323,7 @@ impl Snapshots {
         let mut installed = None;
         match (&self.job, completion) {
             (
-                SnapshotJob::Saving { .. } | SnapshotJob::SavingChunk { .. },
+                SnapshotJob::Saving { .. } | SnapshotJob::SavingDecoded { .. },
                 Completion::Disk(done),
             ) => {
                 installed = self.handle_file_written(cx, log, done, fx);

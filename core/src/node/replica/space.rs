@@ -146,7 +146,7 @@ impl Space {
         let index = keys.index_bytes().saturating_sub(unreadable) + keys.lease_bytes();
         let heap = cx.state.store.as_image().bytes().saturating_add(index);
         let heap = heap.saturating_add(unsaved_bytes);
-        self.quota.observe_heap(heap, tombstone_bytes, cx.config.first_start.memory());
+        self.quota.observe_heap(heap, tombstone_bytes, cx.flags.memory);
         let bytes = self.quota_bytes(cx);
         let should_report = self.quota.should_report(cx.now, bytes);
         fx.out.extend(self.quota.take_note(bytes).map(Output::Note));

@@ -68,7 +68,8 @@ impl Versions {
             self.has_v2_peer = true;
             cx.view_dirty = true;
         }
-        *self.v3_support.entry(peer).or_default() |= intro.knows_v3;
+        // The last report counts, because the peer may have been rolled back.
+        self.v3_support.insert(peer, intro.knows_v3);
     }
 
     pub(super) const fn next_poll(&self) -> Instant {

@@ -26,6 +26,13 @@ pub struct Introduction {
     pub evidence: Option<KnownPeer>,
 }
 
+impl Introduction {
+    /// Whether the sender runs the first release of Quorate, which has only the v2 API.
+    pub(crate) const fn is_quorate_without_v3(self) -> bool {
+        self.incarnation.is_some() && !self.knows_v3
+    }
+}
+
 /// The content of the identity file in a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {

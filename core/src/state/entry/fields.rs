@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use bytes::Bytes;
+use prost::encoding::decode_varint;
 
 // Wire types: the lowest three bits of a field's key.
 const VARINT: u64 = 0;
@@ -65,30 +66,12 @@ impl<'a> FieldReader<'a> {
 
     #[inline(always)]
     fn varint(&mut self) -> Result<u64, ProtoError> {
-        match self.data.get(self.at) {
-            // Most numbers are small.
-            Some(byte) if *byte < 0x80 => {
-                self.at += 1;
-                Ok(u64::from(*byte))
-            }
-            _ => self.long_varint(),
-        }
-    }
-
-    fn long_varint(&mut self) -> Result<u64, ProtoError> {
-        let mut number = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = *self.data.get(self.at).ok_or(TRUNCATED)?;
-            self.at += 1;
-            if shift == 63 && byte > 1 {
-                break;
-            }
-            number |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(number);
-            }
-        }
-        Err(ProtoError("a number is too long"))
+        let mut rest = &self.data[self.at..];
+        // A number has at most ten bytes.
+        let error = if rest.len() < 10 { TRUNCATED } else { ProtoError("a number is too long") };
+        let number = decode_varint(&mut rest).or(Err(error))?;
+        self.at = self.data.len() - rest.len();
+        Ok(number)
     }
 }
 

@@ -9,6 +9,7 @@ use super::{Applied, State};
 use crate::proto::log::Proposal;
 use crate::proto::maintenance::AlarmAction;
 use crate::state::cluster::entry::ClusterEntry;
+use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::version::Version;
 
 /// The lowest cluster version that begins a migration.
@@ -35,7 +36,7 @@ pub(super) fn is_read(proposal: &Proposal) -> bool {
 impl State {
     /// Begins the migration, unless the cluster has a nonce or v3 state already.
     pub(super) fn begin_migration(&mut self) {
-        if !self.has_v3_state && self.cluster.nonce.is_none() {
+        if self.mode() == ClusterMode::Mixed {
             self.store.begin_migration();
             self.has_v3_state = true;
         }
@@ -68,7 +69,6 @@ impl State {
         self.users.end_migration();
         Arc::make_mut(&mut self.alarms).forget_origins();
         self.cluster.mark_learners(&mut self.store);
-        self.enable_v3();
     }
 
     /// Applies an entry of etcd 3.5 or later. It does so after the migration too, because its

@@ -84,9 +84,9 @@ fn v3_request_is_malformed_until_v3_is_enabled() {
     let mut state = State::new(Store::new(), 0);
     apply(&mut state, v2(Verb::Quorate, NONCE_PATH, &alloc::format!("{}", Nonce::new(&[1; 32]))));
     assert!(matches!(state.apply(put("x"), |_, _, _| true), Err(MalformedEntry::Request(_))));
-    assert!(!state.has_v3_state && !state.allows_v3_entries);
+    assert_eq!(state.mode(), ClusterMode::PureV2);
     let mut state = v3_state();
-    assert!(state.has_v3_state && state.allows_v3_entries);
+    assert_eq!(state.mode(), ClusterMode::Restored);
     let checkpoint = v3(Proposal::LeaseCheckpoint(LeaseCheckpointRequest::default()));
     assert!(matches!(apply(&mut state, checkpoint), Applied::LeaseCheckpoint { id: ID }));
 }

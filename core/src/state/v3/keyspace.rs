@@ -61,10 +61,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::base::activity::Activity;
-use crate::base::corruption::CorruptionStatus;
-use crate::base::migration::MigrationStatus;
-use crate::base::transfer::Transfers;
+use crate::base::status::MemberStatus;
 use crate::state::tree::Tree;
 use history::ChangeHistory;
 use record::KeyRecord;
@@ -133,16 +130,9 @@ impl Default for Keyspace {
 #[derive(Clone)]
 pub struct KeyspaceImage {
     state: Arc<KeyspaceState>,
-    /// The progress of sending a checkpoint to followers, or of fetching one from the leader. It is
-    /// unrelated to the keys, and set only in a published `View`. It is stored here because `View`
-    /// cannot gain a field: code written for earlier releases builds it with a struct literal.
-    pub(crate) transfers: Option<Arc<Transfers>>,
-    /// Likewise set only in a published `View`.
-    pub(crate) activity: Option<Arc<Activity>>,
-    /// Likewise set only in a published `View`.
-    pub(crate) corruption: Option<Arc<CorruptionStatus>>,
-    /// Likewise set only in a published `View`.
-    pub(crate) migration: Option<Arc<MigrationStatus>>,
+    /// Belongs to `View`, and no other code may use it. `View` cannot gain a field, because programs
+    /// build it with a struct literal.
+    pub(crate) view_status: Option<Arc<MemberStatus>>,
 }
 
 #[derive(Clone)]
@@ -210,13 +200,7 @@ impl KeyspaceState {
 impl KeyspaceImage {
     fn new(state: KeyspaceState) -> Self {
         assert!(state.compacted <= state.revision, "the compacted revision is in the future");
-        Self {
-            state: Arc::new(state),
-            transfers: None,
-            activity: None,
-            corruption: None,
-            migration: None,
-        }
+        Self { state: Arc::new(state), view_status: None }
     }
 
     fn state(&self) -> &KeyspaceState {

@@ -2,7 +2,6 @@
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::num::NonZeroU64;
 
@@ -14,6 +13,7 @@ use crate::state::v3::keyspace::segment::{SegmentId, SegmentLoader};
 use crate::state::v3::keyspace::{DroppedRecord, RecordId};
 use crate::storage::catalog::{Catalog, Manifest, SegmentInfo};
 use crate::storage::dump::{self, StateSnapshot};
+use crate::storage::error::{DecodeError, corrupt};
 
 /// The content of a snapshot file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -35,25 +35,23 @@ pub(crate) fn listed_segments(data: &[u8]) -> Vec<SegmentId> {
 }
 
 /// Loads snapshot data of any version. Long values stay in `data` or in the verified `segments`.
-///
-/// # Errors
-/// Returns a message if the data is damaged or was written by a later release.
 pub(crate) fn load(
     data: &Bytes,
     segments: &BTreeMap<SegmentId, Bytes>,
-) -> Result<LoadedSnapshot, String> {
+) -> Result<LoadedSnapshot, DecodeError> {
     let len = data.len() as u64;
     let Some(manifest) = dump::manifest(data) else {
-        let state = StateSnapshot::decode_shared(data)?;
+        let state = StateSnapshot::try_decode(data, Some(data))?;
         return Ok(LoadedSnapshot { state, catalog: None, dropped: Vec::new(), len });
     };
-    let manifest = Manifest::decode(manifest).map_err(|error| format!("the manifest: {error}"))?;
+    let manifest =
+        Manifest::decode(manifest).map_err(|error| corrupt(format!("the manifest: {error}")))?;
     let mut loader = SegmentLoader::new(manifest.outline);
     let mut catalog = Catalog::default();
     for listed in manifest.segments {
         let found =
             NonZeroU64::new(listed.id).and_then(|id| segments.get_key_value(&SegmentId(id)));
-        let (&id, file) = found.ok_or("the manifest lists an unknown segment")?;
+        let (&id, file) = found.ok_or_else(|| corrupt("the manifest lists an unknown segment"))?;
         let len = file.len() as u64;
         let segment = SegmentInfo {
             id,
@@ -64,11 +62,12 @@ pub(crate) fn load(
             garbage: listed.garbage.min(len),
         };
         let added = loader.add(id, file, segment.dropped());
-        added.map_err(|cause| format!("{}: {cause}", id.path()))?;
+        added.map_err(|cause| corrupt(format!("{}: {cause}", id.path())))?;
         catalog.segments.push(segment);
     }
-    let (keys, dropped) = loader.finish().map_err(|cause| format!("the manifest: {cause}"))?;
+    let (keys, dropped) =
+        loader.finish().map_err(|cause| corrupt(format!("the manifest: {cause}")))?;
     catalog.revision = keys.revision();
-    let state = StateSnapshot::decode_with_keys(data, &keys).map_err(|error| error.to_string())?;
+    let state = StateSnapshot::decode_with_keys(data, &keys)?;
     Ok(LoadedSnapshot { state, catalog: Some(catalog), dropped, len })
 }

@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
-use alloc::string::{String, ToString as _};
+use alloc::string::ToString as _;
 use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Range;
@@ -17,8 +17,9 @@ use crate::state::v3::keyspace::segment::{self, EncodedSegment, SegmentId};
 use crate::state::v3::keyspace::{DroppedRecord, KeyRows, KeyspaceImage};
 use crate::storage::catalog::{Catalog, SegmentInfo};
 use crate::storage::dump::StateSnapshot;
+use crate::storage::error::{DecodeError, corrupt};
 use crate::storage::etcd_snapshot::{ConversionError, ReceivedSnapshot};
-use crate::storage::snap;
+use crate::storage::snap::{self, SnapError};
 
 /// The bytes of records that one task hashes. A process that exits waits for a running task.
 const HASH_STEP_BYTES: usize = 8 << 20;
@@ -70,7 +71,7 @@ pub(crate) enum ResultKind {
         rest: PendingRows,
     },
     Intact(bool),
-    Loaded(Result<LoadedSnapshot, String>),
+    Loaded(Result<LoadedSnapshot, DecodeError>),
     Hashed(HashProgress),
     Converted(Result<StateSnapshot, ConversionError>),
 }
@@ -118,6 +119,7 @@ impl TaskKind {
     pub(super) fn run(self) -> ResultKind {
         match self {
             Self::Plan { keys, mut catalog, dropped, sizes } => {
+                assert!(catalog.revision <= keys.revision(), "a checkpoint follows the last one");
                 catalog.drop_records(dropped);
                 let rows = PendingRows { rows: Some(keys.rows_after(catalog.revision)) };
                 catalog.revision = keys.revision();
@@ -150,7 +152,10 @@ impl TaskKind {
             }
             Self::VerifySnapshot(file) => ResultKind::Intact(snap::decode(&file).is_ok()),
             Self::Load { file, segments } => {
-                let decoded = snap::decode(&file).map_err(|error| error.to_string());
+                let decoded = snap::decode(&file).map_err(|error| match error {
+                    SnapError::Version(_) => DecodeError::LaterFormat(error.to_string()),
+                    SnapError::Magic | SnapError::Damaged => corrupt(error),
+                });
                 ResultKind::Loaded(decoded.and_then(|(_, file)| load(&file.data, &segments)))
             }
             Self::Convert { snapshot, database } => {
@@ -206,7 +211,9 @@ impl fmt::Debug for CheckpointResult {
                 write!(f, "Encoded({:?})", segment.as_ref().map(|segment| segment.id.name()))
             }
             ResultKind::Intact(is_intact) => write!(f, "Intact({is_intact})"),
-            ResultKind::Loaded(loaded) => write!(f, "Loaded({:?})", loaded.as_ref().map(drop)),
+            ResultKind::Loaded(loaded) => {
+                write!(f, "Loaded({:?})", loaded.as_ref().map(drop).map_err(DecodeError::to_string))
+            }
             ResultKind::Hashed(progress) => progress.fmt(f),
             ResultKind::Converted(state) => write!(f, "Converted({:?})", state.as_ref().map(drop)),
         }

@@ -138,6 +138,7 @@ impl CheckpointWriter {
 
     /// Returns the catalog of the checkpoint, and the segments that no earlier checkpoint lists.
     pub(crate) fn finish(self) -> (Catalog, Vec<SegmentId>) {
+        assert!(self.rows.is_none() && self.rewrites.is_empty(), "all segments are written");
         (self.catalog, self.new_segments)
     }
 
@@ -166,6 +167,7 @@ impl CheckpointWriter {
                 if let CheckpointStage::Merging(run, _) = &self.stage {
                     self.catalog.segments.splice(run.clone(), listed);
                 } else if let Some(listed) = listed {
+                    assert!(listed.last.revision <= self.catalog.revision, "records are planned");
                     self.catalog.segments.push(listed);
                     self.rows = Some(rest.clone());
                 }

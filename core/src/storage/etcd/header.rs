@@ -9,6 +9,7 @@ use super::{cluster_version, downgrade_target, read_bucket};
 use crate::base::id::MemberId;
 use crate::proto::bbolt::read::Database;
 use crate::state::cluster::version::Version;
+use crate::storage::error::{DecodeError, corrupt};
 
 /// The content of the buckets `meta` and `cluster`.
 #[derive(Debug)]
@@ -28,13 +29,12 @@ struct ConfState {
 }
 
 impl DatabaseHeader {
-    /// Fails with a message if the database is damaged.
-    pub(crate) fn read(file: &[u8]) -> Result<Self, String> {
-        let database = Database::open(file).map_err(|error| error.to_string())?;
+    pub(crate) fn read(file: &[u8]) -> Result<Self, DecodeError> {
+        let database = Database::open(file).map_err(corrupt)?;
         let meta = read_bucket(&database, "meta")?;
         let index = meta.get(&b"consistent_index"[..]).and_then(|bytes| bytes.first_chunk());
         let conf = meta.get(&b"confState"[..]).map(|json| serde_json::from_slice(json));
-        let conf: Option<ConfState> = conf.transpose().map_err(|error| error.to_string())?;
+        let conf: Option<ConfState> = conf.transpose().map_err(corrupt)?;
         let learners = conf.and_then(|conf| conf.learners).unwrap_or_default();
         Ok(Self {
             index: index.copied().map_or(0, u64::from_be_bytes),
@@ -50,5 +50,5 @@ impl DatabaseHeader {
 /// # Errors
 /// A message, if the database is damaged.
 pub fn consistent_index(file: &[u8]) -> Result<u64, String> {
-    DatabaseHeader::read(file).map(|header| header.index)
+    DatabaseHeader::read(file).map(|header| header.index).map_err(|error| error.to_string())
 }

@@ -16,6 +16,7 @@ use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
 use crate::raft::{Entry, HardState};
 use crate::state::entry::raft_state::{decode_entry, decode_hard_state};
+use crate::storage::error::{DecodeError, corrupt};
 
 const METADATA_TYPE: i64 = 1;
 const ENTRY_TYPE: i64 = 2;
@@ -134,7 +135,7 @@ impl EtcdLog {
         is_valid
     }
 
-    fn apply_record(&mut self, record: &Record) -> Result<(), String> {
+    fn apply_record(&mut self, record: &Record) -> Result<(), DecodeError> {
         let data = record.data.clone().unwrap_or_default();
         match record.kind {
             CRC_TYPE => {}
@@ -142,7 +143,9 @@ impl EtcdLog {
                 let Metadata { member, cluster } = or_decode_error(Metadata::decode(data))?;
                 let owner = LogOwner { member: MemberId(member), cluster: ClusterId(cluster) };
                 if self.owner.replace(owner).is_some_and(|before| before != owner) {
-                    return Err("the record belongs to another member than those before it".into());
+                    return Err(corrupt(
+                        "the record belongs to another member than those before it",
+                    ));
                 }
             }
             ENTRY_TYPE => self.append_entry(or_decode_error(decode_entry(data))?)?,
@@ -151,21 +154,23 @@ impl EtcdLog {
                 let SnapshotMark { index, term } = or_decode_error(SnapshotMark::decode(data))?;
                 self.snapshots.push(LogId { term, index });
             }
-            other => return Err(alloc::format!("unknown record type {other}")),
+            other => return Err(corrupt(format_args!("unknown record type {other}"))),
         }
         Ok(())
     }
 
     /// The checksum does not cover a record's type. So this rejects content that etcd never writes,
     /// which indicates a corrupt type.
-    fn apply_hard_state(&mut self, data: &Bytes) -> Result<(), String> {
+    fn apply_hard_state(&mut self, data: &Bytes) -> Result<(), DecodeError> {
         let state = or_decode_error(decode_hard_state(data.clone()))?;
         let before = self.hard_state;
         if or_decode_error(HardStateFields::decode(data.clone()))?.encode_to_vec() != *data {
-            return Err("a hard state has unexpected content".into());
+            return Err(corrupt("a hard state has unexpected content"));
         }
         if state.term < before.term || state.commit < before.commit {
-            return Err("a hard state has a lower term or commit index than the one before".into());
+            return Err(corrupt(
+                "a hard state has a lower term or commit index than the one before",
+            ));
         }
         self.hard_state = state;
         Ok(())
@@ -173,9 +178,9 @@ impl EtcdLog {
 
     /// Appends an entry, or overwrites the log from its index on. After a snapshot from the leader
     /// there may be a gap, which invalidates the entries before it.
-    fn append_entry(&mut self, mut entry: Entry) -> Result<(), String> {
+    fn append_entry(&mut self, mut entry: Entry) -> Result<(), DecodeError> {
         if entry.index == 0 || entry.term == 0 {
-            return Err("an entry has index 0 or term 0".into());
+            return Err(corrupt("an entry has index 0 or term 0"));
         }
         if entry.index <= self.applied {
             translate(core::slice::from_mut(&mut entry));
@@ -188,20 +193,20 @@ impl EtcdLog {
             Some(keep) if keep <= self.entries.len() => {
                 let replaced = self.entries.get(keep);
                 if replaced.is_some_and(|old| old.term >= entry.term && *old != entry) {
-                    return Err("an entry replaces one whose term is not lower".into());
+                    return Err(corrupt("an entry replaces one whose term is not lower"));
                 }
                 self.entries.truncate(keep);
             }
             _ => self.entries.clear(),
         }
         if self.entries.last().is_some_and(|last| last.term > entry.term) {
-            return Err("an entry has a lower term than the one before".into());
+            return Err(corrupt("an entry has a lower term than the one before"));
         }
         self.entries.push(entry);
         Ok(())
     }
 }
 
-fn or_decode_error<T, E: core::fmt::Display>(result: Result<T, E>) -> Result<T, String> {
-    result.map_err(|error| alloc::format!("cannot decode a record: {error}"))
+fn or_decode_error<T, E: core::fmt::Display>(result: Result<T, E>) -> Result<T, DecodeError> {
+    result.map_err(|error| corrupt(format_args!("cannot decode a record: {error}")))
 }

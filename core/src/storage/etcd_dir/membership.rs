@@ -15,6 +15,7 @@ use crate::base::id::LogId;
 use crate::raft::{ConfState, Entry, EntryKind, Snapshot};
 use crate::state::cluster::Cluster;
 use crate::state::entry::request::EntryRequest;
+use crate::storage::error::corrupt;
 use crate::storage::etcd_snapshot::store_of;
 
 /// Returns the snapshot at `index`, where the database with the members of `cluster` ends, and
@@ -42,7 +43,7 @@ pub(super) fn snapshot_at(
     };
     let conf = ConfState { voters: ids(false), learners: ids(true) };
     if conf.voters.is_empty() {
-        return Err(refusals::damaged_database("db", "it lists no voting member"));
+        return Err(refusals::unreadable_database("db", &corrupt("it lists no voting member")));
     }
     Ok(Snapshot { last, conf, data: store_of(cluster).image().encode() })
 }

@@ -2,8 +2,10 @@
 
 use alloc::format;
 use alloc::string::String;
+use core::fmt::Display;
 
 use crate::base::error::Refusal;
+use crate::storage::error::DecodeError;
 use crate::storage::etcd::LATER_FORMAT_HINT;
 
 const UNCHANGED_HINT: &str = "nothing was imported, and etcd's directory was not changed";
@@ -25,7 +27,7 @@ pub(super) fn missing_segment(before: &str, after: &str) -> Refusal {
         .hint("import another member, or an intact copy of this one")
 }
 
-pub(super) fn damaged(file: &str, at: usize, cause: &str) -> Refusal {
+pub(super) fn damaged(file: &str, at: usize, cause: impl Display) -> Refusal {
     refusal(format!("etcd's log is damaged: {file} at offset {at}: {cause}"))
         .hint("a crash does not cause this; import another member, or an intact copy of this one")
 }
@@ -50,16 +52,24 @@ pub(super) fn truncated_log(commit: u64, last: u64) -> Refusal {
         .hint("the end of the log is lost; import another member, or an intact copy of this one")
 }
 
-pub(super) fn unsupported_entry(index: u64, cause: &str) -> Refusal {
+pub(super) fn unsupported_entry(index: u64, cause: impl Display) -> Refusal {
     refusal(format!("entry {index} of etcd's log cannot be applied: {cause}"))
         .hint("only data of etcd 2.0 to 3.7 can be imported")
         .hint("if it is a request of the v3 API, the file 'db' must be beside the snapshots")
 }
 
-pub(super) fn damaged_database(file: &str, cause: &str) -> Refusal {
-    refusal(format!("etcd's database {file} is damaged: {cause}"))
-        .hint("it has the keys of the v3 API; a crash does not cause this")
-        .hint("import another member, or an intact copy of this one")
+pub(super) fn unreadable_database(file: &str, error: &DecodeError) -> Refusal {
+    match error {
+        DecodeError::Corrupt(cause) => {
+            refusal(format!("etcd's database {file} is damaged: {cause}"))
+                .hint("it has the keys of the v3 API; a crash does not cause this")
+                .hint("import another member, or an intact copy of this one")
+        }
+        DecodeError::LaterFormat(cause) => {
+            refusal(format!("etcd's database {file} cannot be read: {cause}"))
+                .hint(LATER_FORMAT_HINT)
+        }
+    }
 }
 
 pub(super) fn database_mismatch(database: u64, snapshot: u64, last: u64) -> Refusal {
@@ -69,10 +79,6 @@ pub(super) fn database_mismatch(database: u64, snapshot: u64, last: u64) -> Refu
     ))
     .hint("they are of different times, or the end of the log is lost")
     .hint("import another member, or start etcd once on this directory and stop it again")
-}
-
-pub(super) fn later_format(file: &str, cause: &str) -> Refusal {
-    refusal(format!("etcd's database {file} cannot be read: {cause}")).hint(LATER_FORMAT_HINT)
 }
 
 pub(super) fn pending_membership_change(entry: u64, database: u64) -> Refusal {

@@ -89,10 +89,10 @@ struct Database {
 
 impl Database {
     fn read(name: String, file: &Bytes, heap_limit: Option<u64>) -> Result<Self, Refusal> {
-        etcd::check_format(file).map_err(|cause| refusals::later_format(&name, &cause))?;
         let state = match heap_limit {
             Some(limit) => migration::read_database(&name, file, limit)?,
-            None => etcd::read(file).map_err(|cause| refusals::damaged_database(&name, &cause))?,
+            None => etcd::try_read(file)
+                .map_err(|cause| refusals::unreadable_database(&name, &cause))?,
         };
         Ok(Self { name, file: file.clone(), state })
     }
@@ -103,7 +103,7 @@ impl Database {
 
     fn members(&self) -> Result<Cluster, Refusal> {
         etcd::read_members(&self.file)
-            .map_err(|cause| refusals::damaged_database(&self.name, &cause))
+            .map_err(|cause| refusals::unreadable_database(&self.name, &cause))
     }
 }
 

@@ -4,7 +4,6 @@
 //! v2 store up to the database's last entry, and the two are merged into a new snapshot. The rest
 //! of the log is kept, and the member applies it when it starts.
 
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -23,6 +22,7 @@ use crate::state::v2::auth;
 use crate::state::v2::store::{Command, LeaderClock, Store, StoreImage, Verb};
 use crate::state::v3::auth::password;
 use crate::storage::dump::StateSnapshot;
+use crate::storage::error::{DecodeError, corrupt};
 use crate::storage::etcd::EtcdDatabaseState;
 
 /// The directory of the clients' keys in the v2 store.
@@ -104,9 +104,11 @@ struct V2Replay {
 }
 
 impl V2Replay {
-    fn new(before: Option<&Snapshot>) -> Result<Self, String> {
+    fn new(before: Option<&Snapshot>) -> Result<Self, DecodeError> {
         let store = match before {
-            Some(snapshot) => Store::from_image(StoreImage::decode(&snapshot.data)?),
+            Some(snapshot) => {
+                Store::from_image(StoreImage::decode(&snapshot.data).map_err(corrupt)?)
+            }
             None => Store::new(),
         };
         let cluster = Cluster::from_image(store.as_image());

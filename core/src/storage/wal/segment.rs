@@ -51,9 +51,9 @@ pub(super) fn read<E>(
 
 /// Returns the offset after the last non-zero byte. Skips the preallocated zeros block by block.
 fn written_len(file: &[u8]) -> u64 {
-    const BLOCK_BYTES: usize = 256;
-    let is_zero = |block: &&[u8]| block.iter().fold(0, |all, byte| all | byte) == 0;
-    let zeros = BLOCK_BYTES * file.rchunks_exact(BLOCK_BYTES).take_while(is_zero).count();
+    // Slices are compared by `memcmp`, which is fast in an unoptimized build too.
+    const ZEROS: &[u8] = &[0; 4096];
+    let zeros = ZEROS.len() * file.rchunks_exact(ZEROS.len()).take_while(|it| *it == ZEROS).count();
     let rest = &file[..file.len() - zeros];
     rest.iter().rposition(|byte| *byte != 0).map_or(0, |at| at as u64 + 1)
 }

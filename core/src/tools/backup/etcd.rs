@@ -11,6 +11,7 @@ use crate::base::id::{ClusterId, LogId, MemberId};
 use crate::base::time::WallTime;
 use crate::state::v2::store::Store;
 use crate::storage::dump::StateSnapshot;
+use crate::storage::error::DecodeError;
 use crate::storage::etcd;
 
 const HASH_LEN: usize = 32;
@@ -86,9 +87,12 @@ fn decode_database(
     database: &Bytes,
     hash: &[u8],
 ) -> Result<(BackupHeader, StateSnapshot), Refusal> {
-    etcd::check_format(database)
-        .map_err(|cause| refusals::unreadable(name, &cause).hint(etcd::LATER_FORMAT_HINT))?;
-    let imported = etcd::read(database).map_err(|cause| damaged(name, &cause))?;
+    let imported = etcd::try_read(database).map_err(|error| match error {
+        DecodeError::Corrupt(cause) => damaged(name, &cause),
+        DecodeError::LaterFormat(cause) => {
+            refusals::unreadable(name, &cause).hint(etcd::LATER_FORMAT_HINT)
+        }
+    })?;
     let store = Store::new().image();
     let store_index = store.index();
     let dump = StateSnapshot { store, v3: Some(imported.v3) };

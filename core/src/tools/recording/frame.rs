@@ -9,7 +9,7 @@ use thiserror::Error;
 
 use super::{RecordedEvent, RecordingHeader};
 
-const MAGIC: &[u8] = b"quorate recording 9\n";
+const MAGIC: &[u8] = b"quorate recording 10\n";
 
 /// The start of the first line, which is the same in all layouts.
 const MAGIC_PREFIX: &[u8] = b"quorate recording ";

@@ -7,13 +7,17 @@ use bytes::Bytes;
 use quorate_core::base::http::CallResponse;
 use quorate_core::tools::client::{EndpointError, Endpoints};
 use quorate_shell::Platform;
+use quorate_shell::outbound::{HttpClient, PendingResponse};
+use quorate_shell::timer::with_timeout;
 use serde::Deserialize;
 
-use super::connection::{ConnectionPool, PendingResponse, TransportError, with_timeout};
+use super::transport_error::TransportError;
 use super::{Request, decode, discovery};
 use crate::console::Console;
 use crate::failure::{BAD_CONNECTION, CliError, RequestError};
 use crate::settings::Settings;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A member, as `/v2/members` lists it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -41,7 +45,7 @@ struct ErrorBody {
 
 /// An HTTP client for all endpoints of a cluster.
 pub(crate) struct ClusterClient<P> {
-    connections: ConnectionPool<P>,
+    http: HttpClient<P>,
     endpoints: Mutex<Endpoints>,
     credentials: Option<String>,
     timeout: Option<Duration>,
@@ -69,7 +73,7 @@ impl<P: Platform> ClusterClient<P> {
         let name = settings.domain.clone().filter(|_| !settings.insecure_discovery);
         let nonzero = |time: Duration| (time > Duration::ZERO).then_some(time);
         Ok(Self {
-            connections: ConnectionPool::new(platform, name),
+            http: HttpClient::new(platform, name),
             endpoints: Mutex::new(Endpoints::new(urls)),
             credentials,
             timeout: nonzero(settings.timeout),
@@ -89,7 +93,7 @@ impl<P: Platform> ClusterClient<P> {
     }
 
     pub(crate) const fn platform(&self) -> &P {
-        self.connections.platform()
+        self.http.platform()
     }
 
     /// Lists the members of the cluster.
@@ -174,7 +178,7 @@ impl<P: Platform> ClusterClient<P> {
                     return Err(all_failed(attempt.causes(), request.retryable, unreachable));
                 };
                 let result = match self.start_request(&url, request).await {
-                    Ok(incoming) => incoming.collect(&mut on_chunk).await,
+                    Ok(incoming) => self.collect(incoming, &mut on_chunk).await,
                     Err(error) => Err(error),
                 };
                 let failure = match result {
@@ -200,7 +204,7 @@ impl<P: Platform> ClusterClient<P> {
             }
         };
         let timeout = self.total_timeout.filter(|_| !request.long_poll);
-        with_timeout(timeout, sending).await.unwrap_or_else(|| {
+        with_timeout(self.platform(), timeout, sending).await.unwrap_or_else(|| {
             Err(RequestError {
                 unreachable: true,
                 ..RequestError::new("context deadline exceeded")
@@ -239,8 +243,8 @@ impl<P: Platform> ClusterClient<P> {
         url: &str,
         request: &Request,
     ) -> Result<CallResponse, String> {
-        let sending = async { self.start_request(url, request).await?.collect(|_| {}).await };
-        match with_timeout(self.total_timeout, sending).await {
+        let sending = async { self.collect(self.start_request(url, request).await?, |_| {}).await };
+        match with_timeout(self.platform(), self.total_timeout, sending).await {
             Some(result) => result.map_err(|error| error.cause),
             None => Err("context deadline exceeded".to_owned()),
         }
@@ -253,11 +257,32 @@ impl<P: Platform> ClusterClient<P> {
     ) -> Result<PendingResponse, TransportError> {
         self.debug_print(|| curl_command(url, request));
         let timeout = self.timeout.filter(|_| !request.long_poll);
-        let sending = self.connections.send(url, request, self.credentials.as_deref());
-        with_timeout(timeout, sending).await.unwrap_or_else(|| {
+        let (server, message) = request
+            .to_message(url, self.credentials.as_deref())
+            .map_err(|cause| TransportError { cause, unsent: true, unreachable: false })?;
+        let sending = self.http.send(&server, message, CONNECT_TIMEOUT);
+        let Some(result) = with_timeout(self.platform(), timeout, sending).await else {
             let cause = format!("client: endpoint {url} exceeded header timeout");
-            Err(TransportError { cause, unsent: false, unreachable: false })
-        })
+            return Err(TransportError { cause, unsent: false, unreachable: false });
+        };
+        result.map_err(|error| TransportError::new(&server, error))
+    }
+
+    /// Reads a body of any size, and calls `on_chunk` with the length of each chunk.
+    async fn collect(
+        &self,
+        mut incoming: PendingResponse,
+        mut on_chunk: impl FnMut(usize),
+    ) -> Result<CallResponse, TransportError> {
+        let mut body = Vec::new();
+        while let Some(chunk) = incoming.next_chunk().await {
+            let chunk = chunk.map_err(TransportError::broken)?;
+            on_chunk(chunk.len());
+            body.extend_from_slice(&chunk);
+        }
+        let response = CallResponse { body: body.into(), ..incoming.head() };
+        self.http.recycle(incoming);
+        Ok(response)
     }
 }
 

@@ -7,8 +7,7 @@ use bytes::Bytes;
 
 use super::commands::{COMMANDS, GLOBAL_FLAGS, UNSUPPORTED};
 use super::error::{BAD_ARGUMENTS, FAILED, bad_arguments, error};
-use super::settings::Format;
-use crate::args::{self, Command, Flag, FlagKind, ParsedArgs, looks_like_flag};
+use crate::args::{self, Command, Flag, FlagKind, ParsedArgs, ValueError, looks_like_flag};
 use crate::commands::{self as v2, find};
 use crate::failure::CliError;
 use crate::help::PROGRAM;
@@ -121,10 +120,7 @@ impl CommandLine {
             Some((flag, _)) => Some((flag, true)),
             None => global_flag(word).map(|flag| (flag, false)),
         };
-        let (name, value) = match word.split_once('=') {
-            Some((name, value)) => (name, Some(value)),
-            None => (word, None),
-        };
+        let (name, value) = args::split_value(word);
         // A shorthand and its value may form one word: `-wjson`.
         let joined = || {
             let (short, value) = word.split_at_checked(2)?;
@@ -138,11 +134,8 @@ impl CommandLine {
                 Some(short) => format!("unknown shorthand flag: '{short}' in {name}"),
             });
         };
-        let value = match value {
-            Some(value) => value.to_owned(),
-            None if flag.kind == FlagKind::Switch => "true".to_owned(),
-            None => next().ok_or_else(|| format!("flag needs an argument: {name}"))?,
-        };
+        let value = flag.take_value(value, next);
+        let value = value.ok_or_else(|| format!("flag needs an argument: {name}"))?;
         check_value(flag, &value).map_err(|cause| {
             format!("invalid argument {value:?} for \"--{}\" flag: {cause}", flag.names[0])
         })?;
@@ -194,11 +187,6 @@ pub(super) fn text(argument: &Bytes) -> Result<String, CliError> {
     })
 }
 
-/// Whether a word is `-w` joined with a format, such as `-wjson`.
-pub(crate) fn is_format_shorthand(word: &str) -> bool {
-    word.strip_prefix("-w").and_then(Format::parse).is_some()
-}
-
 /// Looks up a global flag. Those of the v2 syntax work too, so one set of flags fits all commands.
 fn global_flag(word: &str) -> Option<&'static Flag> {
     let found = args::find(&GLOBAL_FLAGS, word).or_else(|| args::find(&v2::GLOBAL_FLAGS, word));
@@ -208,23 +196,17 @@ fn global_flag(word: &str) -> Option<&'static Flag> {
 
 /// Checks that a flag's value has its type. The error is the message of Go's parser.
 pub(super) fn check_value(flag: &Flag, value: &str) -> Result<(), String> {
-    let invalid = |parser, cause| Err(format!("strconv.{parser}: parsing {value:?}: {cause}"));
-    match flag.kind {
-        FlagKind::Switch if args::parse_bool(value).is_none() => {
-            invalid("ParseBool", "invalid syntax")
-        }
-        FlagKind::Number | FlagKind::Integer(_) => match args::parse_int(value) {
-            Ok(_) => Ok(()),
-            Err("parse error") => invalid("ParseInt", "invalid syntax"),
-            Err(cause) => invalid("ParseInt", cause),
-        },
-        FlagKind::Duration(_) if args::parse_duration(value).is_none() => {
+    let invalid = |parser, cause| format!("strconv.{parser}: parsing {value:?}: {cause}");
+    flag.check(value).map_err(|error| match error {
+        ValueError::Bool => invalid("ParseBool", "invalid syntax"),
+        ValueError::Integer => invalid("ParseInt", "invalid syntax"),
+        ValueError::IntegerRange => invalid("ParseInt", "value out of range"),
+        ValueError::Duration => {
             let is_number = value.parse::<f64>().is_ok();
             let cause = if is_number { "missing unit in duration" } else { "invalid duration" };
-            Err(format!("time: {cause} {value:?}"))
+            format!("time: {cause} {value:?}")
         }
-        _ => Ok(()),
-    }
+    })
 }
 
 #[cfg(test)]

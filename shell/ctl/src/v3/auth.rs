@@ -12,7 +12,7 @@ use quorate_core::proto::maintenance::HeaderResponse;
 use quorate_shell::Platform;
 
 use super::error::bad_arguments;
-use super::kv::{OPEN_END, open_range, prefix_range};
+use super::key_range::{OPEN_END, open_range, prefix_range};
 use super::report::Report;
 use super::{CommandLine, Context, args, process};
 use crate::failure::CliError;

@@ -15,13 +15,13 @@ use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
 use quorate_core::proto::auth::{AuthenticateRequest, AuthenticateResponse};
 use quorate_shell::Platform;
 use quorate_shell::grpc_client::GrpcChannel;
+use quorate_shell::timer::with_timeout;
 use tokio::time::sleep;
 
 pub(super) use error::{CallError, needs_login};
 pub(super) use stream::ResponseStream;
 
 use crate::console::Console;
-use crate::net::with_timeout;
 use crate::settings::Settings;
 
 /// The pause after all endpoints have failed.
@@ -158,12 +158,13 @@ impl<P: Platform> Client<P> {
         &self,
         request: RpcRequest,
     ) -> Result<Vec<R>, CallError> {
+        let timeout = nonzero(self.settings.total_timeout);
         let mut restarts = 1..self.settings.endpoints.len();
         loop {
             let (first, mut stream) = self.open(&request).await?;
             let mut responses = vec![first];
             let error = loop {
-                match with_timeout(nonzero(self.settings.total_timeout), stream.next()).await {
+                match with_timeout(&self.platform, timeout, stream.next()).await {
                     Some(Ok(Some(response))) => responses.push(response),
                     Some(Ok(None)) => return Ok(responses),
                     Some(Err(error)) => break error,

@@ -3,6 +3,7 @@
 use prost::Message;
 use quorate_core::api::v3::{GrpcCode, RpcRequest};
 use quorate_core::base::secret::redact;
+use quorate_core::base::time::go_duration;
 use quorate_core::proto::cluster::{MemberListRequest, MembersResponse};
 use quorate_core::proto::kv::{RangeRequest, RangeResponse};
 use quorate_core::proto::maintenance::{
@@ -13,10 +14,10 @@ use quorate_shell::Platform;
 use quorate_shell::join::join_all;
 use tokio::time::Instant;
 
+use super::Context;
 use super::client::{CallError, Client};
 use super::error::{FAILED, error, silent};
 use super::report::{EndpointHealth, Report, alarm_name};
-use super::{Context, go};
 use crate::failure::CliError;
 
 /// Returns the name of each endpoint, or with `--cluster` of each client URL, and a client for it.
@@ -54,7 +55,7 @@ async fn check_health<P: Platform>(
     let start = Instant::now();
     let request = RangeRequest { key: "health".into(), ..RangeRequest::default() };
     let read = client.call::<RangeResponse>(RpcRequest::Range(request)).await;
-    let took = go::duration(start.elapsed());
+    let took = go_duration(start.elapsed());
     let error = match read {
         // A member checks the permission only after it has reached a quorum.
         Err(error) if !error.has_code(GrpcCode::PermissionDenied) => {

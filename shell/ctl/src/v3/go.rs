@@ -1,8 +1,7 @@
-//! Go's formats for strings, numbers, sizes and durations, which `etcdctl` reads and prints.
+//! Go's formats for strings, numbers and sizes, which `etcdctl` reads and prints.
 
 use std::fmt::Write as _;
 use std::num::{IntErrorKind, ParseIntError};
-use std::time::Duration;
 
 /// The escapes that consist of a backslash and one character.
 const SHORT_ESCAPES: [(u8, u8); 9] = [
@@ -121,17 +120,6 @@ pub(super) fn size(bytes: u64) -> String {
     let power = bytes.ilog(1000);
     let value = (bytes as f64 / 1000_u64.pow(power) as f64 * 10.0).round() / 10.0;
     format!("{value:.*} {}", usize::from(value < 10.0), UNITS[power as usize])
-}
-
-/// Formats a duration. Rust and Go agree below one minute.
-pub(super) fn duration(duration: Duration) -> String {
-    match duration.as_secs() / 60 {
-        0 => format!("{duration:?}"),
-        minutes => {
-            let seconds = duration.saturating_sub(Duration::from_secs(minutes * 60));
-            format!("{minutes}m{}s", seconds.as_secs_f64())
-        }
-    }
 }
 
 #[cfg(test)]

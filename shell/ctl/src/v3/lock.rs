@@ -23,7 +23,7 @@ use super::error::{FAILED, bad_arguments, error};
 use super::process::{self, StopSignals};
 use super::report::Report;
 use super::watch::Watcher;
-use super::{Context, kv, lease};
+use super::{Context, key_range, lease};
 use crate::failure::CliError;
 
 const LOCK_TTL_SECONDS: i64 = 10;
@@ -213,7 +213,7 @@ async fn observe<P: Platform>(context: &Context<'_, P>, name: &Bytes) -> Result<
 
 /// Selects the oldest key of a queue, or the newest.
 fn first(name: &[u8], order: SortOrder) -> RangeRequest {
-    let (key, range_end) = kv::prefix_range(&[name, b"/"].concat().into());
+    let (key, range_end) = key_range::prefix_range(&[name, b"/"].concat().into());
     let (sort_target, sort_order) = (SortTarget::Create.into(), order.into());
     RangeRequest { key, range_end, limit: 1, sort_target, sort_order, ..RangeRequest::default() }
 }

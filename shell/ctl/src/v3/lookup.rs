@@ -9,7 +9,7 @@ use quorate_core::proto::lease::{LeaseLeasesRequest, LeaseLeasesResponse};
 use quorate_shell::Platform;
 
 use super::client::{Client, Limits};
-use super::kv::{prefix_end, prefix_range};
+use super::key_range::{prefix_end, prefix_range};
 use crate::args::ArgKind;
 use crate::console::Console;
 use crate::net::discovery;

@@ -52,6 +52,11 @@ impl Format {
     }
 }
 
+/// Whether a word is `-w` joined with a format, such as `-wjson`.
+pub(crate) fn is_format_shorthand(word: &str) -> bool {
+    word.strip_prefix("-w").and_then(Format::parse).is_some()
+}
+
 /// The settings of one run.
 #[derive(Clone, Debug)]
 pub(crate) struct V3Settings {

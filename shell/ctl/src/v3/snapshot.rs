@@ -12,7 +12,7 @@ use quorate_core::base::secret::redact;
 use quorate_core::proto::maintenance::{SnapshotRequest, SnapshotResponse};
 use quorate_core::tools::backup::{SnapshotStatus, SnapshotVerifier};
 use quorate_shell::Platform;
-use tokio::time::timeout;
+use quorate_shell::timer::with_timeout;
 
 use super::client::{CallError, Client};
 use super::error::{FAILED, INTERRUPTED, bad_arguments, error};
@@ -53,16 +53,14 @@ pub(super) async fn save<P: Platform>(context: &Context<'_, P>) -> Result<(), Cl
     let mut signals = StopSignals::new()?;
     let mut part = PartFile::create(path).map_err(|cause| unwritable(path, &cause))?;
     let progress = Progress::new("receiving", Unit::Bytes, 0);
-    let limit = Some(settings.common.total_timeout).filter(|_| settings.has_command_timeout);
+    let limit = Some(settings.common.total_timeout)
+        .filter(|limit| settings.has_command_timeout && !limit.is_zero());
     let receiving = async {
         let receiving = receive(client, &mut part.file, path, &progress);
-        match limit.filter(|limit| !limit.is_zero()) {
-            None => receiving.await,
-            Some(limit) => timeout(limit, receiving).await.unwrap_or_else(|_| {
-                let remedy = "without --command-timeout, a snapshot may take as long as it needs";
-                Err(error(INTERRUPTED, "context deadline exceeded").hint(remedy))
-            }),
-        }
+        with_timeout(client.platform(), limit, receiving).await.unwrap_or_else(|| {
+            let remedy = "without --command-timeout, a snapshot may take as long as it needs";
+            Err(error(INTERRUPTED, "context deadline exceeded").hint(remedy))
+        })
     };
     let received = signals.interrupt(receiving).await;
     progress.finish_and_clear();

@@ -17,7 +17,7 @@ use super::error::{FAILED, INTERRUPTED, INVALID_INPUT, bad_arguments, error};
 use super::go::quote;
 use super::report::{Report, event_name};
 use super::txn::split_words;
-use super::{CommandLine, Context, kv, process};
+use super::{CommandLine, Context, key_range, process};
 use crate::failure::CliError;
 use crate::settings::Environment;
 
@@ -61,7 +61,7 @@ impl Subscription {
         };
         let flags = &line.flags;
         let (key, range_end) = match (keys.as_slice(), flags.is_set("prefix")) {
-            ([key], true) => kv::prefix_range(key),
+            ([key], true) => key_range::prefix_range(key),
             ([key], false) => (key.clone(), Bytes::new()),
             ([key, end], false) => (key.clone(), end.clone()),
             ([_, _], true) => {

@@ -42,7 +42,10 @@ impl<P: Platform> BodyStream for WatchBody<P> {
                     self.reservation.release(text_bytes(&event));
                     Some(event)
                 }
-                None => ready!(self.events.poll_next(cx)),
+                None => {
+                    assert_eq!(self.reservation.bytes(), 0, "an empty backlog holds no memory");
+                    ready!(self.events.poll_next(cx))
+                }
             };
             let Some(event) = next else {
                 if !self.events.is_truncated() {

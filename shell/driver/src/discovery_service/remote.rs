@@ -84,7 +84,8 @@ impl<P: Platform> TokenStore for RemoteStore<P> {
         let member = self.preferred.load(Ordering::Relaxed);
         let call = self.backend.wait(member, watch, HEADER_TIMEOUT);
         let sending = outbound::send(&self.platform, &self.tasks, &call);
-        let Some(Ok(pending)) = with_timeout(&self.platform, HEADER_TIMEOUT, sending).await else {
+        let Some(Ok(mut pending)) = with_timeout(&self.platform, HEADER_TIMEOUT, sending).await
+        else {
             return WaitResult::Interrupted;
         };
         let head = pending.head();

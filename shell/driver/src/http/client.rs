@@ -1,6 +1,7 @@
 //! An outgoing HTTP/1 connection, to a peer, a proxy or a discovery service.
 
 use std::time::Duration;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use hyper::body::Incoming;
@@ -16,6 +17,33 @@ use crate::shutdown::TaskGroup;
 /// A description of why a request got no response.
 pub(crate) type HttpError = String;
 
+/// Why a request got no response.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum HttpClientError {
+    /// No connection was established, so the server has not seen the request.
+    Connect(io::Error),
+    /// The connection failed. The request may have reached the server.
+    Http(hyper::Error),
+}
+
+impl fmt::Display for HttpClientError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&match self {
+            Self::Connect(error) => describe(error),
+            Self::Http(error) => describe(error),
+        })
+    }
+}
+
+impl std::error::Error for HttpClientError {}
+
+impl From<HttpClientError> for HttpError {
+    fn from(error: HttpClientError) -> Self {
+        error.to_string()
+    }
+}
+
 /// A connection that sends one request at a time.
 pub(crate) struct ClientConnection {
     sender: http1::SendRequest<ClientBody>,
@@ -28,8 +56,8 @@ impl ClientConnection {
         tasks: &TaskGroup,
         to: &Endpoint,
         timeout: Duration,
-    ) -> Result<Self, HttpError> {
-        let stream = platform.connect(to, timeout).await.map_err(describe)?;
+    ) -> Result<Self, HttpClientError> {
+        let stream = platform.connect(to, timeout).await.map_err(HttpClientError::Connect)?;
         Self::handshake(platform, tasks, stream).await
     }
 
@@ -38,8 +66,9 @@ impl ClientConnection {
         platform: &P,
         tasks: &TaskGroup,
         stream: P::Stream,
-    ) -> Result<Self, HttpError> {
-        let (sender, connection) = http1::handshake(Io::new(stream)).await.map_err(describe)?;
+    ) -> Result<Self, HttpClientError> {
+        let (sender, connection) =
+            http1::handshake(Io::new(stream)).await.map_err(HttpClientError::Http)?;
         tasks.spawn(platform, async move {
             // The request in flight reports any failure.
             let _ = connection.with_upgrades().await;
@@ -51,9 +80,30 @@ impl ClientConnection {
     pub(crate) async fn send(
         &mut self,
         request: Request<ClientBody>,
-    ) -> Result<Response<Incoming>, HttpError> {
-        self.sender.ready().await.map_err(describe)?;
-        self.sender.send_request(request).await.map_err(describe)
+    ) -> Result<Response<Incoming>, HttpClientError> {
+        self.sender.ready().await.map_err(HttpClientError::Http)?;
+        self.send_first(request).await
+    }
+
+    /// Like [`Self::send`] on a new connection, which need not be ready. If that fails at once, only
+    /// a queued request learns the cause.
+    pub(crate) async fn send_first(
+        &mut self,
+        request: Request<ClientBody>,
+    ) -> Result<Response<Incoming>, HttpClientError> {
+        self.sender.send_request(request).await.map_err(HttpClientError::Http)
+    }
+
+    /// Like [`Self::send`], but returns `None` if the connection closed before the request was sent.
+    pub(crate) async fn try_send(
+        &mut self,
+        request: Request<ClientBody>,
+    ) -> Option<Result<Response<Incoming>, HttpClientError>> {
+        self.sender.ready().await.ok()?;
+        match self.sender.try_send_request(request).await {
+            Err(error) if error.message().is_some() => None,
+            result => Some(result.map_err(|error| HttpClientError::Http(error.into_error()))),
+        }
     }
 
     /// Asks the HTTP proxy at the other end for a tunnel to `target`, which is `HOST:PORT`

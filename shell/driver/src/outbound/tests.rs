@@ -189,11 +189,11 @@ async fn keep_alive_call_reuses_a_recent_connection_to_its_server() {
     serve_connection_numbers(&platform, "http://node:1").await;
     serve_connection_numbers(&platform, "http://node:2").await;
     let (tasks, _shutdown) = TaskGroup::new();
-    let pool = ConnectionPool::default();
+    let client = HttpClient::in_group(platform, tasks);
     let connection_of = async |url: &str, keep_alive: bool| {
         let mut call = Call::get(url.to_owned(), TlsRole::Peer, Duration::from_secs(2));
         call.headers.extend(keep_alive.then(|| ("Connection".into(), "keep-alive".into())));
-        pool.call(&platform, &tasks, call).await.unwrap().body
+        client.call(call).await.unwrap().body
     };
     assert_eq!(connection_of("http://node:1/200", false).await, "1");
     assert_eq!(connection_of("http://node:1/200", true).await, "2");

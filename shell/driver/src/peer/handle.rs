@@ -54,7 +54,7 @@ impl<P: Platform> LinkHandle<P> {
     pub(super) async fn connect(&self, url: &Url) -> Result<ClientConnection, HttpError> {
         let PeerContext { platform, tasks, .. } = &self.context;
         let to = Endpoint::of(url, TlsRole::Peer);
-        ClientConnection::open(platform, tasks, &to, CONNECT_TIMEOUT).await
+        Ok(ClientConnection::open(platform, tasks, &to, CONNECT_TIMEOUT).await?)
     }
 
     /// Spawns a task that is dropped when the link is closed.

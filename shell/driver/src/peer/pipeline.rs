@@ -93,7 +93,7 @@ async fn post<P: Platform>(
             }
             // The peer may have closed the idle connection, so retry on a new one.
             Err(_) if reused && is_idempotent(&message.body) => {}
-            Err(cause) => return Err(cause),
+            Err(error) => return Err(error.into()),
         }
     }
 }

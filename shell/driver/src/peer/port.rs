@@ -289,6 +289,10 @@ impl<P: Platform> PeerPort<P> {
         let Some(slots) = self.registry.find(request.from) else {
             return Some(not_found().into());
         };
+        self.context.shared.metrics.record_release(request.from, head);
+        if let Err(refusal) = api::peer::check_release(head, request.from, &view) {
+            return Some(refusal.into());
+        }
         let messages = slots.get(request.kind).attach(self.context.shared.options.queues.stream);
         let body = StreamBody::new(self.context.clone(), request.from, request.kind, messages);
         Some(ServerResponse::long_poll(local.stream_opened(request.from), body))

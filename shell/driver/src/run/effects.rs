@@ -22,7 +22,7 @@ use crate::http::{self, Admission, Service};
 use crate::log::{self, MemberNames};
 use crate::mailbox::ClientRequest;
 use crate::metrics::NodeMetrics;
-use crate::outbound::ConnectionPool;
+use crate::outbound::HttpClient;
 use crate::peer::{self, Links};
 use crate::platform::{Disk as _, Platform};
 use crate::readiness::{self, ReadinessListener};
@@ -37,7 +37,7 @@ pub(super) struct Effects<P: Platform> {
     shared: Shared,
     replies: ReplyRouter,
     links: Links<P>,
-    pool: ConnectionPool,
+    http: Arc<HttpClient<P>>,
     disk: P::Disk,
     ops: Vec<Op>,
     feedback: Vec<Input>,
@@ -54,10 +54,10 @@ impl<P: Platform> Effects<P> {
     ) -> Self {
         let links = Links::new(platform.clone(), tasks.clone(), shared.clone());
         let replies = ReplyRouter::default();
-        let pool = ConnectionPool::default();
+        let http = Arc::new(HttpClient::in_group(platform.clone(), tasks.clone()));
         let ops = Vec::new();
         let feedback = Vec::new();
-        Self { platform, tasks, shared, replies, links, pool, disk, ops, feedback, listener }
+        Self { platform, tasks, shared, replies, links, http, disk, ops, feedback, listener }
     }
 
     pub(super) fn into_disk(self) -> P::Disk {
@@ -203,13 +203,8 @@ impl<P: Platform> Effects<P> {
     }
 
     fn spawn_call(&self, call: CallId, request: Call) {
-        let platform = self.platform.clone();
-        let tasks = self.tasks.clone();
-        let pool = self.pool.clone();
-        self.spawn_input(async move {
-            let result = pool.call(&platform, &tasks, request).await;
-            Input::Http { call, result }
-        });
+        let http = Arc::clone(&self.http);
+        self.spawn_input(async move { Input::Http { call, result: http.call(request).await } });
     }
 
     fn resolve(&self, call: CallId, query: DnsQuery) {

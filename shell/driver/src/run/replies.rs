@@ -58,10 +58,13 @@ impl ReplyRouter {
         if reply.is_closed() {
             return false;
         }
-        match reply {
-            ReplyTo::Unary(sender) => drop(self.unary.insert(id, UnaryWaiter { sender, started })),
-            ReplyTo::Stream(sender) => drop(self.streams.insert(id, sender)),
-        }
+        let is_new = match reply {
+            ReplyTo::Unary(sender) => {
+                self.unary.insert(id, UnaryWaiter { sender, started }).is_none()
+            }
+            ReplyTo::Stream(sender) => self.streams.insert(id, sender).is_none(),
+        };
+        assert!(is_new, "a reused ID would send one client's response to another");
         true
     }
 

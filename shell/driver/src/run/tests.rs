@@ -2,6 +2,7 @@
 
 mod busy;
 mod clients;
+mod config;
 mod http2;
 mod metrics;
 mod peers;

@@ -1,12 +1,14 @@
 //! Entry points for the fuzz targets.
 
-use quorate_core::config::{Resources, Settings};
+use std::convert::identity;
+
+use quorate_core::config::Settings;
 use quorate_core::{Config, Node};
 use tokio::io::DuplexStream;
 
 use super::{MemoryPlatform, Network};
 use crate::platform::Platform as _;
-use crate::run::{Driver, DriverOptions};
+use crate::run::Driver;
 
 /// Passes the bytes of an HTTP/2 connection through the authority rewriter, in chunks of `size`.
 pub fn rewrite_authorities(bytes: &[u8], size: usize) -> Vec<u8> {
@@ -28,10 +30,8 @@ impl FuzzMember {
             .flag("advertise-client-urls", "http://node:2379");
         let config =
             Config::validate(settings, platform.entropy()).expect("the settings are valid");
-        let options = DriverOptions::of(&config);
-        let resources = Resources::of(&config);
-        let node = Node::new(config, platform.entropy(), platform.now());
-        tokio::spawn(Driver::new(platform.clone(), node, options).with_resources(resources).run());
+        let node = Node::new(config.clone(), platform.entropy(), platform.now());
+        tokio::spawn(Driver::from_config(platform.clone(), node, &config, identity).run());
         Self(platform)
     }
 

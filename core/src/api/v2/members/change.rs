@@ -103,7 +103,7 @@ pub fn check_peer_urls(request: &MembersRequest, view: &View) -> Result<(), Repl
 /// a voter, and then refuse its promotion while the other members carry it out.
 pub(crate) fn check_update(id: MemberId, view: &View) -> Result<(), &'static str> {
     let is_learner = view.cluster.members.get(&id).is_some_and(|member| member.learner);
-    if is_learner && view.store.is_migrating() {
+    if is_learner && view.mode().is_migrating() {
         return Err("etcd members may disagree on a learner whose peer URLs change: promote the \
                     learner first, or remove it and add it again");
     }

@@ -113,7 +113,7 @@ impl Continuation {
             password: String::new(),
             simple_token: generate_token(entropy),
             // Among etcd, each member times its sessions itself.
-            time: if view.store.is_migrating() {
+            time: if view.mode().is_migrating() {
                 0
             } else {
                 view.users.next_timestamp(time).unix_nanos()

@@ -67,7 +67,7 @@ fn propose(
     age: ViewAge,
     context: CallContext<'_>,
 ) -> Result<CallStep, Status> {
-    if context.view.store.is_migrating() {
+    if context.view.mode().is_migrating() {
         return migration::propose(proposal, awaiting, caller, age, context);
     }
     let write = WriteRequest {

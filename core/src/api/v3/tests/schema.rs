@@ -6,7 +6,6 @@
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use std::io::Write as _;
 
 use prost::Message;
 use prost::encoding::{self, WireType};
@@ -50,14 +49,11 @@ struct Sample {
     is_unknown: bool,
 }
 
-fn schema_or_skip(test: &str) -> Option<Schema> {
+fn etcd_schema() -> Schema {
     let Some(root) = std::env::var_os(SOURCE_VAR) else {
-        // Written to the descriptor, because the test harness captures `eprintln!`.
-        let line = format!("\nLEFT OUT: {test}: {SOURCE_VAR} is not set to etcd's source\n");
-        std::io::stderr().write_all(line.as_bytes()).unwrap();
-        return None;
+        panic!("this test needs etcd's source: set {SOURCE_VAR} to its path");
     };
-    Some(Schema::read(root.as_ref()))
+    Schema::read(root.as_ref())
 }
 
 fn varint(value: u64) -> Vec<u8> {
@@ -176,8 +172,9 @@ macro_rules! comparisons {
 for_each_method!(comparisons);
 
 #[test]
+#[ignore = "needs etcd's source"]
 fn methods_and_messages_match_the_proto_files_of_etcd() {
-    let Some(schema) = schema_or_skip("the v3 messages beside etcd's") else { return };
+    let schema = etcd_schema();
     let mut compared = 0;
     for rpc in &schema.rpcs {
         let method = RpcMethod::of_grpc(&rpc.path).unwrap();
@@ -201,8 +198,9 @@ fn methods_and_messages_match_the_proto_files_of_etcd() {
 }
 
 #[test]
+#[ignore = "needs etcd's source"]
 fn log_entries_match_the_proto_files_of_etcd() {
-    let Some(schema) = schema_or_skip("the v3 log entries beside etcd's") else { return };
+    let schema = etcd_schema();
     let fields = &schema.messages["InternalRaftRequest"];
     assert!(fields.len() > 25, "the files were not understood");
     for field in fields.iter().filter(|field| !FOREIGN_ENTRIES.contains(&field.name.as_str())) {

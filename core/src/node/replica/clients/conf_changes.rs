@@ -84,7 +84,7 @@ impl QueuedChange {
         }
         let learners =
             cluster.iter().filter(|member| needs_manual_promotion(store.as_image(), member.id));
-        !is_duplicate && learners.count() >= cx.config.max_learners()
+        !is_duplicate && learners.count() >= cx.flags.max_learners
     }
 
     fn is_retryable(&self) -> bool {
@@ -186,7 +186,7 @@ impl ConfChanges {
 
     pub(crate) fn check_invariants(&self) {
         let mut waiting = self.queue.iter().skip(1);
-        debug_assert!(waiting.all(|queued| queued.proposed.is_none()), "one change is in flight");
+        assert!(waiting.all(|queued| queued.proposed.is_none()), "one change is in flight");
     }
 
     pub(crate) fn add(
@@ -244,7 +244,7 @@ impl ConfChanges {
             return;
         }
         let term = cx.raft.term();
-        let all_run_quorate = cx.state.cluster.nonce.is_some();
+        let all_run_quorate = cx.mode().is_pure();
         let leader_since = cx.leadership.since();
         while let Some(first) = self.next_due(cx) {
             if first.adds_voter() && !cx.is_migrating() {
@@ -400,7 +400,7 @@ fn admit_removal(cx: &mut Context, change: &mut ConfChange) -> bool {
         // Bug: apply the removal before it is committed.
         cx.raft.change_conf(MemberChange::Remove(change.node));
     }
-    let removes_leader = change.node == cx.owner.member && cx.state.cluster.nonce.is_some();
+    let removes_leader = change.node == cx.owner.member && cx.mode().is_pure();
     !(removes_leader && (cx.raft.transfer(cx.now) || is_checked))
 }
 

@@ -110,7 +110,7 @@ impl QuorumProbe {
                 MemberId::parse_hex(responder) == Some(voter)
                     && matches!(confirmation, Some(CONFIRMED_BY_QUORUM | UNCONFIRMED_AS_MIXED))
             }
-            None => cx.state.cluster.nonce.is_none(),
+            None => !cx.mode().is_pure(),
         };
         if response.status == 200 && cluster == Some(cx.owner.cluster) && is_confirmed {
             self.count(voter);

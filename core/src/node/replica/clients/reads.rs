@@ -125,7 +125,7 @@ impl ReadQueue {
     }
 
     pub(crate) fn check_invariants(&self) {
-        debug_assert!(self.rounds.iter().all(|round| !round.reads.is_empty()), "a round has reads");
+        assert!(self.rounds.iter().all(|round| !round.reads.is_empty()), "a round has reads");
     }
 
     pub(crate) fn take_clients(&mut self) -> impl Iterator<Item = ClientId> {

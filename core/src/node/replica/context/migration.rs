@@ -12,6 +12,7 @@ use crate::base::migration::{Implementation, MigrationStatus};
 use crate::config::V2Keys;
 use crate::raft::Message;
 use crate::state::cluster::identity::Introduction;
+use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::version::{DEFAULT_VERSION, Version, VersionProfile};
 
 /// The directory of the keys of v2 clients.
@@ -35,11 +36,15 @@ impl MigrationContext {
 }
 
 impl Context {
-    /// Whether etcd 3.5 or 3.6 may be a member, now or later. A joining member knows that before
-    /// its state does.
+    /// The mode of the cluster. A joining member knows of a migration before its state does.
+    pub(crate) fn mode(&self) -> ClusterMode {
+        let mode = self.state.mode();
+        let has_joined = !mode.is_pure() && self.migration.join_version.is_some();
+        if has_joined { ClusterMode::Migrating } else { mode }
+    }
+
     pub(crate) fn is_migrating(&self) -> bool {
-        self.state.cluster.nonce.is_none()
-            && (self.state.is_migrating() || self.migration.join_version.is_some())
+        self.mode().is_migrating()
     }
 
     /// The version in the applied state.

@@ -51,7 +51,7 @@ impl FlagCheck {
 
 /// Returns a log event for each way in which a member's flags contradict its cluster.
 fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: bool) -> Vec<Note> {
-    let given = |flag| config.first_start.text(flag).filter(|text| !text.is_empty());
+    let given = |flag| config.first_start.non_empty(flag);
     // A restart ignores malformed bootstrap flags too.
     let Ok(bootstrap) = config.bootstrap() else { return Vec::new() };
     let list = given("initial-cluster")

@@ -26,6 +26,7 @@ use crate::raft::{Conf, EntryKind, HardState, InitialState, Log, Raft, RaftSetti
 use crate::state::cluster::Cluster;
 use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::identity::{Incarnation, Introduction};
+use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::version::Version;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::state::entry::request::EntryRequest;
@@ -83,7 +84,8 @@ fn leader_with(settings: Settings, version: &str, peers: &[&str]) -> Context {
 
 fn introduce(cx: &mut Context, peer: u64, runs: &str) {
     let incarnation = (runs == QUORATE).then(|| Incarnation::new(&[2; 32]));
-    let intro = Introduction { incarnation, server: Version::parse(runs), ..Default::default() };
+    let (server, knows_v3) = (Version::parse(runs), incarnation.is_some());
+    let intro = Introduction { incarnation, server, knows_v3, ..Default::default() };
     cx.record_implementation(MemberId(peer), intro);
 }
 
@@ -160,7 +162,7 @@ fn private_entries_stay_out_of_the_log_until_the_finish() {
     assert_eq!(commit(&mut cx).len(), 1, "garbage collection needs an entry");
 
     assert_eq!(finish(&mut cx), Some(Response::Confirmed(MembershipConfirmation::Quorum)));
-    assert!(cx.state.allows_v3_entries && cx.migration_status(None).is_none());
+    assert!(cx.mode() == ClusterMode::Pure && cx.migration_status(None).is_none());
     assert!(private_entries().iter().all(|data| cx.permits(EntryKind::Normal, data)));
     assert_eq!(reported(&cx), "3.4.45");
 }

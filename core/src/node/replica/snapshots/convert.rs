@@ -16,7 +16,6 @@ use super::{Installed, SavedSnapshot, SnapshotJob, Snapshots};
 use crate::base::disk::{DiskError, Op, OpOutput, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{CallId, LogId};
-use crate::config::store_memory_limit;
 use crate::interface::{Effects, Exit};
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_log::DurableLog;
@@ -39,8 +38,9 @@ pub(super) enum ConversionStage {
 impl Snapshots {
     /// Starts to convert the snapshot that Raft has accepted.
     pub(super) fn begin_conversion(&mut self, cx: &mut Context, last: LogId, fx: &mut Effects<'_>) {
-        if !self.spool.as_ref().is_some_and(|it| it.is_complete() && it.snapshot.last == last) {
-            return abort_install(cx, "the database of etcd's snapshot is gone".into(), fx);
+        match &mut self.spool {
+            Some(it) if it.is_complete() && it.snapshot.last == last => it.is_converting = true,
+            _ => return abort_install(cx, "the database of etcd's snapshot is gone".into(), fx),
         }
         let ticket = fx.ops.ticket();
         fx.ops.push(Op::Read { path: SPOOL.into(), ticket });
@@ -72,7 +72,7 @@ impl Snapshots {
                     dump: data,
                     sender: spool.intro.server.unwrap_or(DEFAULT_VERSION),
                     quota: cx.config.storage.quota,
-                    heap_limit: cx.config.first_start.memory().map(store_memory_limit),
+                    heap_limit: cx.flags.heap_limit(),
                 };
                 let call = fx.compute(TaskKind::Convert { snapshot, database });
                 self.job = SnapshotJob::Converting(ConversionStage::Reading(call));
@@ -129,9 +129,8 @@ impl Snapshots {
 
     /// Ends the transfer at any stage, and removes its files. The leader will send another snapshot.
     fn fail_spool(&mut self, cx: &mut Context, cause: String, fx: &mut Effects<'_>) {
-        if self.spool.as_ref().is_some_and(|spool| spool.is_complete()) {
-            let is_saving = self.draft.take_if(|draft| draft.received.is_some()).is_some();
-            if is_saving || matches!(self.job, SnapshotJob::Converting(_)) {
+        if let Some(spool) = self.spool.as_ref().filter(|spool| spool.is_complete()) {
+            if spool.is_converting {
                 self.job = SnapshotJob::Idle;
                 self.files.remove_unlisted(&Default::default(), fx.ops);
             }

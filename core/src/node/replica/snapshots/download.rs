@@ -27,6 +27,7 @@ use crate::storage::checkpoint::{
     CheckpointIo as _, Completion, LoadedSnapshot, ResultKind, SegmentError, SegmentEvent,
     SegmentFiles, SegmentVerifier, SegmentWriter, StagedSegment, TaskKind,
 };
+use crate::storage::error::DecodeError;
 use crate::storage::snap::{self, SaveEvent, SnapshotCopier};
 
 /// The interval between two log events about the progress of a transfer.
@@ -53,7 +54,7 @@ pub(super) enum DownloadError {
     Disk(DiskError),
     DamagedSegment(SegmentId),
     /// The snapshot file cannot be loaded, for this reason.
-    Unreadable(String),
+    Unreadable(DecodeError),
 }
 
 #[derive(Clone, Debug)]

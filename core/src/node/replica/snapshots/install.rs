@@ -63,8 +63,7 @@ impl Snapshots {
         match (mem::take(&mut self.job), state) {
             (SnapshotJob::Decoding { call: expected, snapshot }, Ok(state)) if expected == call => {
                 let saver = SnapshotWriter::start(cx.owner, &snapshot, fx.ops);
-                let replaces = Some(Box::new((*snapshot, state)));
-                self.job = SnapshotJob::Saving { saver, replaces };
+                self.job = SnapshotJob::SavingDecoded { saver, snapshot, state };
             }
             (SnapshotJob::Decoding { call: expected, .. }, Err(cause)) if expected == call => {
                 abort_install(cx, cause, fx);

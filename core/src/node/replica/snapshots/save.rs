@@ -72,7 +72,7 @@ pub(super) struct SnapshotDraft {
     applied_bytes: u64,
     dropped: usize,
     dropped_bytes: u64,
-    /// Bytes of its file.
+    /// Bytes of its file so far.
     pub(super) size: u64,
     pub(super) new_segments: Vec<SegmentId>,
     /// The state to install afterwards, if it is from etcd and not this member's own.
@@ -124,6 +124,19 @@ impl SnapshotSchedule {
 }
 
 impl Snapshots {
+    /// Asserts that the counters have only grown since the last snapshot and the draft began.
+    pub(super) fn check_counters(&self) {
+        let Self { schedule, applied_bytes, .. } = self;
+        assert!(schedule.applied_bytes <= *applied_bytes, "a snapshot began in the past");
+        let Some(draft) = self.job.draft() else { return };
+        let since_snapshot = schedule.applied_bytes..=*applied_bytes;
+        assert!(since_snapshot.contains(&draft.applied_bytes), "a draft follows the last snapshot");
+        assert!(
+            draft.dropped <= self.dropped.len() && draft.dropped_bytes <= schedule.dropped_bytes,
+            "dropped records stay listed until a snapshot has them"
+        );
+    }
+
     /// Starts a snapshot if one is due, or if a follower needs one.
     pub(super) fn save_if_due(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
         let may_write = self.schedule.retry_at.is_none();
@@ -152,15 +165,15 @@ impl Snapshots {
         // A large state is saved in chunks, after it was sent to the follower.
         let is_large = self.has_large_state(cx);
         let save = save && !(sends_whole && is_large);
-        self.draft = save.then(|| self.new_draft(saved));
+        let draft = self.new_draft(saved);
         if sends_whole || !is_large {
             let call = fx.next_call();
             fx.out.push(Output::Compute { call, task: Task::Encode(state) });
-            self.job = SnapshotJob::Encoding { call, last, conf, save };
+            self.job = SnapshotJob::Encoding { call, last, conf, draft: save.then_some(draft) };
         } else if self.uses_segments(cx) {
-            self.write_segments(cx, state, fx);
+            self.write_segments(cx, state, draft, fx);
         } else {
-            self.write_snapshot_file(cx, state, fx);
+            self.write_snapshot_file(cx, state, draft, fx);
         }
     }
 
@@ -173,17 +186,18 @@ impl Snapshots {
         state: StateSnapshot,
         fx: &mut Effects<'_>,
     ) {
-        self.draft = Some(SnapshotDraft { received: Some(state.clone()), ..self.new_draft(saved) });
+        let mut draft = self.new_draft(saved);
+        draft.received = Some(state.clone());
         let Some(keys) = state.v3.as_ref().map(|v3| v3.keys.clone()) else {
-            return self.write_snapshot_file(cx, state, fx);
+            return self.write_snapshot_file(cx, state, draft, fx);
         };
         let sizes = CheckpointLimits { segment: cx.config.bounds.segment_bytes(), rewrite: 0 };
         let writer = CheckpointWriter::begin(keys, Catalog::default(), Vec::new(), sizes, fx);
-        self.job = SnapshotJob::WritingSegments { writer: Box::new(writer), state };
+        self.job = SnapshotJob::WritingSegments { writer: Box::new(writer), state, draft };
     }
 
-    fn new_draft(&self, saved: SavedSnapshot) -> SnapshotDraft {
-        SnapshotDraft {
+    fn new_draft(&self, saved: SavedSnapshot) -> Box<SnapshotDraft> {
+        Box::new(SnapshotDraft {
             saved,
             applied_bytes: self.applied_bytes,
             dropped: self.dropped.len(),
@@ -191,7 +205,7 @@ impl Snapshots {
             size: 0,
             new_segments: Vec::new(),
             received: None,
-        }
+        })
     }
 
     /// Whether the state is too large to be encoded at once.
@@ -255,12 +269,13 @@ impl Snapshots {
             && (excess > threshold || obsolete > threshold.max(schedule.segment_bytes / 8))
     }
 
-    /// Bytes of the entries that were applied since the current snapshot began.
-    fn grown_during_draft(&self) -> u64 {
-        self.draft.as_ref().map_or(0, |draft| self.applied_bytes - draft.applied_bytes)
-    }
-
-    fn write_segments(&mut self, cx: &Context, state: StateSnapshot, fx: &mut Effects<'_>) {
+    fn write_segments(
+        &mut self,
+        cx: &Context,
+        state: StateSnapshot,
+        draft: Box<SnapshotDraft>,
+        fx: &mut Effects<'_>,
+    ) {
         let bounds = &cx.config.bounds;
         // Rewriting takes space before it frees any, and it would delay a follower.
         let rewrite = if self.schedule.has_failed || is_urgent(&cx.raft) {
@@ -272,7 +287,7 @@ impl Snapshots {
         let catalog = self.catalog().cloned().unwrap_or_default();
         let keys = cx.state.keys.image();
         let writer = CheckpointWriter::begin(keys, catalog, self.dropped.clone(), sizes, fx);
-        self.job = SnapshotJob::WritingSegments { writer: Box::new(writer), state };
+        self.job = SnapshotJob::WritingSegments { writer: Box::new(writer), state, draft };
     }
 
     /// Continues to write the segments of a checkpoint, then starts its snapshot file.
@@ -283,19 +298,20 @@ impl Snapshots {
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
     ) {
-        let grown = self.grown_during_draft();
         let is_urgent = is_urgent(&cx.raft);
-        let SnapshotJob::WritingSegments { mut writer, state } = mem::take(&mut self.job) else {
+        let SnapshotJob::WritingSegments { mut writer, state, mut draft } =
+            mem::take(&mut self.job)
+        else {
             unreachable!("segments are being written")
         };
+        let grown = self.applied_bytes - draft.applied_bytes;
         // The longer a checkpoint takes, the more values wait on the heap for the next.
         let base = cx.config.bounds.segment_chunk().max(writer.written() / 64);
         let chunk = chunk_bytes(base, writer.written(), grown * 2, is_urgent);
         match writer.handle(completion, chunk, &mut self.files, fx) {
-            Ok(false) => self.job = SnapshotJob::WritingSegments { writer, state },
+            Ok(false) => self.job = SnapshotJob::WritingSegments { writer, state, draft },
             Ok(true) => {
                 let (catalog, new_segments) = writer.finish();
-                let draft = self.draft.as_mut().expect("a checkpoint has a draft");
                 if planted!(RemoveSegmentsBeforeMark) {
                     // Bug: remove rewritten segments before the checkpoint is committed.
                     self.files.drop_fallback();
@@ -303,7 +319,7 @@ impl Snapshots {
                 }
                 draft.saved.catalog = Some(Arc::new(catalog));
                 draft.new_segments = new_segments;
-                self.write_snapshot_file(cx, state, fx);
+                self.write_snapshot_file(cx, state, draft, fx);
             }
             Err(SegmentError::Damaged(id)) => cx.exit_on_corruption(&id.path()),
             Err(SegmentError::Disk(error)) => {
@@ -313,28 +329,34 @@ impl Snapshots {
         }
     }
 
-    fn write_snapshot_file(&mut self, cx: &Context, state: StateSnapshot, fx: &mut Effects<'_>) {
-        let draft = self.draft.as_ref().expect("a file has a draft");
+    fn write_snapshot_file(
+        &mut self,
+        cx: &Context,
+        state: StateSnapshot,
+        draft: Box<SnapshotDraft>,
+        fx: &mut Effects<'_>,
+    ) {
         let SavedSnapshot { last, conf, catalog } = draft.saved.clone();
         let chunks = SnapshotEncoder::new(cx.owner, last, conf, state, catalog);
-        self.encode_chunk(cx, SnapshotWriter::create(last, fx.ops), chunks, 0, fx);
+        self.encode_chunk(cx, SnapshotWriter::create(last, fx.ops), chunks, draft, fx);
     }
 
-    /// Requests the encoding of the next chunk of a file that has `written` bytes.
+    /// Requests the encoding of the next chunk of a file.
     fn encode_chunk(
         &mut self,
         cx: &Context,
         saver: SnapshotWriter,
         rest: SnapshotEncoder,
-        written: u64,
+        draft: Box<SnapshotDraft>,
         fx: &mut Effects<'_>,
     ) {
         let base = cx.config.bounds.snapshot_chunk();
-        let bytes = chunk_bytes(base, written, self.grown_during_draft(), is_urgent(&cx.raft));
+        let grown = self.applied_bytes - draft.applied_bytes;
+        let bytes = chunk_bytes(base, draft.size, grown, is_urgent(&cx.raft));
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         let call = fx.next_call();
         fx.out.push(Output::Compute { call, task: Task::EncodePiece { rest, bytes } });
-        self.job = SnapshotJob::EncodingChunk { call, saver, written };
+        self.job = SnapshotJob::EncodingChunk { call, saver, draft };
     }
 
     pub(crate) fn handle_encoded_chunk(
@@ -344,18 +366,12 @@ impl Snapshots {
         fx: &mut Effects<'_>,
     ) {
         self.job = match mem::take(&mut self.job) {
-            SnapshotJob::EncodingChunk { call: expected, mut saver, written }
+            SnapshotJob::EncodingChunk { call: expected, mut saver, mut draft }
                 if expected == call =>
             {
                 saver.write(&chunk, fx.ops);
-                let written = written + chunk.len();
-                if let Some(draft) = &mut self.draft {
-                    draft.size = written;
-                }
-                match chunk.rest {
-                    Some(rest) => SnapshotJob::SavingChunk { saver, rest, written },
-                    None => SnapshotJob::Saving { saver, replaces: None },
-                }
+                draft.size += chunk.len();
+                SnapshotJob::Saving { saver, rest: chunk.rest, draft }
             }
             job => job,
         };
@@ -369,9 +385,9 @@ impl Snapshots {
         data: Bytes,
         fx: &mut Effects<'_>,
     ) {
-        let (mut last, mut conf, save) = match mem::take(&mut self.job) {
-            SnapshotJob::Encoding { call: expected, last, conf, save } if expected == call => {
-                (last, conf, save)
+        let (mut last, mut conf, draft) = match mem::take(&mut self.job) {
+            SnapshotJob::Encoding { call: expected, last, conf, draft } if expected == call => {
+                (last, conf, draft)
             }
             job => return self.job = job,
         };
@@ -386,10 +402,10 @@ impl Snapshots {
         if last.index >= cx.raft.log().base().index {
             self.send_whole_state(cx, &snapshot, fx);
         }
-        if let Some(draft) = self.draft.as_mut().filter(|_| save) {
+        if let Some(mut draft) = draft {
             draft.size = snapshot.data.len() as u64;
             let saver = SnapshotWriter::start(cx.owner, &snapshot, fx.ops);
-            self.job = SnapshotJob::Saving { saver, replaces: None };
+            self.job = SnapshotJob::Saving { saver, rest: None, draft };
         }
     }
 
@@ -400,31 +416,32 @@ impl Snapshots {
         done: &OpResult,
         fx: &mut Effects<'_>,
     ) -> Option<Installed> {
-        let (SnapshotJob::Saving { saver, .. } | SnapshotJob::SavingChunk { saver, .. }) =
+        let (SnapshotJob::Saving { saver, .. } | SnapshotJob::SavingDecoded { saver, .. }) =
             &mut self.job
         else {
             return None;
         };
         let event = saver.handle(done, fx.ops);
         match (event, mem::take(&mut self.job)) {
-            (SaveEvent::Progress, SnapshotJob::SavingChunk { saver, rest, written }) => {
-                self.encode_chunk(cx, saver, rest, written, fx);
+            (SaveEvent::Progress, SnapshotJob::Saving { saver, rest: Some(rest), draft }) => {
+                self.encode_chunk(cx, saver, rest, draft, fx);
             }
-            (SaveEvent::Saved(_), SnapshotJob::Saving { replaces: Some(replaces), .. }) => {
-                let (snapshot, state) = *replaces;
+            (SaveEvent::Saved(_), SnapshotJob::SavingDecoded { snapshot, state, .. }) => {
                 let len = snapshot.data.len() as u64;
                 let content = LoadedSnapshot { state, catalog: None, dropped: Vec::new(), len };
                 return Some(self.install(cx, log, &snapshot, content, fx));
             }
-            (SaveEvent::Saved(last), _) => return self.commit_draft(cx, log, last, fx),
-            (SaveEvent::Failed(error), SnapshotJob::Saving { replaces: Some(_), .. }) => {
+            (SaveEvent::Saved(last), SnapshotJob::Saving { draft, .. }) => {
+                return self.commit_draft(cx, log, *draft, last, fx);
+            }
+            (SaveEvent::Failed(error), SnapshotJob::SavingDecoded { .. }) => {
                 if self.handle_snapshot_error(cx, log, &error, fx) {
                     log.stall(cx, error.kind);
                     super::install::abort_install(cx, error.message, fx);
                 }
             }
             (SaveEvent::Failed(error), _) => self.abort_save(cx, log, error, fx),
-            (SaveEvent::Progress | SaveEvent::Unrelated, job) => self.job = job,
+            (_, job) => self.job = job,
         }
         None
     }
@@ -434,10 +451,10 @@ impl Snapshots {
         &mut self,
         cx: &mut Context,
         log: &mut DurableLog,
+        mut draft: SnapshotDraft,
         last: LogId,
         fx: &mut Effects<'_>,
     ) -> Option<Installed> {
-        let mut draft = self.draft.take().expect("a file has a draft");
         if let Some(state) = draft.received.take() {
             return Some(self.install_converted(cx, log, draft, state, fx));
         }
@@ -503,13 +520,12 @@ impl Snapshots {
         error: DiskError,
         fx: &mut Effects<'_>,
     ) {
-        if self.draft.as_ref().is_some_and(|draft| draft.received.is_some()) {
+        if self.spool.as_ref().is_some_and(|spool| spool.is_converting) {
             return self.fail_spool_on_disk(cx, log, &error, fx);
         }
         if !self.handle_snapshot_error(cx, log, &error, fx) {
             return;
         }
-        self.draft = None;
         if !mem::replace(&mut self.schedule.has_failed, true) {
             self.schedule.halvings = (self.schedule.halvings + 1).min(MAX_HALVINGS);
         }

@@ -24,6 +24,7 @@ use crate::peer::transfer::TransferReport;
 use crate::proto::bbolt::read::declared_size;
 use crate::raft::{Body, Message, Snapshot};
 use crate::state::cluster::identity::Introduction;
+use crate::state::cluster::mode::ClusterMode;
 use crate::storage::dump;
 use crate::storage::etcd_snapshot::is_supported;
 use crate::storage::snap::SPOOL;
@@ -44,6 +45,8 @@ pub(super) struct Spool {
     pub(super) snapshot: Snapshot,
     /// `None` once the body is complete.
     file: Option<FileId>,
+    /// Whether the conversion has begun, and may have written segments.
+    pub(super) is_converting: bool,
     /// The requests that wait for a sync.
     syncs: VecDeque<(Ticket, ClientId)>,
     /// The request that waits for the installation.
@@ -109,6 +112,7 @@ impl Snapshots {
             status: TransferStatus { index: snapshot.last.index, ..Default::default() },
             snapshot,
             file: Some(file),
+            is_converting: false,
             syncs: VecDeque::new(),
             client: None,
             active_at: cx.now,
@@ -243,8 +247,7 @@ impl Snapshots {
 
 /// Checks that this member can take a snapshot from an etcd that leads in `term`.
 fn check_acceptable(cx: &Context, term: u64) -> Result<(), String> {
-    let state = &cx.state;
-    if state.cluster.nonce.is_some() || state.has_v3_state && !state.is_migrating() {
+    if !matches!(cx.state.mode(), ClusterMode::Mixed | ClusterMode::Migrating) {
         Err("this cluster has only Quorate members, and takes no snapshot from etcd".into())
     } else if term < cx.raft.term() {
         Err("the leader has changed".into())

@@ -203,7 +203,7 @@ impl Snapshots {
     /// The index of the checkpoint that followers fetch, or are about to.
     pub(super) fn offered_index(&self, cx: &Context) -> Option<u64> {
         let offered = self.uploads.checkpoint.iter().map(|checkpoint| &checkpoint.saved);
-        let drafted = self.draft.iter().map(|draft| &draft.saved);
+        let drafted = self.job.draft().map(|draft| &draft.saved);
         let mut candidates = offered.chain(&self.newest).chain(drafted);
         let is_needed = !self.uploads.followers.is_empty();
         candidates

@@ -69,7 +69,7 @@ impl Compactor {
     /// Proposes a compaction of the history that is older than the configured retention.
     pub(crate) fn compact_if_due(&mut self, cx: &mut Context) {
         let keys = cx.state.keys.as_image();
-        let is_leader = cx.raft.leads() && cx.serves_v3();
+        let is_leader = cx.raft.leads() && cx.state.mode().has_v3();
         let Some(revision) = self.due_revision(cx.now, keys.revision(), is_leader) else { return };
         if is_leader && revision > keys.compacted() {
             cx.propose(Proposal::Compaction(CompactionRequest { revision, physical: false }));

@@ -13,6 +13,7 @@ use crate::node::replica::context::Context;
 use crate::node::replica::peers::KnownPeers;
 use crate::node::replica::promote;
 use crate::state::cluster::identity::Nonce;
+use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::record::NONCE_PATH;
 use crate::state::machine::ENABLE_V3_PATH;
 use crate::state::v2::store::{Command, Verb};
@@ -21,8 +22,12 @@ impl Versions {
     /// Proposes a nonce once the leader knows that every member runs Quorate.
     pub(crate) fn propose_nonce(&mut self, cx: &mut Context, peers: &KnownPeers) {
         let term = cx.raft.term();
-        let needs_request = if planted!(FinishUnasked) { false } else { cx.is_migrating() };
-        if cx.state.cluster.nonce.is_some() || needs_request || self.nonce_term == Some(term) {
+        let is_due = match cx.mode() {
+            ClusterMode::Mixed | ClusterMode::Restored => true,
+            ClusterMode::Migrating => planted!(FinishUnasked),
+            ClusterMode::PureV2 | ClusterMode::Pure => false,
+        };
+        if !is_due || self.nonce_term == Some(term) {
             return;
         }
         let presume_quorate = expects_no_etcd(cx);
@@ -42,9 +47,8 @@ impl Versions {
     pub(crate) fn propose_enable_v3(&mut self, cx: &mut Context) {
         let term = cx.raft.term();
         let is_leader = cx.is_established_leader();
-        let is_done = cx.state.allows_v3_entries || self.enable_v3_term == Some(term);
         self.is_first_leader |= is_leader && cx.state.cluster.version.is_none();
-        if !is_leader || is_done || cx.state.cluster.nonce.is_none() {
+        if !is_leader || cx.mode() != ClusterMode::PureV2 || self.enable_v3_term == Some(term) {
             return;
         }
         let presume_v3_support = if planted!(V3WaitsForAll) { false } else { self.is_first_leader };
@@ -66,6 +70,5 @@ fn expects_no_etcd(cx: &Context) -> bool {
     if planted!(V3WaitsForAll) {
         return false;
     }
-    let by_majority = || cx.config.first_start.text("initial-cluster-form") == Some("majority");
-    cx.state.has_v3_state || cx.state.cluster.version.is_none() && by_majority()
+    cx.state.mode().has_v3() || cx.state.cluster.version.is_none() && cx.flags.forms_by_majority
 }

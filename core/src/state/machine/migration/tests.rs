@@ -11,6 +11,7 @@ use crate::proto::log::{LoginRequest, RequestHeader};
 use crate::proto::maintenance::AlarmRequest;
 use crate::state::cluster::change::ConfChangeError;
 use crate::state::cluster::json::{Attributes, ConfChangeContext};
+use crate::state::cluster::mode::ClusterMode::{Migrating, Mixed, Pure, Restored};
 use crate::state::cluster::record::attributes_path;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::state::machine::Record;
@@ -19,14 +20,6 @@ use crate::state::v2::store::{Store, StoreImage};
 use crate::state::v3::auth::{Users, UsersImage};
 
 const ANONYMOUS: RequestHeader = RequestHeader::ANONYMOUS;
-
-fn mode(TestState { state, .. }: &TestState) -> [bool; 3] {
-    [state.is_migrating(), state.has_v3_state, state.allows_v3_entries]
-}
-
-const MIXED: [bool; 3] = [false, false, false];
-const MIGRATING: [bool; 3] = [true, true, false];
-const PURE: [bool; 3] = [false, true, true];
 
 fn change(state: &mut TestState, kind: ConfChangeKind, id: u64) -> Result<(), ConfChangeError> {
     let peer_urls = vec![Url::parse(&format!("http://n{id}:2380")).unwrap()];
@@ -42,15 +35,15 @@ fn change(state: &mut TestState, kind: ConfChangeKind, id: u64) -> Result<(), Co
 
 #[test]
 fn migration_begins_at_version_3_5_or_the_first_v3_write() {
-    assert_eq!(mode(&TestState::with_version("3.4.0")), MIXED);
-    assert_eq!(mode(&TestState::with_version("3.5.0")), MIGRATING);
+    assert_eq!(TestState::with_version("3.4.0").state.mode(), Mixed);
+    assert_eq!(TestState::with_version("3.5.0").state.mode(), Migrating);
     let mut state = TestState::empty();
     state.must(Proposal::Put(put("a")));
-    assert_eq!((mode(&state), state.revision()), (MIGRATING, 2));
+    assert_eq!((state.state.mode(), state.revision()), (Migrating, 2));
     let mut state = TestState::empty();
     state.apply_data(ClusterEntry::Version("3.0.0".into()).encode(1), false);
-    assert_eq!(mode(&state), MIGRATING);
-    assert_eq!(mode(&state.finished()), PURE);
+    assert_eq!(state.state.mode(), Migrating);
+    assert_eq!(state.finished().state.mode(), Pure);
 }
 
 #[test]
@@ -59,18 +52,19 @@ fn v3_read_does_not_begin_the_migration() {
     state.apply(ANONYMOUS, Proposal::Alarm(AlarmRequest::default()), false);
     state.apply(ANONYMOUS, Proposal::UserList(EmptyRequest {}), false);
     state.apply_data(ClusterEntry::Read.encode(1), false);
-    assert_eq!(mode(&state), MIXED);
+    assert_eq!(state.state.mode(), Mixed);
 }
 
 #[test]
 fn imported_or_finished_cluster_does_not_migrate() {
     let mut imported = TestState::empty();
     imported.state.enable_v3();
-    for mut state in [imported, TestState::with_version("3.6.0").finished()] {
+    let finished = TestState::with_version("3.6.0").finished();
+    for (mut state, expected) in [(imported, Restored), (finished, Pure)] {
         state.apply_data(ClusterEntry::Version("3.6.0".into()).encode(1), false);
         state.apply_data(ClusterEntry::Downgrade(Some("3.5.0".into())).encode(1), false);
         state.must(Proposal::Put(put("a")));
-        assert_eq!(mode(&state), PURE);
+        assert_eq!(state.state.mode(), expected);
     }
 }
 

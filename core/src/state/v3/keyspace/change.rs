@@ -64,10 +64,10 @@ impl KeyChange {
         changes: &PersistentQueue<Self>,
     ) -> Self {
         if let Some(before) = &before {
-            debug_assert_eq!(before.key(), after.key(), "a change links records of one key");
-            debug_assert!(before.position < after.position, "a change links to an older record");
+            assert_eq!(before.key(), after.key(), "a change links records of one key");
+            assert!(before.position < after.position, "a change links to an older record");
         }
-        debug_assert!(
+        assert!(
             after.is_live() || (after.value_len() == 0 && after.lease() == 0),
             "a tombstone has no value or lease"
         );

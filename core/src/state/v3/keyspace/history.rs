@@ -29,7 +29,7 @@ impl ChangeHistory {
     /// Appends a change. `after.position` must be the [next position](Self::next_position).
     pub(super) fn push(&mut self, after: KeyRecord, before: Option<KeyRecord>) {
         assert_eq!(after.position, self.next_position(), "a record stores its own position");
-        debug_assert!(
+        assert!(
             self.get(after.position - 1).is_none_or(|last| last.revision() <= after.mod_revision),
             "the history is ordered by revision"
         );

@@ -18,6 +18,7 @@ use crate::state::cluster::record::VERSION_KEY;
 use crate::state::cluster::version::Version;
 use crate::state::v2::store::{Command, Store, Verb};
 use crate::storage::dump::StateSnapshot;
+use crate::storage::error::DecodeError;
 use crate::storage::etcd::{self, DatabaseHeader, EtcdDatabaseState};
 use crate::storage::etcd_dir::log::EtcdLog;
 use crate::storage::etcd_dir::translate::translate;
@@ -50,7 +51,7 @@ impl EtcdDirReader {
     ) -> Result<(ImportedMember, Option<StateSnapshot>), Refusal> {
         let database = self.database.as_ref().ok_or_else(refusals::no_database)?;
         let header = DatabaseHeader::read(&database.file)
-            .map_err(|cause| refusals::damaged_database(&database.name, &cause))?;
+            .map_err(|cause| refusals::unreadable_database(&database.name, &cause))?;
         let version = check_cluster(&header)?;
         if version < OLDEST_VERSION {
             let (member, state) = self.finish_with_state()?;
@@ -120,10 +121,10 @@ pub(super) fn read_database(
     file: &Bytes,
     heap_limit: u64,
 ) -> Result<EtcdDatabaseState, Refusal> {
-    // The error is a message about damage, or `None` for the limit.
+    // The error is `None` for the limit.
     let check_heap = |bytes| if bytes > heap_limit { Err(None) } else { Ok(()) };
-    etcd::read_exact(file, check_heap).map_err(|cause: Option<String>| match cause {
-        Some(cause) => refusals::damaged_database(name, &cause),
+    etcd::read_exact(file, check_heap).map_err(|cause: Option<DecodeError>| match cause {
+        Some(cause) => refusals::unreadable_database(name, &cause),
         None => Refusal::new(format!(
             "-migrate-from-etcd: the keys need more than the {} of memory that the store may take",
             format_bytes(heap_limit)

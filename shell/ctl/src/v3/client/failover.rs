@@ -9,13 +9,14 @@ use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
 use quorate_core::base::secret::redact;
 use quorate_shell::Platform;
 use quorate_shell::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
+use quorate_shell::timer::with_timeout;
 use tokio::time::sleep;
 
 use super::{
     CallError, Client, Limits, MIN_PING_INTERVAL, RETRY_INTERVAL, ResponseStream, RetryPolicy,
     nonzero,
 };
-use crate::net::{Server, with_timeout};
+use crate::net::Server;
 use crate::settings::Settings;
 
 /// The timeout for connecting if `--dial-timeout` is 0.
@@ -72,7 +73,8 @@ impl<P: Platform> Client<P> {
             }
             Err(CallError::timed_out())
         };
-        if let Some(result) = with_timeout(nonzero(policy.timeout), attempts).await {
+        if let Some(result) = with_timeout(&self.platform, nonzero(policy.timeout), attempts).await
+        {
             return result;
         }
         let silent = pending.unwrap_or_else(|| self.current.get());

@@ -3,8 +3,7 @@
 use crate::args::FlagKind::{Switch, Text};
 use crate::args::{Command, Flag};
 use crate::commands::{command as leaf, flag, group};
-use crate::complete::arg;
-use crate::help::option_lines;
+use crate::help::{clap_arg, option_lines};
 use crate::v3::GLOBAL_FLAGS;
 
 /// No registry serves this name, so a node never pulls a stranger's image.
@@ -76,7 +75,7 @@ pub fn command() -> clap::Command {
             .disable_help_flag(true)
             .disable_help_subcommand(true)
     };
-    let commands = MIGRATE.commands.iter().map(|it| describe(it).args(flags(it).map(arg)));
+    let commands = MIGRATE.commands.iter().map(|it| describe(it).args(flags(it).map(clap_arg)));
     describe(&MIGRATE).subcommands(commands)
 }
 

@@ -9,7 +9,7 @@ use quorate_core::proto::lease::LeaseTimeToLiveResponse;
 use super::output::Output;
 use super::table::Table;
 use super::{EndpointHealth, Report, alarm_name, event_name};
-use crate::v3::kv::{OPEN_END, prefix_end};
+use crate::v3::key_range::{OPEN_END, prefix_end};
 
 pub(super) fn print(out: &mut Output, report: &Report<'_>, hex: bool) {
     let mut keys = KeyPrinter { out, hex };

@@ -101,6 +101,8 @@ impl<P: Platform> ResponseStream for KeepAliveStream<P> {
         match self.renewals.pop_front_if(|renewal| matches!(renewal, Renewal::Done(_))) {
             Some(Renewal::Done(outcome)) => {
                 self.reservation.release(RENEWAL_BYTES);
+                let needed = self.renewals.len() * RENEWAL_BYTES;
+                assert!(self.reservation.bytes() <= needed, "a completed renewal holds no memory");
                 Poll::Ready(Some(*outcome))
             }
             _ if !self.renewals.is_empty() => Poll::Pending,

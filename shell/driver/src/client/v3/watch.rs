@@ -142,6 +142,8 @@ impl<P: Platform> WatchCall<P> {
     fn release_watch(&mut self, id: i64) {
         self.listener.unlisten(id);
         self.reservation.release(self.costs.remove(&id).unwrap_or(0));
+        let reserved = self.reservation.bytes();
+        assert!(!self.costs.is_empty() || reserved == 0, "{reserved} bytes belong to no watch");
         self.open_watches.set(self.stream.len());
         if self.permits.as_ref().is_some_and(|permits| permits.num_permits() > self.stream.len()) {
             drop(self.permits.as_mut().and_then(|permits| permits.split(1)));

@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use prost::encoding::{decode_varint, encoded_len_varint};
 use thiserror::Error;
 
 use super::{KEYSPACE_VERSION, MAX_REVISION};
@@ -249,20 +250,14 @@ impl<'a> SectionReader<'a> {
     }
 
     fn varint(&mut self) -> Result<u64, KeyspaceDecodeError> {
-        let mut number = 0;
-        for shift in (0..64).step_by(7) {
-            let [byte] = *self.bytes(1)? else { break };
-            let bits = u64::from(byte & 0x7f);
-            // Only the shortest encoding of a number is valid.
-            if bits << shift >> shift != bits || byte == 0 && shift > 0 {
-                break;
-            }
-            number |= bits << shift;
-            if byte < 0x80 {
-                return Ok(number);
-            }
-        }
-        Err(self.damaged("a malformed number"))
+        let mut after = self.rest;
+        let number = decode_varint(&mut after).ok();
+        // A number has at most ten bytes, and only its shortest encoding is valid.
+        let len = if number.is_some() { self.rest.len() - after.len() } else { 10 };
+        let is_complete = len <= self.rest.len();
+        self.rest = self.rest.get(len..).unwrap_or_default();
+        let number = number.filter(|number| encoded_len_varint(*number) == len);
+        self.expect(number, if is_complete { "a malformed number" } else { "an early end" })
     }
 
     fn zigzag(&mut self) -> Result<i64, KeyspaceDecodeError> {

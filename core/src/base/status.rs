@@ -1,0 +1,18 @@
+//! The status of a member, which a view carries besides the replicated state.
+
+use alloc::sync::Arc;
+
+use super::activity::Activity;
+use super::corruption::CorruptionStatus;
+use super::migration::MigrationStatus;
+use super::transfer::Transfers;
+
+/// What a member reports about itself. `View` has an accessor for each field.
+#[derive(Clone, Default)]
+pub(crate) struct MemberStatus {
+    pub(crate) transfers: Transfers,
+    pub(crate) activity: Activity,
+    pub(crate) corruption: Arc<CorruptionStatus>,
+    /// `None` unless the cluster is migrating.
+    pub(crate) migration: Option<MigrationStatus>,
+}

@@ -1,0 +1,24 @@
+//! Why stored data cannot be decoded.
+
+use alloc::string::{String, ToString as _};
+use core::fmt::Display;
+
+use serde::{Deserialize, Serialize};
+
+/// An error from decoding a snapshot, a checkpoint or etcd's files, with the operator's message.
+///
+/// There is no conversion from a string: each decoder must say which of the two it has found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub(crate) enum DecodeError {
+    /// The data is corrupt or incomplete.
+    #[error("{0}")]
+    Corrupt(String),
+    /// A later release of Quorate or etcd wrote the data. It may be intact, so it must not be
+    /// replaced or repaired.
+    #[error("{0}")]
+    LaterFormat(String),
+}
+
+pub(super) fn corrupt(cause: impl Display) -> DecodeError {
+    DecodeError::Corrupt(cause.to_string())
+}
