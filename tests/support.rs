@@ -3,13 +3,12 @@
 //! The tests treat the server as a user would: they send command lines, HTTP requests and signals,
 //! and they check responses, logs, exit statuses and files.
 
-#![allow(dead_code, reason = "each test binary uses only some of the helpers")]
-
 pub(crate) mod address;
 pub(crate) mod background;
 pub(crate) mod backup;
 pub(crate) mod blackhole;
 pub(crate) mod browser;
+#[allow(dead_code, reason = "the unit tests of the daemon include this file too")]
 pub(crate) mod certificates;
 pub(crate) mod client;
 pub(crate) mod cluster;
@@ -38,30 +37,31 @@ pub(crate) mod raw;
 pub(crate) mod recorded_discovery;
 pub(crate) mod recorded_v3;
 pub(crate) mod refusal;
+pub(crate) mod require;
 pub(crate) mod rng;
 pub(crate) mod sandbox;
 pub(crate) mod scenario;
 pub(crate) mod service;
 pub(crate) mod service_manager;
-pub(crate) mod skip;
 pub(crate) mod systemd_unit;
 pub(crate) mod template;
 pub(crate) mod token;
 pub(crate) mod transcript;
 pub(crate) mod tunnel;
 pub(crate) mod v3_client;
+pub(crate) mod v3_writer;
 pub(crate) mod wait;
 pub(crate) mod write_gaps;
 pub(crate) mod writer;
 
 use std::path::PathBuf;
 
-pub(crate) use skip::{SkipReason, report_skipped};
-
 /// Path of the binary that cargo built.
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 
-/// Returns the binary that members run: `QUORATE_BINARY` if it is set, or else [`QUORATE`].
+/// Returns the binary that members run: `QUORATE_BINARY` if it is set, or else [`QUORATE`]. A
+/// relative path starts at the root of the repository.
 pub(crate) fn binary() -> PathBuf {
-    std::env::var_os("QUORATE_BINARY").map_or_else(|| QUORATE.into(), PathBuf::from)
+    std::env::var_os("QUORATE_BINARY")
+        .map_or_else(|| QUORATE.into(), |it| generated::root().join(it))
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds a control plane of two machines with the real kubeadm, and plays the kubelet's part: it
 # runs the commands of the static pods, with $QUORATE in the place of etcd.
-# tests/kubeadm.rs runs this as root in namespaces of its own, with Kubernetes' programs on the PATH.
+# tests/operations/kubeadm.rs runs this as root in namespaces of its own, with Kubernetes' programs on the PATH.
 set -Eeuo pipefail
 trap 'tail -n 30 ./*.log >&2' ERR
 version=$(kubeadm version -o short)

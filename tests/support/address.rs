@@ -35,16 +35,20 @@ pub(crate) struct FixedAddressLock {
 }
 
 impl FixedAddressLock {
-    /// Waits for the lock. Fails if one of the addresses is taken nevertheless.
-    pub(crate) fn acquire(addresses: &[&str]) -> Result<Self, String> {
+    /// Waits for the lock.
+    ///
+    /// # Panics
+    /// If one of the addresses is taken nevertheless.
+    pub(crate) fn acquire(addresses: &[&str]) -> Self {
         let path = temp_dir().join("quorate-tests-fixed-addresses.lock");
         // Opening the file for reading is enough for the lock, if another user has created it.
         drop(OpenOptions::new().append(true).create(true).open(&path));
-        let lock = File::open(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-        lock.lock().map_err(|error| format!("{}: {error}", path.display()))?;
-        match addresses.iter().find(|address| TcpListener::bind(address).is_err()) {
-            Some(taken) => Err(format!("{taken} is taken")),
-            None => Ok(Self { _lock: lock }),
+        let lock = File::open(&path).and_then(|file| file.lock().map(|()| file));
+        let lock = lock.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        for address in addresses {
+            let is_free = TcpListener::bind(address).is_ok();
+            assert!(is_free, "this test needs {address}: stop the server that listens there");
         }
+        Self { _lock: lock }
     }
 }

@@ -4,13 +4,12 @@ use std::path::Path;
 use std::process::Command;
 
 use super::binary;
-use super::cluster::{Cluster, clear_etcd_env, name};
+use super::cluster::{Cluster, clean_command, clear_etcd_env, name};
 
 /// `quorate backup` with these members as endpoints.
 pub(crate) fn backup_command(executable: &Path, endpoints: &str, to: &Path) -> Command {
-    let mut command = Command::new(executable);
+    let mut command = clean_command(executable);
     command.args(["backup", "-endpoints", endpoints, "-to"]).arg(to);
-    clear_etcd_env(&mut command);
     command
 }
 

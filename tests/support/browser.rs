@@ -4,9 +4,8 @@ use std::env;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use super::require;
 use tempfile::TempDir;
-
-use super::{SkipReason, report_skipped};
 
 const CHROMIUM: &str = "chromium";
 
@@ -17,14 +16,9 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    /// Finds Chromium. If it is missing, reports `test` as skipped.
-    pub(crate) fn for_test(test: &str) -> Option<Self> {
-        let version = Command::new(CHROMIUM).arg("--version").stderr(Stdio::null()).output();
-        if version.is_ok_and(|output| output.status.success()) {
-            return Some(Self { profile: tempfile::tempdir().expect("a directory for a profile") });
-        }
-        report_skipped(test, SkipReason::Program(CHROMIUM.to_owned()));
-        None
+    pub(crate) fn new() -> Self {
+        require::program(CHROMIUM);
+        Self { profile: tempfile::tempdir().expect("a directory for a profile") }
     }
 
     /// Opens a page, runs its scripts for three seconds of virtual time, and returns the DOM as

@@ -1,9 +1,11 @@
 //! A cluster of real processes on this machine.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
+use serde_json::Value;
 use tempfile::TempDir;
 
 use super::address::unique_address;
@@ -11,6 +13,7 @@ use super::binary;
 use super::certificates::TestCa;
 use super::client::{Client, TestResponse};
 use super::process::{Process, Signal};
+use super::v3_client::authorization;
 use super::wait::wait_for;
 
 /// Ports of one member, on the address of the cluster.
@@ -56,10 +59,13 @@ impl Cluster {
 
     /// A cluster with all members running, and a leader.
     pub(crate) fn started(size: usize) -> Self {
-        let mut cluster = Self::new(size);
-        cluster.start_all();
-        cluster.await_ready();
-        cluster
+        Self::new(size).launch()
+    }
+
+    /// Starts all members, and waits until they serve.
+    pub(crate) fn launch(mut self) -> Self {
+        self.start_and_await_all();
+        self
     }
 
     /// Adds flags for every member.
@@ -227,6 +233,13 @@ impl Cluster {
         self.start_with(member, command);
     }
 
+    /// Starts a member with `args` in place of the flags for a new cluster.
+    pub(crate) fn start_with_args(&mut self, member: usize, args: &[&str]) {
+        let mut command = self.command(member);
+        command.args(args);
+        self.start_with(member, command);
+    }
+
     /// Starts a member with another command.
     pub(crate) fn start_with(&mut self, member: usize, command: Command) {
         assert!(self.members[member].is_none(), "member {member} is already running");
@@ -240,6 +253,12 @@ impl Cluster {
                 self.start(member);
             }
         }
+    }
+
+    /// Starts the members that do not run, and waits until all serve.
+    pub(crate) fn start_and_await_all(&mut self) {
+        self.start_all();
+        self.await_ready();
     }
 
     /// Kills a member with SIGKILL.
@@ -329,6 +348,43 @@ impl Cluster {
         (0..self.size()).find(|member| name(*member) == leader).expect("the leader is a member")
     }
 
+    /// Waits until a member's log has a line with `text`, and returns that line.
+    pub(crate) fn await_log(&mut self, member: usize, text: &str) -> String {
+        self.process(member).await_log(text)
+    }
+
+    /// Sends a GET request to the client port of a member, which must respond.
+    pub(crate) fn get(&self, member: usize, path: &str) -> TestResponse {
+        let response = self.client.get(&self.url(member, path));
+        response.unwrap_or_else(|error| panic!("member {member}: {error}"))
+    }
+
+    /// The value of a metric, whose name includes its labels.
+    pub(crate) fn metric(&self, member: usize, name: &str) -> Option<f64> {
+        let text = self.get(member, "/metrics").ok().body;
+        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
+        Some(value.parse().expect("a metric is a number"))
+    }
+
+    /// Posts a request to a path below `/v3/` of a member, which must respond.
+    pub(crate) fn post_v3(&self, member: usize, path: &str, body: &Value) -> TestResponse {
+        self.post_v3_as(member, "", path, body)
+    }
+
+    /// Like [`Self::post_v3`], with an `Authorization` header unless `token` is empty.
+    pub(crate) fn post_v3_as(
+        &self,
+        member: usize,
+        token: &str,
+        path: &str,
+        body: &Value,
+    ) -> TestResponse {
+        let url = self.url(member, &format!("/v3/{path}"));
+        let response =
+            self.client.request("POST", &url, &authorization(token), Some(&body.to_string()));
+        response.unwrap_or_else(|error| panic!("member {member}: {error}"))
+    }
+
     /// Sets a key, with retries in case the leader has just failed.
     pub(crate) fn put(&self, member: usize, key: &str, value: &str) -> TestResponse {
         let url = self.url(member, &format!("/v2/keys{key}"));
@@ -350,8 +406,16 @@ impl Cluster {
 
     /// Reads a key from the member's own state.
     pub(crate) fn get_local(&self, member: usize, key: &str) -> TestResponse {
-        let url = self.url(member, &format!("/v2/keys{key}"));
-        self.client.get(&url).unwrap_or_else(|error| panic!("member {member}: {error}"))
+        self.get(member, &format!("/v2/keys{key}"))
+    }
+
+    /// The v2 keys of a member, without the `ttl` of those at the top, which counts down.
+    pub(crate) fn tree(&self, member: usize) -> Value {
+        let mut nodes = self.get_local(member, "/?recursive=true&sorted=true").at("/node/nodes");
+        for node in nodes.as_array_mut().into_iter().flatten() {
+            node.as_object_mut().map(|node| node.remove("ttl"));
+        }
+        nodes
     }
 
     /// Waits until all members return the same response for `key` at the same `X-Etcd-Index`.
@@ -374,6 +438,13 @@ pub(crate) fn name(member: usize) -> String {
     format!("infra{member}")
 }
 
+/// A command that inherits none of etcd's variables, and runs in `/`.
+pub(crate) fn clean_command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    clear_etcd_env(&mut command);
+    command
+}
+
 /// Removes etcd's variables from the environment of a command, and makes it run in `/`.
 pub(crate) fn clear_etcd_env(command: &mut Command) {
     for (variable, _) in std::env::vars_os() {
@@ -387,10 +458,9 @@ pub(crate) fn clear_etcd_env(command: &mut Command) {
 /// Wraps a command with resource limits. Each limit holds the arguments of one `ulimit`.
 pub(crate) fn with_ulimits(command: &Command, limits: &[String]) -> Command {
     let script: String = limits.iter().map(|limit| format!("ulimit {limit} && ")).collect();
-    let mut limited = Command::new("sh");
+    let mut limited = clean_command("sh");
     limited.arg("-c").arg(script + "exec \"$0\" \"$@\"");
     limited.arg(command.get_program()).args(command.get_args());
-    clear_etcd_env(&mut limited);
     limited
 }
 
@@ -409,6 +479,20 @@ pub(crate) fn dir_contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     }
     found.sort();
     found
+}
+
+/// Copies a directory with everything below it.
+pub(crate) fn copy_dir(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("a directory is created");
+    for entry in fs::read_dir(from).expect("the directory exists") {
+        let path = entry.expect("an entry").path();
+        let target = to.join(path.file_name().expect("a name"));
+        if path.is_dir() {
+            copy_dir(&path, &target);
+        } else {
+            fs::copy(&path, &target).expect("a file is copied");
+        }
+    }
 }
 
 fn ports(member: usize) -> Ports {

@@ -16,7 +16,9 @@ pub(crate) fn last_segment(data_dir: &Path) -> PathBuf {
 /// The length of the written part of a log file; the rest is filled with zeros.
 pub(crate) fn written_len(log: &Path) -> usize {
     let bytes = fs::read(log).expect("the log is read");
-    bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
+    // Unoptimized, a search byte by byte would take a second.
+    let zeros = 4096 * bytes.rchunks_exact(4096).take_while(|it| *it == [0; 4096]).count();
+    bytes[..bytes.len() - zeros].iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
 pub(crate) fn overwrite(file: &Path, at: usize, bytes: &[u8]) {

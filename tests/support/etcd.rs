@@ -5,72 +5,44 @@
 
 use std::env;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 
-use super::cluster::{Cluster, clear_etcd_env};
-use super::{SkipReason, report_skipped};
+use super::cluster::{Cluster, clean_command};
+use super::require;
 
 /// The variable with the path of the etcd 2.3 server to test with.
 const ETCD_2_3_VAR: &str = "QUORATE_ETCD_2_3";
 
-/// Why etcd 2.3 is missing.
-const ETCD_2_3_HINT: &str = "QUORATE_ETCD_2_3 is not set to the path of an etcd 2.3 binary";
-
-/// The server of etcd 3.4, if it is installed.
-pub(crate) fn server() -> Option<PathBuf> {
-    find_binary(Path::new("etcd"), "--version", "etcd Version: 3.4")
+/// The installed server of etcd 3.4.
+pub(crate) fn server() -> PathBuf {
+    with_version("etcd".into(), "--version", "3.4")
 }
 
-/// The server of etcd 2.3, if the environment names it.
-///
-/// # Panics
-/// If the named binary is not etcd 2.3.
-pub(crate) fn server_2_3() -> Option<PathBuf> {
-    let path = PathBuf::from(env::var_os(ETCD_2_3_VAR)?);
-    let found = find_binary(&path, "--version", "etcd Version: 2.3");
-    assert!(found.is_some(), "{ETCD_2_3_VAR}={} is not etcd 2.3", path.display());
-    found
+/// The installed command-line client of etcd 3.4.
+pub(crate) fn client() -> PathBuf {
+    with_version("etcdctl".into(), "version", "3.4")
 }
 
-/// The server of etcd 3.4. If it is missing, reports `test` as skipped.
-pub(crate) fn server_or_skip(test: &str) -> Option<PathBuf> {
-    let server = server();
-    if server.is_none() {
-        report_skipped(test, missing("etcd"));
-    }
-    server
+/// The server of etcd 2.3, which the environment names.
+pub(crate) fn server_2_3() -> PathBuf {
+    with_version(require::path_in(ETCD_2_3_VAR, "etcd 2.3"), "--version", "2.3")
 }
 
-/// Starts etcd 3.4 and Quorate, each as an empty single-member cluster, to compare them. Returns
-/// `None` if etcd is not installed.
-pub(crate) fn side_by_side(etcd_flags: &[&str], quorate_flags: &[&str]) -> Option<[Cluster; 2]> {
-    let mut etcd = Cluster::new(1).with_flags(etcd_flags);
-    let mut command = etcd.command_for(&server()?, 0);
-    command.args(["-enable-v2", "-initial-cluster", &etcd.initial_cluster()]);
-    etcd.start_with(0, command);
-    let mut quorate = Cluster::new(1).with_flags(quorate_flags);
-    quorate.start_all();
-    etcd.await_ready();
-    quorate.await_ready();
-    Some([etcd, quorate])
-}
-
-/// Describes why a binary of etcd 3.4 is missing. A wrong version is reported differently from a
-/// missing program, because `.ci/run` cannot install 3.4 on every distribution.
-pub(crate) fn missing(program: &str) -> SkipReason {
-    match Command::new(program).arg("--version").output() {
-        Ok(_) => SkipReason::Other(format!("the {program} that is installed is not of etcd 3.4")),
-        Err(_) => SkipReason::Program(format!("{program} 3.4")),
+/// The server of etcd 3.`minor`. `QUORATE_ETCD_3_<minor>` names a release after 3.4.
+pub(crate) fn server_3(minor: u16) -> PathBuf {
+    match minor {
+        4 => server(),
+        _ => require::path_in(&format!("QUORATE_ETCD_3_{minor}"), &format!("etcd 3.{minor}")),
     }
 }
 
-/// The server of etcd 2.3. If it is missing, reports `test` as skipped.
-pub(crate) fn server_2_3_or_skip(test: &str) -> Option<PathBuf> {
-    let server = server_2_3();
-    if server.is_none() {
-        report_skipped(&format!("{test} 2.3"), ETCD_2_3_HINT);
-    }
-    server
+/// Starts etcd 3.4 and Quorate, each as an empty single-member cluster, to compare them.
+pub(crate) fn side_by_side(etcd_flags: &[&str], quorate_flags: &[&str]) -> [Cluster; 2] {
+    let etcd = Cluster::new(1).with_flags(etcd_flags).with_etcd(&server(), &[0]);
+    let mut both = [etcd, Cluster::new(1).with_flags(quorate_flags)];
+    both.iter_mut().for_each(Cluster::start_all);
+    both.iter_mut().for_each(Cluster::await_ready);
+    both
 }
 
 /// The flags that enable the v2 API: etcd 3.4 needs one.
@@ -78,24 +50,9 @@ pub(crate) fn v2_flags(server: &Path) -> &'static [&'static str] {
     if env::var_os(ETCD_2_3_VAR).is_some_and(|old| old == server) { &[] } else { &["-enable-v2"] }
 }
 
-/// The command-line client of etcd 3.4, if it is installed.
-pub(crate) fn client() -> Option<PathBuf> {
-    find_binary(Path::new("etcdctl"), "version", "etcdctl version: 3.4")
-}
-
-/// The client of etcd 3.4. If it is missing, reports `test` as skipped.
-pub(crate) fn client_or_skip(test: &str) -> Option<PathBuf> {
-    let client = client();
-    if client.is_none() {
-        report_skipped(test, missing("etcdctl"));
-    }
-    client
-}
-
 /// Runs a v3 command of `etcdctl` against the first member, as `user` unless that is empty.
 pub(crate) fn etcdctl(program: &Path, cluster: &Cluster, user: &str, args: &[&str]) -> Output {
-    let mut command = Command::new(program);
-    clear_etcd_env(&mut command);
+    let mut command = clean_command(program);
     command.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.url(0, "")]);
     if !user.is_empty() {
         command.args(["--user", user]);
@@ -103,7 +60,16 @@ pub(crate) fn etcdctl(program: &Path, cluster: &Cluster, user: &str, args: &[&st
     command.args(args).output().expect("the command failed to start")
 }
 
-fn find_binary(path: &Path, flag: &str, version: &str) -> Option<PathBuf> {
-    let output = Command::new(path).arg(flag).stderr(Stdio::null()).output().ok()?;
-    String::from_utf8_lossy(&output.stdout).contains(version).then(|| path.to_owned())
+fn with_version(program: PathBuf, flag: &str, version: &str) -> PathBuf {
+    let output = Command::new(&program).arg(flag).output();
+    let found = output.map_or_else(
+        |error| error.to_string(),
+        |it| String::from_utf8_lossy(&it.stdout).into_owned(),
+    );
+    assert!(
+        found.to_lowercase().contains(&format!("version: {version}")),
+        "this test needs etcd {version}: install it. {}: {found}",
+        program.display()
+    );
+    program
 }

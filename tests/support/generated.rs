@@ -12,6 +12,12 @@ pub(crate) fn root() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
 }
 
+/// Reads a file by its path from the root of the repository, or by an absolute path.
+pub(crate) fn read(path: impl AsRef<Path>) -> String {
+    let path = root().join(path);
+    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
 /// Checks that `document` (below `docs/`) has `text` between the markers of `section`. Rewrites it
 /// if `QUORATE_REWRITE` is set.
 ///
@@ -19,7 +25,7 @@ pub(crate) fn root() -> PathBuf {
 /// If the text differs and `QUORATE_REWRITE` is unset, or if the markers are missing.
 pub(crate) fn assert_generated(document: &str, section: &str, text: &str) {
     let path = root().join("docs").join(document);
-    let content = fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
+    let content = read(&path);
     let begin = format!("<!-- generated: {section} -->\n");
     let end = "<!-- /generated -->";
     let from = content.find(&begin).unwrap_or_else(|| panic!("{document} has no {begin}"));
@@ -52,7 +58,8 @@ fn require_rewrite(file: &str) {
     assert!(
         std::env::var_os(REWRITE_VAR).is_some(),
         "{file} is stale; write it anew with: \
-         {REWRITE_VAR}=1 cargo test -p quorate --test daemon -- --include-ignored"
+         {REWRITE_VAR}=1 cargo test --test daemon -- --include-ignored --exact {}",
+        std::thread::current().name().unwrap_or_default()
     );
 }
 

@@ -15,7 +15,7 @@ use super::certificates::TestCa;
 use super::client::{Client, TestResponse};
 use super::cluster::Cluster;
 use super::process::Process;
-use super::report_skipped;
+use super::require;
 use super::wait::{WAIT_TIMEOUT, wait_for, wait_until, wait_within};
 
 /// Lists directories with `kubeadm`, `kubectl` and `kube-apiserver`, one for each release.
@@ -23,13 +23,9 @@ const RELEASES_VAR: &str = "QUORATE_KUBERNETES";
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(40);
 
-/// The directories of the releases of Kubernetes. Without any, reports `test` as skipped.
-pub(crate) fn releases_or_skip(test: &str) -> Vec<PathBuf> {
-    let Some(releases) = env::var_os(RELEASES_VAR) else {
-        report_skipped(test, format!("{RELEASES_VAR} is not set"));
-        return Vec::new();
-    };
-    env::split_paths(&releases).collect()
+/// The directories of the releases of Kubernetes.
+pub(crate) fn releases() -> Vec<PathBuf> {
+    env::split_paths(&require::path_in(RELEASES_VAR, "Kubernetes")).collect()
 }
 
 /// A kube-apiserver under load.

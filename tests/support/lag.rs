@@ -18,6 +18,16 @@ pub(crate) fn fill_log(
     members: [usize; 2],
     send: impl Fn(&Client, &str, usize, usize) -> Result<TestResponse, TransportError> + Sync,
 ) {
+    // A leader retains the log for a follower that it has heard within two election timeouts, and a
+    // fast machine fills the log sooner. So the leader must have been elected after the stop.
+    wait_until("the leader probes the stopped member", || {
+        members.iter().any(|member| {
+            let report = cluster.get(*member, "/quorate/members").at("/members");
+            let followers = report.as_array().into_iter().flatten();
+            let modes: Vec<_> = followers.filter_map(|it| it["fed"].as_str()).collect();
+            modes.contains(&"probe")
+        })
+    });
     thread::scope(|scope| {
         for number in 0..CLIENTS {
             let url = cluster.url(members[number % 2], "");

@@ -10,8 +10,7 @@ use super::wait::wait_for;
 
 /// Returns the member list as member `via` reports it.
 pub(crate) fn list_members(cluster: &Cluster, via: usize) -> Vec<Value> {
-    let response =
-        cluster.client.get(&cluster.url(via, "/v2/members")).expect("the member must respond");
+    let response = cluster.get(via, "/v2/members");
     response.at("/members").as_array().expect("a list").clone()
 }
 

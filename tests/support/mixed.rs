@@ -4,18 +4,18 @@
 //! from. There is one slot more than initial members, and a removed member's slot is used again.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use std::{env, fs};
 
 use serde_json::{Value, json};
 
+use super::binary;
 use super::cluster::{Cluster, name};
 use super::v3_client::{V3Client, number};
 use super::wait::WAIT_TIMEOUT;
-use super::{binary, report_skipped};
 
 /// Makes members of both kinds send snapshots instead of the log after a few hundred entries.
 pub(crate) const FREQUENT_SNAPSHOTS: [&str; 2] =
@@ -26,16 +26,6 @@ pub(crate) const FREQUENT_SNAPSHOTS: [&str; 2] =
 pub(crate) enum Kind {
     Etcd,
     Quorate,
-}
-
-/// The server that `QUORATE_ETCD_3_<minor>` names. Without one, reports `test` as skipped.
-pub(crate) fn etcd_or_skip(minor: u16, test: &str) -> Option<PathBuf> {
-    let variable = format!("QUORATE_ETCD_3_{minor}");
-    let server = env::var_os(&variable).map(PathBuf::from);
-    if server.is_none() {
-        report_skipped(test, format!("{variable} does not name a server of etcd 3.{minor}"));
-    }
-    server
 }
 
 #[derive(Debug)]

@@ -8,10 +8,10 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use super::SkipReason;
 use super::client::Client;
-use super::cluster::{Cluster, clear_etcd_env};
+use super::cluster::{Cluster, clean_command};
 use super::process::Process;
+use super::require;
 use super::wait::wait_for;
 
 /// The user that Debian creates for PostgreSQL. PostgreSQL refuses to run as root.
@@ -39,25 +39,21 @@ pub(crate) struct PatroniCluster {
     dir: TempDir,
 }
 
-/// The directory of PostgreSQL's programs, if everything required is installed.
+/// The directory of PostgreSQL's programs.
 ///
-/// # Errors
-/// The first missing requirement.
-pub(crate) fn find_bin_dir() -> Result<PathBuf, SkipReason> {
-    if !rustix::process::geteuid().is_root() {
-        return Err("only root can become the user postgres and make namespaces".into());
-    }
+/// # Panics
+/// If a requirement of a Patroni cluster is missing.
+pub(crate) fn bin_dir() -> PathBuf {
+    require::root();
     for program in REQUIRED_TOOLS {
-        let found = shell(&format!("command -v {program}"));
-        found.ok_or_else(|| SkipReason::Program((*program).to_owned()))?;
+        require::program(program);
     }
+    shell("unshare --pid --fork --kill-child --mount-proc true")
+        .expect("this test needs namespaces: in a container, grant CAP_SYS_ADMIN");
     let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let bin_dir = versions.map(|version| version.path().join("bin"));
     let newest = bin_dir.filter(|bin_dir| bin_dir.join("initdb").exists()).max();
-    let bin_dir = newest.ok_or_else(|| SkipReason::Program("postgresql".to_owned()))?;
-    shell("unshare --pid --fork --kill-child --mount-proc true")
-        .ok_or("a process namespace cannot be made here")?;
-    Ok(bin_dir)
+    newest.expect("this test needs PostgreSQL: install it")
 }
 
 impl PatroniCluster {
@@ -143,8 +139,7 @@ postgresql:
              patroni {home}/patroni.yml; exit $?",
             home = home.display()
         );
-        let mut command = Command::new("unshare");
-        clear_etcd_env(&mut command);
+        let mut command = clean_command("unshare");
         command.args(["--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", &inside]);
         let log = self.dir.path().join(format!("{}.log", name(server)));
         self.machines[server] = Some(Process::start(command, &log));

@@ -78,6 +78,17 @@ impl Process {
         self.child.try_wait().expect("a process can be waited for").is_none()
     }
 
+    /// Waits until the output has a line with `text`, and returns that line.
+    ///
+    /// # Panics
+    /// If the process exits meanwhile.
+    pub(crate) fn await_log(&mut self, text: &str) -> String {
+        wait_for(&format!("the process logs {text:?}"), || {
+            assert!(self.is_running(), "the process exited before it logged {text:?}");
+            self.log().lines().find(|line| line.contains(text)).map(str::to_owned)
+        })
+    }
+
     /// The file with its output.
     pub(crate) fn log_file(&self) -> PathBuf {
         self.log.clone()

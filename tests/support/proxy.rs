@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::QUORATE;
 use super::address::unique_address;
 use super::client::{Client, TestResponse};
-use super::cluster::clear_etcd_env;
+use super::cluster::clean_command;
 use super::process::Process;
 use super::wait::{wait_for, wait_until};
 
@@ -39,10 +39,9 @@ impl Proxy {
 
     /// Returns its command line, without the flags that name the cluster.
     pub(crate) fn command(&self) -> Command {
-        let mut command = Command::new(Path::new(QUORATE));
+        let mut command = clean_command(Path::new(QUORATE));
         command.args(["-name", "proxy", "-data-dir"]).arg(self.data_dir());
         command.args(["-listen-client-urls", &self.url("")]);
-        clear_etcd_env(&mut command);
         command
     }
 

@@ -5,9 +5,9 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
-use super::QUORATE;
-use super::cluster::clear_etcd_env;
+use super::cluster::{clean_command, clear_etcd_env};
 use super::process::Process;
+use super::{QUORATE, binary};
 
 /// How a process exited.
 #[derive(Debug)]
@@ -24,8 +24,8 @@ pub(crate) fn run(mut command: Command) -> ProcessExit {
     clear_etcd_env(&mut command);
     let starts_member =
         command.get_args().next().is_some_and(|arg| arg.as_encoded_bytes()[0] == b'-');
-    let explanation =
-        (command.get_program() == QUORATE && starts_member).then(|| run_explain(&command));
+    let is_quorate = command.get_program() == QUORATE || command.get_program() == binary();
+    let explanation = (is_quorate && starts_member).then(|| run_explain(&command));
     let mut process = Process::start(command, &dir.path().join("output"));
     let status = process.wait().code();
     let exit = ProcessExit { status, output: process.log() };
@@ -41,9 +41,8 @@ pub(crate) fn run(mut command: Command) -> ProcessExit {
 
 /// Runs `quorate explain -json` with a member's arguments. Returns `None` if they are malformed.
 pub(crate) fn run_explain(start: &Command) -> Option<Value> {
-    let mut command = Command::new(start.get_program());
+    let mut command = clean_command(start.get_program());
     command.args(["explain", "-json"]).args(start.get_args());
-    clear_etcd_env(&mut command);
     let output = command.output().expect("the command failed to start");
     if output.status.code() == Some(2) {
         return None;

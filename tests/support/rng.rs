@@ -1,6 +1,7 @@
 //! Environment settings and a seeded random generator for soak tests.
 
 use std::env;
+use std::hash::{BuildHasher as _, RandomState};
 
 /// A number from the environment.
 pub(crate) fn env_number(variable: &str) -> Option<u64> {
@@ -12,6 +13,13 @@ pub(crate) fn env_number(variable: &str) -> Option<u64> {
 pub(crate) struct SplitMix64(pub(crate) u64);
 
 impl SplitMix64 {
+    /// Takes the seed from `variable`, or else a random one, and prints it.
+    pub(crate) fn from_env(variable: &str) -> Self {
+        let seed = env_number(variable).unwrap_or_else(|| RandomState::new().hash_one(0));
+        println!("{variable}={seed}");
+        Self(seed)
+    }
+
     /// A number below `bound`.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);

@@ -3,31 +3,33 @@
 //! Such a test first calls [`enter`], which re-runs that one test under `unshare` and reports the
 //! result. The test's body continues only in that second process.
 
+use super::require;
+use std::path::Path;
 use std::process::{Command, Stdio};
-
-use super::{SkipReason, report_skipped};
 
 const SANDBOX_VAR: &str = "QUORATE_TEST_INSIDE";
 
-/// Returns true inside the namespaces, where the test `name` of `module` continues. Outside, runs
-/// the test there, or reports it as skipped if namespaces are unavailable, and returns false.
+/// Returns true inside the namespaces, where the calling test continues. Outside, runs the test
+/// there, and returns false. `tools` are the programs that the test needs.
 ///
 /// # Panics
-/// If the test fails inside the namespaces.
-pub(crate) fn enter(module: &str, name: &str, namespaces: &[&str], tools: &[&str]) -> bool {
-    if std::env::var_os(SANDBOX_VAR).is_some_and(|value| value == name) {
+/// If the namespaces cannot be made, or the test fails inside them.
+pub(crate) fn enter(namespaces: &[&str], tools: &[&str]) -> bool {
+    if std::env::var_os(SANDBOX_VAR).is_some() {
         return true;
     }
-    if let Err(reason) = check_available(namespaces, tools) {
-        report_skipped(name, reason);
-        return false;
+    require::root();
+    for tool in ["unshare"].iter().chain(tools) {
+        require::program(tool);
     }
-    let test_binary = std::env::current_exe().expect("the test binary has a path");
+    run(Command::new("unshare").args(namespaces).arg("true"))
+        .expect("this test needs namespaces: in a container, grant CAP_SYS_ADMIN");
+    let thread = std::thread::current();
+    let name = thread.name().expect("the test harness names a thread after its test");
     let output = Command::new("unshare")
         .args(namespaces)
-        .arg(test_binary)
-        .args(["--exact", &test_path(module, name), "--include-ignored"])
-        .args(["--nocapture", "--test-threads=1"])
+        .arg(std::env::current_exe().expect("the test binary has a path"))
+        .args(["--exact", name, "--include-ignored", "--nocapture", "--test-threads=1"])
         .env(SANDBOX_VAR, name)
         .stdin(Stdio::null())
         .output()
@@ -36,30 +38,19 @@ pub(crate) fn enter(module: &str, name: &str, namespaces: &[&str], tools: &[&str
     assert!(output.status.success(), "{name} failed within its namespaces:\n{stdout}\n{stderr}");
     // The harness also succeeds if no test has this name.
     assert!(stdout.contains("1 passed"), "{name} did not run within its namespaces:\n{stdout}");
-    for line in stderr.lines().filter_map(|line| line.strip_prefix("LEFT OUT: ")) {
-        report_skipped("in namespaces", line);
-    }
     false
 }
 
-/// Returns the name that the test harness uses: the test's path without the crate.
-fn test_path(module: &str, name: &str) -> String {
-    match module.split_once("::") {
-        Some((_, module)) => format!("{module}::{name}"),
-        None => name.to_owned(),
-    }
+/// Runs a shell script that must succeed.
+pub(crate) fn sh(script: &str) {
+    run(Command::new("sh").args(["-ec", script])).unwrap_or_else(|error| panic!("{error}"));
 }
 
-fn check_available(namespaces: &[&str], tools: &[&str]) -> Result<(), SkipReason> {
-    if !rustix::process::geteuid().is_root() {
-        return Err("only root can make the namespaces that it needs".into());
-    }
-    for tool in ["unshare"].iter().chain(tools) {
-        run(Command::new("sh").args(["-c", &format!("command -v {tool}")]))
-            .map_err(|_| SkipReason::Program((*tool).to_owned()))?;
-    }
-    run(Command::new("unshare").args(namespaces).arg("true"))
-        .map_err(|reason| format!("namespaces cannot be made here: {reason}").into())
+/// Creates `dir`, and mounts a new file system of `size` there. Its image lies beside `dir`.
+pub(crate) fn mount_image(dir: &Path, mkfs: &str, size: &str) {
+    let script = "mkdir $0; truncate -s $2 $0.image; $1 -q $0.image; mount -o loop $0.image $0";
+    run(Command::new("sh").args(["-ec", script]).arg(dir).args([mkfs, size]))
+        .expect("this test needs loop devices and the kernel's driver of the file system");
 }
 
 /// Runs a command that has to succeed. Otherwise returns its error output.
@@ -74,9 +65,6 @@ pub(crate) fn run(command: &mut Command) -> Result<(), String> {
 /// Creates network namespaces for the machines of etcd's Clustering Guide: `infra0` at 10.0.1.10
 /// and so on. The current namespace joins their network at 10.0.1.1.
 pub(crate) fn make_machines(machines: usize) {
-    let sh = |script: &str| {
-        run(Command::new("sh").args(["-e", "-c", script])).expect("a network is made");
-    };
     // `ip netns` keeps its names in /run, so this test gets its own /run.
     sh("mount -t tmpfs none /run
         ip link add net0 type bridge

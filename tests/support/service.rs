@@ -111,7 +111,7 @@ impl DiscoveryProcess {
     }
 
     pub(crate) fn get(&self, path: &str) -> TestResponse {
-        self.client.get(&self.url(path)).expect("the service answers")
+        self.client.get(&self.url(path)).expect("the service responds")
     }
 
     /// Like `curl https://discovery.etcd.io/new?size=N`.

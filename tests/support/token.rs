@@ -5,11 +5,6 @@ use std::process::Command;
 use super::client::Client;
 use super::cluster::Cluster;
 
-/// A cluster of one member that hosts tokens.
-pub(crate) fn start_service() -> Cluster {
-    Cluster::started(1)
-}
-
 /// Creates a token for `size` members, as etcd's Clustering Guide does with curl. Returns its URL.
 pub(crate) fn create_token(service: &Cluster, name: &str, size: &str) -> String {
     let path = format!("/v2/keys/discovery/{name}");

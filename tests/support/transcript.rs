@@ -1,6 +1,8 @@
 //! Replays recorded v2 requests against a server, and compares its responses with etcd's.
 
 use std::collections::BTreeMap;
+use std::iter;
+use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -300,4 +302,20 @@ pub(crate) fn spawn_reader(watch: WatchStream) -> (TestResponse, Receiver<Option
         let _ = sender.send(None);
     });
     (head, events)
+}
+
+/// Replays scenarios on several threads, and fails with the differences in all of them.
+pub(crate) fn assert_all_replay<Step: Send>(
+    scenarios: Vec<(String, Vec<Step>)>,
+    threads: usize,
+    replay: fn(&[Step]) -> Result<(), String>,
+) {
+    let scenarios = Mutex::new(scenarios.into_iter());
+    let next = || scenarios.lock().expect("the lock is not poisoned").next();
+    let work = || iter::from_fn(next).filter_map(|(_, steps)| replay(&steps).err()).collect();
+    let failures: Vec<String> = thread::scope(|scope| {
+        let workers: Vec<_> = (0..threads).map(|_| scope.spawn::<_, Vec<_>>(work)).collect();
+        workers.into_iter().flat_map(|worker| worker.join().expect("a replay panicked")).collect()
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

@@ -74,7 +74,8 @@ impl V3Client {
     }
 }
 
-fn authorization(token: &str) -> BTreeMap<String, String> {
+/// The headers of a request with this token, or none if it is empty.
+pub(crate) fn authorization(token: &str) -> BTreeMap<String, String> {
     let header = (!token.is_empty()).then(|| ("Authorization".to_owned(), token.to_owned()));
     header.into_iter().collect()
 }

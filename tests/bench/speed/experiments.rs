@@ -1,6 +1,5 @@
 //! The list of experiments, and their selection by name.
 
-mod binary_size;
 mod failover;
 mod growth;
 mod kubernetes;
@@ -94,7 +93,6 @@ pub(crate) fn select(
         failover::experiment(),
         growth::experiment(settings),
         snapshot::experiment(settings),
-        binary_size::experiment(),
         recording::experiment(),
     ]);
     all.extend(paired::all().into_iter().map(Experiment::quorate_only));

@@ -27,7 +27,6 @@ mod connection;
 mod contender;
 mod experiments;
 mod floor;
-mod futexes;
 mod kubernetes;
 mod load;
 mod machine;

@@ -1,4 +1,4 @@
-//! The benchmark's metrics: titles, units, goals and number formatting.
+//! The benchmark's metrics: titles, units, comparisons and number formatting.
 
 /// A row of the table.
 #[derive(Clone)]
@@ -7,7 +7,7 @@ pub(crate) struct MetricSpec {
     pub(crate) title: String,
     /// The unit of the figures.
     pub(crate) unit: MetricUnit,
-    pub(crate) goal: MetricGoal,
+    pub(crate) comparison: Comparison,
 }
 
 /// The unit of a figure.
@@ -21,45 +21,22 @@ pub(crate) enum MetricUnit {
     Bytes,
 }
 
-/// The goal for a metric, absolute or relative to another contender.
-#[derive(Clone, Copy)]
-pub(crate) enum MetricGoal {
-    /// At least this multiple of etcd's value.
-    MoreThanEtcd(f64),
-    /// At most this multiple of etcd's value.
-    LessThanEtcd(f64),
-    /// At least this fraction of the baseline's value.
-    OfBaseline(f64),
-    /// At most this absolute value.
-    AtMost(f64),
+/// What Quorate's figure is divided by for the ratio.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Comparison {
+    /// The highest figure of an etcd.
+    HigherIsBetter,
+    /// The lowest figure of an etcd.
+    LowerIsBetter,
+    /// The figure of the baseline.
+    Baseline,
+    /// The row has no ratio.
+    None,
 }
 
 impl MetricSpec {
-    pub(crate) fn new(title: impl Into<String>, unit: MetricUnit, goal: MetricGoal) -> Self {
-        Self { title: title.into(), unit, goal }
-    }
-}
-
-impl MetricGoal {
-    /// More is better, but no bound is set.
-    pub(crate) const MORE: Self = Self::MoreThanEtcd(0.0);
-    /// Less is better, but no bound is set.
-    pub(crate) const LESS: Self = Self::LessThanEtcd(f64::INFINITY);
-    /// The figure explains other rows, and is not compared.
-    pub(crate) const NONE: Self = Self::AtMost(f64::INFINITY);
-
-    /// Whether less is better.
-    pub(crate) const fn is_lower_better(self) -> bool {
-        matches!(self, Self::LessThanEtcd(_) | Self::AtMost(_))
-    }
-
-    /// The bound, if there is one.
-    pub(crate) fn bound(self) -> Option<f64> {
-        let (Self::MoreThanEtcd(bound)
-        | Self::LessThanEtcd(bound)
-        | Self::OfBaseline(bound)
-        | Self::AtMost(bound)) = self;
-        Some(bound).filter(|bound| *bound > 0.0 && bound.is_finite())
+    pub(crate) fn new(title: impl Into<String>, unit: MetricUnit, comparison: Comparison) -> Self {
+        Self { title: title.into(), unit, comparison }
     }
 }
 

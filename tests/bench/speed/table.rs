@@ -1,7 +1,7 @@
 //! Renders the results as a Markdown table.
 
 use crate::contender::Contender;
-use crate::metric::{MetricGoal, MetricSpec, format_number};
+use crate::metric::{Comparison, MetricSpec, format_number};
 
 /// A row with the figures of all contenders.
 pub(crate) struct ResultRow {
@@ -38,15 +38,16 @@ impl ResultRow {
     /// Returns the contender that Quorate is compared with: the better etcd, or the baseline.
     fn reference(&self, contenders: &[Contender]) -> Option<usize> {
         let indexes = 0..contenders.len();
-        match self.row.goal {
-            MetricGoal::AtMost(_) => None,
-            MetricGoal::OfBaseline(_) => {
+        match self.row.comparison {
+            Comparison::None => None,
+            Comparison::Baseline => {
                 indexes.into_iter().find(|index| contenders[*index].is_baseline())
             }
-            MetricGoal::MoreThanEtcd(_) | MetricGoal::LessThanEtcd(_) => {
+            Comparison::HigherIsBetter | Comparison::LowerIsBetter => {
                 let etcd = indexes.filter(|index| contenders[*index].is_etcd());
                 let medians = etcd.filter_map(|index| Some((index, self.spread(index)?.median)));
-                let sign = if self.row.goal.is_lower_better() { -1.0 } else { 1.0 };
+                let sign =
+                    if self.row.comparison == Comparison::LowerIsBetter { -1.0 } else { 1.0 };
                 let best = medians.max_by(|(_, a), (_, b)| (a * sign).total_cmp(&(b * sign)));
                 best.map(|(index, _)| index)
             }
@@ -66,19 +67,7 @@ impl ResultRow {
         let mut cells = vec![self.row.title.clone()];
         let figures = (0..contenders.len()).map(|index| self.spread(index));
         cells.extend(figures.map(|spread| text(spread, |figure| self.row.unit.format(figure))));
-        let ratio = self.ratio(contenders);
-        cells.push(text(ratio, format_number));
-        let compared =
-            if matches!(self.row.goal, MetricGoal::AtMost(_)) { self.spread(0) } else { ratio };
-        cells.push(self.row.goal.bound().map_or_else(String::new, |bound| {
-            let less = self.row.goal.is_lower_better();
-            let verdict = match compared.map(|compared| compared.median) {
-                None => "not measured",
-                Some(figure) if (figure <= bound) == less || figure == bound => "reached",
-                Some(_) => "missed",
-            };
-            format!("{} {bound}: {verdict}", if less { "≤" } else { "≥" })
-        }));
+        cells.push(text(self.ratio(contenders), format_number));
         format!("| {} |\n", cells.join(" | "))
     }
 }
@@ -107,7 +96,7 @@ fn text(spread: Option<Spread>, text: impl Fn(f64) -> String) -> String {
 /// Renders all lines.
 pub(crate) fn render(lines: &[ResultRow], contenders: &[Contender]) -> String {
     let names = contenders.iter().map(|contender| contender.name.as_str());
-    let heads: Vec<&str> = ["figure"].into_iter().chain(names).chain(["ratio", "goal"]).collect();
+    let heads: Vec<&str> = ["figure"].into_iter().chain(names).chain(["ratio"]).collect();
     let mut table = format!("| {} |\n|{}\n", heads.join(" | "), "---|".repeat(heads.len()));
     table.extend(lines.iter().map(|line| line.render(contenders)));
     table += "\nMedians, with the extremes of all rounds. A ratio is Quorate's figure over that of the \

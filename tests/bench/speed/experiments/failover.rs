@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::{Experiment, MeasureResult};
 use crate::client::send_request;
 use crate::contender::Contender;
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
+use crate::metric::{Comparison, MetricSpec, MetricUnit};
 use crate::request::RequestKind;
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
@@ -23,7 +23,7 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn experiment() -> Experiment {
     let title = "longest gap of writes after SIGKILL of the leader, 3 members";
-    let rows = vec![MetricSpec::new(title, MetricUnit::Seconds, MetricGoal::LessThanEtcd(1.0))];
+    let rows = vec![MetricSpec::new(title, MetricUnit::Seconds, Comparison::LowerIsBetter)];
     Experiment::new("leader", rows, measure)
 }
 

@@ -3,7 +3,7 @@
 use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
 use crate::load::Load;
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit, format_number};
+use crate::metric::{Comparison, MetricSpec, MetricUnit, format_number};
 use crate::request::RequestKind;
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
@@ -11,11 +11,15 @@ use crate::settings::BenchSettings;
 pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
     let keys = format_number(settings.keys as f64);
     let rows = vec![
-        MetricSpec::new(format!("CPU to load {keys} keys"), MetricUnit::Seconds, MetricGoal::LESS),
+        MetricSpec::new(
+            format!("CPU to load {keys} keys"),
+            MetricUnit::Seconds,
+            Comparison::LowerIsBetter,
+        ),
         MetricSpec::new(
             "times the CPU to load a tenth of them",
             MetricUnit::Number,
-            MetricGoal::AtMost(11.0),
+            Comparison::None,
         ),
     ];
     Experiment::new("growth", rows, measure)

@@ -16,7 +16,7 @@ use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
 use crate::kubernetes::{self, Objects, Pace};
 use crate::load::LoadResult;
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
+use crate::metric::{Comparison, MetricSpec, MetricUnit};
 use crate::process::ResourceUsage;
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
@@ -53,22 +53,18 @@ pub(super) fn all(settings: &BenchSettings) -> [Experiment; 2] {
         MetricSpec::new(
             format!("{title}: requests/s"),
             MetricUnit::Number,
-            MetricGoal::MoreThanEtcd(3.0),
+            Comparison::HigherIsBetter,
         ),
-        MetricSpec::new("CPU per 100,000 requests", MetricUnit::Seconds, MetricGoal::LESS),
+        MetricSpec::new("CPU per 100,000 requests", MetricUnit::Seconds, Comparison::LowerIsBetter),
     ];
     let latency = vec![
         MetricSpec::new(
             "a fixed rate, half of the faster etcd's: requests/s",
             MetricUnit::Number,
-            MetricGoal::NONE,
+            Comparison::None,
         ),
-        MetricSpec::new("p50 latency at that rate", MetricUnit::Seconds, MetricGoal::LESS),
-        MetricSpec::new(
-            "p99 latency at that rate",
-            MetricUnit::Seconds,
-            MetricGoal::LessThanEtcd(0.333),
-        ),
+        MetricSpec::new("p50 latency at that rate", MetricUnit::Seconds, Comparison::LowerIsBetter),
+        MetricSpec::new("p99 latency at that rate", MetricUnit::Seconds, Comparison::LowerIsBetter),
     ];
     let session = Rc::new(RefCell::new(Session::default()));
     let experiment = |rows, measure: fn(&mut Session, &Contender, &BenchSettings) -> _| {

@@ -14,7 +14,7 @@ use super::{Experiment, MeasureResult};
 use crate::client::{call, metric};
 use crate::contender::{Contender, etcdctl, url};
 use crate::load::Load;
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
+use crate::metric::{Comparison, MetricSpec, MetricUnit};
 use crate::process::{Process, anonymous_memory};
 use crate::request::{LARGE_VALUE_BYTES, RequestKind, V3CallKind};
 use crate::servers::BenchCluster;
@@ -42,40 +42,32 @@ pub(super) fn all(settings: &BenchSettings) -> [Experiment; 2] {
         MetricSpec::new(
             format!("{quantity}, against a tenth of the size"),
             MetricUnit::Number,
-            MetricGoal::AtMost(12.0),
+            Comparison::None,
         )
     };
     let store = vec![
-        MetricSpec::new(store, MetricUnit::Seconds, MetricGoal::LessThanEtcd(0.5)),
+        MetricSpec::new(store, MetricUnit::Seconds, Comparison::LowerIsBetter),
         MetricSpec::new(
             "peak anonymous memory of the sender",
             MetricUnit::Bytes,
-            MetricGoal::LessThanEtcd(1.0),
+            Comparison::LowerIsBetter,
         ),
-        MetricSpec::new(
-            "anonymous memory at rest",
-            MetricUnit::Bytes,
-            MetricGoal::LessThanEtcd(0.7),
-        ),
+        MetricSpec::new("anonymous memory at rest", MetricUnit::Bytes, Comparison::LowerIsBetter),
         MetricSpec::new(
             "restart until the first read",
             MetricUnit::Seconds,
-            MetricGoal::LessThanEtcd(0.3),
+            Comparison::LowerIsBetter,
         ),
         MetricSpec::new(
             "peak anonymous memory at a restart",
             MetricUnit::Bytes,
-            MetricGoal::LessThanEtcd(1.0),
+            Comparison::LowerIsBetter,
         ),
-        MetricSpec::new(
-            "`etcdctl snapshot save`",
-            MetricUnit::Seconds,
-            MetricGoal::LessThanEtcd(1.0),
-        ),
+        MetricSpec::new("`etcdctl snapshot save`", MetricUnit::Seconds, Comparison::LowerIsBetter),
         MetricSpec::new(
             "bytes written to disk per byte stored",
             MetricUnit::Number,
-            MetricGoal::AtMost(2.3),
+            Comparison::None,
         ),
         growth("time to catch up"),
         growth("time to restart"),
@@ -83,18 +75,14 @@ pub(super) fn all(settings: &BenchSettings) -> [Experiment; 2] {
     ];
     let join = format!("{}: a second member joins", title(JOIN_FACTOR * settings.bytes));
     let join = vec![
-        MetricSpec::new(join, MetricUnit::Seconds, MetricGoal::LESS),
+        MetricSpec::new(join, MetricUnit::Seconds, Comparison::LowerIsBetter),
         MetricSpec::new(
             "p99 latency of writes at 5 MB/s, before the join",
             MetricUnit::Seconds,
-            MetricGoal::LESS,
+            Comparison::LowerIsBetter,
         ),
-        MetricSpec::new("the same during the join", MetricUnit::Seconds, MetricGoal::LESS),
-        MetricSpec::new(
-            "the second against the first",
-            MetricUnit::Number,
-            MetricGoal::AtMost(2.0),
-        ),
+        MetricSpec::new("the same during the join", MetricUnit::Seconds, Comparison::LowerIsBetter),
+        MetricSpec::new("the second against the first", MetricUnit::Number, Comparison::None),
     ];
     [
         Experiment::new("large-store", store, measure_store).without_v2(),

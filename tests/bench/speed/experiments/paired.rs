@@ -10,7 +10,7 @@ use super::throughput::{KEYS, WARMUP, cluster};
 use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
 use crate::load::{Load, LoadLimit};
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
+use crate::metric::{Comparison, MetricSpec, MetricUnit};
 use crate::request::{RequestKind, V3CallKind};
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
@@ -38,7 +38,7 @@ type Server<'a> = (&'a Contender, &'a [String]);
 pub(super) fn all() -> Vec<Experiment> {
     let single = Workload::all().into_iter().filter(|workload| workload.members == 1);
     let tracing = single.map(|workload| {
-        workload.experiment("tracing", "to -trace-requests", 1.0, move |contender, settings| {
+        workload.experiment("tracing", "to -trace-requests", move |contender, settings| {
             let [on, off] = [true, false].map(|is_on| [format!("--trace-requests={is_on}")]);
             workload.loss((contender, &on), (contender, &off), settings)
         })
@@ -47,12 +47,9 @@ pub(super) fn all() -> Vec<Experiment> {
     if let Some(earlier) = Contender::earlier_release().map(Rc::new) {
         all.extend(Workload::all().map(|workload| {
             let earlier = Rc::clone(&earlier);
-            workload.experiment(
-                "earlier",
-                "since the earlier release",
-                5.0,
-                move |now, settings| workload.loss((now, &[]), (&earlier, &[]), settings),
-            )
+            workload.experiment("earlier", "since the earlier release", move |now, settings| {
+                workload.loss((now, &[]), (&earlier, &[]), settings)
+            })
         }));
     }
     all
@@ -87,12 +84,11 @@ impl Workload {
         self,
         prefix: &str,
         cause: &str,
-        max_percent: f64,
         measure: impl Fn(&Contender, &BenchSettings) -> MeasureResult + 'static,
     ) -> Experiment {
         let Self { name, title, members, .. } = self;
         let title = format!("{title}, {}: throughput lost {cause}, in %", cluster(members));
-        let row = MetricSpec::new(title, MetricUnit::Number, MetricGoal::AtMost(max_percent));
+        let row = MetricSpec::new(title, MetricUnit::Number, Comparison::None);
         Experiment::new(format!("{prefix}-{name}"), vec![row], measure)
     }
 

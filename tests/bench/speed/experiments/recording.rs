@@ -5,7 +5,7 @@ use super::{Experiment, MeasureResult};
 use crate::cleanup;
 use crate::contender::Contender;
 use crate::load::{Load, LoadLimit};
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
+use crate::metric::{Comparison, MetricSpec, MetricUnit};
 use crate::request::RequestKind;
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
@@ -16,13 +16,9 @@ pub(super) fn experiment() -> Experiment {
         MetricSpec::new(
             format!("{title}, while it is recorded"),
             MetricUnit::Number,
-            MetricGoal::MORE,
+            Comparison::HigherIsBetter,
         ),
-        MetricSpec::new(
-            format!("{title}, against that"),
-            MetricUnit::Number,
-            MetricGoal::AtMost(1.05),
-        ),
+        MetricSpec::new(format!("{title}, against that"), MetricUnit::Number, Comparison::None),
     ];
     Experiment::new("recording", rows, measure)
 }

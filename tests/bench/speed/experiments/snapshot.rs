@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
 use crate::load::{Load, LoadLimit, LoadResult};
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit, format_number};
+use crate::metric::{Comparison, MetricSpec, MetricUnit, format_number};
 use crate::request::{RequestKind, VALUE_BYTES};
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
@@ -33,18 +33,18 @@ pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
     let keys = format_number(settings.keys as f64);
     let title = format!("p99.9 of writes with {keys} keys, {CONNECTIONS} connections");
     let rows = vec![
-        MetricSpec::new(&title, MetricUnit::Seconds, MetricGoal::LESS),
-        MetricSpec::new("the same during a snapshot", MetricUnit::Seconds, MetricGoal::LESS),
+        MetricSpec::new(&title, MetricUnit::Seconds, Comparison::LowerIsBetter),
         MetricSpec::new(
-            "the second against the first",
-            MetricUnit::Number,
-            MetricGoal::AtMost(1.5),
+            "the same during a snapshot",
+            MetricUnit::Seconds,
+            Comparison::LowerIsBetter,
         ),
+        MetricSpec::new("the second against the first", MetricUnit::Number, Comparison::None),
         // One long stall delays only one write of each connection, which no percentile shows.
         MetricSpec::new(
             "the slowest write during a snapshot",
             MetricUnit::Seconds,
-            MetricGoal::LESS,
+            Comparison::LowerIsBetter,
         ),
     ];
     Experiment::new("snapshot", rows, measure)

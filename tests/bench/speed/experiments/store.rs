@@ -3,7 +3,7 @@
 use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
 use crate::load::Load;
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit, format_number};
+use crate::metric::{Comparison, MetricSpec, MetricUnit, format_number};
 use crate::request::RequestKind;
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
@@ -14,12 +14,12 @@ pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
         MetricSpec::new(
             format!("memory with {} keys", keys(10)),
             MetricUnit::Bytes,
-            MetricGoal::LessThanEtcd(0.25),
+            Comparison::LowerIsBetter,
         ),
         MetricSpec::new(
             format!("restart with {} keys until the first answer", keys(5)),
             MetricUnit::Seconds,
-            MetricGoal::LessThanEtcd(0.3),
+            Comparison::LowerIsBetter,
         ),
     ];
     Experiment::new("store", rows, measure)

@@ -4,11 +4,10 @@ use std::error::Error;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{Experiment, MeasureResult};
+use super::Experiment;
 use crate::contender::Contender;
-use crate::futexes;
 use crate::load::{Load, LoadLimit};
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
+use crate::metric::{Comparison, MetricSpec, MetricUnit};
 use crate::process::ResourceUsage;
 use crate::request::RequestKind;
 use crate::servers::BenchCluster;
@@ -23,48 +22,46 @@ pub(super) const WARMUP: Duration = Duration::from_secs(1);
 
 pub(super) fn all() -> Vec<Experiment> {
     let mut all = Vec::new();
-    for (members, goal) in [(1, MetricGoal::MoreThanEtcd(2.8)), (3, MetricGoal::MoreThanEtcd(2.5))]
-    {
-        all.extend([64, CONCURRENCY, 1024].map(|connections| puts(members, connections, goal)));
+    for members in [1, 3] {
+        all.extend([64, CONCURRENCY, 1024].map(|connections| puts(members, connections)));
     }
-    all.push(futex_calls());
-    for (members, goal) in [(1, MetricGoal::MoreThanEtcd(2.5)), (3, MetricGoal::MORE)] {
-        all.push(reads("get", "plain GET/s", RequestKind::Get, members, goal));
-        all.push(reads("quorum-get", "quorum GET/s", RequestKind::QuorumGet, members, goal));
+    for members in [1, 3] {
+        all.push(reads("get", "plain GET/s", RequestKind::Get, members));
+        all.push(reads("quorum-get", "quorum GET/s", RequestKind::QuorumGet, members));
     }
     all
 }
 
-fn puts(members: usize, connections: usize, goal: MetricGoal) -> Experiment {
+fn puts(members: usize, connections: usize) -> Experiment {
     let cluster = cluster(members);
     let rate = format!("PUT/s, {cluster}, {connections} connections");
-    let mut rows = vec![MetricSpec::new(&rate, MetricUnit::Number, goal)];
+    let mut rows = vec![MetricSpec::new(&rate, MetricUnit::Number, Comparison::HigherIsBetter)];
     if connections == CONCURRENCY {
         rows.extend([
             MetricSpec::new(
                 format!("median time of a PUT, {cluster}"),
                 MetricUnit::Seconds,
-                MetricGoal::LESS,
+                Comparison::LowerIsBetter,
             ),
             MetricSpec::new(
                 format!("CPU for 100,000 PUTs, {cluster}"),
                 MetricUnit::Seconds,
-                MetricGoal::LessThanEtcd(0.35),
+                Comparison::LowerIsBetter,
             ),
             MetricSpec::new(
                 format!("bytes written per PUT, {cluster}"),
                 MetricUnit::Bytes,
-                MetricGoal::LessThanEtcd(0.8),
+                Comparison::LowerIsBetter,
             ),
             MetricSpec::new(
                 format!("start to first write, {cluster}"),
                 MetricUnit::Seconds,
-                MetricGoal::LESS,
+                Comparison::LowerIsBetter,
             ),
         ]);
         if members == 1 {
             let share = format!("{rate}, against the baseline");
-            rows.push(MetricSpec::new(share, MetricUnit::Number, MetricGoal::OfBaseline(0.75)));
+            rows.push(MetricSpec::new(share, MetricUnit::Number, Comparison::Baseline));
         }
     }
     let count = rows.len();
@@ -80,36 +77,15 @@ fn puts(members: usize, connections: usize, goal: MetricGoal) -> Experiment {
     if members == 1 { experiment.with_baseline() } else { experiment }
 }
 
-fn reads(
-    name: &str,
-    title: &str,
-    kind: RequestKind,
-    members: usize,
-    goal: MetricGoal,
-) -> Experiment {
+fn reads(name: &str, title: &str, kind: RequestKind, members: usize) -> Experiment {
     let title = format!("{title}, {}, {CONCURRENCY} connections", cluster(members));
-    let rows = vec![MetricSpec::new(title, MetricUnit::Number, goal)];
+    let rows = vec![MetricSpec::new(title, MetricUnit::Number, Comparison::HigherIsBetter)];
     let load = Load { kind, concurrency: CONCURRENCY, keys: 0..KEYS };
     let measure = move |contender: &Contender, settings: &BenchSettings| {
         Ok(vec![measure(contender, settings, members, &load)?.1.rate])
     };
     let experiment = Experiment::new(format!("{name}-{members}"), rows, measure);
     if members == 1 && kind == RequestKind::Get { experiment.with_baseline() } else { experiment }
-}
-
-fn futex_calls() -> Experiment {
-    let title = format!("futex calls per PUT, 1 member, {CONCURRENCY} connections");
-    let rows = vec![MetricSpec::new(title, MetricUnit::Number, MetricGoal::LessThanEtcd(1.0))];
-    let measure = |contender: &Contender, settings: &BenchSettings| -> MeasureResult {
-        let (servers, _) = BenchCluster::start(contender, 1, &[])?;
-        let load = Load { kind: RequestKind::Put, concurrency: CONCURRENCY, keys: 0..KEYS };
-        let addresses = servers.addresses();
-        load.run(&addresses, LoadLimit::Elapsed(WARMUP))?;
-        let run = || load.run(&addresses, LoadLimit::Elapsed(settings.duration));
-        let (calls, outcome) = futexes::count(&servers.pids(), servers.data_dir(), run)?;
-        Ok(vec![calls / outcome.succeeded])
-    };
-    Experiment::new("futex", rows, measure).with_baseline()
 }
 
 /// The results of one load run.

@@ -10,7 +10,7 @@ use std::thread::sleep;
 use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
 use crate::load::{Load, LoadLimit};
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit, format_number};
+use crate::metric::{Comparison, MetricSpec, MetricUnit, format_number};
 use crate::process::anonymous_memory;
 use crate::request::{PAGE_KEYS, RequestKind, V3CallKind, VALUE_BYTES};
 use crate::servers::BenchCluster;
@@ -27,25 +27,25 @@ pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
     let memory = MetricSpec::new(
         format!("v3, memory with {keys} small keys"),
         MetricUnit::Bytes,
-        MetricGoal::LessThanEtcd(0.5),
+        Comparison::LowerIsBetter,
     );
     all.push(Experiment::new("v3-memory", vec![memory], measure_memory).without_v2().once());
     let heap = MetricSpec::new(
         format!("v3, anonymous memory with {keys} keys of {VALUE_BYTES} B"),
         MetricUnit::Bytes,
-        MetricGoal::LessThanEtcd(0.6),
+        Comparison::LowerIsBetter,
     );
     all.push(Experiment::new("v3-heap", vec![heap], measure_heap).without_v2().once());
     let pages = vec![
         MetricSpec::new(
             format!("v3, page of {PAGE_KEYS} of {keys} keys"),
             MetricUnit::Seconds,
-            MetricGoal::LESS,
+            Comparison::LowerIsBetter,
         ),
         MetricSpec::new(
             "times that of a hundredth of the keys",
             MetricUnit::Number,
-            MetricGoal::AtMost(1.5),
+            Comparison::None,
         ),
     ];
     all.push(Experiment::new("v3-pages", pages, measure_pages).without_v2());

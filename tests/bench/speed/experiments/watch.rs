@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::{Experiment, MeasureResult};
 use crate::client::send_request;
 use crate::contender::Contender;
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit, format_number};
+use crate::metric::{Comparison, MetricSpec, MetricUnit, format_number};
 use crate::request::RequestKind;
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
@@ -23,18 +23,14 @@ pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
         MetricSpec::new(
             format!("{watchers}: a write is answered"),
             MetricUnit::Seconds,
-            MetricGoal::LessThanEtcd(1.0),
+            Comparison::LowerIsBetter,
         ),
         MetricSpec::new(
             format!("{watchers}: all have the event"),
             MetricUnit::Seconds,
-            MetricGoal::LessThanEtcd(0.5),
+            Comparison::LowerIsBetter,
         ),
-        MetricSpec::new(
-            "memory of an idle watcher",
-            MetricUnit::Bytes,
-            MetricGoal::LessThanEtcd(0.3),
-        ),
+        MetricSpec::new("memory of an idle watcher", MetricUnit::Bytes, Comparison::LowerIsBetter),
     ];
     Experiment::new("watch", rows, measure).with_baseline()
 }

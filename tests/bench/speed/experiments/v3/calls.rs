@@ -8,7 +8,7 @@ use crate::experiments::watch::median;
 use crate::experiments::{Experiment, MeasureResult};
 use crate::floor;
 use crate::load::{Load, LoadLimit};
-use crate::metric::MetricGoal::{self, AtMost, LessThanEtcd, MoreThanEtcd, OfBaseline};
+use crate::metric::Comparison::{self, Baseline, HigherIsBetter, LowerIsBetter};
 use crate::metric::{MetricSpec, MetricUnit};
 use crate::request::{RequestKind, V3CallKind};
 use crate::settings::BenchSettings;
@@ -35,14 +35,14 @@ pub(super) fn all() -> Vec<Experiment> {
     use V3CallKind::{Get, LargePut, Put, Range, SerializableGet, Txn};
     let load = |title, call, members, in_flight| CallLoad { title, call, members, in_flight };
     let put = [
-        (Throughput, MoreThanEtcd(4.0)),
-        (Throughput, OfBaseline(0.8)),
-        (MedianLatency, LessThanEtcd(0.5)),
-        (Cpu, LessThanEtcd(0.2)),
+        (Throughput, HigherIsBetter),
+        (Throughput, Baseline),
+        (MedianLatency, LowerIsBetter),
+        (Cpu, LowerIsBetter),
     ];
-    let large_put = [(Throughput, MoreThanEtcd(3.0)), (Throughput, OfBaseline(0.8))];
-    let quorum = [(Throughput, MoreThanEtcd(4.0)), (MedianLatency, LessThanEtcd(0.5))];
-    let local = [(Throughput, MoreThanEtcd(2.0)), (MedianLatency, LessThanEtcd(0.5))];
+    let large_put = [(Throughput, HigherIsBetter), (Throughput, Baseline)];
+    let quorum = [(Throughput, HigherIsBetter), (MedianLatency, LowerIsBetter)];
+    let local = [(Throughput, HigherIsBetter), (MedianLatency, LowerIsBetter)];
     vec![
         load("put", Put, 1, 256).experiment("v3-put-1", &put),
         load("put", Put, 3, 256).experiment("v3-put-3", &put),
@@ -59,33 +59,32 @@ pub(super) fn all() -> Vec<Experiment> {
 }
 
 impl CallLoad {
-    fn experiment(self, name: &str, goals: &[(Figure, MetricGoal)]) -> Experiment {
-        let goals = goals.to_vec();
-        let rows = goals.iter().map(|(figure, goal)| self.row(*figure, *goal)).collect();
+    fn experiment(self, name: &str, figures: &[(Figure, Comparison)]) -> Experiment {
+        let figures = figures.to_vec();
+        let rows =
+            figures.iter().map(|(figure, comparison)| self.row(*figure, *comparison)).collect();
         let measure = move |contender: &Contender, settings: &BenchSettings| {
             let LoadMetrics { rate, median, usage } = self.measure(contender, settings)?;
-            let figures = goals.iter().map(|(figure, _)| match figure {
+            let values = figures.iter().map(|(figure, _)| match figure {
                 Figure::Throughput => rate,
                 Figure::MedianLatency => median,
                 Figure::Cpu => usage.cpu * 1e5,
             });
-            Ok(figures.collect())
+            Ok(values.collect())
         };
         Experiment::new(name, rows, measure).for_all()
     }
 
-    fn row(self, figure: Figure, goal: MetricGoal) -> MetricSpec {
-        let (quantity, unit) = match (figure, goal) {
-            (Figure::Throughput, OfBaseline(_)) => {
-                ("calls/s, against the baseline", MetricUnit::Number)
-            }
+    fn row(self, figure: Figure, comparison: Comparison) -> MetricSpec {
+        let (quantity, unit) = match (figure, comparison) {
+            (Figure::Throughput, Baseline) => ("calls/s, against the baseline", MetricUnit::Number),
             (Figure::Throughput, _) => ("calls/s", MetricUnit::Number),
             (Figure::MedianLatency, _) => ("p50 latency", MetricUnit::Seconds),
             (Figure::Cpu, _) => ("CPU per 100,000 calls", MetricUnit::Seconds),
         };
         let Self { title, members, in_flight, .. } = self;
         let title = format!("v3, {title}, {}, {in_flight} in flight: {quantity}", cluster(members));
-        MetricSpec::new(title, unit, goal)
+        MetricSpec::new(title, unit, comparison)
     }
 
     fn measure(
@@ -113,13 +112,13 @@ fn single_writer(members: usize) -> Experiment {
         if members == 1 { (1, "one round trip") } else { (2, "two round trips") };
     let title = format!("v3, single writer at the leader, {}: p50 latency", cluster(members));
     let rows = vec![
-        MetricSpec::new(title, MetricUnit::Seconds, MetricGoal::LESS),
+        MetricSpec::new(title, MetricUnit::Seconds, Comparison::LowerIsBetter),
         MetricSpec::new(
             format!("the floor: {floor} and one sync"),
             MetricUnit::Seconds,
-            MetricGoal::NONE,
+            Comparison::None,
         ),
-        MetricSpec::new("the latency against the floor", MetricUnit::Number, AtMost(1.2)),
+        MetricSpec::new("the latency against the floor", MetricUnit::Number, Comparison::None),
     ];
     let measure = move |contender: &Contender, settings: &BenchSettings| -> MeasureResult {
         let servers = super::start(contender, members)?;

@@ -10,7 +10,7 @@ use crate::connection::{Endpoint, Multiplexer};
 use crate::contender::Contender;
 use crate::experiments::throughput::{WARMUP, with_usage};
 use crate::experiments::{Experiment, MeasureResult};
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
+use crate::metric::{Comparison, MetricSpec, MetricUnit};
 use crate::request::framed;
 use crate::settings::BenchSettings;
 use crate::wire::{self, field};
@@ -23,7 +23,7 @@ const TTL_SECONDS: i64 = 600;
 
 pub(super) fn experiment() -> Experiment {
     let title = format!("v3, lease renewals/s, {MEMBERS} members, {STREAMS} streams");
-    let rows = vec![MetricSpec::new(title, MetricUnit::Number, MetricGoal::MoreThanEtcd(2.0))];
+    let rows = vec![MetricSpec::new(title, MetricUnit::Number, Comparison::HigherIsBetter)];
     Experiment::new("v3-renewals", rows, measure).for_all()
 }
 

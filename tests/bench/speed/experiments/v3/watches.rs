@@ -11,7 +11,7 @@ use crate::contender::Contender;
 use crate::experiments::throughput::{KEYS, with_usage};
 use crate::experiments::watch::median;
 use crate::experiments::{Experiment, MeasureResult};
-use crate::metric::{MetricGoal, MetricSpec, MetricUnit, format_number};
+use crate::metric::{Comparison, MetricSpec, MetricUnit, format_number};
 use crate::request::{RequestKind, RequestTemplate, V3CallKind, framed_watch};
 use crate::settings::BenchSettings;
 use crate::wire::{self, field};
@@ -28,11 +28,11 @@ pub(super) fn all(settings: &BenchSettings) -> [Experiment; 3] {
     let latency = MetricSpec::new(
         format!("v3, {count} watches on one stream: all have the event"),
         MetricUnit::Seconds,
-        MetricGoal::LessThanEtcd(0.5),
+        Comparison::LowerIsBetter,
     );
     let events = |name, title: &str, streams| {
         let title = format!("v3, {count} watches on {title}: events/s");
-        let row = MetricSpec::new(title, MetricUnit::Number, MetricGoal::MoreThanEtcd(3.0));
+        let row = MetricSpec::new(title, MetricUnit::Number, Comparison::HigherIsBetter);
         Experiment::new(name, vec![row], move |contender, settings| {
             measure_throughput(contender, settings, streams)
         })

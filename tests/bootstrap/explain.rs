@@ -1,0 +1,218 @@
+//! Tests that `quorate explain` predicts what a start does, and changes no files.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::thread;
+
+use crate::support::QUORATE;
+use crate::support::address::unique_address;
+use crate::support::cluster::copy_dir;
+use crate::support::cluster::{Cluster, clean_command, dir_contents};
+use crate::support::membership::{id_of, list_members, remove};
+use crate::support::process::Process;
+use crate::support::refusal::{explained_refusal, refusal_lines, run_explain};
+use crate::support::rng::SplitMix64;
+use crate::support::wait::{wait_for, wait_until};
+
+/// The kinds of content that the data directory can have.
+const DIRECTORIES: [&str; 7] =
+    ["nothing", "a member", "a proxy", "etcd's data", "another program's", "a file", "an identity"];
+
+/// Flags that change the outcome of a start. `HOST` stands for the address of the test.
+const FLAGS: [&[&str]; 17] = [
+    &[],
+    &["-initial-cluster", "other=http://HOST:2380"],
+    &["-initial-cluster", "infra0=http://HOST:2380,infra1=http://HOST:2380"],
+    &["-initial-cluster", "infra0=http://HOST:2380,infra1=http://HOST:1"],
+    &["-initial-cluster", "infra0=HOST:2380"],
+    &["-initial-cluster-state", "existing"],
+    &["-initial-cluster-state", "exsiting"],
+    &["-initial-advertise-peer-urls", "http://HOST:9999"],
+    &["-discovery", "http://HOST:1/v2/keys/discovery/token"],
+    &["-discovery", "http://HOST:1/token", "-initial-cluster", "infra0=http://HOST:2380"],
+    &["-force-new-cluster"],
+    &["-proxy", "on"],
+    &["-listen-client-urls", "https://HOST:2379"],
+    &["-listen-client-urls", "http://192.0.2.1:2379"],
+    &["-cert-file", "/absent.pem", "-key-file", "/absent.key"],
+    &["-election-timeout", "7", "-heartbeat-interval", "100"],
+    &["-snapshot-count", "many"],
+];
+
+/// A combination of flags and data directory content.
+struct StartCase {
+    directory: &'static str,
+    flags: Vec<String>,
+}
+
+impl StartCase {
+    /// Pairs every directory with every set of flags, then adds random cases with two sets of
+    /// flags.
+    fn all() -> Vec<Self> {
+        let mut rng = SplitMix64(2026);
+        let single = DIRECTORIES.iter().flat_map(|directory| {
+            FLAGS.iter().map(|flags| Self {
+                directory,
+                flags: flags.iter().map(ToString::to_string).collect(),
+            })
+        });
+        let mut all: Vec<Self> = single.collect();
+        for _ in 0..20 {
+            let mut pick = || FLAGS[rng.below(FLAGS.len())];
+            let flags = [pick(), pick()].concat().into_iter().map(str::to_owned).collect();
+            all.push(Self { directory: DIRECTORIES[rng.below(DIRECTORIES.len())], flags });
+        }
+        all
+    }
+
+    /// Runs `quorate explain`, then the real start, and compares them. `member` is a data directory
+    /// to copy.
+    fn check(&self, member: &Path) {
+        let label = format!("{} with {:?}", self.directory, self.flags);
+        let dir = tempfile::tempdir().expect("a directory for the test");
+        let data = dir.path().join("data");
+        self.prepare_data_dir(&data, member);
+        let host = unique_address().to_string();
+        let mut command = clean_command(QUORATE);
+        let urls = [2380, 2379].map(|port| format!("http://{host}:{port}"));
+        command.args([
+            "-name",
+            "infra0",
+            "-listen-peer-urls",
+            &urls[0],
+            "-listen-client-urls",
+            &urls[1],
+        ]);
+        command.args([
+            "-initial-advertise-peer-urls",
+            &urls[0],
+            "-advertise-client-urls",
+            &urls[1],
+        ]);
+        command.arg("-data-dir").arg(&data);
+        command.args(self.flags.iter().map(|flag| flag.replace("HOST", &host)));
+
+        let before = dir_contents(dir.path());
+        let report = run_explain(&command).expect("explain prints a report");
+        assert_eq!(dir_contents(dir.path()), before, "{label}: explain changed the files");
+
+        let mut start = Process::start(command, &dir.path().join("log"));
+        let decision = report["decision"].as_str().expect("a word").to_owned();
+        // A proxy may have to wait for the service that knows its members.
+        let expected: &[&str] = match &*decision {
+            "restart" | "form" | "force" => &["ready to serve client requests"],
+            "register" | "wait" => &["waiting"],
+            "proxy" => &["proxy: ", "waiting"],
+            _ => &["quorate: "],
+        };
+        let has_expected = |log: &str| expected.iter().any(|text| log.contains(text));
+        let log = wait_for(&format!("{label}: {decision}"), || {
+            let exited = !start.is_running();
+            let log = start.log();
+            (exited || has_expected(&log)).then_some(log)
+        });
+        assert!(has_expected(&log), "{label}: {decision}, but\n{log}");
+        if decision == "refuse" {
+            // The message may be half written until the process has exited.
+            assert!(!start.wait().success());
+            assert_eq!(refusal_lines(&start.log()), explained_refusal(&report), "{label}");
+        }
+    }
+
+    fn prepare_data_dir(&self, data: &Path, member: &Path) {
+        let file = |name: &str| {
+            let path = data.join(name);
+            fs::create_dir_all(path.parent().expect("a directory"))
+                .expect("a directory is created");
+            fs::write(path, "precious").expect("a file is written");
+        };
+        match self.directory {
+            "a member" => copy_dir(member, data),
+            "a proxy" => file("quorate.proxy"),
+            "etcd's data" => file("member/snap/db"),
+            "another program's" => file("PG_VERSION"),
+            "a file" => fs::write(data, "precious").expect("a file is written"),
+            "an identity" => {
+                fs::create_dir_all(data.join("quorate")).expect("a directory is created");
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn start_does_what_explain_predicts() {
+    let mut cluster = Cluster::started(1);
+    cluster.put(0, "/a", "1");
+    cluster.kill(0);
+    let member = cluster.data_dir(0);
+    let cases = StartCase::all();
+    assert!(cases.len() >= 100);
+    thread::scope(|scope| {
+        for worker in 0..4 {
+            let share = cases.iter().skip(worker).step_by(4);
+            let member = &member;
+            scope.spawn(move || {
+                for case in share {
+                    case.check(member);
+                }
+            });
+        }
+    });
+}
+
+#[test]
+fn explain_describes_the_peers() {
+    let mut cluster = Cluster::new(3).with_tls();
+    cluster.start(0);
+    cluster.start(1);
+    for member in [0, 1] {
+        cluster.await_log(member, "waiting to form the cluster: ");
+    }
+    let mut command = cluster.command(2);
+    command.args(["-initial-cluster", &cluster.initial_cluster()]);
+    let report = run_explain(&command).expect("explain prints a report");
+    let peers = report["peers"].as_array().expect("a list");
+    assert_eq!(peers.len(), 2);
+    for peer in peers {
+        assert_eq!(
+            (&peer["isQuorate"], &peer["isForming"]),
+            (&true.into(), &true.into()),
+            "{peer}"
+        );
+        let certificate = peer["certificate"].as_str().expect("a text");
+        assert!(
+            certificate.contains(cluster.host()) && certificate.contains("valid until 2"),
+            "{peer}"
+        );
+        assert_eq!(peer["cluster"], report["cluster"]);
+    }
+    assert_eq!(report["decision"], "form", "{report:#}");
+    assert_eq!(dir_contents(&cluster.data_dir(2)), []);
+}
+
+#[test]
+fn explain_reports_that_the_member_was_removed() {
+    let mut cluster = Cluster::started(3);
+    wait_until("all members are listed", || list_members(&cluster, 0).len() == 3);
+    let mut command = cluster.command(2);
+    command.args(["-initial-cluster", &cluster.initial_cluster()]);
+    let hints = |command: &Command| {
+        let report = run_explain(command).expect("explain prints a report");
+        assert_eq!(report["decision"], "restart", "{report:#}");
+        report["hints"].to_string()
+    };
+    cluster.terminate(2);
+    assert!(!hints(&command).contains("removed"));
+    let report = run_explain(&command).expect("explain prints a report");
+    assert_eq!(report["peers"].as_array().map(Vec::len), Some(2), "{report:#}");
+    let id = id_of(&cluster, 0, 2);
+    remove(&cluster, 0, &id);
+    wait_until("both members apply the removal", || {
+        (0..2).all(|member| list_members(&cluster, member).len() == 2)
+    });
+    let hints = hints(&command);
+    assert!(hints.contains("the cluster has removed this member"), "{hints}");
+}

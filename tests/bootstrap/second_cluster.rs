@@ -1,0 +1,196 @@
+//! Tests the mistakes that could split a cluster which has grown from one member: a wiped founder,
+//! and a needless `-force-new-cluster`.
+
+use std::fs;
+
+use crate::support::cluster::Cluster;
+use crate::support::membership::{add, join, learner_count, list_members};
+use crate::support::wait::wait_until;
+use crate::support::{etcd, raw};
+
+const SECOND_CLUSTER: &str = "has formed a second cluster";
+
+fn start_founder() -> Cluster {
+    let mut cluster = Cluster::new(3).with_initial(&[0]);
+    cluster.start(0);
+    cluster.await_member(0);
+    cluster
+}
+
+fn grow(mut cluster: Cluster) -> Cluster {
+    for member in [1, 2] {
+        add(&cluster, 0, member);
+        join(&mut cluster, member, &[0, 1, 2][..=member]);
+        cluster.await_member(member);
+        wait_until("the learner is promoted", || learner_count(&cluster, member) == 0);
+    }
+    cluster.put(0, "/kept", "yes");
+    cluster
+}
+
+fn wipe_founder(cluster: &Cluster) {
+    fs::remove_dir_all(cluster.data_dir(0)).expect("the directory is removed");
+}
+
+fn force_founder(cluster: &mut Cluster) {
+    let mut command = cluster.command(0);
+    command.arg("-force-new-cluster");
+    cluster.start_with(0, command);
+}
+
+/// Waits until the founder is refused, and returns the message with its hints.
+fn await_refusal(cluster: &mut Cluster) -> String {
+    assert_eq!(cluster.process(0).wait().code(), Some(1));
+    let log = cluster.process(0).log();
+    cluster.mark_exited(0);
+    log.rsplit("quorate: ").next().unwrap_or_default().to_owned()
+}
+
+/// Starts the added members beside the founder, which must keep serving alone.
+fn assert_founder_survives_contact(cluster: &mut Cluster) {
+    cluster.await_member(0);
+    cluster.start_all();
+    wait_until("the founder refuses a peer", || {
+        cluster.process(0).log().contains("it belongs to an earlier cluster")
+    });
+    cluster.put(1, "/earlier", "yes");
+    assert_eq!(cluster.get_quorum(0, "/earlier").status, 404);
+}
+
+#[test]
+fn wiped_founder_is_refused_beside_running_members() {
+    let mut cluster = grow(start_founder());
+    cluster.kill(0);
+    wipe_founder(&cluster);
+    cluster.start(0);
+    let refusal = await_refusal(&mut cluster);
+    // On a busy machine, the peers may dial too late to prevent the second cluster.
+    assert!(
+        refusal.contains("has already been bootstrapped") || refusal.contains(SECOND_CLUSTER),
+        "{refusal}"
+    );
+    assert_eq!(cluster.get_quorum(1, "/kept").at("/node/value"), "yes");
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn wiped_founder_stops_when_the_earlier_cluster_returns() {
+    let mut cluster = grow(start_founder());
+    cluster.kill_all();
+    wipe_founder(&cluster);
+    cluster.start(0);
+    cluster.await_member(0);
+    cluster.put(0, "/kept", "second");
+    cluster.start(1);
+    let refusal = await_refusal(&mut cluster);
+    for text in [SECOND_CLUSTER, &cluster.peer_list(&[1]), "quorate/origin"] {
+        assert!(refusal.contains(text), "{text}: {refusal}");
+    }
+    cluster.kill(1);
+    cluster.start(0);
+    assert_eq!(await_refusal(&mut cluster), refusal, "a restart serves nothing");
+
+    force_founder(&mut cluster);
+    assert_founder_survives_contact(&mut cluster);
+    assert_eq!(cluster.get_quorum(0, "/kept").at("/node/value"), "second");
+}
+
+#[test]
+fn founder_is_not_stopped_by_a_stranger_that_claims_its_cluster_id() {
+    let cluster = start_founder();
+    let stranger = Cluster::started(1);
+    let response = cluster.put(0, "/kept", "yes");
+    let request = format!(
+        "GET /raft/stream/message/d HTTP/1.1\r\nHost: h\r\nConnection: close\r\nX-Server-From: d\r\n\
+         X-Server-Version: 3.4.0\r\nX-Etcd-Cluster-ID: {}\r\nX-PeerURLs: {}\r\n\r\n",
+        response.header("x-etcd-cluster-id").expect("a cluster ID"),
+        stranger.peer_url(0)
+    );
+    for _ in 0..20 {
+        assert_eq!(raw::status(&raw::send(&cluster.peer_url(0), request.as_bytes())), Some(404));
+        cluster.put(0, "/kept", "yes");
+    }
+}
+
+#[test]
+#[ignore = "needs etcd 3.4"]
+fn wiped_founder_stops_when_etcd_members_return() {
+    let etcd = etcd::server();
+    let mut cluster = Cluster::new(2).with_initial(&[0]).with_etcd(&etcd, &[0, 1]);
+    cluster.start(0);
+    cluster.await_member(0);
+    add(&cluster, 0, 1);
+    let mut command = cluster.command_for(&etcd, 1);
+    command.args(etcd::v2_flags(&etcd));
+    command.args([
+        "-initial-cluster",
+        &cluster.peer_list(&[0, 1]),
+        "-initial-cluster-state",
+        "existing",
+    ]);
+    cluster.start_with(1, command);
+    cluster.await_member(1);
+    cluster.put(1, "/kept", "yes");
+    cluster.kill_all();
+    wipe_founder(&cluster);
+    cluster.start_with_args(0, &["-initial-cluster", &cluster.initial_cluster()]);
+    cluster.await_member(0);
+    cluster.start(1);
+    assert!(await_refusal(&mut cluster).contains(SECOND_CLUSTER));
+}
+
+#[test]
+#[ignore = "needs etcd 3.4"]
+fn forced_start_is_refused_while_etcd_members_have_a_quorum() {
+    let etcd = etcd::server();
+    let mut cluster = Cluster::new(3).with_etcd(&etcd, &[1, 2]).launch();
+    cluster.kill(0);
+    force_founder(&mut cluster);
+    assert!(await_refusal(&mut cluster).contains("has a quorum without member"));
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn forced_start_removes_members_only_with_a_new_flag_and_without_a_quorum() {
+    let mut cluster = start_founder();
+    cluster.kill(0);
+    force_founder(&mut cluster);
+    cluster.await_member(0);
+    let mut cluster = grow(cluster);
+    cluster.kill_all();
+    force_founder(&mut cluster);
+    wait_until("the flag is ignored", || {
+        cluster.process(0).log().contains("-force-new-cluster is ignored")
+    });
+    cluster.start_and_await_all();
+
+    cluster.kill(0);
+    cluster.start(0);
+    cluster.await_member(0);
+    cluster.terminate(0);
+    force_founder(&mut cluster);
+    assert!(await_refusal(&mut cluster).contains("has a quorum without member"));
+    assert_eq!(list_members(&cluster, 1).len(), 3);
+
+    cluster.kill(1);
+    force_founder(&mut cluster);
+    cluster.await_member(0);
+    assert_eq!(list_members(&cluster, 0).len(), 1);
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn waiting_founder_names_the_majority_flag_and_its_risk() {
+    let mut cluster = Cluster::new(3);
+    cluster.start(0);
+    let has_remedy = |text: &str| {
+        text.contains("-initial-cluster-form majority") && text.contains("a second cluster")
+    };
+    wait_until("the log has the remedy", || has_remedy(&cluster.process(0).log()));
+    let v2 = cluster.client.get(&cluster.url(0, "/v2/keys/x"));
+    let v3 = cluster.client.post_json(&cluster.url(0, "/v3/kv/range"), r#"{"key":"eA=="}"#);
+    for response in [v2, v3] {
+        let body = response.expect("the server responds").body;
+        assert!(has_remedy(&body), "{body}");
+    }
+}

@@ -1,0 +1,170 @@
+//! End-to-end tests of the `quorate` binary, with one folder per topic.
+//!
+//! They form one test binary, so that it is compiled and linked once.
+
+mod support;
+
+/// The first start: static lists, DNS, and the mistakes that could split a cluster.
+mod bootstrap {
+    mod addresses;
+    mod bad_input;
+    mod command_line;
+    mod conflicts;
+    mod dns;
+    mod explain;
+    mod restart_messages;
+    mod second_cluster;
+    mod static_bootstrap;
+    mod transcripts;
+    mod wiped;
+}
+
+/// `quorate ctl`.
+mod client {
+    mod v2;
+    mod v3;
+    mod v3_recording;
+}
+
+/// Bootstrap through a discovery service, and `quorate discovery`.
+mod discovery {
+    mod backend;
+    mod bootstrap;
+    mod debian_service;
+    mod https;
+    mod service;
+    mod v3;
+}
+
+/// The documentation.
+mod manual {
+    mod docs;
+    mod left_out;
+    mod tables;
+}
+
+/// Adding, promoting and removing members.
+mod membership {
+    mod concurrent;
+    pub(crate) mod join;
+    mod joining;
+    pub(crate) mod learners;
+    mod members;
+}
+
+/// Moving from etcd: imports, and clusters with members of both.
+mod migration {
+    mod drop_in;
+    mod hashes;
+    pub(crate) mod import;
+    mod import_3_5;
+    mod import_v3;
+    mod kubernetes;
+    mod migrate_command;
+    mod restores;
+    mod rollback;
+    mod rolling;
+    mod rules;
+    mod snapshots;
+    mod takeover;
+    mod v2_peers;
+    mod v3_peers;
+}
+
+/// The ports and their limits, the proxy and the gateway.
+mod network {
+    mod client_memory;
+    mod client_port;
+    mod fd_limits;
+    mod gateway;
+    mod listeners;
+    mod malformed_requests;
+    mod proxy;
+    mod proxy_v3;
+}
+
+/// Packages, installers, logs, metrics and status.
+mod operations {
+    mod health;
+    mod installers;
+    mod kubeadm;
+    mod logging;
+    pub(crate) mod metrics;
+    mod monitoring;
+    mod packaging;
+    mod planted;
+    mod recording;
+    pub(crate) mod status;
+    mod status_page;
+}
+
+/// Compatibility with earlier releases.
+mod releases {
+    mod released_example;
+    mod stored_data;
+    mod too_old;
+    pub(crate) mod upgrade;
+    mod version;
+}
+
+/// TLS, users and permissions.
+mod security {
+    mod access;
+    mod both_apis;
+    mod certificates;
+    mod restrictions;
+    mod tls;
+    pub(crate) mod v2_users;
+    mod v3_logins;
+    mod v3_tokens;
+    pub(crate) mod v3_users;
+}
+
+/// Long runs under faults and load.
+mod soak {
+    mod discovery;
+    mod kills;
+    mod large_store;
+    mod mixed;
+    mod patroni;
+    mod proxy;
+    mod resize;
+}
+
+/// Crashes, damaged and full disks, and backups.
+mod storage {
+    pub(crate) mod backup;
+    mod corruption;
+    mod crash;
+    mod data_dir;
+    mod full_disk;
+    mod lost_files;
+    mod scheduled_backups;
+    mod stale_data_dir;
+    mod stalled_disk;
+    mod swapped_directories;
+}
+
+/// The v2 API.
+mod v2 {
+    mod clients;
+    mod differential;
+    mod smoke;
+    mod transcripts;
+    mod watching;
+}
+
+/// The v3 API.
+mod v3 {
+    mod clients;
+    mod compaction;
+    pub(crate) mod differential;
+    mod etcdctl;
+    pub(crate) mod gateway;
+    mod leases;
+    mod listing;
+    mod metrics;
+    mod snapshot;
+    mod space;
+    mod transcripts;
+}

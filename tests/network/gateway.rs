@@ -1,0 +1,87 @@
+//! Tests `quorate gateway start`: it relays bytes to an endpoint that it can reach.
+
+use std::process::Command;
+
+use crate::support::QUORATE;
+use crate::support::address::unique_address;
+use crate::support::certificates::TestCa;
+use crate::support::client::Client;
+use crate::support::cluster::{Cluster, clean_command};
+use crate::support::dns::MockDnsServer;
+use crate::support::process::{Process, Signal};
+use crate::support::refusal::run;
+
+fn command(listen: &str, flags: &[&str]) -> Command {
+    let mut command = clean_command(QUORATE);
+    command.args(["gateway", "start", "--listen-addr", listen]).args(flags);
+    command
+}
+
+#[test]
+fn gateway_skips_a_dead_endpoint_until_it_returns() {
+    let mut cluster = Cluster::started(1);
+    let (listen, dead) = (format!("{}:23790", unique_address()), unique_address());
+    let endpoints = format!("--endpoints={dead}:2379,{}", cluster.url(0, ""));
+    let command = command(&listen, &[&endpoints, "--retry-delay=100ms"]);
+    let mut gateway = Process::start(command, &cluster.dir().join("gateway.log"));
+    gateway.await_log("ready to proxy client requests");
+    let url = format!("http://{listen}/v2/keys/a");
+    for _ in 0..4 {
+        Client::new().put(&url, "value=1").expect("the live member responds").ok();
+    }
+    gateway.await_log(&format!("deactivated endpoint {dead}:2379"));
+
+    cluster.kill(0);
+    assert!(Client::new().get(&url).is_err(), "without a member, the connection is closed");
+    cluster.start(0);
+    gateway.await_log(&format!(" activated endpoint {}", cluster.host()));
+    cluster.await_ready();
+    assert_eq!(Client::new().get(&url).expect("a response").at("/node/value"), "1");
+    gateway.signal(Signal::TERM);
+    assert!(gateway.wait().success());
+}
+
+#[test]
+fn gateway_verifies_endpoints_from_dns_and_passes_tls_through() {
+    let (ca, own) = (TestCa::new("members"), unique_address().to_string());
+    let mut cluster = Cluster::new(1).with_https(Client::with_tls(&ca, None));
+    ca.write(&cluster.dir().join("ca.pem"));
+    ca.issue(&[cluster.host(), &own, "good.test"]).write(cluster.dir(), "member");
+    let mut member = cluster.command(0);
+    member.current_dir(cluster.dir());
+    member.args(["-cert-file=member.pem", "-key-file=member.key", "-peer-auto-tls"]);
+    cluster.start_with(0, member);
+    cluster.await_ready();
+
+    let dns = MockDnsServer::start();
+    let port = cluster.url(0, "").rsplit(':').next().and_then(|port| port.parse().ok());
+    dns.set_host("member.test", &[cluster.host()]);
+    let listen = format!("{own}:23790");
+    let gateway_for = |domain: &str| {
+        dns.set_srv(
+            &format!("_etcd-client-ssl._tcp.{domain}"),
+            &[("member.test", port.expect("a port"))],
+        );
+        let flags = ["--discovery-srv", domain, "--discovery-srv-resolver", &dns.address()];
+        let mut command = command(&listen, &flags);
+        command.arg("--trusted-ca-file").arg(cluster.dir().join("ca.pem"));
+        command
+    };
+    run(gateway_for("other.test")).assert_refused(1, "no endpoints found");
+    let mut gateway = Process::start(gateway_for("good.test"), &cluster.dir().join("gateway.log"));
+    gateway.await_log("ready to proxy client requests");
+    cluster.client.get(&format!("https://{listen}/version")).expect("a response").ok();
+}
+
+#[test]
+fn gateway_refuses_to_relay_to_itself() {
+    let host = unique_address();
+    let listen = format!("{host}:23790");
+    run(command(&listen, &["--endpoints", &listen])).assert_refused(
+        1,
+        &format!(
+            "SRV or endpoint ({listen}->{host}) should not resolve to the gateway listen addr \
+             ({listen})"
+        ),
+    );
+}

@@ -1,0 +1,189 @@
+//! Tests rolling upgrades from an earlier release while clients write.
+//!
+//! `QUORATE_EARLIER` is the path of that release's binary. `.ci/release` builds one, and runs these.
+
+use std::path::{Path, PathBuf};
+
+use crate::storage::backup::restore_ok;
+use crate::support::backup::backup_command;
+use crate::support::binary;
+use crate::support::cluster::Cluster;
+use crate::support::dataset::{self, Dataset, PacedWriter};
+use crate::support::require;
+use crate::support::wait::wait_until;
+use crate::support::writer::{ACKED_DIR, BackgroundWriter};
+
+const MEMBERS: [usize; 3] = [0, 1, 2];
+/// More bytes than a leader keeps for slow followers. A follower that misses them gets a snapshot.
+const LAG_BYTES: u64 = 48_000_000;
+
+pub(crate) fn previous_binary() -> PathBuf {
+    require::path_in("QUORATE_EARLIER", "an earlier release")
+}
+
+fn start(cluster: &mut Cluster, member: usize, executable: &Path) {
+    let mut command = cluster.command_for(executable, member);
+    command.args(["-initial-cluster", &cluster.initial_cluster()]);
+    cluster.start_with(member, command);
+}
+
+pub(super) fn started(size: usize, executable: &Path) -> Cluster {
+    // So that snapshots of the earlier release are read too.
+    let mut cluster = Cluster::new(size).with_flags(&["-snapshot-count", "100"]);
+    for member in 0..size {
+        start(&mut cluster, member, executable);
+    }
+    cluster.await_ready();
+    cluster
+}
+
+/// Restarts a member with another binary, and waits until it serves requests.
+pub(super) fn replace(cluster: &mut Cluster, member: usize, executable: &Path) {
+    assert_eq!(cluster.terminate(member).code(), Some(0));
+    start(cluster, member, executable);
+    cluster.await_member(member);
+}
+
+/// Restarts a follower with another binary, after so many writes that it needs a snapshot.
+fn replace_after_lag(cluster: &mut Cluster, member: usize, executable: &Path, data: &mut Dataset) {
+    assert_eq!(cluster.terminate(member).code(), Some(0));
+    data.write_all(&cluster.url(cluster.leader(), ""));
+    start(cluster, member, executable);
+    cluster.await_member(member);
+    wait_until("the member installs a snapshot", || cluster.installed_snapshots(member) > 0);
+}
+
+/// Whether the release that the first member runs has the v3 API, enabled or not.
+fn has_v3(cluster: &Cluster) -> bool {
+    let response = cluster.client.post_json(&cluster.url(0, "/v3/kv/range"), r#"{"key":"aw=="}"#);
+    response.expect("the member responds").status != 404
+}
+
+/// Whether a member accepts a v3 write.
+pub(super) fn accepts_v3(cluster: &Cluster, member: usize) -> bool {
+    // The key is `k`, and the value `v`.
+    let put = r#"{"key":"aw==","value":"dg=="}"#;
+    let response = cluster.client.post_json(&cluster.url(member, "/v3/kv/put"), put);
+    response.is_ok_and(|response| response.status == 200)
+}
+
+#[test]
+#[ignore = "needs an earlier release"]
+fn rolling_upgrade_from_an_earlier_release_loses_no_writes() {
+    let earlier = previous_binary();
+    let current = &binary();
+    let mut cluster = started(3, &earlier);
+    let earlier_has_v3 = has_v3(&cluster);
+    let writer = BackgroundWriter::start(&cluster.client_urls());
+    cluster.put(0, "/before", "yes");
+    for member in MEMBERS {
+        // A rollback is possible until the last member is upgraded.
+        replace(&mut cluster, member, current);
+        if member < 2 {
+            assert!(
+                earlier_has_v3 || !accepts_v3(&cluster, member),
+                "v3 writes are refused while a member runs a release without v3"
+            );
+            replace(&mut cluster, member, &earlier);
+            replace(&mut cluster, member, current);
+        }
+    }
+    wait_until("the cluster takes requests of the v3 API", || accepts_v3(&cluster, 0));
+    let acknowledged = writer.stop();
+    assert!(acknowledged.len() > 50, "{}", acknowledged.len());
+    for member in MEMBERS {
+        acknowledged.assert_stored(
+            &cluster.get_local(member, &format!("{ACKED_DIR}?recursive=true&quorum=true")),
+        );
+        assert_eq!(cluster.get_quorum(member, "/before").at("/node/value"), "yes");
+    }
+}
+
+#[test]
+#[ignore = "needs an earlier release"]
+fn releases_exchange_snapshots_during_an_upgrade_under_v3_load() {
+    let earlier = previous_binary();
+    let current = binary();
+    let mut cluster = started(3, &earlier);
+    assert!(has_v3(&cluster), "this test needs an earlier release with the v3 API");
+    let mut data = Dataset::new("data", LAG_BYTES);
+    let writer = PacedWriter::start(cluster.client_urls(), 500_000);
+    let leader = cluster.leader();
+    let [first, last] = [1, 2].map(|offset| (leader + offset) % 3);
+
+    // Both other members run the earlier release, so its leader sends this snapshot.
+    replace_after_lag(&mut cluster, first, &current, &mut data);
+    data.assert_stored(&cluster.url(first, ""));
+    replace(&mut cluster, leader, &current);
+    // Now both other members run this release.
+    replace_after_lag(&mut cluster, last, &earlier, &mut data);
+    data.assert_stored(&cluster.url(last, ""));
+    replace(&mut cluster, last, &current);
+
+    let written = writer.stop();
+    for url in cluster.client_urls() {
+        data.assert_stored(&url);
+        written.assert_stored(&url);
+    }
+    dataset::assert_equal_hashes(&cluster);
+}
+
+#[test]
+#[ignore = "needs an earlier release"]
+fn every_member_renews_a_lease_during_an_upgrade() {
+    let earlier = previous_binary();
+    let mut cluster = started(3, &earlier);
+    assert!(has_v3(&cluster), "this test needs an earlier release with the v3 API");
+    let post = |cluster: &Cluster, member, path| {
+        let url = cluster.url(member, path);
+        cluster.client.post_json(&url, r#"{"ID":1,"TTL":600}"#).expect("the member responds")
+    };
+    wait_until("the lease is granted", || post(&cluster, 0, "/v3/lease/grant").status == 200);
+    let leader = cluster.leader();
+    // First the leader runs the earlier release. In the end, only one follower does.
+    let [first, last] = [1, 2].map(|offset| (leader + offset) % 3);
+    let current = binary();
+    for (member, executable) in [(first, &current), (leader, &current), (last, &earlier)] {
+        replace(&mut cluster, member, executable);
+        for member in MEMBERS {
+            let response = post(&cluster, member, "/v3/lease/keepalive");
+            assert_eq!(response.at("/result/TTL"), "600", "{}", response.body);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs an earlier release"]
+fn data_dir_and_backup_of_an_earlier_release_load_completely() {
+    let earlier = previous_binary();
+    let mut cluster = started(1, &earlier);
+    let url = cluster.url(0, "");
+    for key in 0..250 {
+        cluster.put(0, &format!("/key{key}"), "value");
+    }
+    let v2_keys = cluster.await_converged("/").body;
+    let v3 = has_v3(&cluster).then(|| {
+        let mut data = Dataset::new("data", LAG_BYTES);
+        data.write_all(&url);
+        dataset::compact(&url, data.write_batch(&url, 0));
+        // So that there is history after the compaction too.
+        data.write_batch(&url, 1);
+        (data, dataset::hash(&url, 0))
+    });
+    let file = cluster.dir().join("backup");
+    let output = backup_command(&earlier, &url, &file).output().expect("the command runs");
+    assert!(output.status.success(), "{output:?}");
+
+    replace(&mut cluster, 0, &binary());
+    let mut from_backup = Cluster::new(1);
+    restore_ok(&from_backup, 0, &file);
+    from_backup.start(0);
+    from_backup.await_ready();
+    for cluster in [cluster, from_backup] {
+        assert_eq!(cluster.await_converged("/").body, v2_keys);
+        if let Some((data, hash)) = &v3 {
+            data.assert_stored(&cluster.url(0, ""));
+            assert_eq!(dataset::hash(&cluster.url(0, ""), 0), *hash);
+        }
+    }
+}
