@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use sim::runner::find_failure;
 use sim::worlds::WorldKind;
-use sim_planted::planted::{
+use sim_planted::runner::planted::{
     BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, Search, TABLE_HEADER, parse_bug, seeds_by_world,
 };
 

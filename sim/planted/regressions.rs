@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use sim_planted::planted::{Bug, check_regression, parse_bug, with_bug};
-use sim_planted::record::TraceLine;
-use sim_planted::script::{REGRESSION_SEEDS, Script, script_files};
+use sim_planted::report::record::TraceLine;
+use sim_planted::runner::planted::{Bug, check_regression, parse_bug, with_bug};
+use sim_planted::worlds::script::{REGRESSION_SEEDS, Script, script_files};
 
 /// Check that scripts are clean without their bugs, and that each bug fires the named oracle.
 #[derive(clap::Args)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sim_planted::planted::{Bug, BugSearch};
+use sim_planted::runner::planted::{Bug, BugSearch};
 
 const ORACLES_HEADER: &str = "\
 | oracle | planted bugs that it was the first to find |

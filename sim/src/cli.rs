@@ -15,7 +15,7 @@ mod source;
 use std::fs;
 use std::path::Path;
 
-use sim::oracle::Kind;
+use sim::oracles::Kind;
 
 /// The kind of violation that a run found, if any; or a usage error.
 type CommandResult = Result<Option<Kind>, String>;

@@ -1,9 +1,22 @@
 //! Deterministic simulation of Quorate clusters.
 //!
 //! `docs/simulation.md` has the commands. This page lists what the simulator models and what it omits.
-//! There are three *worlds*: [`lockstep`] drives the core alone, `world` also runs the driver, and
-//! `migration` runs the core among models of etcd members. The faults of a run come from a random
-//! [`plan`], or from a [`script`].
+//! There are three *worlds*: [`lockstep`](worlds::lockstep) drives the core alone, `world` also runs the driver, and
+//! `migration` adds models of etcd members to `lockstep`. The faults of a run come from a random
+//! [`plan`](scenario::plan), or from a [`script`](worlds::script).
+//!
+//! Each folder imports only from those above it:
+//!
+//! | folder | contents |
+//! |---|---|
+//! | [`rng`], [`options`] | the random numbers and the options that a seed yields |
+//! | [`environment`] | clocks, disks, the network, outside services, etcd members |
+//! | [`scenario`] | the input of a run: its options and its fault plan |
+//! | [`report`] | the output of a run: trace, counters, violation |
+//! | [`oracles`] | the checks of invariants |
+//! | [`workloads`] | what clients request |
+//! | [`worlds`] | the event loops that connect all these to members |
+//! | [`runner`] | many runs: swarms, shrinking, timelines, the search for planted bugs |
 //!
 //! # In `lockstep` and `world`
 //! - **Network**: delay, loss, partitions, one-way cuts, isolated members.
@@ -16,11 +29,11 @@
 //! - **Processes**: kills and power losses at any moment, of one member or all; graceful stops,
 //!   pauses, late timers, slow encoding of snapshots.
 //! - **Clocks**: monotonic clocks that drift, wall clocks that are skewed and jump.
-//! - **Certificates** ([`external::certificates`]): expired, from an unknown CA, or for another
+//! - **Certificates** ([`environment::certificates`]): expired, from an unknown CA, or for another
 //!   host.
-//! - **DNS** ([`external::dns`]): SRV records and addresses that are late, partial or wrong,
+//! - **DNS** ([`environment::dns`]): SRV records and addresses that are late, partial or wrong,
 //!   resolvers that fail or time out. Each host has its own resolver.
-//! - **Discovery** ([`external::discovery`]): a service that is slow or unreachable, drops
+//! - **Discovery** ([`environment::discovery`]): a service that is slow or unreachable, drops
 //!   registrations, lists members twice, or loses the responses to requests that took effect. A v3
 //!   service also restarts, compacts its history, lets logins expire, and has a dead endpoint.
 //! - **Operators**: wrong member lists and tokens; wiped, swapped and restored data directories; a
@@ -29,7 +42,7 @@
 //! - **Unequal members**: quotas, request limits and internal limits differ between processes. In
 //!   `lockstep`, one member may report an older release for a while.
 //! - **Triggers**: crashes, pauses, isolations and disk faults at, or just after, any kind of note,
-//!   message, call or disk operation. [`branches`] counts the paths of boot and recovery.
+//!   message, call or disk operation. [`report::branches`] counts the paths of boot and recovery.
 //!
 //! `lockstep` also duplicates and reorders messages, but never duplicates proposals or snapshots:
 //! peers use TCP, which duplicates nothing, and Raft could not detect the copy. `world` models TCP
@@ -38,18 +51,24 @@
 //!
 //! # In `migration`
 //! - **etcd 3.5 and 3.6**: their entries, apply rules, leases, tokens, peer routes, corruption
-//!   checks, snapshots and data directories. `src/etcd.rs` lists where the model differs from etcd.
+//!   checks, snapshots and data directories. `environment/etcd.rs` lists where the model differs from etcd.
 //! - **An operator** who adds, promotes and removes members of both kinds, starts Quorate on etcd's
 //!   directory, moves the leader, and finishes the migration.
 //! - **v3 clients** at both kinds: transactions, leases, compactions, logins, users and alarms.
-//! - The faults of the network, of processes and of clocks, and power losses.
+//! - The faults of `lockstep` for the network, processes and clocks, and its triggers. Quorate's
+//!   members also get those for disks, in the middle of a takeover too. The operator replaces a
+//!   member whose data is damaged.
 //!
-//! # Runs without a verdict
+//! # Excuses
+//! No design avoids these, and `docs/failures.md` lists them for operators. Each excuses only its own
+//! consequences, and has a [ceiling](report::stats::CEILINGS) in the swarm.
 //! - `stranded`: no quorum remains, because a majority has lost its data, or only members that have
-//!   left knew of the last removal. Only liveness is excused, in at most 4 % of the runs.
+//!   left knew of the last removal. Only liveness is excused.
 //! - `untold`: a member runs on an older copy of its directory, and no remaining peer can detect
-//!   that. Only the consequences of its forgotten votes and entries are excused, and printed. At
-//!   most 2 % of the random runs may end this way.
+//!   that. Only the consequences of its forgotten votes and entries are excused, and printed.
+//! - `requests_overtaken`, `operations_disturbed` and `divergences_copied` end a last phase early.
+//! - `early_ttls` and `late_leases` allow an expiry the error of the clocks, or the time without a log.
+//! - `slow_leaders`: a leader cannot tell a slow network from slow followers. Writes must still succeed.
 //!
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs.
@@ -58,8 +77,9 @@
 //! - Client certificates, the memory limit of the store, v2 writes to a full store; wide clients
 //!   together with tenants. v2 users, JWTs, `Observe` and a forced start that removes members run
 //!   only without faults, in the operations phase of `lockstep`.
-//! - In `migration`: failing, full or damaged disks; lost data; TLS, JWTs, watches and v2 clients;
-//!   etcd's own Raft, its lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.
+//! - In `migration`: disk faults of etcd's members, and damage to the files that a takeover reads;
+//!   wiped, swapped or restored directories; TLS, JWTs, watches and v2 clients; etcd's own Raft, its
+//!   lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.
 //! - Members that lose their data before the cluster has formed;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum
 //!   is left without them.
@@ -72,41 +92,14 @@ compile_error!(
     "sim needs --cfg madsim, which .cargo/config.toml sets: a RUSTFLAGS variable has overridden it"
 );
 
-pub mod branches;
-mod clock;
-mod convergence;
-pub mod digests;
-pub mod disk;
-mod etcd;
-pub mod explanation;
-pub mod external;
-mod hosts;
-mod lease_calls;
-pub mod lockstep;
-pub mod machine;
-mod members;
-mod migration;
+pub mod environment;
 #[path = "../../core/models/mod.rs"]
 mod models;
-mod network;
 pub mod options;
-pub mod oracle;
-pub mod plan;
-#[cfg(feature = "planted")]
-pub mod planted;
-pub mod record;
-mod renewal_batch;
+pub mod oracles;
 pub mod report;
-pub mod results;
 pub mod rng;
 pub mod runner;
 pub mod scenario;
-pub mod script;
-pub mod shrink;
-pub mod stats;
-pub mod timeline;
-pub mod trigger;
-pub mod workload;
-#[cfg(feature = "world")]
-pub mod world;
+pub mod workloads;
 pub mod worlds;

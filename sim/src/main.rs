@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{self, ExitCode};
 
 use clap::{Parser, Subcommand};
-use sim::oracle::Kind;
+use sim::oracles::Kind;
 
 /// Deterministic simulation of Quorate clusters. Exit status: 0 nothing was found, 2 wrong usage,
 /// 10 a safety violation, 11 a liveness violation, 12 a member crashed.

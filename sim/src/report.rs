@@ -1,11 +1,18 @@
 //! The result of a run, in any world.
 
+pub mod branches;
+pub mod record;
+pub mod stats;
+pub mod trigger;
+mod violation;
+
 use std::any::Any;
 
-use crate::oracle::{Kind, Violation};
-use crate::record::TraceEntry;
+pub use violation::{Kind, Violation};
+
+use crate::report::record::TraceEntry;
+use crate::report::stats::Stats;
 use crate::scenario::Scenario;
-use crate::stats::Stats;
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,12 +5,11 @@
 
 mod links;
 
+pub(crate) use links::{LinkRngs, MessageRng, Traffic, mix};
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
 use crate::models::requests::Random;
-
-pub(crate) use links::{LinkRngs, MessageRng, Traffic, mix};
 
 /// The subsystem that draws numbers. The discriminant is the stream number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

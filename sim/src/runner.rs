@@ -1,16 +1,20 @@
 //! Runs many seeds on several threads. Each run stays on one thread, so its result does not depend
 //! on their number.
 
-use std::fmt;
+pub mod digests;
+pub mod explanation;
+#[cfg(feature = "planted")]
+pub mod planted;
+pub mod results;
+pub mod shrink;
+pub mod timeline;
+
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread;
+use std::{fmt, thread};
 
-use crate::explanation::Explanation;
-use crate::lockstep::World;
-use crate::machine::Machine;
-use crate::record::Recorder;
 use crate::report::Report;
+use crate::runner::explanation::Explanation;
 use crate::scenario::Scenario;
 use crate::worlds::WorldKind;
 
@@ -42,18 +46,12 @@ impl fmt::Display for FailedRun {
             environment.push_str(&format!("SIM_{}={value} ", name.to_uppercase()));
             flags.push_str(&format!(" --set {name}={value}"));
         }
-        writeln!(f, "run it again: {environment}SIM_SEED={seed} cargo test -p sim --test {world}")?;
+        writeln!(f, "run it again: {environment}SIM_SEED={seed} cargo test -p sim {world}::")?;
         write!(
             f,
             "with the event log: cargo run --release -p sim -- replay --world {world} {seed}{flags}"
         )
     }
-}
-
-/// Runs a scenario in the `lockstep` world, and records it if `record`. A panic of a member is a
-/// violation.
-pub fn run<M: Machine>(scenario: &Scenario, record: bool) -> Report {
-    World::<M>::new(scenario.clone(), Recorder::new(record)).run()
 }
 
 /// Runs `count` seeds from `first` on, on `jobs` threads, and passes each report to `on_report`.

@@ -3,11 +3,13 @@
 //! A seed also yields a scenario, but a different one after any change to how options and faults
 //! are drawn. So a run worth keeping is stored as a scenario, in JSON.
 
+pub mod plan;
+
 use serde::{Deserialize, Serialize};
 
 use crate::options::Options;
-use crate::plan::Plan;
 use crate::rng::{RngStream, SimRng};
+use crate::scenario::plan::Plan;
 
 /// The whole input of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

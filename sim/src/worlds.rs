@@ -1,12 +1,20 @@
-//! Selects the world in which a scenario runs.
+//! The worlds, which run a scenario: each drives members and clients, injects the faults, and
+//! reports every event to the oracles.
+
+mod convergence;
+mod hosts;
+mod lease_calls;
+pub mod lockstep;
+mod migration;
+mod renewal_batch;
+pub mod script;
+#[cfg(feature = "world")]
+pub mod world;
 
 use std::fmt;
 
-use quorate_core::Node;
-
 use crate::options::Options;
 use crate::report::Report;
-use crate::runner;
 use crate::scenario::Scenario;
 
 /// The world in which a scenario runs.
@@ -81,10 +89,10 @@ impl WorldKind {
     /// Runs a scenario in this world, and records it if `record`.
     pub fn run(self, scenario: &Scenario, record: bool) -> Report {
         match self {
-            Self::Lockstep => runner::run::<Node>(scenario, record),
+            Self::Lockstep => lockstep::run(scenario, record),
             #[cfg(feature = "world")]
-            Self::Shell => crate::world::run(scenario, record),
-            Self::Migration => crate::migration::run(scenario, record),
+            Self::Shell => crate::worlds::world::run(scenario, record),
+            Self::Migration => crate::worlds::migration::run(scenario, record),
         }
     }
 }

@@ -1,9 +1,6 @@
 //! While the source stays the same, a seed gives the same run in every build and process.
 
-use sim::digests;
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use sim::runner::digests;
 
 /// `sim/planted` and a unit test check the same file in other builds.
 #[test]

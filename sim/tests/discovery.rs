@@ -9,9 +9,6 @@ use sim::runner::run_checked;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 const RUNS: u64 = 200;
 const V3_RUNS: u64 = 48;
 const WORLD_RUNS: u64 = 40;
@@ -52,7 +49,7 @@ fn token_forms_one_cluster_despite_faults() {
         run_checked(WorldKind::Lockstep, RUNS, &|seed| Scenario::with(seed, options(seed)));
     let reports = reports.unwrap_or_else(|failure| panic!("{failure}"));
     assert_eq!(reports.len() as u64, RUNS);
-    let runs_with = |test: &dyn Fn(&sim::stats::Stats) -> bool| {
+    let runs_with = |test: &dyn Fn(&sim::report::stats::Stats) -> bool| {
         reports.iter().filter(|report| test(&report.stats)).count() as u64
     };
     let failing = runs_with(&|stats| stats.http_failed > 0);
@@ -81,7 +78,7 @@ fn v3_token_forms_one_cluster_despite_faults() {
     };
     let reports = run_checked(WorldKind::Lockstep, V3_RUNS, &scenario);
     let reports = reports.unwrap_or_else(|failure| panic!("{failure}"));
-    let runs_with = |test: &dyn Fn(&sim::stats::Stats) -> bool| {
+    let runs_with = |test: &dyn Fn(&sim::report::stats::Stats) -> bool| {
         reports.iter().filter(|report| test(&report.stats)).count() as u64
     };
     let formed = runs_with(&|stats| stats.discovered_v3 > 0);
@@ -115,7 +112,7 @@ fn shell_forms_one_cluster_through_discovery() {
     };
     let reports = run_checked(WorldKind::Shell, WORLD_RUNS, &scenario);
     let reports = reports.unwrap_or_else(|failure| panic!("{failure}"));
-    let runs_with = |test: &dyn Fn(&sim::stats::Stats) -> bool| {
+    let runs_with = |test: &dyn Fn(&sim::report::stats::Stats) -> bool| {
         reports.iter().filter(|report| test(&report.stats)).count() as u64
     };
     let failing = runs_with(&|stats| stats.http_failed > 0);

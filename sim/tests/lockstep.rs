@@ -1,16 +1,18 @@
 //! Swarm testing: thousands of short runs of the core with random faults. None may have a
 //! violation. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
 
-use sim::branches::Branch;
+use quorate_core::Node;
+use quorate_core::base::time::Now;
+use quorate_core::interface::{Input, Output};
+use sim::options::Options;
 use sim::report::Report;
+use sim::report::branches::Branch;
+use sim::report::stats::{CEILINGS, MIGRATION_COUNTERS, Stats, WORLD_COUNTERS};
 use sim::rng::parse_seed;
 use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
-use sim::stats::{MIGRATION_COUNTERS, Stats, WORLD_COUNTERS};
 use sim::worlds::WorldKind;
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use sim::worlds::lockstep::{NodeWrapper, run_wrapped};
 
 const RUNS: u64 = 1000;
 /// The quick test runs a prefix of the seeds that CI runs.
@@ -63,18 +65,20 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     };
     let written = reports.iter().filter(|report| writes(report) >= 100).count() as u64;
     println!("100 writes in {written} runs");
-    let mut too_rare = Vec::new();
+    let (mut too_rare, mut too_frequent) = (Vec::new(), Vec::new());
     for (at, (name, _)) in Stats::default().values().enumerate() {
         if MIGRATION_COUNTERS.contains(&name) || WORLD_COUNTERS.contains(&name) {
             continue;
         }
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
         println!("{name} in {seen} runs");
-        // These need not happen. Undecided histories and runs without a verdict are not goals, and
-        // a torn record counts only if it is read again. Members that form a cluster know each
-        // other before they send messages, so hardly any message is held.
-        let optional =
-            matches!(name, "undecided" | "torn_tails" | "stranded" | "untold" | "unknown_dropped");
+        if let Some((_, ceiling)) = CEILINGS.iter().find(|(excuse, _)| *excuse == name) {
+            too_frequent.extend((seen > percent(*ceiling)).then_some((name, seen)));
+            continue;
+        }
+        // These need not happen. A torn record counts only if it is read again. Members that form a
+        // cluster know each other before they send messages, so hardly any message is held.
+        let optional = matches!(name, "torn_tails" | "unknown_dropped");
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
         // give up on a lost snapshot. Most corruption is found at startup, not by a running member.
         // Fragments need a megabyte of values, which is too costly for many runs.
@@ -93,7 +97,6 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "promotions_refused"
         );
         let min = match (optional, rare) {
-            _ if matches!(name, "forces_interrupted" | "foundings_interrupted") => 0,
             (true, _) => 0,
             (_, true) => percent(1),
             _ => percent(5),
@@ -102,35 +105,69 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     }
     assert!(written >= percent(83), "100 writes were acknowledged in {written} runs only");
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
+    assert!(too_frequent.is_empty(), "too many runs needed these excuses: {too_frequent:?}");
     let required = Branch::ALL.iter().filter(|branch| branch.exemption().is_none());
     let untested: Vec<_> = required
         .map(|branch| (branch, runs_with(&|s| s.branches.get(*branch) > 0)))
         .filter(|(_, seen)| *seen < percent(1))
         .collect();
     assert!(untested.is_empty(), "too few runs took these branches: {untested:?}");
-    // No member can tell unreachable peers from lost ones.
-    let forced = runs_with(&|s| s.forces_interrupted > 0);
-    assert!(forced <= percent(15), "a forced start reached no quorum in {forced} runs");
-    let founded = runs_with(&|s| s.foundings_interrupted > 0);
-    assert!(founded <= percent(4), "no peer reached a wiped founder in {founded} runs");
+    assert!(runs_with(&|s| s.untold > 0) > 0, "no run ended with an undetectable data loss");
     let unnamed = runs_with(&|s| s.branches.get(Branch::RefuseOther) > 0);
     assert_eq!(unnamed, 0, "these runs had a refusal that needs a branch of its own");
-    let stranded = runs_with(&|s| s.stranded > 0);
-    assert!(stranded <= percent(4), "{stranded} runs ended without a quorum");
-    let undecided = runs_with(&|s| s.undecided > 0);
-    assert!(undecided <= percent(1), "{undecided} histories exceeded the checker's budget");
-    let undetected_losses = runs_with(&|s| s.untold > 0);
-    assert!(
-        undetected_losses <= percent(2),
-        "{undetected_losses} runs ended with an undetectable data loss"
-    );
 }
 
 #[test]
 fn seed_reproduces_the_same_run() {
+    let mut digests = std::collections::BTreeSet::new();
     for seed in 0..20 {
         let first = WorldKind::Lockstep.run(&scenario(seed), false);
         assert!(first.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, first));
         assert_eq!(first, WorldKind::Lockstep.run(&scenario(seed), false));
+        assert!(digests.insert(first.digest), "seed {seed} repeats another run");
     }
+}
+
+#[test]
+fn recording_does_not_change_the_run() {
+    let recorded = WorldKind::Lockstep.run(&scenario(3), true);
+    assert!(recorded.recording.len() > 1000);
+    let unrecorded = WorldKind::Lockstep.run(&scenario(3), false);
+    assert_eq!(unrecorded, Report { recording: Vec::new(), ..recorded });
+}
+
+#[test]
+fn plan_stays_valid_when_shrunk() {
+    for seed in 0..10 {
+        let mut scenario = Scenario::with(seed, Options { members: 5, ..Options::draw(seed) });
+        scenario.plan.faults = scenario.plan.faults.into_iter().step_by(2).collect();
+        scenario.options.members = 3;
+        let report = WorldKind::Lockstep.run(&scenario, false);
+        assert!(report.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, report));
+        assert_eq!(report.scenario, scenario);
+    }
+}
+
+/// Panics once its node has applied twenty entries.
+#[derive(Default)]
+struct Panicking;
+
+impl NodeWrapper for Panicking {
+    fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
+        node.handle(now, input, out);
+        let applied = node.inspect().map_or(0, |member| member.raft.applied_index());
+        assert!(applied < 20, "twenty are too many");
+    }
+}
+
+#[test]
+fn panic_is_reported_with_its_stats() {
+    let report = run_wrapped::<Panicking>(&scenario(1), false);
+    let Report { violation, stats, .. } = &report;
+    let (time, violation) = violation.as_ref().expect("a member panics");
+    assert_eq!((violation.oracle, violation.detail.as_str()), ("no_panic", "twenty are too many"));
+    assert!(*time > 0 && stats.simulated_ms == time / 1_000_000, "{time} {stats}");
+    assert!(stats.events > 100 && stats.leaders > 0, "{stats}");
+    let recorded = run_wrapped::<Panicking>(&scenario(1), true);
+    assert_eq!(report, Report { recording: Vec::new(), ..recorded });
 }

@@ -3,14 +3,11 @@
 //! option.
 
 use sim::report::Report;
+use sim::report::stats::MIGRATION_COUNTERS;
 use sim::rng::parse_seed;
 use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
-use sim::stats::MIGRATION_COUNTERS;
 use sim::worlds::WorldKind;
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const WORLD: WorldKind = WorldKind::Migration;
 
@@ -19,10 +16,19 @@ const RUNS: u64 = 150;
 const FEW_RUNS: u64 = 8;
 
 /// The counters that this world shares with the others.
-const COMMON_COUNTERS: [&str; 11] = [
+const COMMON_COUNTERS: [&str; 20] = [
     "kills",
     "power_losses",
     "pauses",
+    "stalls",
+    "sync_errors",
+    "dir_sync_errors",
+    "no_space",
+    "unopened",
+    "rotten",
+    "misreads",
+    "damage_refused",
+    "triggered",
     "partitions",
     "lost",
     "http_failed",

@@ -1,26 +1,17 @@
 //! Model checking: the core's own Raft, explored exhaustively in small scopes.
 //!
 //! A scope is explored completely: every state that any order of events can reach is visited once,
-//! and every invariant must hold there. `SIM_MODEL="terms=2 proposals=2 crashes=1"` explores
-//! another scope instead; `model/scope.rs` lists the settings.
+//! and every invariant must hold there. `SIM_MODEL="terms=2 proposals=2 crashes=1"` sets the
+//! scope of one test; `model/scope.rs` lists the settings.
 
-#[path = "model/cluster.rs"]
 mod cluster;
-#[path = "model/dead.rs"]
 mod dead;
-#[path = "model/disk.rs"]
 mod disk;
-#[path = "model/fault.rs"]
 mod fault;
-#[path = "model/invariant.rs"]
 mod invariant;
-#[path = "model/member.rs"]
 mod member;
-#[path = "model/scope.rs"]
 mod scope;
-#[path = "model/slots.rs"]
 mod slots;
-#[path = "model/table.rs"]
 mod table;
 
 use std::time::Instant;
@@ -36,18 +27,9 @@ use quorate_core::raft::MemberChange;
 use scope::Scope;
 use stateright::{Checker, Expectation, HasDiscoveries, Model as _};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// Explores a scope completely. Every invariant must hold, and everything that the scope is meant
 /// to cover must have happened.
 fn explore(name: &str, scope: Scope) {
-    if std::env::var_os("SIM_MODEL").is_none() {
-        run(name, scope);
-    }
-}
-
-fn run(name: &str, scope: Scope) {
     let started_at = Instant::now();
     let checker = Cluster::new(scope).checker().threads(2).spawn_bfs().join();
     println!(
@@ -93,10 +75,11 @@ fn must_break(invariant: &'static str, fault: Fault, scope: Scope) {
 
 #[test]
 fn own_scope_from_the_environment_is_safe() {
-    let Ok(text) = std::env::var("SIM_MODEL") else { return };
+    let text = std::env::var("SIM_MODEL")
+        .unwrap_or_else(|_| "terms=1 candidates=1 proposals=1".to_owned());
     let mut scope = Scope::three_voters();
     scope.set(&text).expect("SIM_MODEL is a scope");
-    run(&text, scope);
+    explore(&text, scope);
 }
 
 #[test]

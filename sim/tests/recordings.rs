@@ -1,9 +1,6 @@
 //! Tests of recordings with simulated members: a copy of a member behaves like the original, and a
 //! replay reproduces what the member did.
 
-#[path = "recordings/wrapped.rs"]
-mod wrapped;
-
 use std::cell::Cell;
 use std::ops::Range;
 
@@ -15,10 +12,7 @@ use quorate_core::tools::recording::{Recorder, Recording, RecordingHeader, Redac
 use sim::runner::FailedRun;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
-use wrapped::{NodeWrapper, run_wrapped};
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use sim::worlds::lockstep::{NodeWrapper, run_wrapped};
 
 const RELEASE: &str = "this one";
 
@@ -146,7 +140,7 @@ fn assert_same_runs<W: NodeWrapper + Default + 'static>(seeds: Range<u64>) {
         let scenario = Scenario::draw(seed);
         MAY_REDACT.set(scenario.options.v3_wide + scenario.options.v3_tenants == 0);
         let expected = WorldKind::Lockstep.run(&scenario, false);
-        let wrapped = run_wrapped::<W>(&scenario);
+        let wrapped = run_wrapped::<W>(&scenario, false);
         assert!(wrapped.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, wrapped));
         assert_eq!(wrapped, expected, "seed {seed}");
     }

@@ -3,10 +3,7 @@
 
 use std::path::Path;
 
-use sim::script::{REGRESSION_SEEDS, Script, script_files};
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use sim::worlds::script::{REGRESSION_SEEDS, Script, script_files};
 
 #[test]
 fn regression_scripts_are_clean() {

@@ -7,14 +7,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use sim::report::Report;
+use sim::report::stats::{CEILINGS, MIGRATION_COUNTERS, Stats};
 use sim::rng::parse_seed;
 use sim::runner::FailedRun;
 use sim::scenario::Scenario;
-use sim::stats::{MIGRATION_COUNTERS, Stats};
 use sim::worlds::WorldKind;
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const RUNS: u64 = 145;
 const FEW_RUNS: u64 = 10;
@@ -23,15 +20,12 @@ const FEW_RUNS: u64 = 10;
 const RARE_COUNTERS: &[&str] = &[
     // Few of these short runs fill their quota.
     "over_quota",
-    "undecided",
     "torn_tails",
     "cleared",
     "streamed_v3",
     "fragments",
     "duplicated",
     "late_news",
-    "stranded",
-    "untold",
     "no_place",
     "discovered_v3",
     "leaders_removed",
@@ -43,8 +37,6 @@ const RARE_COUNTERS: &[&str] = &[
     "damage_exits",
     "transfers_interrupted",
     "first_deaths",
-    "forces_interrupted",
-    "foundings_interrupted",
     "imports",
     "divergences",
     "taken_out",
@@ -127,7 +119,9 @@ fn swarm_passes_is_deterministic_and_covers_counters() {
     for (at, (name, _)) in Stats::default().values().enumerate() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
         println!("{name} in {seen} runs");
-        let is_rare = RARE_COUNTERS.contains(&name) || MIGRATION_COUNTERS.contains(&name);
+        let is_rare = RARE_COUNTERS.contains(&name)
+            || MIGRATION_COUNTERS.contains(&name)
+            || CEILINGS.iter().any(|(excuse, _)| *excuse == name);
         let min = if is_rare { 0 } else { percent(2) };
         too_rare.extend((seen < min).then_some((name, seen)));
     }

@@ -12,7 +12,7 @@ use std::{env, fs, thread};
 
 use sim::runner::run_checked;
 use sim::worlds::WorldKind;
-use sim_planted::planted::{
+use sim_planted::runner::planted::{
     BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, Search, TABLE_HEADER, world_of,
 };
 
@@ -25,20 +25,27 @@ const BASE_COUNT: usize = 3;
 /// Oracles that seldom find a bug first, each with a bug that it finds. They get a search of their
 /// own.
 const PREEMPTED: &[(&str, Bug)] = &[
+    ("election_safety", Bug::LeadInLaterTerm),
     ("event_history", Bug::LoseCreatedIndex),
+    ("forms_together", Bug::IgnoreOtherList),
     ("no_panic", Bug::CommitOutOfRange),
     ("old_copies", Bug::CountBehind),
     ("quorum_check", Bug::LeadWithoutQuorum),
 ];
 
-/// Oracles that other tests prove to fire. Other oracles detect a leader without a majority before
-/// `election_safety` does, so `sim/tests/toy` covers it with a toy node. `repetition` needs
-/// more seeds than fit here, so its unit tests cover it.
-const PROVEN_ELSEWHERE: [&str; 2] = ["election_safety", "repetition"];
+/// `repetition` needs more seeds than fit here, so its unit tests prove that it fires.
+const PROVEN_ELSEWHERE: [&str; 1] = ["repetition"];
 
 /// The oracles without a file of their own.
-const BUILT_IN_ORACLES: [&str; 6] =
-    ["explained_exit", "fault_halts", "liveness", "no_panic", "operations", "progress"];
+const BUILT_IN_ORACLES: [&str; 7] = [
+    "explained_exit",
+    "fault_halts",
+    "forms_together",
+    "liveness",
+    "no_panic",
+    "operations",
+    "progress",
+];
 
 #[test]
 fn swarm_finds_every_planted_bug_and_nothing_else() {
@@ -48,7 +55,7 @@ fn swarm_finds_every_planted_bug_and_nothing_else() {
     let old_hints = fs::read_to_string(&hints_path).expect("the hints are there");
     let mut new_hints = String::new();
     println!("{TABLE_HEADER}");
-    let mut search_for = |bug: Bug, oracle: Option<&str>, bases: &[u64]| {
+    let mut search_for = |bug: Bug, oracle: Option<&'static str>, bases: &[u64]| {
         let name = oracle.map_or_else(|| format!("{bug:?}"), str::to_owned);
         let hints = &parse_hints(&old_hints, &name);
         let search = Search { bases, budget: SEED_BUDGET, jobs, hints, oracle }.run(bug);
@@ -105,7 +112,7 @@ fn parse_hints(text: &str, name: &str) -> Vec<u64> {
 fn oracle_names() -> BTreeSet<String> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src");
     let mut names: BTreeSet<String> = BUILT_IN_ORACLES.iter().map(ToString::to_string).collect();
-    let mut paths = vec![source.join("oracle"), source.join("workload")];
+    let mut paths = vec![source.join("oracles"), source.join("workloads")];
     while let Some(path) = paths.pop() {
         if let Ok(files) = fs::read_dir(&path) {
             paths.extend(files.map(|file| file.expect("a file").path()));

@@ -4,9 +4,14 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use sim_planted::digests;
-use sim_planted::planted::{Bug, check_regression, with_bug};
-use sim_planted::script::{REGRESSION_SEEDS, Script, script_files};
+use sim_planted::options::Options;
+use sim_planted::oracles::Kind;
+use sim_planted::runner::digests;
+use sim_planted::runner::planted::{Bug, check_regression, with_bug};
+use sim_planted::scenario::Scenario;
+use sim_planted::scenario::plan::{Fault, TimedFault};
+use sim_planted::worlds::WorldKind;
+use sim_planted::worlds::script::{REGRESSION_SEEDS, Script, script_files};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -32,4 +37,47 @@ fn each_regression_finds_its_bugs_and_nothing_else() {
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(unnamed.is_empty(), "no script finds {unnamed:?}");
+}
+
+/// Two of three members lose their data just before the end, so no quorum is left. That excuses only
+/// liveness.
+#[test]
+fn client_history_is_checked_when_no_quorum_is_left() {
+    let stranded_run = |seed| {
+        let options = Options {
+            members: 3,
+            wipe_most: 1,
+            safety_ms: 8000,
+            // A client that sends few requests cannot notice by itself that it has read an old value.
+            registers: 30,
+            keys: 1,
+            think_mean_ms: 20_000,
+            isolate_mean_ms: 2000,
+            rule_checks: 0,
+            ..Options::draw(seed).without_v3()
+        };
+        let mut scenario = Scenario::with(seed, options);
+        let at_us = scenario.options.safety_ms * 1000 - 1;
+        let wipe = |host| TimedFault { at_us, fault: Fault::Wipe { host, down_us: 1_000_000 } };
+        scenario.plan.faults.extend([wipe(0), wipe(1)]);
+        let report = WorldKind::Lockstep.run(&scenario, false);
+        (report.stats.stranded > 0).then(|| report.violation.map(|(_, violation)| violation.oracle))
+    };
+    let correct: BTreeSet<_> = with_bug(None, || (0..200).filter_map(stranded_run).collect());
+    assert_eq!(correct, BTreeSet::from([None]));
+    let is_detected = |seed| stranded_run(seed) == Some(Some("linearizability"));
+    assert!(with_bug(Some(Bug::ReadWithoutQuorum), || (0..200).any(is_detected)));
+}
+
+#[test]
+fn cluster_that_cannot_commit_violates_only_liveness() {
+    let violation = |seed| {
+        // The rule oracles and the operator would object before the liveness phase.
+        let options = Options { rule_checks: 0, operations: 0, ..Options::draw(seed) };
+        WorldKind::Lockstep.run(&Scenario::with(seed, options), false).violation
+    };
+    let violations: Vec<_> =
+        with_bug(Some(Bug::RequireAllVoters), || (0..30).filter_map(violation).collect());
+    assert!(violations.iter().any(|(_, it)| it.oracle == "liveness"));
+    assert!(violations.iter().all(|(_, it)| it.kind == Kind::Liveness), "{violations:#?}");
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use sim::digests;
+use sim::runner::digests;
 
 use super::output::print_line;
 use super::{CommandResult, read, write};

@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use sim::branches::{Branch, BranchCounts};
-use sim::stats::Stats;
+use sim::report::branches::{Branch, BranchCounts};
+use sim::report::stats::Stats;
 
 use super::output::print_line;
 

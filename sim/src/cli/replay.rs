@@ -1,8 +1,8 @@
 //! `sim replay`: runs one scenario and prints its event log.
 
-use sim::explanation::Explanation;
-use sim::record::TraceLine;
+use sim::report::record::TraceLine;
 use sim::runner::FailedRun;
+use sim::runner::explanation::Explanation;
 
 use super::CommandResult;
 use super::output::print_line;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use sim::results::{ResultsFile, Totals};
+use sim::runner::results::{ResultsFile, Totals};
 
 use super::CommandResult;
 use super::output::print_line;

@@ -5,10 +5,10 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use sim::oracle::Kind;
+use sim::oracles::Kind;
 use sim::report::Report;
-use sim::results::{FinishedRuns, Origin, ResultsFile};
 use sim::rng::parse_seed;
+use sim::runner::results::{FinishedRuns, Origin, ResultsFile};
 use sim::runner::{FailedRun, run_many};
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;

@@ -25,8 +25,9 @@ impl Shrink {
         let run = |scenario: &_| self.source.world.run(scenario, false);
         // A member that panics does so in every run, and would fill the terminal.
         std::panic::set_hook(Box::new(|_| {}));
-        let shrunk =
-            sim::shrink::shrink(&scenario, &run, self.tries, &mut |message| eprintln!("{message}"));
+        let shrunk = sim::runner::shrink::shrink(&scenario, &run, self.tries, &mut |message| {
+            eprintln!("{message}");
+        });
         let _ = std::panic::take_hook();
         let Some(shrunk) = shrunk else { return Err("this run has no violation".to_owned()) };
         let seed = shrunk.scenario.seed;

@@ -5,8 +5,8 @@ use std::path::Path;
 use sim::report::Report;
 use sim::rng::parse_seed;
 use sim::scenario::Scenario;
-use sim::script::Script;
 use sim::worlds::WorldKind;
+use sim::worlds::script::Script;
 
 use super::read;
 use super::settings::Overrides;

@@ -19,7 +19,7 @@ impl Timeline {
     pub(crate) fn run(self) -> CommandResult {
         let world = self.source.world;
         let report = self.source.record()?;
-        let html = sim::timeline::html(world.name(), &report);
+        let html = sim::runner::timeline::html(world.name(), &report);
         write(&self.output, &html)?;
         Ok(report.violation.map(|(_, violation)| violation.kind))
     }

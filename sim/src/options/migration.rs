@@ -1,7 +1,6 @@
 //! The options of the `migration` world.
 
-use super::Options;
-use crate::etcd::Release;
+use super::{Options, zero_or_one_of};
 use crate::rng::{RngStream, SimRng};
 
 impl Options {
@@ -46,19 +45,24 @@ impl Options {
         };
         options.draw_network_faults(rng);
         options.draw_host_faults(rng);
-        // Only the operator changes the members, and disks neither fail nor fill up.
         Self {
+            // Only the operator changes the members.
             change_mean_ms: 0,
-            stall_ppm: 0,
-            sync_error_ppm: 0,
-            full_mean_ms: 0,
             cut_length_ms: options.cut_length_ms / 2,
+            // Disk faults are more frequent than in `lockstep`, because they miss the hosts of etcd.
+            rot_mean_ms: zero_or_one_of([1000, 2000, 4000, 8000], rng),
+            misread_mean_ms: zero_or_one_of([1000, 2000, 5000, 10_000], rng),
+            segment_rot: u64::from(rng.below(4) == 0),
+            sync_error_ppm: [0, 300, 1000, 5000][rng.index(4)],
+            dir_sync_error_ppm: zero_or_one_of([1000, 3000, 10_000, 30_000], rng),
+            sync_error_kills: u64::from(rng.below(4) > 0),
+            no_files_mean_ms: [0, 2000, 4000, 8000][rng.index(4)],
+            no_files_length_ms: rng.between(500, 4000),
+            no_files_anywhere: rng.below(2),
+            triggers: [0, 0, 8, 16][rng.index(4)],
+            trigger_length_ms: [20, 100, 500][rng.index(3)],
+            aimed_triggers: u64::from(rng.below(4) > 0),
             ..options
         }
-    }
-
-    /// The release of the etcd members.
-    pub(crate) const fn etcd_release(&self) -> Release {
-        if self.etcd_minor < 6 { Release::V3_5 } else { Release::V3_6 }
     }
 }

@@ -10,14 +10,14 @@ use quorate_core::base::id::MemberId;
 use quorate_core::raft::{Conf, EntryKind, Message};
 use stateright::{Model, Property};
 
-use crate::dead::is_dead;
-use crate::invariant::{
+use crate::model::dead::is_dead;
+use crate::model::invariant::{
     self, DURABILITY, ELECTION_SAFETY, LEADER_COMPLETENESS, LOG_MATCHING, NO_PANIC,
     QUORUM_DURABILITY, STATE_MACHINE_SAFETY, Violated,
 };
-use crate::member::Member;
-use crate::scope::{Scope, position};
-use crate::table::{InputKey, InternId, Table, Transition};
+use crate::model::member::Member;
+use crate::model::scope::{Scope, position};
+use crate::model::table::{InputKey, InternId, Table, Transition};
 
 /// The model of a scope.
 #[derive(Debug)]

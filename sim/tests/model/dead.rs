@@ -5,7 +5,7 @@
 
 use quorate_core::raft::{Body, Message};
 
-use crate::member::Member;
+use crate::model::member::Member;
 
 /// Whether the message can never change anything again, whatever the cluster does. `last_term` is
 /// the last term of the scope.

@@ -7,9 +7,9 @@ use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::raft::quorum::majority;
 use quorate_core::raft::{Body, Message};
 
-use crate::disk::Disk;
-use crate::member::Member;
-use crate::scope::position;
+use crate::model::disk::Disk;
+use crate::model::member::Member;
+use crate::model::scope::position;
 
 /// At most one leader is elected in a term.
 pub(crate) const ELECTION_SAFETY: &str = "election_safety";

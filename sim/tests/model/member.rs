@@ -16,11 +16,11 @@ use quorate_core::raft::{
     RaftSettings,
 };
 
-use crate::disk::Disk;
-use crate::fault::Fault;
-use crate::invariant::{self, Violated};
-use crate::scope::{Scope, member_id};
-use crate::table::digest;
+use crate::model::disk::Disk;
+use crate::model::fault::Fault;
+use crate::model::invariant::{self, Violated};
+use crate::model::scope::{Scope, member_id};
+use crate::model::table::digest;
 
 /// Time stands still, and all timeouts are zero. So every timer is due at every tick, recent
 /// contact with a leader prevents no election, and instants carry no information.

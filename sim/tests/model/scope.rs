@@ -3,7 +3,7 @@
 use quorate_core::base::id::MemberId;
 use quorate_core::raft::MemberChange;
 
-use crate::fault::Fault;
+use crate::model::fault::Fault;
 
 /// What may happen, and how often. Messages may always be lost, repeated and reordered.
 #[derive(Clone, Debug)]

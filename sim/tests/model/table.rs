@@ -12,10 +12,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 use quorate_core::base::id::MemberId;
 use quorate_core::raft::{MemberChange, Message};
 
-use crate::invariant::{NO_PANIC, Violated};
-use crate::member::{Input, Member};
-use crate::scope::Scope;
-use crate::slots::Slots;
+use crate::model::invariant::{NO_PANIC, Violated};
+use crate::model::member::{Input, Member};
+use crate::model::scope::Scope;
+use crate::model::slots::Slots;
 
 /// The interned ID of a member state, a message or a transition.
 pub(crate) type InternId = u32;
@@ -46,7 +46,7 @@ pub(crate) struct Transition {
     pub(crate) member: InternId,
     /// The messages that were sent.
     pub(crate) sent: Vec<(MemberId, InternId)>,
-    /// See [`Outcome::commits`](crate::member::Outcome::commits).
+    /// See [`Outcome::commits`](crate::model::member::Outcome::commits).
     pub(crate) commits: Vec<(u64, BTreeSet<MemberId>)>,
     /// The single-member invariant that this transition violated, if any.
     pub(crate) violation: Option<Violated>,

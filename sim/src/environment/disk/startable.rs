@@ -1,0 +1,67 @@
+//! Decides, independently of the core, whether corruption may prevent a member from starting.
+//!
+//! A start needs the whole log and the identity file. It also needs one of the two newest snapshots
+//! that the log records, with that snapshot's segment files: the log reaches back to both.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::FileKind;
+use super::file::File;
+use super::rot::segment::snapshot_marks;
+use super::system::{FileSystem, Inode};
+
+/// How many snapshots a member can start from.
+const USABLE_SNAPSHOTS: usize = 2;
+
+impl FileSystem {
+    /// Whether enough is corrupt, or was misread by the last process, that a member may refuse to
+    /// start.
+    pub(crate) fn may_refuse_start(&self) -> bool {
+        let needed =
+            [FileKind::Log, FileKind::Identity].map(|kind| kind.inodes(&self.names)).concat();
+        if self.has_lost_files || needed.into_iter().any(|inode| self.is_corrupt(inode)) {
+            return true;
+        }
+        let log = FileKind::Log.inodes(&self.names).pop().and_then(|last| self.files.get(&last));
+        let marks = log.map(|log| snapshot_marks(&log.content())).unwrap_or_default();
+        let is_corrupt = |(term, index): &(u64, u64)| {
+            let path: Arc<str> = format!("quorate/snap/{term:016x}-{index:016x}.snap").into();
+            let mut files = [&path].into_iter().chain(self.segments_of(&path));
+            files.any(|path| self.names.get(path).is_some_and(|inode| self.is_corrupt(*inode)))
+        };
+        !marks.is_empty() && marks.iter().rev().take(USABLE_SNAPSHOTS).all(is_corrupt)
+    }
+
+    /// A segment of the snapshot at `path` that a power loss could take away or change.
+    pub(crate) fn volatile_segment_of(&self, path: &str) -> Option<&Arc<str>> {
+        self.segments_of(path).find(|path| {
+            let inode = self.names[*path];
+            let file = &self.files[&inode];
+            self.durable_names.get(*path) != Some(&inode)
+                || !file.is_corrupt() && file.durable() != file.content()
+        })
+    }
+
+    /// The existing segments whose IDs occur anywhere in the snapshot at `path`. The search is
+    /// independent of the core's manifest parser.
+    fn segments_of(&self, path: &str) -> impl Iterator<Item = &Arc<str>> {
+        let id = |path: &str| {
+            let name = path.strip_prefix("quorate/segments/")?.strip_suffix(".seg")?;
+            u64::from_str_radix(name, 16).ok()
+        };
+        let segments = self.names.keys().filter_map(|path| Some((id(path)?, path)));
+        let mut unlisted: BTreeMap<u64, &Arc<str>> = segments.collect();
+        let snapshot = self.peek(path).filter(|_| !unlisted.is_empty()).unwrap_or_default();
+        // A lookup in the map for every offset would take 3 % of a run.
+        let mut ends_an_id = vec![false; 1 << 16];
+        unlisted.keys().for_each(|id| ends_an_id[usize::from(*id as u16)] = true);
+        let numbers = snapshot.array_windows().map(|bytes| u64::from_le_bytes(*bytes));
+        let candidates = numbers.filter(|number| ends_an_id[usize::from(*number as u16)]);
+        candidates.filter_map(|id| unlisted.remove(&id)).collect::<Vec<_>>().into_iter()
+    }
+
+    fn is_corrupt(&self, inode: Inode) -> bool {
+        self.misread_files.contains(&inode) || self.files.get(&inode).is_some_and(File::is_corrupt)
+    }
+}

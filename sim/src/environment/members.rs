@@ -1,0 +1,288 @@
+//! The members of a simulated cluster, with their names, URLs and settings.
+
+mod limits;
+
+use std::net::IpAddr;
+
+use quorate_core::Config;
+use quorate_core::base::http::gate::OriginPolicy;
+use quorate_core::base::id::MemberId;
+use quorate_core::base::time::Duration;
+use quorate_core::base::url::Url;
+use quorate_core::config::environment_proxy::EnvironmentProxy;
+use quorate_core::config::security::{CertSource, TlsConfig};
+use quorate_core::config::{self, Bounds, ProxyConfig, Security, Settings, StorageConfig};
+use quorate_core::raft::RaftLimits;
+use quorate_core::state::cluster::list::InitialCluster;
+use serde::{Deserialize, Serialize};
+
+use crate::options::Options;
+
+/// The port for peers.
+pub(crate) const PEER_PORT: u16 = 2380;
+/// The port for clients.
+pub(crate) const CLIENT_PORT: u16 = 2379;
+
+/// The host name of the discovery service.
+pub(crate) const DISCOVERY_HOST: &str = "discovery";
+
+/// The token of v3 discovery.
+const V3_TOKEN: &str = "token";
+
+/// The address of a host, without the host's number at the end.
+const ADDRESS_PREFIX: &str = "10.0.0.";
+
+/// How a member without data starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum FirstStart {
+    /// As an initial member, which forms the cluster.
+    Bootstrap,
+    /// As an initial member with a wrong member list.
+    WrongList(WrongList),
+    /// As a member that was added to a cluster. `list` has the existing members and the new one, in
+    /// the form of `-initial-cluster`. With `auto`, the member detects that the cluster exists.
+    Join { list: String, auto: bool },
+}
+
+impl FirstStart {
+    const fn wrong_list(&self) -> Option<WrongList> {
+        match self {
+            Self::WrongList(wrong) => Some(*wrong),
+            Self::Bootstrap | Self::Join { .. } => None,
+        }
+    }
+}
+
+/// The peer URL of a member that is added on `host`.
+pub(crate) fn peer_url(options: &Options, host: usize) -> Url {
+    peer_url_at(options, &host_name(host))
+}
+
+/// The peer URL for a host name or an address.
+pub(crate) fn peer_url_at(options: &Options, name: &str) -> Url {
+    url(&format!("{}://{name}:{PEER_PORT}", scheme(options)))
+}
+
+const fn scheme(options: &Options) -> &'static str {
+    if options.tls > 0 { "https" } else { "http" }
+}
+
+/// The name of a host.
+pub(crate) fn host_name(host: usize) -> String {
+    format!("n{host}")
+}
+
+/// The address of a host.
+pub(crate) fn host_address(host: usize) -> IpAddr {
+    IpAddr::from([10, 0, 0, u8::try_from(host).expect("few hosts")])
+}
+
+/// The number of the host that a name or an address in a URL belongs to.
+pub(crate) fn host_number(name: &str, hosts: usize) -> Option<usize> {
+    let number = name.strip_prefix('n').or_else(|| name.strip_prefix(ADDRESS_PREFIX))?;
+    number.parse().ok().filter(|host| *host < hosts)
+}
+
+/// Whether a URL has a host name, not an address.
+pub(crate) fn has_host_name(url: &Url) -> bool {
+    !url.host().starts_with(ADDRESS_PREFIX)
+}
+
+/// Clients never use TLS: they have no certificate that would identify them.
+fn client_url(host: usize) -> Url {
+    url(&format!("http://n{host}:{CLIENT_PORT}"))
+}
+
+fn url(text: &str) -> Url {
+    Url::parse(text).expect("the simulator's URLs are valid")
+}
+
+/// The initial member list and its token, with the error `wrong` if one is given.
+fn initial_cluster(options: &Options, wrong: Option<WrongList>) -> (String, String) {
+    let token = match wrong {
+        _ if options.has_v3_discovery() => V3_TOKEN.to_owned(),
+        _ if options.discovery > 0 => token_url(options),
+        Some(WrongList::Token) => "other".to_owned(),
+        _ => "simulated".to_owned(),
+    };
+    let hosts = (0..options.members as usize).filter(|n| wrong != Some(WrongList::Lacks(*n)));
+    let scheme = scheme(options);
+    // A discovery service lists the URLs that members advertise.
+    let name = if options.discovery > 0 && options.addresses > 0 { ADDRESS_PREFIX } else { "n" };
+    let entry = |n| match wrong {
+        Some(WrongList::Url(other)) if other == n => {
+            format!("m{n}={scheme}://elsewhere:{PEER_PORT}")
+        }
+        _ => format!("m{n}={scheme}://{name}{n}:{PEER_PORT}"),
+    };
+    (hosts.map(entry).collect::<Vec<_>>().join(","), token)
+}
+
+/// The path of the discovery token: a v3 key prefix, below the v2 keys of a cluster, or the short
+/// form of a public service.
+pub(crate) const fn token_path(options: &Options) -> &'static str {
+    match (options.has_v3_discovery(), options.has_real_service()) {
+        (true, _) => "/_etcd/registry/token",
+        (false, true) => "/v2/keys/token",
+        (false, false) => "/token",
+    }
+}
+
+/// The URL of the discovery token, which replaces `-initial-cluster`.
+fn token_url(options: &Options) -> String {
+    format!("http://{DISCOVERY_HOST}:{CLIENT_PORT}{}", token_path(options))
+}
+
+/// The flags of v3 discovery. An extra member becomes a proxy, as it does with v2 discovery.
+fn v3_discovery_flags(options: &Options) -> Settings {
+    let dead = if options.discovery_dead_endpoint > 0 { "gone:2379," } else { "" };
+    let settings = Settings::default()
+        .flag("discovery-token", V3_TOKEN)
+        .flag("discovery-endpoints", format!("{dead}{DISCOVERY_HOST}:{CLIENT_PORT}"))
+        .flag("discovery-fallback", "proxy");
+    match options.discovery_login_calls {
+        0 => settings,
+        _ => settings.flag("discovery-user", "member:password"),
+    }
+}
+
+/// The ID of the member on `host`, according to the correct `-initial-cluster`.
+pub(crate) fn initial_id(options: &Options, host: usize) -> MemberId {
+    let (list, token) = initial_cluster(options, None);
+    let list = InitialCluster::parse(&list).expect("the simulator's list is valid");
+    list.member_id(&format!("m{host}"), &token).expect("every member is listed")
+}
+
+/// How long a member waits for SRV records. This outlasts any run: a member that waits for a peer
+/// to see the correct records has no reason to exit.
+const SRV_TIMEOUT_MS: &str = "600000";
+
+/// The flags that tell a starting member its initial cluster. A wrong member list is always given
+/// as `-initial-cluster`, as an operator would write it.
+fn bootstrap_flags(options: &Options, first_start: &FirstStart) -> Settings {
+    if let FirstStart::Join { list, auto } = first_start {
+        let state = if *auto { "auto" } else { "existing" };
+        let settings = Settings::default().flag("initial-cluster", list.clone());
+        return settings.flag("initial-cluster-state", state);
+    }
+    let wrong = first_start.wrong_list();
+    let (list, _) = initial_cluster(options, wrong);
+    if options.has_v3_discovery() {
+        return v3_discovery_flags(options);
+    }
+    if options.discovery > 0 {
+        return Settings::default().flag("discovery", token_url(options));
+    }
+    let by_srv = options.srv > 0 && matches!(wrong, None | Some(WrongList::Token));
+    if by_srv {
+        Settings::default()
+            .flag("discovery-srv", DOMAIN)
+            .flag("discovery-srv-timeout", SRV_TIMEOUT_MS)
+    } else {
+        Settings::default().flag("initial-cluster", list)
+    }
+}
+
+/// With TLS, members present and require certificates. The named files are never opened.
+fn security(options: &Options) -> Security {
+    if options.tls == 0 {
+        return Security::default();
+    }
+    let own = CertSource::Files { certificate: "peer.pem".to_owned(), key: "peer.key".to_owned() };
+    let authorities = Some("ca.pem".to_owned());
+    let peer = TlsConfig { own, authorities, demand: true, ..TlsConfig::default() };
+    Security { peer, ..Security::default() }
+}
+
+/// The resource limits of a member. An option of 0 leaves the default.
+fn bounds(options: &Options) -> Bounds {
+    let or_default = |value: u64, default: usize| if value > 0 { value as usize } else { default };
+    let Bounds { apply_bytes, log_bytes, catch_up_bytes, requests, held_messages, raft, .. } =
+        Bounds::default();
+    Bounds {
+        apply_bytes: or_default(options.apply_bytes, apply_bytes),
+        log_bytes: or_default(options.log_bytes, log_bytes as usize) as u64,
+        small_snapshot: or_default(options.small_snapshot, 1 << 20) as u64,
+        catch_up_bytes: or_default(options.catch_up_bytes, catch_up_bytes),
+        requests: or_default(options.waiting_requests, requests),
+        held_messages: or_default(options.held_messages, held_messages),
+        lease_checkpoint: match options.v3_checkpoint_s {
+            0 => Bounds::default().lease_checkpoint,
+            seconds => Duration::from_secs(seconds),
+        },
+        raft: RaftLimits {
+            append_bytes: or_default(options.append_bytes, raft.append_bytes),
+            inflight: or_default(options.inflight, raft.inflight),
+            inflight_bytes: or_default(options.inflight_bytes, raft.inflight_bytes),
+            uncommitted_bytes: or_default(options.uncommitted_bytes, raft.uncommitted_bytes),
+            snapshot_checks: or_default(options.snapshot_checks, raft.snapshot_checks as usize)
+                as u32,
+            learner_lag: or_default(options.learner_lag, raft.learner_lag as usize) as u64,
+        },
+        ..Bounds::default()
+    }
+}
+
+/// The configuration of a process on the host `at` that runs as the member of `host`.
+pub(crate) fn config(
+    options: &Options,
+    at: usize,
+    host: usize,
+    first_start: &FirstStart,
+    entropy: [u8; 32],
+) -> Config {
+    let (_, token) = initial_cluster(options, first_start.wrong_list());
+    let name = if options.addresses == 0 { "n" } else { ADDRESS_PREFIX };
+    let advertised = format!("{}://{name}{host}:{PEER_PORT}", scheme(options));
+    let config = Config {
+        name: format!("m{host}"),
+        data_dir: format!("m{host}.quorate"),
+        listen_peer_urls: vec![peer_url(options, at)],
+        listen_client_urls: vec![client_url(at)],
+        listen_metrics_urls: Vec::new(),
+        advertise_client_urls: vec![client_url(host)],
+        first_start: bootstrap_flags(options, first_start)
+            .flag("initial-advertise-peer-urls", advertised)
+            .flag("max-learners", "8")
+            .flag("initial-cluster-token", token)
+            .flag("corrupt-check", (options.corrupt_check_ms > 0).to_string())
+            .flag("corrupt-check-time", format!("{}ms", options.corrupt_check_ms)),
+        endpoints: Vec::new(),
+        replaces: false,
+        resolver: None,
+        security: security(options),
+        proxying: ProxyConfig::default(),
+        environment_proxy: EnvironmentProxy::default(),
+        strict_reconfig_check: options.unchecked_changes == 0,
+        force_new_cluster: false,
+        etcd_dir: None,
+        gate: OriginPolicy::default(),
+        limits: config::ClientLimits::default(),
+        storage: StorageConfig::default(),
+        v3: config::V3Config::default(),
+        signed_tokens: None,
+        bounds: bounds(options),
+        heartbeat_interval: Duration::from_millis(options.heartbeat_ms),
+        election_timeout: Duration::from_millis(options.election_ms),
+        snapshot_count: options.snapshot_count,
+        snapshot_catch_up_entries: options.catch_up_entries,
+        wal_segment_bytes: options.segment_bytes,
+        entropy,
+    };
+    limits::with_limits(config, options)
+}
+
+/// An error in the initial cluster of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WrongList {
+    /// The token is different.
+    Token,
+    /// This member is missing.
+    Lacks(usize),
+    /// This member has a different URL.
+    Url(usize),
+}
+
+/// The domain with the records of the cluster's members.
+pub const DOMAIN: &str = "cluster";

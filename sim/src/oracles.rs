@@ -1,0 +1,622 @@
+//! The oracles: invariant checks that every run must pass, each named after its property.
+//!
+//! They observe all log events, messages and logs of all members. The first violation ends the run.
+//! `node` is always the number of a host, and *true time* is the simulator's own clock, without
+//! drift or skew. `machine` is the member under test (see [`Machine`]).
+
+pub mod bootstrap;
+pub mod committed_log;
+pub mod configurations;
+pub mod divergence;
+pub mod durability;
+pub mod election_safety;
+mod etcd_snapshots;
+pub mod event_history;
+mod false_alarms;
+mod full_disk;
+pub(crate) mod health;
+mod incarnations;
+pub mod index_history;
+pub mod leader_completeness;
+pub mod linearizability;
+mod log_follower;
+pub mod log_matching;
+mod lost_directories;
+pub mod membership;
+pub(crate) mod migration;
+pub mod monotonic;
+mod old_copies;
+mod on_clients;
+mod on_hosts;
+pub mod plain_reads;
+mod proposals;
+mod publications;
+mod quorum_check;
+mod releases;
+pub mod repetition;
+mod replicated_state;
+mod restarts;
+mod restores;
+mod rules;
+mod snapshots;
+mod store_model;
+mod swapped_directories;
+mod token;
+mod transfers;
+pub mod ttl;
+mod undetected_loss;
+pub mod v3;
+mod v3_enabled;
+pub mod watch;
+
+#[cfg(test)]
+mod fake;
+
+use std::collections::BTreeSet;
+
+use quorate_core::base::id::{CallId, LogId, MemberId};
+use quorate_core::base::note::Note;
+use quorate_core::base::time::Now;
+use quorate_core::base::transfer::TransferStatus;
+use quorate_core::interface::{Input, Output, Task, View};
+use quorate_core::peer::transfer::FILE_PREFIX;
+use quorate_core::raft::{Body, Message};
+use quorate_core::state::cluster::identity::Introduction;
+
+use crate::environment::disk::FileSystem;
+use crate::environment::machine::Machine;
+use crate::options::Options;
+use crate::report::stats::Stats;
+pub use crate::report::{Kind, Violation};
+
+/// The oracles of one run. A world reports each observation to the matching `on_*` method.
+#[derive(Debug)]
+pub struct Oracles {
+    committed_log: committed_log::CommittedLog,
+    election: election_safety::ElectionSafety,
+    completeness: leader_completeness::LeaderCompleteness,
+    matching: log_matching::LogMatching,
+    replicated: replicated_state::ReplicatedState,
+    pub(crate) releases: releases::Releases,
+    durability: durability::Durability,
+    monotonic: monotonic::MonotonicReads,
+    indexes: index_history::IndexHistory,
+    events: event_history::EventHistory,
+    watches: watch::WatchOracle,
+    store_model: store_model::StoreOracle,
+    pub(crate) ttl: ttl::TtlOracle,
+    bootstrap: bootstrap::Bootstrap,
+    membership: membership::Membership,
+    publications: publications::Publications,
+    quorum_check: quorum_check::QuorumCheck,
+    old_copies: old_copies::OldCopies,
+    pub(crate) lost_directories: lost_directories::LostDirectories,
+    swapped_directories: swapped_directories::SwappedDirectories,
+    incarnations: incarnations::Incarnations,
+    repetition: repetition::Repetition,
+    /// `None` in runs that do not check rules.
+    rules: Option<rules::Rules>,
+    transfers: transfers::Transfers,
+    full_disk: full_disk::FullDisk,
+    health: Vec<health::ProcessHealth>,
+    /// In nanoseconds.
+    election_timeout: u64,
+    restarts: restarts::Restarts,
+    restores: restores::Restores,
+    etcd_snapshots: etcd_snapshots::EtcdSnapshots,
+    v3: v3::V3Oracles,
+    undetected_loss: Option<undetected_loss::UndetectedLoss>,
+    /// The true time, in nanoseconds since the start of the run.
+    time: u64,
+}
+
+impl Oracles {
+    /// Creates the oracles for `members` hosts.
+    pub fn new(members: usize) -> Self {
+        Self {
+            committed_log: committed_log::CommittedLog::new(members),
+            election: election_safety::ElectionSafety::default(),
+            completeness: leader_completeness::LeaderCompleteness::default(),
+            matching: log_matching::LogMatching::default(),
+            replicated: replicated_state::ReplicatedState::new(members),
+            releases: releases::Releases::default(),
+            durability: durability::Durability::new(members),
+            monotonic: monotonic::MonotonicReads::new(members),
+            indexes: index_history::IndexHistory::default(),
+            events: event_history::EventHistory::new(members),
+            watches: watch::WatchOracle::default(),
+            store_model: store_model::StoreOracle::new(members),
+            ttl: ttl::TtlOracle::new(members),
+            bootstrap: bootstrap::Bootstrap::new(members),
+            membership: membership::Membership::new(members),
+            publications: publications::Publications::new(members),
+            quorum_check: quorum_check::QuorumCheck::new(members),
+            old_copies: old_copies::OldCopies::new(members),
+            lost_directories: lost_directories::LostDirectories::new(members),
+            swapped_directories: swapped_directories::SwappedDirectories::new(members),
+            incarnations: incarnations::Incarnations::new(members),
+            repetition: repetition::Repetition::new(members),
+            rules: None,
+            transfers: transfers::Transfers::default(),
+            full_disk: full_disk::FullDisk::new(members),
+            health: vec![health::ProcessHealth::default(); members],
+            election_timeout: 0,
+            restarts: restarts::Restarts::default(),
+            restores: restores::Restores::default(),
+            etcd_snapshots: etcd_snapshots::EtcdSnapshots::default(),
+            v3: v3::V3Oracles::new(members),
+            undetected_loss: None,
+            time: 0,
+        }
+    }
+
+    /// Sets the true time: nanoseconds since the start of the run.
+    pub const fn set_time(&mut self, time: u64) {
+        self.time = time;
+    }
+
+    /// The true time.
+    pub(crate) const fn time(&self) -> u64 {
+        self.time
+    }
+
+    /// Counts the expiries that were excused.
+    pub(crate) const fn count_excuses(&self, stats: &mut Stats) {
+        stats.early_ttls = self.ttl.excused;
+        stats.late_leases = self.v3.late_leases();
+    }
+
+    /// Sets the clock drift and the election timeout from the options of the run.
+    pub fn set_options(&mut self, options: &Options) {
+        self.ttl.add_wall_error(2 * options.skew_ms);
+        self.ttl.set_drift(options.drift_ppm);
+        self.replicated.is_off = options.skips_views > 0;
+        self.store_model.log.set_on(options.v2_wide > 0);
+        self.v3.model.log.set_on(options.v3_wide > 0);
+        self.releases = releases::Releases::new(options);
+        self.v3.set_features(options);
+        self.v3.set_drift(options.drift_ppm);
+        self.v3.set_election_timeout(options.election_ms * 1_000_000);
+        self.election_timeout = options.election_ms * 1_000_000;
+        self.quorum_check.set_election_timeout(options.election_ms * 1_000_000);
+    }
+
+    /// Checks a log event of a member.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_note<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+        note: &Note,
+    ) -> Result<(), Violation> {
+        self.completeness.on_note(node, note);
+        self.lost_directories.on_note(node, note);
+        self.full_disk.on_note(node, note);
+        self.restarts.on_note(node, note)?;
+        false_alarms::on_note(node, note)?;
+        self.publications.on_note(node, note, self.committed_log.last_index());
+        self.old_copies.on_note(node, machine, note)?;
+        match note {
+            Note::BecameLeader { term, .. } => {
+                self.ttl.on_elected(
+                    node,
+                    self.time,
+                    self.committed_log.configurations().all_quorate(),
+                );
+                let verdict = self.durability.on_elected(node, *term, machine);
+                self.excuse_undetected_loss(node, verdict)?;
+                self.election.on_elected(node, *term)?;
+                if !machine.has_log() {
+                    return Ok(());
+                }
+                self.completeness.on_elected(node, *term, machine, &self.committed_log)?;
+            }
+            Note::Applied { last, .. } if !machine.has_log() => {
+                self.compare_with_models(node, last.index, machine)?;
+            }
+            // These events can come while the member halts. Then there is no log to compare with.
+            Note::Committed { .. } | Note::SnapshotInstalled { .. } if !machine.has_log() => {}
+            Note::Committed { last } => {
+                self.completeness.on_commit(node, *last)?;
+                self.durability.on_commit(node, *last, machine);
+                self.committed_log.on_commit(node, *last, machine)?;
+                self.v3.admission.on_commit(last.index, machine, self.time)?;
+            }
+            Note::Applied { last, store_index } => {
+                self.bootstrap.on_apply(node);
+                let from = self.committed_log.applied_index(node);
+                self.committed_log.on_apply(node, *last, machine)?;
+                self.ttl.on_apply(node, last.index, machine);
+                self.replicated.on_apply(node, last.index, *store_index, machine)?;
+                self.v3.admission.on_commit(last.index, machine, self.time)?;
+                self.v3.on_apply(node, last.index, self.time, machine)?;
+                membership::Membership::on_apply(
+                    node,
+                    machine,
+                    self.committed_log.configurations(),
+                )?;
+                if let Some(history) = machine.history() {
+                    let expired = self.events.on_apply(node, *store_index, history)?;
+                    if let Some(first) = expired {
+                        let entries = from + 1..=last.index;
+                        let events = first..=*store_index;
+                        self.ttl.on_expire(node, self.time, entries, events, machine)?;
+                    }
+                }
+                self.compare_with_models(node, last.index, machine)?;
+            }
+            Note::SnapshotInstalled { last } => {
+                self.ttl.on_start(node);
+                self.bootstrap.on_apply(node);
+                self.committed_log.on_install(node, *last)?;
+                self.replicated.on_load(node);
+                self.distrust(node);
+                membership::Membership::on_apply(
+                    node,
+                    machine,
+                    self.committed_log.configurations(),
+                )?;
+            }
+            Note::BootDecided { member, cluster, restart } => {
+                self.durability.on_boot(node, *member, *restart, machine)?;
+                self.membership.on_boot(node, *member);
+                self.swapped_directories.on_boot(node, *member);
+                self.bootstrap.on_boot(node, *member, *cluster, *restart)?;
+            }
+            // The leader has replicated the member's lost data, so it rejoins the quorum.
+            Note::BroughtBack => self.durability.on_recovered(node),
+            Note::DiskRecovered => self.repetition.on_disk_recovered(node),
+            Note::Formed => self.bootstrap.on_formed(node, machine)?,
+            Note::Joined => self.bootstrap.on_joined(node)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Applies the log up to `index` to the models, and compares the member with them.
+    fn compare_with_models<M: Machine>(
+        &mut self,
+        node: usize,
+        index: u64,
+        machine: &M,
+    ) -> Result<(), Violation> {
+        self.store_model.on_apply(node, index, self.time, machine)?;
+        self.v3.model.on_apply(node, index, self.time, machine)
+    }
+
+    /// Makes the next comparison of a member with the models a full one.
+    fn distrust(&mut self, node: usize) {
+        self.store_model.log.distrust(node);
+        self.v3.model.log.distrust(node);
+    }
+
+    /// Checks a log event of a member that uses a discovery service. `own_id` returns the member
+    /// assigned to this host. `first_registered` returns the first members to register, as many as
+    /// the cluster size, or none until all have registered.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_discovery_note<M: Machine>(
+        node: usize,
+        machine: &M,
+        note: &Note,
+        own_id: impl FnOnce() -> MemberId,
+        first_registered: impl FnOnce() -> BTreeSet<MemberId>,
+    ) -> Result<(), Violation> {
+        match note {
+            Note::Formed => token::check_formed(
+                node,
+                &bootstrap::initial_members(machine).collect(),
+                &first_registered(),
+            ),
+            Note::DiscoveryFull => token::check_full(node, own_id(), &first_registered()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Records a task of a member, which may begin to encode a snapshot.
+    pub fn on_compute<M: Machine>(&mut self, machine: &M, task: &Task) {
+        match task {
+            Task::Encode(_) => {}
+            Task::EncodePiece { rest, .. } if rest.is_unstarted() => {}
+            Task::Checkpoint(work) if work.begins_checkpoint() => {}
+            _ => return,
+        }
+        self.replicated.on_snapshot(machine.raft_status().map_or(0, |status| status.applied));
+    }
+
+    /// Records that a member received a snapshot offer in `term`.
+    pub fn on_snapshot_offer(&mut self, node: usize, term: u64) {
+        self.transfers.on_offer(node, term);
+    }
+
+    /// Checks how a member would handle a snapshot message if it came from etcd.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_snapshot_message<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+        now: Now,
+        message: &Message,
+        intro: Introduction,
+    ) -> Result<(), Violation> {
+        self.etcd_snapshots.on_snapshot(node, machine, now, message, intro)
+    }
+
+    /// Checks a member's call to another server.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_call<M: Machine>(
+        &self,
+        node: usize,
+        machine: &M,
+        url: &str,
+    ) -> Result<(), Violation> {
+        match machine.raft_status() {
+            Some(status) if url.contains(FILE_PREFIX) => self.transfers.on_fetch(node, status.term),
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks the status of a download. The simulator has corrupted data `corruptions` times so
+    /// far.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_download<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+        status: &TransferStatus,
+        corruptions: u64,
+    ) -> Result<(), Violation> {
+        let term = machine.raft_status().map_or(0, |raft| raft.term);
+        self.transfers.on_status(node, status, term, corruptions)
+    }
+
+    /// Checks a message that a member sends.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_send<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+        message: &Message,
+    ) -> Result<(), Violation> {
+        self.bootstrap.on_send(node);
+        self.election.on_send(node, message)?;
+        self.lost_directories.on_send(node)?;
+        self.full_disk.on_send(node, message)?;
+        self.matching.on_send(node, machine, message)?;
+        if !machine.has_log() {
+            return Ok(());
+        }
+        self.membership.on_send(node, machine, message, self.committed_log.configurations())?;
+        if let Body::Snapshot(snapshot) = &message.body {
+            snapshots::on_send(node, snapshot, &self.committed_log)?;
+        }
+        self.old_copies.on_send(node, machine, message)?;
+        let verdict = self.durability.on_send(node, machine, message, &self.committed_log);
+        self.excuse_undetected_loss(node, verdict)
+    }
+
+    /// Records an input that a member is about to handle.
+    pub fn on_input<M: Machine>(&mut self, node: usize, machine: &M, now: Now, input: &Input) {
+        self.lost_directories.on_input(node, input);
+        if let Some(rules) = &mut self.rules
+            && self.lost_directories.has_noticed(node)
+        {
+            rules.forget(node);
+        }
+        self.health[node].on_input(input, self.time);
+        if let (Some(rules), Some(member)) = (&mut self.rules, machine.as_node()) {
+            rules.on_input(node, member, now.mono, input, self.committed_log.last_index());
+        }
+    }
+
+    /// Checks the decisions that a member has made about the input of [`on_input`](Self::on_input).
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_outputs<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+        outputs: &[Output],
+    ) -> Result<(), Violation> {
+        self.health[node].on_outputs(outputs, self.time);
+        match (&mut self.rules, machine.as_node()) {
+            (Some(rules), Some(member)) => rules.on_outputs(node, member, outputs, self.time),
+            _ => Ok(()),
+        }
+    }
+
+    /// Records that the faults have ended.
+    pub const fn end_faults(&mut self) {
+        self.repetition.end_faults();
+    }
+
+    /// Records a message that is about to reach a member with this `view`. The member holds back
+    /// messages from peers that it does not know yet.
+    pub fn on_deliver(
+        &mut self,
+        node: usize,
+        view: Option<&View>,
+        message: &Message,
+        intro: Introduction,
+    ) {
+        if is_impostor(view, message.from, intro) {
+            return;
+        }
+        let known_view = view.filter(|view| view.peers.contains_key(&message.from));
+        self.on_intro(node, known_view, message.from, intro);
+        self.membership.on_deliver(node, message, intro);
+        self.quorum_check.on_deliver(node, view, message.from, self.time);
+        self.repetition.on_deliver(node, message);
+        self.full_disk.on_deliver(node, message);
+    }
+
+    /// Records that the introduction of `from` (its identity, and what it remembers of the
+    /// receiver) is about to reach a member with this `view`. The member ignores removed peers.
+    pub fn on_intro(
+        &mut self,
+        node: usize,
+        view: Option<&View>,
+        from: MemberId,
+        intro: Introduction,
+    ) {
+        if is_impostor(view, from, intro) {
+            return;
+        }
+        if let Some(view) = view.filter(|view| !view.cluster.removed.contains(&from)) {
+            let own_intro = view.said;
+            self.old_copies.on_intro(node, own_intro, from, intro);
+        }
+    }
+
+    /// Checks a member after an input. Call this after reporting the outputs of that input.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+        self.lost_directories.on_handled(node, machine, self.time)?;
+        self.old_copies.on_handled(node, machine);
+        self.full_disk.on_handled(node, machine);
+        let verdict = self.durability.on_handled(node, machine);
+        self.excuse_undetected_loss(node, verdict)?;
+        let own_id = self.membership.member(node);
+        let configs = self.committed_log.configurations();
+        self.publications.on_handled(node, own_id, machine, configs)?;
+        self.membership.on_handled(node, machine, configs)
+    }
+
+    /// Checks a member after a loop iteration, in which it did all due work. Call this after
+    /// [`on_handled`](Self::on_handled) and [`on_publish`](Self::on_publish).
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_loop_iteration<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+    ) -> Result<(), Violation> {
+        // Such a member leaves due work undone.
+        if self.lost_directories.has_noticed(node) {
+            return Ok(());
+        }
+        self.committed_log.on_loop_iteration(node, machine)?;
+        let configs = self.committed_log.configurations();
+        if !self.releases.has_old_member() {
+            v3_enabled::on_loop_iteration(node, machine, configs)?;
+        }
+        // Such a member runs no timers. `lost_directories` checks what it reports.
+        if !self.lost_directories.has_noticed(node) {
+            self.health[node].check(node, self.time, self.election_timeout)?;
+        }
+        self.releases.on_loop_iteration(node, machine, self.time)?;
+        self.v3.compaction.on_loop_iteration(node, machine, self.time)?;
+        self.quorum_check.on_loop_iteration(
+            node,
+            self.membership.member(node),
+            machine,
+            self.time,
+            configs,
+        )
+    }
+
+    /// Checks a saved snapshot among `files`, which ends with the entry `last`.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_snapshot_saved(
+        &self,
+        node: usize,
+        last: LogId,
+        files: &FileSystem,
+    ) -> Result<(), Violation> {
+        snapshots::on_save(node, last, files, &self.committed_log)
+    }
+
+    /// Checks a view that a member publishes.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
+        self.quorum_check.on_publish(node, view, self.time);
+        self.restarts.on_publish(node, view);
+        self.lost_directories.on_publish(node, view)?;
+        self.restores.on_publish(view);
+        self.v3.model.on_publish(view);
+        self.releases.on_publish(node, view);
+        self.replicated.on_publish(node, view)?;
+        self.v3.admission.on_publish(node, view, self.time)?;
+        self.v3.renewals.on_publish(node, view, self.time)?;
+        self.swapped_directories.on_publish(node, view)?;
+        self.incarnations.on_publish(node, &view.peers, self.committed_log.configurations())
+    }
+
+    /// Records that a member requests the version of a peer.
+    pub fn on_version_call(&mut self, node: usize) {
+        self.bootstrap.on_version_call(node);
+    }
+
+    /// Records that a member requests the member list of a peer.
+    pub fn on_members_call(&mut self, node: usize, call: CallId) {
+        self.bootstrap.on_members_call(node, call, self.committed_log.last_index());
+    }
+
+    /// Records that a peer serves its member list from `view`. The response may still be lost.
+    pub fn on_members_reply(&mut self, to: usize, call: CallId, view: &View) {
+        self.bootstrap.on_members_reply(to, call, view);
+    }
+
+    /// Records that a member's call has completed. `received` says whether a response arrived.
+    pub fn on_call_end(&mut self, node: usize, call: CallId, received: bool) {
+        self.bootstrap.on_call_end(node, call, received);
+        self.v3.renewals.on_call_end(node, call);
+    }
+
+    /// Compares the logs and states of members that should be equal by now.
+    ///
+    /// # Errors
+    /// The violation that an oracle detected.
+    pub fn on_converged<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+        self.matching.check_log(node, machine)?;
+        self.repetition.on_converged(node)?;
+        let index = self.committed_log.applied_index(node);
+        self.distrust(node);
+        self.compare_with_models(node, index, machine)?;
+        self.restores.on_converged()?;
+        self.replicated.on_converged(node, index, machine)
+    }
+
+    /// Describes what a member with this `view` must still do by itself, once the `healthy` members
+    /// have converged.
+    pub fn overdue_task(&self, node: usize, view: &View, healthy: usize) -> Option<String> {
+        let alarm = self.v3.admission.overdue_alarm(node);
+        alarm.or_else(|| self.releases.missing_upgrade(view, healthy))
+    }
+
+    /// The oracles of the v3 API.
+    pub const fn v3(&mut self) -> &mut v3::V3Oracles {
+        &mut self.v3
+    }
+
+    /// The entries known to be committed.
+    pub const fn committed_log(&self) -> &committed_log::CommittedLog {
+        &self.committed_log
+    }
+}
+
+/// Whether the member with this `view` knows the peer `from` by another incarnation (the random ID
+/// of a data directory) than the sender's. The member rejects such a sender.
+fn is_impostor(view: Option<&View>, from: MemberId, intro: Introduction) -> bool {
+    let known = view.and_then(|view| view.peers.get(&from)).map(|known| known.incarnation);
+    known.is_some() && known != intro.incarnation
+}

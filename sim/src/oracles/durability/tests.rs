@@ -1,0 +1,68 @@
+use quorate_core::raft::EntryKind;
+
+use super::*;
+use crate::oracles::fake::FakeNode;
+
+const OWN_ID: MemberId = MemberId(1);
+
+/// A follower in term 2, with entries of these terms.
+fn member(terms: &[u64]) -> FakeNode {
+    let mut member = FakeNode::default();
+    for term in terms {
+        member.push(*term, EntryKind::Normal, "");
+    }
+    member.status.term = 2;
+    member
+}
+
+/// A member has acknowledged the last of these entries in term 2. Nothing is known to be committed.
+fn after_ack(terms: &[u64]) -> Durability {
+    let mut oracle = Durability::new(1);
+    let body = Body::Appended { index: terms.len() as u64 };
+    let message = Message { from: OWN_ID, to: MemberId(2), term: 2, body };
+    let sent = oracle.on_send(0, &member(terms), &message, &CommittedLog::new(1));
+    assert_eq!(sent, Ok(()));
+    oracle
+}
+
+#[test]
+fn acknowledged_entry_must_survive_restart_even_if_uncommitted() {
+    for (found, is_valid) in
+        [(&[1, 2, 2][..], true), (&[1, 2], true), (&[1], false), (&[1, 1], false)]
+    {
+        let mut oracle = after_ack(&[1, 2]);
+        oracle.on_terminated(0, &CommittedLog::new(1));
+        let started = oracle.on_boot(0, OWN_ID, true, &member(found));
+        assert_eq!(started.is_ok(), is_valid, "{found:?}: {started:?}");
+    }
+}
+
+#[test]
+fn acknowledged_entry_may_be_dropped_only_in_a_later_term() {
+    for (term, is_valid) in [(2, false), (3, true)] {
+        let mut oracle = after_ack(&[1, 2]);
+        let mut overwritten = member(&[1, term]);
+        overwritten.entries.truncate(if is_valid { 2 } else { 1 });
+        overwritten.status.term = term;
+        let handled = oracle.on_handled(0, &overwritten);
+        assert_eq!(handled.is_ok(), is_valid, "{term}: {handled:?}");
+    }
+    // After that, a restart may find the old or the new entry.
+    for found in [&[1, 2][..], &[1, 3], &[1]] {
+        let mut oracle = after_ack(&[1, 2]);
+        let mut overwritten = member(&[1, 3]);
+        overwritten.status.term = 3;
+        assert_eq!(oracle.on_handled(0, &overwritten), Ok(()));
+        oracle.on_terminated(0, &CommittedLog::new(1));
+        assert_eq!(oracle.on_boot(0, OWN_ID, true, &member(found)), Ok(()));
+    }
+}
+
+#[test]
+fn restored_directory_may_lack_acknowledged_entries() {
+    let mut oracle = after_ack(&[1, 2]);
+    oracle.on_terminated(0, &CommittedLog::new(1));
+    oracle.on_replace(0);
+    assert_eq!(oracle.on_boot(0, OWN_ID, true, &member(&[1])), Ok(()));
+    assert_eq!(oracle.on_handled(0, &member(&[1])), Ok(()));
+}

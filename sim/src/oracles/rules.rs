@@ -1,0 +1,141 @@
+//! The rule oracles: they check each decision of a member when it is made, long before it does harm.
+//!
+//! An [`Observer`] turns each input of a member into a [`Step`]: the Raft state before and after,
+//! and the messages that the member has decided to send. Each oracle restates the rules of one
+//! subject, in both directions: what a member may do, and what it must do.
+//!
+//! Times are those of the member's own monotonic clock, so pauses and drift need no tolerance.
+
+/// Returns a violation of the calling file's oracle unless the condition holds.
+macro_rules! ensure {
+    ($at:expr, $condition:expr, $($detail:tt)+) => {
+        let holds: bool = $condition;
+        if !holds {
+            return Err(Violation::safety(NAME, $at.host, format!($($detail)+)));
+        }
+    };
+}
+
+mod campaigns;
+mod disturbance;
+mod facts;
+mod following;
+mod housekeeping;
+mod leadership_transfer;
+mod observer;
+mod read_index;
+mod replication;
+mod responses;
+mod step;
+mod sync_order;
+mod voting;
+
+use facts::Settings;
+use observer::Observer;
+use quorate_core::base::time::Instant;
+use quorate_core::interface::{Input, Output};
+use quorate_core::{Config, Node};
+use step::Step;
+
+use super::Violation;
+
+/// The rule oracles of all hosts.
+#[derive(Debug)]
+pub(super) struct Rules {
+    /// `None` until a process starts.
+    processes: Vec<Option<Process>>,
+    disturbance: disturbance::Disturbance,
+}
+
+#[derive(Debug)]
+struct Process {
+    observer: Observer,
+    oracles: ProcessOracles,
+}
+
+#[derive(Debug, Default)]
+struct ProcessOracles {
+    campaigns: campaigns::Campaigns,
+    following: following::Following,
+    housekeeping: housekeeping::Housekeeping,
+    reads: read_index::ReadIndex,
+    replication: replication::Replication,
+    responses: responses::Responses,
+    sync_order: sync_order::SyncOrder,
+    transfer: leadership_transfer::LeadershipTransfer,
+    voting: voting::Voting,
+}
+
+impl Rules {
+    pub(super) fn new(hosts: usize) -> Self {
+        let processes = (0..hosts).map(|_| None).collect();
+        Self { processes, disturbance: disturbance::Disturbance::new(hosts) }
+    }
+
+    /// Begins to observe a new process.
+    pub(super) fn on_start(&mut self, host: usize, config: &Config) {
+        let observer = Observer::new(host, Settings::of(config));
+        self.processes[host] = Some(Process { observer, oracles: ProcessOracles::default() });
+        self.disturbance.on_start(host);
+    }
+
+    /// Stops observing the process on a host.
+    pub(super) fn forget(&mut self, host: usize) {
+        self.processes[host] = None;
+        self.disturbance.on_start(host);
+    }
+
+    /// Records an input that `node` is about to handle. The cluster has `committed` so far.
+    pub(super) fn on_input(
+        &mut self,
+        host: usize,
+        node: &Node,
+        now: Instant,
+        input: &Input,
+        committed: u64,
+    ) {
+        let Some(Process { observer, oracles }) = &mut self.processes[host] else { return };
+        observer.on_input(node, now, input);
+        oracles.responses.on_input(observer, input);
+        oracles.reads.on_input(observer, input, committed);
+        oracles.transfer.on_input(observer, input);
+        oracles.voting.on_input(observer, input);
+        oracles.following.on_input(input);
+        oracles.housekeeping.on_input(input);
+    }
+
+    /// Checks what `node` has done about the last input, at the true `time`.
+    pub(super) fn on_outputs(
+        &mut self,
+        host: usize,
+        node: &Node,
+        outputs: &[Output],
+        time: u64,
+    ) -> Result<(), Violation> {
+        let Some(Process { observer, oracles }) = &mut self.processes[host] else { return Ok(()) };
+        observer.on_outputs(outputs);
+        oracles.responses.check(observer, node, outputs)?;
+        oracles.transfer.check_stop(observer, node, outputs)?;
+        let Some(step) = observer.step(node, outputs) else { return Ok(()) };
+        if !step.is_idle() {
+            self.disturbance.check(&step, time)?;
+            oracles.check(&step)?;
+        }
+        let summary = step.summary();
+        observer.finish_step(node, summary);
+        Ok(())
+    }
+}
+
+impl ProcessOracles {
+    fn check(&mut self, step: &Step<'_>) -> Result<(), Violation> {
+        self.voting.check(step)?;
+        self.campaigns.check(step)?;
+        self.following.check(step)?;
+        self.replication.check(step)?;
+        self.transfer.check(step)?;
+        self.reads.check(step)?;
+        self.sync_order.check(step)?;
+        self.housekeeping.check(step)
+    }
+}

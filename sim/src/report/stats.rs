@@ -1,0 +1,516 @@
+//! Counters of what happened in a run. A run without faults proves nothing, so tests check these.
+
+use std::fmt;
+
+use quorate_core::base::corruption::CheckEvent;
+use quorate_core::base::disk::Op;
+use quorate_core::base::note::Note;
+use quorate_core::base::transfer::TransferDirection;
+use quorate_core::config::BoundsReached;
+use quorate_core::proto::log::Proposal;
+use quorate_core::state::v2::store::Action;
+
+use crate::environment::disk::CrashDamage;
+use crate::environment::requests::{Outcome, v3};
+use crate::report::branches::BranchCounts;
+use crate::scenario::plan::Fault;
+
+macro_rules! counters {
+    ($($(#[doc = $doc:literal])+ $name:ident,)+) => {
+        /// The counters of one run, or the sum over many.
+        #[derive(Clone, Debug, Default, PartialEq, Eq)]
+        pub struct Stats {
+            $($(#[doc = $doc])+ pub $name: u64,)+
+            /// The branches of boot and recovery that were taken.
+            pub branches: BranchCounts,
+        }
+
+        impl Stats {
+            /// Adds the counters of another run.
+            pub fn add(&mut self, other: &Self) {
+                $(self.$name += other.$name;)+
+                self.branches.add(&other.branches);
+            }
+
+            /// Caps each counter at 1. The sum over many runs then counts the runs with each event.
+            #[must_use]
+            pub fn seen(&self) -> Self {
+                Self { $($name: self.$name.min(1),)+ branches: self.branches.seen() }
+            }
+
+            /// The names and the values.
+            pub fn values(&self) -> impl Iterator<Item = (&'static str, u64)> {
+                [$((stringify!($name), self.$name)),+].into_iter()
+            }
+        }
+    };
+}
+
+counters! {
+    /// Events handled.
+    events,
+    /// Simulated time in milliseconds.
+    simulated_ms,
+    /// Members that were killed as soon as they had formed the cluster.
+    first_deaths,
+    /// Clusters that got the version of etcd 3.5.
+    imports,
+    /// Learners that an operator promoted.
+    promotions,
+    /// Requests for a promotion that were refused.
+    promotions_refused,
+    /// Elections won.
+    leaders,
+    /// Entries committed.
+    commits,
+    /// Writes that clients saw acknowledged.
+    acknowledged,
+    /// Quorum reads served.
+    quorum_reads,
+    /// Non-quorum v2 reads and serializable v3 reads served.
+    plain_reads,
+    /// Events that watchers saw.
+    watched,
+    /// v2 responses that were compared with the model.
+    checked_v2,
+    /// Bursts of requests at one member.
+    bursts,
+    /// Watches refused because the requested events are no longer kept.
+    cleared,
+    /// Requests whose outcome the client never learned.
+    unknown,
+    /// Requests that were refused without effect.
+    refused,
+    /// Messages delivered between members.
+    delivered,
+    /// Messages lost to the loss rate.
+    lost,
+    /// Messages that met a cut link or a dead member.
+    unreachable,
+    /// Messages delivered twice.
+    duplicated,
+    /// Messages that took a thousand times as long.
+    slow,
+    /// Calls of members to other servers that failed.
+    http_failed,
+    /// Partitions into halves.
+    partitions,
+    /// Directions of links cut.
+    one_way_cuts,
+    /// Members isolated.
+    isolations,
+    /// Power losses.
+    power_losses,
+    /// Processes killed.
+    kills,
+    /// Kills or power losses of all members at once.
+    all_down,
+    /// Graceful stops requested.
+    stops,
+    /// Graceful stops that ended in time.
+    stopped,
+    /// Restarts.
+    restarts,
+    /// Processes paused.
+    pauses,
+    /// Faults that an event has triggered.
+    triggered,
+    /// Jumps of wall clocks.
+    jumps,
+    /// Stalls of disks.
+    stalls,
+    /// Syncs that failed.
+    sync_errors,
+    /// Syncs of directories that failed.
+    dir_sync_errors,
+    /// Times at which a disk became full.
+    disks_full,
+    /// Disk operations that found no space.
+    no_space,
+    /// Times at which a process ran out of file descriptors.
+    out_of_files,
+    /// Files that could not be opened for lack of descriptors.
+    unopened,
+    /// Starts refused because no file could be opened.
+    files_refused,
+    /// Corruptions of the data on a disk.
+    rotten,
+    /// Reads that returned wrong data from an intact disk.
+    misreads,
+    /// Starts refused because of damaged data.
+    damage_refused,
+    /// Deletions and truncations of files of stopped members.
+    files_lost,
+    /// Directories that were taken away from running members.
+    directories_lost,
+    /// Members that got `-force-new-cluster` among faults.
+    force_flags,
+    /// Forced starts that reached no quorum, and that the operator interrupted.
+    forces_interrupted,
+    /// Wiped founders that no added member reached in time, and that the operator interrupted.
+    foundings_interrupted,
+    /// Members that lost all their data.
+    wiped,
+    /// Starts refused because the member had lost its data.
+    wiped_refused,
+    /// Swaps of the directories of two members.
+    swapped,
+    /// Starts refused because the directory belonged to another member.
+    swapped_refused,
+    /// Starts of impostors: processes that ran as the member of another host.
+    twins,
+    /// Impostors that were refused.
+    twins_refused,
+    /// Starts from an older copy of the data.
+    restored,
+    /// Data losses that members detected.
+    behind,
+    /// Recoveries from such a data loss.
+    brought_back,
+    /// Runs without a verdict: a member ran on an older copy of its data, and violated safety
+    /// because no peer could tell it of the loss. Further violations followed.
+    untold,
+    /// Operations phases without a verdict: a late fault restarted a member or changed the term.
+    operations_disturbed,
+    /// Operations phases without a verdict: a snapshot overtook the operator's request.
+    requests_overtaken,
+    /// Divergence phases without a verdict: snapshots copied or replaced the damaged state.
+    divergences_copied,
+    /// v2 keys that expired early, because a wall clock stepped while the next leader was down.
+    early_ttls,
+    /// Checks at which a lease was overdue, because the leader's log had been stuck.
+    late_leases,
+    /// Leaders that stayed despite a slow disk, because the network made their commits slow too.
+    slow_leaders,
+    /// Starts with a wrong `-initial-cluster` list.
+    wrong_lists,
+    /// Failures of the discovery service.
+    service_troubles,
+    /// Members that formed their cluster through v3 discovery.
+    discovered_v3,
+    /// Faults of the certificate of a host.
+    certificate_troubles,
+    /// Handshakes that failed because of a certificate.
+    handshakes_failed,
+    /// Hosts that found the discovery token full.
+    no_place,
+    /// Starts refused because of a wrong list.
+    lists_refused,
+    /// DNS lookups that failed or returned wrong records.
+    names_wrong,
+    /// Starts refused because of such a lookup.
+    names_refused,
+    /// Unsynced writes that a power loss destroyed.
+    writes_dropped,
+    /// Writes that a power loss tore.
+    writes_torn,
+    /// Unsynced directory entries that a power loss destroyed.
+    entries_dropped,
+    /// Membership changes requested.
+    changes,
+    /// Members that were added and have joined.
+    joined,
+    /// Starts refused because the member was not added, or no member confirmed the addition.
+    joins_refused,
+    /// Members that found that all members run Quorate.
+    all_quorate,
+    /// Processes that exited because their member was removed.
+    removed,
+    /// Removals requested while the member was the leader.
+    leaders_removed,
+    /// Removals requested while the member was cut off from another host.
+    removed_apart,
+    /// Clusters that grew from one voter to two.
+    grown_to_two,
+    /// Clusters that shrank from two voters to one.
+    shrunk_to_one,
+    /// Runs without a liveness phase: the members that knew of the last removal have left.
+    stranded,
+    /// Snapshots saved.
+    snapshots_saved,
+    /// Snapshots installed from a leader.
+    snapshots_installed,
+    /// Status reports of followers that download a checkpoint.
+    transfers,
+    /// Such reports with a failure.
+    transfers_interrupted,
+    /// Running members that exited because one of their files was corrupt.
+    damage_exits,
+    /// Lost snapshots whose senders learned of the loss late.
+    late_news,
+    /// Leaders that reached the in-flight limit of a follower. This counter and the next ones count
+    /// the processes that reached a limit, not how often they did.
+    held_back,
+    /// Leaders that refused proposals because too much was uncommitted.
+    uncommitted_full,
+    /// Leaders that gave up on an unacknowledged snapshot.
+    snapshots_given_up,
+    /// Members that left committed entries for a later loop iteration.
+    applied_in_parts,
+    /// Members that made a snapshot because of the length of the log.
+    snapshots_by_bytes,
+    /// Members that compacted more of the log because of its length.
+    compacted_by_bytes,
+    /// Members that reached the limit of pending client requests.
+    clients_full,
+    /// Members that dropped messages of senders that they did not know yet.
+    unknown_dropped,
+    /// Torn log tails that a member found and truncated.
+    torn_tails,
+    /// Histories too complex for the budget of the linearizability checker.
+    undecided,
+    /// Corruption checks in which a member's digest matched that of its peers.
+    digests_matched,
+    /// Members whose state was damaged after the liveness phase.
+    divergences,
+    /// Such members that went out of service.
+    taken_out,
+    /// Such members that returned to service, because a restart had undone the damage.
+    back_in_service,
+    /// Divergences that were only reported, because no majority had equal digests.
+    disputes,
+    /// Requests of the operations phase.
+    operations,
+    /// Runs in which a majority had to serve beside a lasting disk fault.
+    lasting_faults,
+    /// Completed v3 requests that went through the log.
+    written_v3,
+    /// Completed linearizable v3 reads.
+    read_v3,
+    /// Refused v3 requests.
+    refused_v3,
+    /// v3 requests whose outcome the client never learned.
+    unknown_v3,
+    /// Compactions.
+    compactions,
+    /// Compactions that leaders proposed by themselves.
+    auto_compactions,
+    /// Logins of v3 users.
+    logins,
+    /// v3 calls that were refused for lack of a permission.
+    denied,
+    /// v3 calls that were refused because of the quota or its alarm.
+    over_quota,
+    /// v3 elections that a client won.
+    campaigns_won,
+    /// Events that v3 watchers saw.
+    watched_v3,
+    /// v3 responses that were compared with the model.
+    checked_v3,
+    /// Events on streams with several watches.
+    streamed_v3,
+    /// Fragments of watch responses, other than the last.
+    fragments,
+    /// v3 watches that resumed at another member.
+    watches_moved,
+    /// v3 watches that were canceled because their next events were compacted.
+    watches_compacted,
+    /// Responses of the JSON gateway to v3 clients. Only `world` counts these and the next three.
+    gateway_responses,
+    /// v3 watches that their clients canceled.
+    watch_cancels,
+    /// Progress notifications that v3 watchers received.
+    progress_responses,
+    /// Times at which a v3 watcher stopped reading its stream.
+    watcher_stalls,
+    /// Renewals of leases.
+    leases_renewed,
+    /// Batches with several renewals that a leader has received.
+    renewal_batches,
+    /// Leases that expired.
+    leases_expired,
+    /// Quorate members that were added to a cluster of etcd.
+    quorate_joined,
+    /// Directories of etcd that Quorate took over.
+    takeovers,
+    /// Takeovers that a disk error ended.
+    takeovers_failed,
+    /// Takeovers that began again after an interruption.
+    takeovers_repeated,
+    /// Members that the operator replaced because their data was damaged.
+    damaged_replaced,
+    /// Steps of the operator after which all members ran Quorate.
+    all_moved,
+    /// Members of etcd that were added to a mixed cluster.
+    etcd_returned,
+    /// Members of etcd that were added after all members ran Quorate.
+    etcd_returned_to_none,
+    /// Migrations that the operator finished.
+    migrations_finished,
+    /// Requests to finish a migration that were refused.
+    finishes_refused,
+    /// Elections that etcd won in a mixed cluster.
+    etcd_led_quorate,
+    /// Elections that Quorate won in a mixed cluster.
+    quorate_led_etcd,
+    /// Snapshots from etcd that Quorate installed.
+    snapshots_from_etcd,
+    /// Snapshots from Quorate that etcd installed.
+    snapshots_to_etcd,
+    /// Renewals and TTL queries of leases that an etcd leader served for Quorate.
+    leases_served_by_etcd,
+    /// Renewals and TTL queries of leases that a Quorate leader served for etcd.
+    leases_served_by_quorate,
+    /// Promotions that a Quorate leader made for a follower of etcd.
+    promotions_for_etcd,
+    /// Hashes that Quorate gave to the corruption checks of etcd.
+    hashes_for_etcd,
+    /// Writes that Quorate accepted with a token that etcd had issued.
+    tokens_from_etcd,
+    /// Writes that etcd accepted with a token that Quorate had issued.
+    tokens_from_quorate,
+    /// Alarms that were raised during a migration.
+    alarms_raised,
+}
+
+/// The counters that only the `migration` world increases.
+pub const MIGRATION_COUNTERS: &[&str] = &[
+    "quorate_joined",
+    "takeovers",
+    "takeovers_failed",
+    "takeovers_repeated",
+    "damaged_replaced",
+    "all_moved",
+    "etcd_returned",
+    "etcd_returned_to_none",
+    "migrations_finished",
+    "finishes_refused",
+    "etcd_led_quorate",
+    "quorate_led_etcd",
+    "snapshots_from_etcd",
+    "snapshots_to_etcd",
+    "leases_served_by_etcd",
+    "leases_served_by_quorate",
+    "promotions_for_etcd",
+    "hashes_for_etcd",
+    "tokens_from_etcd",
+    "tokens_from_quorate",
+    "alarms_raised",
+];
+
+/// The counters that only `world` increases.
+pub const WORLD_COUNTERS: &[&str] =
+    &["gateway_responses", "watch_cancels", "progress_responses", "watcher_stalls"];
+
+/// The counters of all that an oracle excuses or cannot decide, each with the highest percentage of
+/// the `lockstep` swarm's runs in which it may happen.
+pub const CEILINGS: &[(&str, u64)] = &[
+    ("undecided", 1),
+    ("stranded", 4),
+    ("untold", 2),
+    // No member can tell unreachable peers from lost ones.
+    ("forces_interrupted", 15),
+    ("foundings_interrupted", 4),
+    ("operations_disturbed", 1),
+    ("requests_overtaken", 1),
+    ("divergences_copied", 6),
+    ("early_ttls", 5),
+    ("late_leases", 1),
+    ("slow_leaders", 1),
+];
+
+impl Stats {
+    /// Counts a log event of a member.
+    pub(crate) const fn count_note(&mut self, note: &Note) {
+        match note {
+            Note::BecameLeader { .. } => self.leaders += 1,
+            Note::Joined => self.joined += 1,
+            Note::Behind { .. } => self.behind += 1,
+            Note::BroughtBack => self.brought_back += 1,
+            Note::AllQuorate => self.all_quorate += 1,
+            Note::SnapshotSaved { .. } => self.snapshots_saved += 1,
+            Note::SnapshotInstalled { .. } => self.snapshots_installed += 1,
+            Note::CheckpointTransfer {
+                direction: TransferDirection::Receiving, status, ..
+            } => {
+                self.transfers += 1;
+                self.transfers_interrupted += status.failure.is_some() as u64;
+            }
+            Note::CorruptionCheck(CheckEvent::Matched { .. }) => self.digests_matched += 1,
+            Note::TornTail { .. } => self.torn_tails += 1,
+            Note::DiscoveryFull => self.no_place += 1,
+            _ => {}
+        }
+    }
+
+    /// Counts the limits that a process has reached.
+    pub(crate) fn count_limits(&mut self, reached: &BoundsReached) {
+        let BoundsReached { apply_bytes, log_bytes, catch_up_bytes, requests, held_messages, raft } =
+            *reached;
+        self.held_back += u64::from(raft.inflight);
+        self.uncommitted_full += u64::from(raft.uncommitted);
+        self.snapshots_given_up += u64::from(raft.snapshot_checks);
+        self.applied_in_parts += u64::from(apply_bytes);
+        self.snapshots_by_bytes += u64::from(log_bytes);
+        self.compacted_by_bytes += u64::from(catch_up_bytes);
+        self.clients_full += u64::from(requests);
+        self.unknown_dropped += u64::from(held_messages);
+    }
+
+    /// Counts the unsynced changes that a power loss destroyed.
+    pub(crate) const fn count_damage(&mut self, damage: CrashDamage) {
+        self.writes_dropped += damage.writes_dropped;
+        self.writes_torn += damage.writes_torn;
+        self.entries_dropped += damage.entries_dropped;
+    }
+
+    /// Counts a sync that has failed.
+    pub(crate) const fn count_sync_error(&mut self, op: &Op) {
+        match op {
+            Op::SyncDir { .. } => self.dir_sync_errors += 1,
+            _ => self.sync_errors += 1,
+        }
+    }
+
+    /// Counts a fault that cut this many directed links.
+    pub(crate) fn count_cut(&mut self, fault: &Fault, directions: usize) {
+        match fault {
+            Fault::OneWay { .. } => self.one_way_cuts += directions as u64,
+            Fault::Isolate { .. } => self.isolations += u64::from(directions > 0),
+            _ => self.partitions += u64::from(directions > 0),
+        }
+    }
+
+    /// Counts the outcome of a v3 request.
+    pub(crate) fn count_v3(&mut self, op: &v3::V3Op, outcome: &v3::Outcome) {
+        match outcome {
+            v3::Outcome::Written { .. } => self.written_v3 += 1,
+            v3::Outcome::Answered(_) if outcome.is_write() => self.written_v3 += 1,
+            v3::Outcome::Read { .. } if matches!(op, v3::V3Op::Read(_)) => self.read_v3 += 1,
+            v3::Outcome::Read { .. } => self.plain_reads += 1,
+            v3::Outcome::Lease(Some(_)) if matches!(op, v3::V3Op::KeepAlive(_)) => {
+                self.leases_renewed += 1;
+            }
+            v3::Outcome::Lease(_) | v3::Outcome::Answered(_) => {}
+            v3::Outcome::Refused(_) | v3::Outcome::Failed(_) => self.refused_v3 += 1,
+            v3::Outcome::Unknown => self.unknown_v3 += 1,
+        }
+        if let (v3::V3Op::Write(Proposal::Compaction(_)), v3::Outcome::Written { .. }) =
+            (op, outcome)
+        {
+            self.compactions += 1;
+        }
+    }
+
+    /// Counts the outcome of a write or quorum read. Returns true for an acknowledged write.
+    pub(crate) fn count_v2(&mut self, outcome: &Outcome) -> bool {
+        match outcome {
+            Outcome::Refused => self.refused += 1,
+            Outcome::Unknown => self.unknown += 1,
+            Outcome::Answered { result: Ok(event), .. } if event.action != Action::Get => {
+                self.acknowledged += 1;
+                return true;
+            }
+            Outcome::Answered { .. } => self.quorum_reads += 1,
+        }
+        false
+    }
+}
+
+impl fmt::Display for Stats {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts: Vec<String> =
+            self.values().filter(|v| v.1 > 0).map(|(n, v)| format!("{n}={v}")).collect();
+        f.write_str(&parts.join(" "))
+    }
+}

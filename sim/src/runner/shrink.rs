@@ -1,0 +1,114 @@
+//! Shrinks a failing scenario to a minimal one that fails in the same way.
+//!
+//! Any change to a scenario also changes everything that is drawn later in the run. So a smaller
+//! scenario may miss the bug by bad luck alone. Each candidate therefore runs with a few seeds, its
+//! own first. The whole search is deterministic.
+
+mod steps;
+
+#[cfg(test)]
+mod tests;
+
+use crate::report::{Kind, Report, Violation};
+use crate::scenario::Scenario;
+
+/// How many seeds each candidate gets.
+const SEEDS_PER_CANDIDATE: u64 = 3;
+
+/// Runs a scenario.
+pub type RunFn<'a> = &'a dyn Fn(&Scenario) -> Report;
+
+/// The result of the search.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShrinkResult {
+    /// The smallest failing scenario that was found, with a seed under which it fails.
+    pub scenario: Scenario,
+    /// The oracle that fires.
+    pub oracle: &'static str,
+    /// How many runs the search took.
+    pub runs: u64,
+}
+
+struct Shrinker<'a> {
+    run: RunFn<'a>,
+    log: &'a mut dyn FnMut(String),
+    best: Scenario,
+    sig: Signature,
+    /// The simulated time of the violation, in microseconds.
+    failure_us: u64,
+    runs: u64,
+    max_runs: u64,
+}
+
+/// Reduces a scenario with at most `max_runs` runs, and passes a description of each successful
+/// step to `log`. Returns `None` if the scenario does not fail.
+pub fn shrink(
+    scenario: &Scenario,
+    run: RunFn<'_>,
+    max_runs: u64,
+    log: &mut dyn FnMut(String),
+) -> Option<ShrinkResult> {
+    let (time, violation) = run(scenario).violation?;
+    log(format!("{violation}"));
+    let best = scenario.clone();
+    let sig = Signature::of(&violation);
+    let failure_us = time / 1000;
+    let mut shrinker = Shrinker { run, log, best, sig, failure_us, runs: 1, max_runs };
+    // A step may become possible again after others.
+    while shrinker.round() && shrinker.runs < max_runs {}
+    let Shrinker { best, sig, runs, .. } = shrinker;
+    Some(ShrinkResult { scenario: best, oracle: sig.oracle, runs })
+}
+
+/// What two failures must have in common to count as the same.
+#[derive(PartialEq, Eq)]
+struct Signature {
+    oracle: &'static str,
+    /// `None` for a safety violation. Runs can fail to make progress in many ways, so the text of a
+    /// liveness violation counts too, without its numbers.
+    message: Option<String>,
+}
+
+impl Signature {
+    fn of(violation: &Violation) -> Self {
+        let is_word = |c: &char| c.is_alphabetic() || *c == ' ';
+        let message = || violation.detail.chars().filter(is_word).collect::<String>();
+        let message = (violation.kind == Kind::Liveness)
+            .then(|| message().split_whitespace().collect::<Vec<_>>().join(" "));
+        Self { oracle: violation.oracle, message }
+    }
+}
+
+impl Shrinker<'_> {
+    /// Tries a candidate, and keeps it if it fails in the same way.
+    fn try_candidate(&mut self, step: &str, candidate: &Scenario) -> bool {
+        if *candidate == self.best {
+            return false;
+        }
+        for offset in 0..SEEDS_PER_CANDIDATE {
+            if self.runs >= self.max_runs {
+                return false;
+            }
+            self.runs += 1;
+            let mut candidate = candidate.clone();
+            candidate.seed = candidate.seed.wrapping_add(offset);
+            if let Some((time, violation)) = (self.run)(&candidate).violation
+                && Signature::of(&violation) == self.sig
+            {
+                let faults = candidate.plan.faults.len();
+                (self.log)(format!("run {:>4}: {step}; {faults} faults are left", self.runs));
+                self.failure_us = time / 1000;
+                self.best = candidate;
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Tries a change to the best scenario so far.
+    fn try_change(&mut self, step: &str, change: impl FnOnce(&mut Scenario)) -> bool {
+        let mut candidate = self.best.clone();
+        change(&mut candidate);
+        self.try_candidate(step, &candidate)
+    }
+}

@@ -1,0 +1,188 @@
+//! The steps of shrinking a scenario, ordered so that those that remove the most come first.
+
+use super::Shrinker;
+use crate::options::Options;
+use crate::scenario::plan::{Fault, TriggeredFault};
+
+/// Faults shorter than this stay as they are.
+const MIN_LENGTH_US: u64 = 100_000;
+
+/// Options with their simpler values, the simplest first. Options that only affect the generation
+/// of the plan are omitted.
+const SIMPLER_VALUES: &[(&str, &[u64])] = &[
+    ("extra", &[0]),
+    ("real_service", &[0]),
+    ("discovery_login_calls", &[0]),
+    ("discovery_dead_endpoint", &[0]),
+    ("discovery_v3", &[0]),
+    ("discovery", &[0]),
+    ("srv", &[0]),
+    ("addresses", &[0]),
+    ("tls", &[0]),
+    ("wipe_most", &[0]),
+    ("spares", &[0, 1]),
+    // The greatest values that are drawn: no snapshot, all entries kept, a single segment.
+    ("snapshot_count", &[10_000]),
+    ("catch_up_entries", &[1000]),
+    ("segment_bytes", &[262_144]),
+    ("append_bytes", &[0]),
+    ("watchers", &[0]),
+    ("ttl_writers", &[0]),
+    ("counters", &[0]),
+    ("registers", &[0, 1, 2]),
+    ("inserters", &[0, 1]),
+    ("keys", &[1, 2]),
+    ("batch_us", &[0]),
+    ("timer_late_us", &[0]),
+    ("delay_mean_us", &[0, 100]),
+    ("disk_sync_us", &[100, 1000]),
+    ("disk_op_us", &[5]),
+    ("stall_ms", &[0]),
+    ("drift_ppm", &[0]),
+    ("skew_ms", &[0]),
+];
+
+impl Shrinker<'_> {
+    /// Tries every step once. Returns whether any of them helped.
+    pub(super) fn round(&mut self) -> bool {
+        let before = self.best.clone();
+        self.truncate_after_failure();
+        self.fewer_members();
+        self.fewer_faults();
+        self.fewer_options();
+        self.shorter_faults();
+        self.best != before
+    }
+
+    /// Removes everything after the violation.
+    fn truncate_after_failure(&mut self) {
+        let safety_us = self.best.options.safety_ms * 1000;
+        let last = self.failure_us.min(safety_us);
+        self.try_change("no faults after the violation", |s| {
+            s.plan.faults.retain(|planned| planned.at_us <= last);
+        });
+        if self.failure_us < safety_us {
+            let ms = self.failure_us / 1000 + 1;
+            self.try_change(&format!("safety phase of {ms} ms"), |s| s.options.safety_ms = ms);
+            return;
+        }
+        // The violation is in the liveness phase, or at its end.
+        for divisor in [8, 4, 2] {
+            let ms = safety_us / 1000 / divisor;
+            let cut = self.try_change(&format!("safety phase of {ms} ms"), |s| {
+                s.options.safety_ms = ms;
+                s.plan.faults.retain(|planned| planned.at_us <= ms * 1000);
+            });
+            if cut {
+                return;
+            }
+        }
+    }
+
+    fn fewer_members(&mut self) {
+        for members in [1, 3, 5] {
+            if members < self.best.options.members
+                && self.try_change(&format!("{members} members"), |s| s.options.members = members)
+            {
+                return;
+            }
+        }
+    }
+
+    /// Removes chunks of the plan: first halves, finally single faults.
+    fn fewer_faults(&mut self) {
+        let mut chunk = self.best.plan.faults.len();
+        while chunk > 0 {
+            let mut at = 0;
+            while at < self.best.plan.faults.len() {
+                let end = (at + chunk).min(self.best.plan.faults.len());
+                let step = if chunk == 1 { "one fault less" } else { "fewer faults" };
+                if !self.try_change(step, |s| drop(s.plan.faults.drain(at..end))) {
+                    at = end;
+                }
+            }
+            chunk /= 2;
+        }
+    }
+
+    fn fewer_options(&mut self) {
+        // These options only serve to draw the plan, and the plan is already there.
+        self.try_change("no mean times", |s| {
+            for (name, _) in Options::default().values().filter(|(name, _)| is_mean(name)) {
+                set(&mut s.options, name, 0);
+            }
+        });
+        for (name, value) in self.best.options.clone().values() {
+            if name.ends_with("_ppm") && value > 0 {
+                self.try_change(&format!("{name}=0"), |s| set(&mut s.options, name, 0));
+            }
+        }
+        self.try_change("in_order=1", |s| s.options.in_order = 1);
+        for (name, choices) in SIMPLER_VALUES {
+            let current = self.best.options.values().find(|(n, _)| n == name).map_or(0, |(_, v)| v);
+            for value in choices.iter().take_while(|value| **value != current) {
+                let mut candidate = self.best.clone();
+                set(&mut candidate.options, name, *value);
+                // Without a client that writes, no write can be acknowledged, and the run would
+                // fail for that reason.
+                if candidate.options.writes_v2()
+                    && self.try_candidate(&format!("{name}={value}"), &candidate)
+                {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Halves the lengths of faults.
+    fn shorter_faults(&mut self) {
+        for at in 0..self.best.plan.faults.len() {
+            self.try_change("one fault half as long", |s| halve(&mut s.plan.faults[at].fault));
+        }
+    }
+}
+
+/// Whether an option is a mean time between two faults.
+fn is_mean(name: &str) -> bool {
+    name.ends_with("_mean_ms") && name != "think_mean_ms"
+}
+
+fn halve(fault: &mut Fault) {
+    let half = |us: &mut u64| {
+        if *us > MIN_LENGTH_US {
+            *us /= 2;
+        }
+    };
+    match fault {
+        Fault::Partition { length_us, .. }
+        | Fault::OneWay { length_us, .. }
+        | Fault::Isolate { length_us, .. }
+        | Fault::Pause { length_us, .. }
+        | Fault::Full { length_us, .. }
+        | Fault::Stall { length_us, .. }
+        | Fault::Triggered(TriggeredFault { length_us, .. })
+        | Fault::Names { length_us, .. }
+        | Fault::Certificate { length_us, .. }
+        | Fault::Swap { length_us, .. }
+        | Fault::Twin { length_us, .. }
+        | Fault::Service { length_us, .. }
+        | Fault::LoseFiles { length_us, .. }
+        | Fault::LoseDirectory { length_us, .. }
+        | Fault::WrongList { length_us, .. } => half(length_us),
+        Fault::Crash { down_us, .. }
+        | Fault::Force { down_us, .. }
+        | Fault::Stop { down_us, .. }
+        | Fault::Wipe { down_us, .. }
+        | Fault::Restore { down_us, .. } => half(down_us),
+        Fault::CrashAll { down_us, .. } => {
+            for downtime in down_us {
+                half(downtime);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn set(options: &mut Options, name: &str, value: u64) {
+    options.set(name, &value.to_string()).expect("the option exists");
+}

@@ -1,0 +1,323 @@
+//! The `explained_exit` oracle: a process exits only for a reason that the simulator injected, and
+//! its message names the remedy.
+
+use quorate_core::base::disk::{DiskErrorKind, OpResult};
+use quorate_core::base::error::Refusal;
+use quorate_core::base::note::Note;
+use quorate_core::interface::Exit;
+
+use super::{DataLoss, HostState, HostStates};
+use crate::environment::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE};
+use crate::options::Options;
+use crate::oracles::configurations::ConfigHistory;
+use crate::report::stats::Stats;
+use crate::report::{Kind, Violation};
+use crate::scenario::plan::{Crash, WrongList};
+
+/// The faults that a process has encountered and that can explain its exit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ExitReasons {
+    /// Whether an operation found no space or no file descriptor. After the boot decision, this
+    /// explains an exit only until the end of the next loop iteration.
+    lacks_space_or_fds: bool,
+    /// Whether the node knows of a failed operation.
+    must_halt: bool,
+    /// Whether the process has not yet decided how to start.
+    booting: bool,
+    /// The error in the `-initial-cluster` list that the process started with.
+    wrong_list: Option<WrongList>,
+    /// Whether a DNS lookup failed or returned wrong records.
+    bad_dns: bool,
+    /// The directory as the process found it, if it may be corrupt.
+    dir_state: Option<DirState>,
+}
+
+/// The state of a possibly corrupt directory before a process used it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DirState {
+    /// The digest of its content.
+    digest: u64,
+    /// How many reads have returned wrong data so far.
+    misreads: u64,
+}
+
+/// A process that has exited without being killed.
+#[derive(Debug)]
+pub(crate) struct ProcessExit<'a> {
+    pub(crate) host: usize,
+    pub(crate) exit: &'a Exit,
+    /// Whether an operator asked it to stop.
+    pub(crate) stop_requested: bool,
+    /// The data directory that it left.
+    pub(crate) files: &'a FileSystem,
+}
+
+/// What happens to a host after its process has exited.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ExitAction {
+    /// Whether the process exited because its member was removed.
+    pub(crate) removed: bool,
+    /// Whether the supervisor starts it again.
+    pub(crate) restart: bool,
+}
+
+/// Why a start was refused.
+#[derive(Clone, Copy, Debug)]
+enum RefusalCause {
+    /// The data directory was wiped, and the cluster knows that the member had data.
+    Wiped,
+    /// The member was not added, or not under its URL, or no member confirmed the addition.
+    Join,
+    /// The process is an impostor: its member runs on another host.
+    Impostor,
+    /// The `-initial-cluster` list was wrong.
+    WrongList,
+    /// A DNS lookup failed or returned wrong records.
+    Dns,
+    /// The data is damaged.
+    Corruption,
+    /// The data belongs to another host.
+    Swapped,
+}
+
+impl HostState {
+    /// The state of the directory, if damage may lead to a refused start.
+    fn suspect_dir(&self, files: &FileSystem) -> Option<DirState> {
+        let suspect = self.permanent_loss == Some(DataLoss::Corrupted) || files.will_misread();
+        suspect.then(|| DirState { digest: files.digest(), misreads: files.misreads() })
+    }
+}
+
+impl ExitReasons {
+    /// The reasons of a process that starts on this host, with this directory.
+    pub(crate) fn new(host_state: &HostState, files: &FileSystem) -> Self {
+        Self {
+            lacks_space_or_fds: false,
+            must_halt: false,
+            booting: true,
+            wrong_list: host_state.wrong_list,
+            bad_dns: false,
+            dir_state: host_state.suspect_dir(files),
+        }
+    }
+
+    /// Records that a fault corrupted the directory. That matters only before the boot decision.
+    pub(crate) fn on_corruption(&mut self, host_state: &HostState, files: &FileSystem) {
+        if self.booting {
+            // Earlier misreads are still a reason to refuse.
+            let before = self.dir_state.map(|before| before.misreads);
+            let dir_state = host_state.suspect_dir(files);
+            self.dir_state = dir_state.map(|dir_state| DirState {
+                misreads: before.unwrap_or(dir_state.misreads),
+                ..dir_state
+            });
+        }
+    }
+
+    /// Records a DNS lookup; `wrong` says whether the result differed from the zone.
+    pub(crate) const fn on_lookup(&mut self, wrong: bool) {
+        self.bad_dns |= wrong;
+    }
+
+    /// Records a log event of the process.
+    pub(crate) const fn on_note(&mut self, note: &Note) {
+        if matches!(note, Note::BootDecided { .. }) {
+            self.booting = false;
+            self.dir_state = None;
+            self.lacks_space_or_fds = false;
+        }
+    }
+
+    /// Records that the process survived a loop iteration. A running member tolerates a full disk.
+    pub(crate) const fn on_loop_iteration(&mut self) {
+        self.lacks_space_or_fds &= self.booting;
+    }
+
+    /// Records the result of an operation that the node receives.
+    pub(crate) fn on_disk_result(&mut self, done: &OpResult) {
+        if let Err(e) = &done.result {
+            self.lacks_space_or_fds |= e.kind.is_resource_exhausted();
+            self.must_halt |= e.kind == DiskErrorKind::Other;
+        }
+    }
+
+    /// Whether the refusal names a disk error that the process has encountered.
+    fn explains(&self, refusal: &Refusal) -> bool {
+        let mentions = |cause: &str| refusal.message.contains(cause);
+        self.lacks_space_or_fds && (mentions(NO_SPACE) || mentions(NO_FILES))
+            || self.must_halt && mentions(IO_ERROR)
+    }
+
+    /// Whether the process must exit in its next loop iteration.
+    pub(crate) const fn must_halt(&self) -> bool {
+        self.must_halt
+    }
+
+    /// How the process terminates when it halts: a failed sync may also cost the machine its power.
+    pub(crate) const fn crash_kind(&self, options: &Options) -> Crash {
+        if self.must_halt && options.sync_error_kills == 0 { Crash::Power } else { Crash::Kill }
+    }
+
+    /// Whether the process has a wrong list of members.
+    pub(crate) const fn has_wrong_list(&self) -> bool {
+        self.wrong_list.is_some()
+    }
+
+    /// Why a start on this host may have been refused.
+    fn cause(&self, host_state: &HostState, files: &FileSystem) -> Option<RefusalCause> {
+        if host_state.permanent_loss == Some(DataLoss::Wiped) {
+            return Some(RefusalCause::Wiped);
+        }
+        if host_state.impersonates.is_some() {
+            return Some(RefusalCause::Impostor);
+        }
+        if host_state.join.is_some() && !host_state.formed {
+            return Some(RefusalCause::Join);
+        }
+        // A member that has taken part no longer reads `-initial-cluster`.
+        if self.has_wrong_list() && !host_state.formed {
+            return Some(RefusalCause::WrongList);
+        }
+        if self.bad_dns && !host_state.formed {
+            return Some(RefusalCause::Dns);
+        }
+        let misread = self.dir_state.is_some_and(|dir_state| files.misreads() > dir_state.misreads);
+        let damaged = host_state.permanent_loss == Some(DataLoss::Corrupted) || misread;
+        let damaged = damaged && files.may_refuse_start();
+        // A process that refuses damaged data leaves it unchanged.
+        let untouched = self.dir_state.is_some_and(|dir_state| files.digest() == dir_state.digest);
+        (damaged && untouched).then_some(RefusalCause::Corruption)
+    }
+}
+
+impl HostStates {
+    /// Checks that an exit is explained, and decides what happens to the host.
+    ///
+    /// # Errors
+    /// The process had no reason for this exit.
+    pub(crate) fn on_exit(
+        &mut self,
+        process: &ProcessExit<'_>,
+        reasons: &ExitReasons,
+        configs: &ConfigHistory,
+        stats: &mut Stats,
+    ) -> Result<ExitAction, Violation> {
+        let ProcessExit { host, exit, stop_requested, files } = *process;
+        let swapped = self.is_swapped(host).then_some(RefusalCause::Swapped);
+        let host_state = &mut self.all[host];
+        let wrong_dir = swapped.is_some() && matches!(exit, Exit::Refused(_));
+        let removed = !wrong_dir && host_state.is_removal_exit(exit, configs);
+        stats.removed += u64::from(removed);
+        stats.stopped += u64::from(stop_requested && exit.code() == 0);
+        // The operator follows the hint, and removes the flag.
+        let is_force_refused = matches!(exit, Exit::Refused(refusal) if refusal.message.starts_with("-force-new-cluster"))
+            && std::mem::take(&mut host_state.has_force_flag);
+        let explained = match exit {
+            _ if removed || is_force_refused => true,
+            Exit::Stopped { .. } => stop_requested,
+            Exit::Refused(refusal) | Exit::Fault(refusal) if reasons.explains(refusal) => {
+                let lacks_fds = reasons.booting && refusal.message.contains(NO_FILES);
+                stats.files_refused += u64::from(lacks_fds);
+                true
+            }
+            Exit::Refused(refusal) if files.can_undo_loss() => !refusal.hints.is_empty(),
+            // All members run the same release, so a version mismatch explains nothing.
+            Exit::Refused(refusal)
+                if refusal.hints.iter().any(|hint| hint.contains(" reports 3.")) =>
+            {
+                false
+            }
+            Exit::Refused(refusal)
+                if host_state.may_be_misnamed && refusal.message.contains("but -name") =>
+            {
+                refusal.hints.iter().any(|hint| hint.contains("start it with -name"))
+            }
+            Exit::Refused(refusal) => {
+                let cause = swapped.or_else(|| reasons.cause(host_state, files));
+                count_refusal(cause, stats);
+                cause.is_some() && !refusal.message.is_empty() && !refusal.hints.is_empty()
+            }
+            Exit::Fault(refusal) => {
+                let is_damaged =
+                    host_state.permanent_loss == Some(DataLoss::Corrupted) || files.misreads() > 0;
+                let mentions_damage = refusal.message.ends_with("is missing or damaged");
+                stats.damage_exits += u64::from(is_damaged && mentions_damage);
+                is_damaged && mentions_damage
+            }
+        };
+        if explained {
+            return Ok(ExitAction { removed, restart: host_state.should_restart(removed) });
+        }
+        let detail = format!("{exit:?}");
+        let oracle = "explained_exit";
+        Err(Violation { kind: Kind::Crash, oracle, node: Some(host), index: None, detail })
+    }
+}
+
+const fn count_refusal(cause: Option<RefusalCause>, stats: &mut Stats) {
+    match cause {
+        Some(RefusalCause::Wiped) => stats.wiped_refused += 1,
+        Some(RefusalCause::Impostor) => stats.twins_refused += 1,
+        Some(RefusalCause::Join) => stats.joins_refused += 1,
+        Some(RefusalCause::WrongList) => stats.lists_refused += 1,
+        Some(RefusalCause::Dns) => stats.names_refused += 1,
+        Some(RefusalCause::Corruption) => stats.damage_refused += 1,
+        Some(RefusalCause::Swapped) => stats.swapped_refused += 1,
+        None => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::base::disk::{DiskError, Ticket};
+    use quorate_core::base::id::{ClusterId, MemberId};
+
+    use super::*;
+
+    /// Whether these reasons explain a fault.
+    fn is_explained(reasons: &ExitReasons, cause: &str) -> bool {
+        let mut host_states = HostStates::new(&Options { members: 1, ..Options::default() });
+        let exit = Exit::Fault(Refusal::new(format!("the disk: {cause}")).hint("look at it"));
+        let files = FileSystem::default();
+        let process = ProcessExit { host: 0, exit: &exit, stop_requested: false, files: &files };
+        let configs = ConfigHistory::default();
+        host_states.on_exit(&process, reasons, &configs, &mut Stats::default()).is_ok()
+    }
+
+    fn disk_error(kind: DiskErrorKind) -> OpResult {
+        let error = DiskError { kind, message: "no".to_owned() };
+        OpResult { ticket: Ticket(1), result: Err(error) }
+    }
+
+    #[test]
+    fn disk_error_explains_only_an_exit_that_mentions_it() {
+        let mut reasons = ExitReasons::new(&HostState::default(), &FileSystem::default());
+        reasons.on_disk_result(&disk_error(DiskErrorKind::NoFiles));
+        assert!(is_explained(&reasons, NO_FILES));
+        assert!(!is_explained(&reasons, IO_ERROR));
+        reasons.on_disk_result(&disk_error(DiskErrorKind::Other));
+        assert!(is_explained(&reasons, IO_ERROR));
+        assert!(!is_explained(&reasons, "the list differs"));
+    }
+
+    #[test]
+    fn full_disk_explains_only_an_immediate_exit() {
+        let is_explained = |reasons: &ExitReasons| is_explained(reasons, NO_SPACE);
+        let mut reasons = ExitReasons::new(&HostState::default(), &FileSystem::default());
+        assert!(!is_explained(&reasons));
+        reasons.on_disk_result(&disk_error(DiskErrorKind::NoSpace));
+        reasons.on_loop_iteration();
+        assert!(is_explained(&reasons), "the process is still booting");
+        let member = MemberId(1);
+        let cluster = ClusterId(1);
+        reasons.on_note(&Note::BootDecided { member, cluster, restart: false });
+        assert!(!is_explained(&reasons));
+        reasons.on_disk_result(&disk_error(DiskErrorKind::NoSpace));
+        assert!(is_explained(&reasons));
+        reasons.on_loop_iteration();
+        assert!(!is_explained(&reasons), "the process survived a loop iteration");
+        reasons.on_disk_result(&disk_error(DiskErrorKind::Other));
+        reasons.on_loop_iteration();
+        assert!(reasons.explains(&Refusal::new(IO_ERROR)), "a sync has failed");
+    }
+}

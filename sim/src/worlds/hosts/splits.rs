@@ -1,0 +1,170 @@
+//! The mistakes that can split a cluster, and the `one_cluster` oracle: all founders are wiped, or
+//! a member starts with `-force-new-cluster`.
+//!
+//! A member cannot tell unreachable peers from lost ones. If it has listened or asked in vain, the
+//! operator interrupts it before it splits the cluster. So the run continues under all oracles.
+
+use quorate_core::base::disk::Op;
+use quorate_core::base::note::Note;
+use quorate_core::interface::{Input, Output};
+use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
+
+pub(crate) use super::data::ORIGIN;
+use super::interface::{FaultEvent, Hosts, WorldParts};
+use super::{DataLoss, HostState, HostStates, data};
+use crate::environment::disk::FileSystem;
+use crate::report::Violation;
+use crate::scenario::plan::Fault;
+
+/// The 300 ms for which a founder listens, less a margin for the drift of its clock.
+const MIN_LISTEN_NS: u64 = 280_000_000;
+
+/// Shorter than the time for which a forced start asks its peers.
+const FORCE_PATIENCE_US: u64 = 2_000_000;
+
+/// The downtime of an interrupted founder.
+const FOUNDER_DOWN_US: u64 = 10_000_000;
+
+/// What the current process of a host has done towards a second cluster.
+#[derive(Debug, Default)]
+pub(super) struct SplitWatch {
+    /// Whether the process has chosen its IDs.
+    has_decided: bool,
+    /// Since when the process of a wiped founder has listened.
+    listening_since: Option<u64>,
+    /// Whether a member that is not a founder has contacted it since then.
+    was_contacted: bool,
+    /// Whether a forced start has begun to ask its peers.
+    is_asking: bool,
+    /// Whether a quorum has confirmed a response to that.
+    has_seen_quorum: bool,
+}
+
+impl HostStates {
+    /// Records a wipe in the operations phase, after which a second cluster may form.
+    pub(crate) fn allow_second_cluster(&mut self, founder: usize) {
+        self[founder].permanent_loss = Some(DataLoss::Wiped);
+        self[founder].has_force_flag = false;
+        self.allows_second_cluster = true;
+    }
+
+    fn are_founders_wiped(&self) -> bool {
+        let is_wiped = |state: &HostState| state.permanent_loss == Some(DataLoss::Wiped);
+        self.all.iter().filter(|state| state.is_initial()).all(is_wiped)
+    }
+}
+
+/// Whether a directory has had `-force-new-cluster` ever since it was forced.
+pub(crate) fn is_flag_left(files: &FileSystem) -> bool {
+    files
+        .peek(ORIGIN)
+        .is_some_and(|file| String::from_utf8_lossy(&file).contains(r#""is_flag_left":true"#))
+}
+
+/// Restarts a member with `-force-new-cluster`. The flag stays until a start with it fails.
+pub(super) fn force(world: &mut impl Hosts, host: usize, down_us: u64) {
+    let WorldParts { host_states, stats, .. } = world.parts();
+    if host_states[host].formed {
+        host_states[host].has_force_flag = true;
+        stats.force_flags += 1;
+        data::restart(world, host, down_us);
+    }
+}
+
+/// Interrupts a forced start that has found no quorum, and removes the flag.
+pub(super) fn interrupt_force(world: &mut impl Hosts, host: usize) {
+    let is_running = world.is_running(host);
+    let WorldParts { host_states, stats, .. } = world.parts();
+    let state = &mut host_states[host];
+    if !is_running || !state.split.is_asking || !std::mem::take(&mut state.has_force_flag) {
+        return;
+    }
+    stats.forces_interrupted += 1;
+    data::restart(world, host, 0);
+}
+
+/// Interrupts a wiped founder that has begun to form a second cluster.
+pub(super) fn interrupt_forming(world: &mut impl Hosts, host: usize) {
+    world.parts().stats.foundings_interrupted += 1;
+    data::replace(world, host, FileSystem::default(), FOUNDER_DOWN_US);
+}
+
+pub(super) fn on_input(state: &mut HostState, input: &Input) {
+    let watch = &mut state.split;
+    match input {
+        Input::UnlistedAt { .. } => watch.was_contacted |= watch.listening_since.is_some(),
+        Input::Http { result: Ok(response), .. } if watch.is_asking => {
+            watch.has_seen_quorum |= response.header(CONFIRMED_HEADER) == Some(CONFIRMED_BY_QUORUM);
+        }
+        _ => {}
+    }
+}
+
+pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
+    let verdict = check_founder(world, host, output);
+    if let Err(detail) = verdict.and_then(|()| check_forced(world, host, output)) {
+        world.check(Err(Violation::safety("one_cluster", host, detail.to_owned())));
+    }
+    // A joining member publishes its name too soon for a wipe at a random time.
+    let WorldParts { host_states, options, stats, .. } = world.parts();
+    let is_unpublished = host_states[host].join.is_some() && !host_states[host].published;
+    if options.wipes_joiner > stats.wiped
+        && is_unpublished
+        && matches!(output, Output::Note(Note::Applied { .. }))
+    {
+        world.schedule_fault(0, FaultEvent::Fire(Box::new(Fault::Wipe { host, down_us: 0 })));
+    }
+}
+
+fn check_founder(world: &mut impl Hosts, host: usize, output: &Output) -> Result<(), &'static str> {
+    let WorldParts { host_states, oracles, .. } = world.parts();
+    match output {
+        Output::Note(Note::BootDecided { restart: false, .. })
+            if host_states[host].is_initial() =>
+        {
+            host_states[host].split.listening_since = Some(oracles.time());
+            host_states[host].split.was_contacted = false;
+        }
+        // The first file after the IDs shows the decision to form.
+        Output::Disk(Op::Create { .. }) => {
+            let Some(since) = host_states[host].split.listening_since.take() else { return Ok(()) };
+            if !host_states.are_founders_wiped() || host_states.allows_second_cluster {
+                return Ok(());
+            }
+            if host_states[host].split.was_contacted {
+                return Err("forms its cluster again, although an added member has contacted it");
+            }
+            if oracles.time() < since + MIN_LISTEN_NS {
+                return Err("forms its cluster again without listening for added members");
+            }
+            world.schedule_fault(0, FaultEvent::InterruptForming(host));
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+fn check_forced(world: &mut impl Hosts, host: usize, output: &Output) -> Result<(), &'static str> {
+    let HostState { has_force_flag: true, split: watch, .. } = &mut world.parts().host_states[host]
+    else {
+        return Ok(());
+    };
+    match output {
+        Output::Note(Note::BootDecided { .. }) => watch.has_decided = true,
+        Output::Note(Note::Forced { removed }) if !removed.is_empty() => {
+            return Err("-force-new-cluster removes members without waiting for their responses");
+        }
+        Output::Http { .. } if watch.has_seen_quorum => {
+            return Err("-force-new-cluster continues, although a peer has reported a quorum");
+        }
+        Output::Http { .. } if !watch.has_decided && !watch.is_asking => {
+            watch.is_asking = true;
+            if is_flag_left(world.files(host)) {
+                return Err("a -force-new-cluster that was left in place takes effect again");
+            }
+            world.schedule_fault(FORCE_PATIENCE_US, FaultEvent::InterruptForce(host));
+        }
+        _ => {}
+    }
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! Executes the steps of a v3 call that need no node, as the driver does.
+
+use bytes::Bytes;
+use quorate_core::api::v3::call::{CallContext, CallStep, Continuation};
+use quorate_core::api::v3::frame::FrameReader;
+use quorate_core::api::v3::large_range::LargeRange;
+use quorate_core::api::v3::{RpcMethod, RpcResponse, Status};
+use quorate_core::base::time::Now;
+use quorate_core::interface::Request;
+
+use crate::environment::etcd::fake_hash;
+use crate::rng::SimRng;
+
+/// How far a call gets without the node.
+pub(super) enum CallProgress {
+    Done(Result<RpcResponse, Status>),
+    /// The call needs the node's response to this request.
+    Ask(Request, Continuation),
+    /// The call waits until a key changes.
+    Wait(Continuation),
+}
+
+/// Runs a call from `step` on, until it completes or has to wait. `rng` is for new tokens.
+pub(super) fn run_steps(
+    mut step: CallStep,
+    context: CallContext<'_>,
+    now: Now,
+    rng: &mut SimRng,
+) -> CallProgress {
+    loop {
+        step = match step {
+            CallStep::Done(result) => return CallProgress::Done(result),
+            CallStep::List(range) => return CallProgress::Done(read_large_range(*range)),
+            CallStep::Ask(request, next) => return CallProgress::Ask(Request::V3(request), next),
+            CallStep::Change(change, next) => {
+                return CallProgress::Ask(Request::Members(change), next);
+            }
+            CallStep::Wait(_, next) => return CallProgress::Wait(next),
+            CallStep::Compute(task, next) => next.computed(task.run(), context),
+            CallStep::Hash(password, next) => next.hashed(&fake_hash(&password), context),
+            CallStep::Verify(claim, next) => {
+                let is_valid = claim.hash == fake_hash(&claim.password);
+                next.verified(is_valid, rng.seed(), now, context)
+            }
+            CallStep::Sign(text, next) => next.signed(Some(&fake_signature(&text)), context),
+        };
+    }
+}
+
+/// Signing is the driver's job, so a checksum stands in for it.
+pub(super) fn fake_signature(text: &str) -> [u8; 4] {
+    crc32fast::hash(text.as_bytes()).to_be_bytes()
+}
+
+/// Encodes a streamed range as the driver does, and decodes it as a client does.
+fn read_large_range(mut range: LargeRange) -> Result<RpcResponse, Status> {
+    while range.measure() {}
+    let (len, chunks) = range.framed()?;
+    let mut frame = Bytes::from(chunks.collect::<Vec<_>>().concat());
+    assert_eq!(frame.len(), len, "a large range announces its length");
+    let message = FrameReader::new(usize::MAX).read(&mut frame)?.expect("the frame is complete");
+    RpcResponse::decode(RpcMethod::Range, message)
+}

@@ -1,0 +1,308 @@
+//! The HTTP calls and DNS lookups of nodes in the `lockstep` world.
+
+use bytes::Bytes;
+use quorate_core::api::peer;
+use quorate_core::base::dns::DnsQuery;
+use quorate_core::base::http::{Call, CallResponse, Reply, RequestHead};
+use quorate_core::base::id::{CallId, ClientId};
+use quorate_core::base::time::WallTime;
+use quorate_core::base::url::Url;
+use quorate_core::interface::{Input, Request, Response};
+
+use super::host::{PeerCall, PeerQuery};
+use crate::environment::etcd::EtcdInput;
+
+use super::{Event, MS, Process, World};
+use crate::environment::discovery::Handled;
+use crate::environment::machine::Machine;
+use crate::environment::members::{DISCOVERY_HOST, has_host_name, host_number};
+use crate::rng::{MessageRng, Traffic};
+use crate::worlds::lease_calls::{lease_query, renewal_batch, renewed_leases};
+use crate::worlds::renewal_batch::BatchedRenewal;
+
+fn is_discovery(request: &Call) -> bool {
+    request.url.split('/').nth(2).is_some_and(|address| address.starts_with(DISCOVERY_HOST))
+}
+
+/// Whether the call requests the list of members.
+fn is_members_call(request: &Call) -> bool {
+    request.url.split('?').next().is_some_and(|url| url.ends_with("/members"))
+}
+
+/// The next action for a request to the peer port of a node.
+pub(super) enum RouteStep {
+    Reply(Reply),
+    Ask(Request, PeerQuery),
+}
+
+pub(super) fn not_found() -> Reply {
+    Reply { status: 404, headers: Vec::new(), body: Bytes::new() }
+}
+
+/// Converts a reply to the form in which the caller receives it.
+fn to_response(reply: Reply) -> CallResponse {
+    let headers = reply.headers.into_iter();
+    let headers = headers.map(|(name, value)| (name.to_ascii_lowercase(), value));
+    CallResponse { status: reply.status, headers: headers.collect(), body: reply.body }
+}
+
+fn request_head(call: &Call) -> RequestHead {
+    let target = call.url.splitn(4, '/').nth(3).unwrap_or_default();
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let headers = call.headers.iter().map(|(name, value)| (name.to_lowercase(), value.clone()));
+    let (path, query) = (format!("/{path}"), query.to_owned());
+    RequestHead { method: call.method, path, query, headers: headers.collect() }
+}
+
+impl World {
+    /// Sends a node's call.
+    pub(super) fn send_call(&mut self, process: Process, call: CallId, request: Call) {
+        let host_count = self.hosts.len();
+        let base = request.url.splitn(4, '/').take(3).collect::<Vec<_>>().join("/");
+        let to = Url::parse(&base).ok().and_then(|url| {
+            let host = host_number(url.host(), host_count)?;
+            // Each member of a migration has a port of its own.
+            let installation = self.hosts[host].installation.as_ref();
+            let is_open = installation.is_none_or(|it| it.member.peer_urls.contains(&url));
+            (is_open && self.host_states[host].is_addressable(has_host_name(&url))).then_some(host)
+        });
+        let rng = &mut self.rngs.network.next(process.host, to, Traffic::Call);
+        let (delay, _) = self.network.delay(rng);
+        if is_members_call(&request) {
+            self.oracles.on_members_call(process.host, call);
+        } else if request.url.ends_with("/version") {
+            self.oracles.on_version_call(process.host);
+        } else if let Some(leases) = renewed_leases(&request)
+            && let Some(status) = self.hosts[process.host].node().and_then(Machine::raft_status)
+        {
+            for lease in leases {
+                self.oracles.v3().renewals.on_forward(process.host, lease, call, status.term);
+            }
+        }
+        let request = Box::new(request);
+        self.queue.push(self.time + delay, Event::Call { from: process, to, call, request });
+    }
+
+    /// Delivers a call to its server, unless it fails on the way there or back.
+    pub(super) fn serve_call(
+        &mut self,
+        from: Process,
+        to: Option<usize>,
+        call: CallId,
+        request: &Call,
+    ) {
+        let rng = &mut self.rngs.network.next(to, from.host, Traffic::Call);
+        let (delay, _) = self.network.delay(rng);
+        let timeout = u64::try_from(request.timeout.as_nanos()).unwrap_or(u64::MAX / 4);
+        let lost = self.is_call_lost(rng);
+        let cut = to.is_some_and(|to| self.network.is_cut(from.host, to))
+            || to.is_some_and(|to| self.network.is_cut(to, from.host));
+        let resets = lost && is_discovery(request) && delay <= timeout;
+        let (result, delay) = if resets && rng.coin() {
+            self.stats.http_failed += 1;
+            (Err("connection reset".to_owned()), delay)
+        } else if lost || cut || delay > timeout {
+            self.stats.http_failed += 1;
+            (Err("timed out".to_owned()), timeout)
+        } else if is_discovery(request) {
+            let is_response_lost = self.is_call_lost(rng);
+            return self.serve_discovery(from, call, request, delay, is_response_lost);
+        } else {
+            match self.serve_at(from, to, call, request) {
+                Err(cause) => (Err(cause), delay),
+                Ok(Some(response)) => (Ok(response), delay),
+                // If the deferred response arrives first, the caller ignores this timeout.
+                Ok(None) => (Err("timed out".to_owned()), timeout),
+            }
+        };
+        self.finish_call(from, call, result, delay);
+    }
+
+    /// Schedules the result of a call for the node that made it.
+    pub(super) fn finish_call(
+        &mut self,
+        caller: Process,
+        call: CallId,
+        result: Result<CallResponse, String>,
+        delay: u64,
+    ) {
+        let input = Box::new(Input::Http { call, result });
+        self.queue.push(self.time + delay, Event::Input(caller, input));
+    }
+
+    pub(super) fn is_call_lost(&self, rng: &mut MessageRng) -> bool {
+        self.healthy.is_none() && rng.hit_ppm(self.options.http_fail_ppm)
+    }
+
+    /// Delivers a call to the discovery service. If `lost`, the response does not arrive.
+    fn serve_discovery(
+        &mut self,
+        from: Process,
+        call: CallId,
+        request: &Call,
+        delay: u64,
+        lost: bool,
+    ) {
+        let timeout = u64::try_from(request.timeout.as_nanos()).unwrap_or(u64::MAX / 4);
+        let (result, result_delay) = match self.discovery.serve(request) {
+            Handled::Ready(response, late_ms) if !lost && delay + late_ms * MS <= timeout => {
+                (Ok(response), delay + late_ms * MS)
+            }
+            Handled::Ready(..) | Handled::Lost => (Err("timed out".to_owned()), timeout),
+            Handled::Pending(number) => {
+                self.long_polls.insert(number, (from, call));
+                // If a response arrives first, the node ignores this timeout.
+                (Err("timed out".to_owned()), timeout)
+            }
+        };
+        for (number, response) in self.discovery.take_ready() {
+            if let Some((poller, poll)) = self.long_polls.remove(&number) {
+                self.finish_call(poller, poll, Ok(response), delay);
+            }
+        }
+        self.finish_call(from, call, result, result_delay);
+    }
+
+    /// Serves a call at the peer port of a host. Returns `None` if the response comes later.
+    fn serve_at(
+        &mut self,
+        from: Process,
+        to: Option<usize>,
+        call: CallId,
+        request: &Call,
+    ) -> Result<Option<CallResponse>, String> {
+        let to = to.ok_or("no such host")?;
+        match self.hosts[to].running.as_ref().filter(|running| running.listening) {
+            None => return Err("connection refused".to_owned()),
+            Some(running) if running.paused.is_some() => return Err("timed out".to_owned()),
+            Some(_) => self.handshake(from.host, to)?,
+        }
+        let process = self.process_on(to).ok_or("connection reset")?;
+        let new_call = |query| {
+            let (head, body) = (request_head(request), request.body.clone());
+            PeerCall { from, call, head, body, query }
+        };
+        let direct = new_call(PeerQuery::Direct);
+        if self.hosts[to].etcd().is_some() {
+            let (head, body) = (direct.head.clone(), direct.body.clone());
+            let id = self.suspend_peer_call(process, direct);
+            self.deliver_to_etcd(process, EtcdInput::Route { id, head, body });
+            return Ok(None);
+        }
+        let view = self.hosts[to].view().ok_or("connection reset")?;
+        if let Some(leases) = renewal_batch(request) {
+            self.stats.renewal_batches += u64::from(leases.len() > 1);
+            for (request, renewal) in BatchedRenewal::split(leases) {
+                self.submit_peer_call(process, new_call(PeerQuery::Renewal(renewal)), request);
+            }
+            return Ok(None);
+        }
+        let step = if let Some(lease) = lease_query(request) {
+            RouteStep::Ask(Request::V3(Box::new(lease.node_request())), PeerQuery::Lease(lease))
+        } else if let Some(step) = self.serve_mixed(&direct.head, &direct.body, view) {
+            step
+        } else if peer::requests_quorum_check(&direct.head, view) {
+            RouteStep::Ask(Request::Confirm, PeerQuery::Members)
+        } else {
+            if is_members_call(request) && self.process_on(from.host) == Some(from) {
+                self.oracles.on_members_reply(from.host, call, view);
+            }
+            let reply = peer::handle(&direct.head, view, WallTime::default());
+            RouteStep::Reply(reply.unwrap_or_else(not_found))
+        };
+        match step {
+            RouteStep::Reply(reply) => {
+                self.count_mixed_call(&direct, to, reply.status);
+                Ok(Some(to_response(reply)))
+            }
+            RouteStep::Ask(request, query) => {
+                self.submit_peer_call(process, PeerCall { query, ..direct }, request);
+                Ok(None)
+            }
+        }
+    }
+
+    /// Keeps a peer's call until the process responds to the returned ID.
+    fn suspend_peer_call(&mut self, process: Process, peer_call: PeerCall) -> ClientId {
+        let id = self.next_request_id();
+        if let Some(running) = self.hosts[process.host].process(process) {
+            running.peer_calls.insert(id, peer_call);
+        }
+        id
+    }
+
+    /// Passes a peer's call to the node of a member.
+    fn submit_peer_call(&mut self, process: Process, peer_call: PeerCall, request: Request) {
+        let id = self.suspend_peer_call(process, peer_call);
+        self.deliver_input(process, Input::Client { id, request });
+    }
+
+    /// Continues a peer's call with the node's response.
+    pub(super) fn reply_to_peer(
+        &mut self,
+        mut call: PeerCall,
+        responder: Process,
+        response: &Response,
+    ) {
+        let Some(view) = self.hosts[responder.host].process(responder).and_then(|r| r.view.clone())
+        else {
+            return;
+        };
+        let reply = match std::mem::replace(&mut call.query, PeerQuery::Direct) {
+            PeerQuery::Lease(lease) => lease.reply_with_keys(&call.body, response, &view),
+            PeerQuery::Renewal(renewal) => {
+                let Some(reply) = renewal.finish(response) else { return };
+                reply
+            }
+            PeerQuery::Members => {
+                if self.process_on(call.from.host) == Some(call.from) {
+                    self.oracles.on_members_reply(call.from.host, call.call, &view);
+                }
+                peer::quorum_check_reply(&view, response)
+            }
+            query @ (PeerQuery::Authorization | PeerQuery::Promotion) => {
+                let is_authorized = matches!(query, PeerQuery::Promotion);
+                match self.continue_promotion(responder, &call, is_authorized, response, &view) {
+                    Ok(RouteStep::Reply(reply)) | Err(reply) => reply,
+                    Ok(RouteStep::Ask(request, query)) => {
+                        // The node is still handing over its outputs, so the request is queued.
+                        let id = self.suspend_peer_call(responder, PeerCall { query, ..call });
+                        let input = Box::new(Input::Client { id, request });
+                        return self.queue.push(self.time, Event::Input(responder, input));
+                    }
+                }
+            }
+            PeerQuery::Direct => unreachable!("the node has not got this call"),
+        };
+        self.respond_to_peer(&call, responder.host, to_response(reply));
+    }
+
+    /// Sends the deferred response to a peer's call.
+    pub(super) fn respond_to_peer(
+        &mut self,
+        call: &PeerCall,
+        server: usize,
+        response: CallResponse,
+    ) {
+        self.count_mixed_call(call, server, response.status);
+        let rng = &mut self.rngs.network.next(server, call.from.host, Traffic::Call);
+        let (delay, _) = self.network.delay(rng);
+        if !self.is_call_lost(rng) && !self.network.is_cut(server, call.from.host) {
+            self.finish_call(call.from, call.call, Ok(response), delay);
+        }
+    }
+
+    /// Resolves a node's DNS query.
+    pub(super) fn resolve(&mut self, process: Process, call: CallId, query: &DnsQuery) {
+        let (answer, wrong) = self.dns.resolve(process.host, query);
+        if let Some(running) = self.hosts[process.host].process(process) {
+            running.exit_reasons.on_lookup(wrong);
+        }
+        self.stats.names_wrong += u64::from(wrong);
+        let rng = &mut self.rngs.network.next(process.host, None, Traffic::Lookup);
+        let (delay, _) = self.network.delay(rng);
+        let latency = self.dns.latency(process.host, delay);
+        let input = Box::new(Input::Dns { call, answer });
+        self.queue.push(self.time + latency, Event::Input(process, input));
+    }
+}

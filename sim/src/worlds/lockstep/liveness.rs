@@ -1,0 +1,129 @@
+//! The liveness phase of the `lockstep` world. At first the clients send nothing: the leader must
+//! establish the commit index by itself.
+
+use quorate_core::Node;
+use quorate_core::base::time::Now;
+use quorate_core::interface::View;
+
+use super::{Event, MS, World};
+use crate::report::Violation;
+use crate::report::record::{Actor, Traced};
+use crate::workloads::Workload;
+use crate::worlds::hosts::liveness::{self, Liveness};
+
+/// The interval between convergence checks.
+const POLL_INTERVAL: u64 = 50 * MS;
+
+impl Liveness for World {
+    type Node = Node;
+
+    fn resume_host(&mut self, host: usize) {
+        if let Some(process) = self.process_on(host) {
+            self.resume(process);
+        }
+    }
+
+    fn abort_requests(&mut self) {
+        self.abort_v2_requests();
+        self.abort_v3_requests();
+    }
+
+    fn inspect<T>(&self, host: usize, f: impl FnOnce(&Node, Option<&View>) -> T) -> Option<T> {
+        Some(f(self.hosts[host].node()?, self.hosts[host].view()))
+    }
+
+    fn now(&self, host: usize) -> Now {
+        self.hosts[host].clock.now(self.time)
+    }
+
+    fn check_converged(&mut self, host: usize) -> Result<(), Violation> {
+        self.hosts[host].node().map_or(Ok(()), |node| self.oracles.on_converged(host, node))
+    }
+
+    fn workloads(&mut self) -> &mut Vec<Box<dyn Workload>> {
+        &mut self.workloads
+    }
+
+    fn progress(&self) -> (bool, bool) {
+        (self.write_acknowledged, self.has_pending_request())
+    }
+
+    fn missing_event(&self) -> Option<String> {
+        self.missing_event()
+    }
+}
+
+impl World {
+    /// Ends the faults, and starts the liveness phase.
+    pub(super) fn begin_liveness(&mut self) {
+        let Some(healthy) = liveness::begin(self) else {
+            self.finish_v3(&[]);
+            self.done = true;
+            return;
+        };
+        self.recorder.record(self.time, Actor::World, || Traced::LivenessBegin(healthy.clone()));
+        self.liveness_since = self.time;
+        self.healthy = Some(healthy.clone());
+        self.clients_paused = true;
+        // Without writers of the v2 API, only `unmet_v3` demands a write.
+        self.write_acknowledged |= !self.options.writes_v2() && self.options.writes_v3();
+        liveness::heal(self, &healthy);
+        self.abort_requests();
+        self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);
+    }
+
+    /// Ends the run if the quorum has converged, or has run out of time.
+    pub(super) fn check_liveness(&mut self) {
+        if let Some(healthy) = self.healthy.as_mut().filter(|_| self.options.extra > 0) {
+            self.host_states.retain_members(healthy, &self.oracles);
+        }
+        let Some(healthy) = self.healthy.clone() else { return };
+        // A leader notices its hung disk only at a write.
+        let may_hang = self.stats.lasting_faults > 0;
+        if self.clients_paused && (may_hang || self.leader_has_committed(&healthy)) {
+            self.clients_paused = false;
+            for client in 0..self.clients.len() {
+                self.send_request(client);
+            }
+            self.send_all_v3();
+        }
+        self.wake_idle_v3();
+        match self.unmet_condition(&healthy) {
+            None => {
+                liveness::finish(self, &healthy);
+                self.finish_v3(&healthy);
+                if !self.done && !self.begin_divergence(&healthy) {
+                    self.run_operations(&healthy);
+                    self.done = true;
+                }
+            }
+            Some(why) if self.time > self.liveness_since + self.options.liveness_ms * MS => {
+                liveness::time_out(self, &healthy, &why);
+                self.done = true;
+            }
+            Some(_) => self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness),
+        }
+    }
+
+    /// Whether one of these hosts is the leader and has committed an entry of its own term.
+    fn leader_has_committed(&self, healthy: &[usize]) -> bool {
+        let committed_log = self.oracles.committed_log();
+        let last = committed_log.get(committed_log.last_index()).map(|entry| entry.term);
+        let running = |host: &usize| self.hosts[*host].running.as_ref();
+        last.is_some()
+            && healthy.iter().filter_map(running).any(|running| running.leader_term == last)
+    }
+
+    /// Describes the first liveness condition that the quorum does not meet yet.
+    fn unmet_condition(&mut self, healthy: &[usize]) -> Option<String> {
+        if !self.clients_paused {
+            let unmet = liveness::unmet_condition(self, healthy).or_else(|| self.unmet_v3(healthy));
+            let overdue = |host: &usize| {
+                self.oracles.overdue_task(*host, self.hosts[*host].view()?, healthy.len())
+            };
+            return unmet.or_else(|| healthy.iter().find_map(overdue));
+        }
+        let quorum = liveness::statuses(self, healthy);
+        Some(format!("no leader has committed an entry without requests of clients: {quorum:?}"))
+    }
+}

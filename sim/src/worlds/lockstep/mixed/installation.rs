@@ -1,0 +1,121 @@
+//! Installs members of either implementation on hosts, and removes them.
+
+use quorate_core::Config;
+use quorate_core::base::id::{ClusterId, LogOwner};
+use quorate_core::base::member::Member;
+use quorate_core::base::time::Duration;
+use quorate_core::raft::RaftSettings;
+
+use crate::environment::disk::FileSystem;
+use crate::environment::etcd::{EtcdSettings, EtcdState, EtcdStorage, Implementation};
+use crate::environment::members::{FirstStart, config};
+use crate::options::Options;
+use crate::scenario::plan::Crash;
+use crate::worlds::hosts::{HostState, Hosts as _};
+use crate::worlds::lockstep::World;
+use crate::worlds::lockstep::host::Installation;
+
+/// A new data directory of etcd. A joining member has no `founders`.
+pub(super) fn new_directory(options: &Options, founders: &[Member]) -> EtcdStorage {
+    EtcdStorage::new(EtcdState::new(options.etcd_release(), options.election_ms), founders)
+}
+
+impl Installation {
+    pub(super) fn etcd_settings(&self, options: &Options) -> EtcdSettings {
+        EtcdSettings {
+            raft: RaftSettings {
+                id: self.member.id,
+                heartbeat_interval: Duration::from_millis(options.heartbeat_ms),
+                election_timeout: Duration::from_millis(options.election_ms),
+            },
+            member: self.member.clone(),
+            cluster_id: self.cluster,
+            peers: self.peers.clone(),
+            snapshot_count: options.snapshot_count,
+            catch_up_entries: options.catch_up_entries,
+        }
+    }
+
+    /// The flags that `etcdctl member add` prints. A takeover keeps those of etcd.
+    pub(crate) fn config(&self, options: &Options, host: usize, entropy: [u8; 32]) -> Config {
+        let Self { member, peers, takes_over, .. } = self;
+        let item = |member: &Member| format!("{}={}", member.name, member.peer_urls[0]);
+        let list = peers.iter().chain([member]).map(item).collect::<Vec<_>>().join(",");
+        let first_start = FirstStart::Join { list, auto: false };
+        let mut config = config(options, host, host, &first_start, entropy);
+        config.name.clone_from(&member.name);
+        config.listen_peer_urls.clone_from(&member.peer_urls);
+        config.first_start = config
+            .first_start
+            .flag("initial-advertise-peer-urls", member.peer_urls[0].as_str())
+            .flag("migrate-from-etcd", takes_over.to_string());
+        // Short enough that sessions need renewals.
+        config.v3.session_ttl = Duration::from_secs(20);
+        config
+    }
+}
+
+impl World {
+    /// Installs a member of etcd that founds the cluster with the `listed` members.
+    pub(crate) fn install_founder(&mut self, host: usize, member: Member, listed: &[Member]) {
+        let cluster = ClusterId::derive(listed.iter().map(|member| member.id));
+        let peers = listed.iter().filter(|peer| peer.id != member.id).cloned().collect();
+        let implementation = Implementation::Etcd;
+        self.install(
+            host,
+            Installation { implementation, member, cluster, peers, takes_over: false },
+        );
+        self.hosts[host].etcd_storage = Some(new_directory(&self.options, listed));
+    }
+
+    /// Sets up a member on a vacant host, and starts it soon.
+    pub(crate) fn install(&mut self, host: usize, installation: Installation) {
+        let Installation { implementation, member, takes_over, .. } = &installation;
+        if let Some(mixed) = &mut self.mixed {
+            mixed.oracles.on_install(member.id, *implementation);
+        }
+        let joins_at = (!takes_over).then(|| member.peer_urls[0].clone());
+        self.host_states[host] = HostState::of_member(member.id, joins_at);
+        self.hosts[host].installation = Some(installation);
+        if let Some(healthy) = self.healthy.as_mut().filter(|healthy| !healthy.contains(&host)) {
+            healthy.push(host);
+        }
+        let delay_us = self.rngs.hosts.below(300_000);
+        self.schedule_start(host, delay_us);
+    }
+
+    /// Stops etcd on a host, and starts Quorate on its directory.
+    pub(crate) fn take_over(&mut self, number: usize) {
+        self.kill_process(number, Crash::Kill);
+        let host = &mut self.hosts[number];
+        let (Some(storage), Some(etcd)) = (host.etcd_storage.take(), host.installation.take())
+        else {
+            return;
+        };
+        let mut files = FileSystem::default();
+        files.make_dir("member/snap");
+        files.make_dir("member/wal");
+        let owner = LogOwner { member: etcd.member.id, cluster: etcd.cluster };
+        for (path, content) in storage.files(owner) {
+            let file = files.create(&path).expect("the directory is empty");
+            files.write(file, 0, content).expect("the directory has space");
+            files.sync(file);
+            files.close(file);
+        }
+        for dir in ["", "member", "member/snap", "member/wal"] {
+            files.sync_dir(dir);
+        }
+        host.disk.replace(files);
+        let implementation = Implementation::Quorate;
+        self.install(number, Installation { implementation, takes_over: true, ..etcd });
+    }
+
+    /// Kills the process of a removed member, and deletes its data.
+    pub(crate) fn uninstall(&mut self, number: usize) {
+        self.kill_process(number, Crash::Kill);
+        self.host_states[number] = HostState::default();
+        let host = &mut self.hosts[number];
+        host.disk.replace(FileSystem::default());
+        (host.installation, host.etcd_storage, host.is_taking_over) = (None, None, false);
+    }
+}

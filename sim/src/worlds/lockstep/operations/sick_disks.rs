@@ -1,0 +1,171 @@
+//! Lasting disk faults in a converged cluster, while one client writes and another renews a lease.
+//!
+//! If a minority of the disks hangs, is slow or is full, the other members must serve. If all disks
+//! are equally slow, leadership must stay in place. In both cases the lease must survive.
+
+use quorate_core::interface::v3::{NodeRequest, NodeResponse, WriteRequest};
+use quorate_core::interface::{Input, Request, Response};
+use quorate_core::proto::lease::LeaseGrantRequest;
+use quorate_core::proto::log::Proposal;
+use quorate_core::state::v2::store::Verb;
+
+use super::{Failure, Operator};
+use crate::workloads::request;
+use crate::workloads::v3::V3Op;
+use crate::worlds::hosts::Hosts as _;
+use crate::worlds::lockstep::MS;
+
+/// No other client uses this lease ID.
+const LEASE: i64 = 0x51c4_d15c;
+const TTL_S: i64 = 3;
+
+/// How long before the lease would expire the fault begins. The first renewal follows a tick later.
+const MARGIN: u64 = 450 * MS;
+const TICK: u64 = 100 * MS;
+const TICKS_PER_RENEWAL: u64 = 5;
+
+/// The duration of the fault, in election timeouts.
+const FAULT_TIMEOUTS: u64 = 20;
+
+/// The longest outage, in election timeouts.
+const OUTAGE_TIMEOUTS: u64 = 3;
+
+/// The round trips that should fit into an election timeout, by etcd's tuning guide.
+const MIN_ROUND_TRIPS: u64 = 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DiskFault {
+    Hung,
+    Slow,
+    Full,
+    AllSlow,
+}
+
+impl Operator<'_> {
+    pub(super) fn survive_sick_disks(&mut self) -> Result<(), Failure> {
+        let (fault, sick) = self.choose_fault()?;
+        let is_usable = |host: &usize| fault == DiskFault::AllSlow || !sick.contains(host);
+        let via = self.pick(&self.voters().into_iter().filter(is_usable).collect::<Vec<_>>());
+        let has_lease = self.grant_lease(via)?;
+        if self.was_disturbed() {
+            return Err(Failure::Inconclusive);
+        }
+        self.expects_elections = true;
+        self.world.stats.lasting_faults = 1;
+        self.set_fault(&sick, Some(fault));
+        self.run_clients(via, has_lease, fault, &sick)?;
+        self.set_fault(&sick, None);
+        self.await_replication(via)
+    }
+
+    /// Draws a fault, and as many hosts as the cluster can spare. Most include the leader.
+    fn choose_fault(&mut self) -> Result<(DiskFault, Vec<usize>), Failure> {
+        let majority =
+            self.view(self.hosts[0])?.cluster.iter().filter(|it| !it.learner).count() / 2 + 1;
+        let mut sick = self.voters();
+        self.rng.shuffle(&mut sick);
+        if self.rng.below(4) > 0 {
+            sick.sort_by_key(|host| !self.world.is_leader(*host));
+        }
+        sick.truncate(sick.len().saturating_sub(majority));
+        use DiskFault::{AllSlow, Full, Hung, Slow};
+        Ok(match self.pick(&[Hung, Hung, Slow, Full, AllSlow]) {
+            fault if fault != AllSlow && !sick.is_empty() => (fault, sick),
+            _ => (AllSlow, self.hosts.clone()),
+        })
+    }
+
+    /// Grants the lease if the cluster serves v3, and waits until it has nearly expired.
+    fn grant_lease(&mut self, via: usize) -> Result<bool, Failure> {
+        if !self.view(via)?.has_v3 {
+            return Ok(false);
+        }
+        let until = self.world.time + TTL_S.unsigned_abs() * 1000 * MS - MARGIN;
+        let grant = Proposal::LeaseGrant(LeaseGrantRequest { id: LEASE, ttl: TTL_S });
+        let grant = Request::V3(Box::new(NodeRequest::Write(WriteRequest::internal(grant))));
+        let response = self.request(via, grant)?;
+        self.world.oracles.v3().on_request(&V3Op::KeepAlive(LEASE));
+        self.sleep(until.checked_sub(self.world.time).ok_or(Failure::Inconclusive)?)?;
+        Ok(matches!(response, Response::V3(NodeResponse::Written { .. })))
+    }
+
+    fn set_fault(&mut self, hosts: &[usize], fault: Option<DiskFault>) {
+        let timeout = self.world.options.election_ms * MS;
+        for &host in hosts {
+            let is_slow = matches!(fault, Some(DiskFault::Slow | DiskFault::AllSlow));
+            self.world.hosts[host].slow_sync = is_slow.then_some(timeout * 3 / 2);
+            self.world.set_full(host, fault == Some(DiskFault::Full));
+            if fault == Some(DiskFault::Hung) {
+                self.world.stall(host, timeout * FAULT_TIMEOUTS / 1000);
+            }
+        }
+    }
+
+    fn run_clients(
+        &mut self,
+        via: usize,
+        has_lease: bool,
+        fault: DiskFault,
+        sick: &[usize],
+    ) -> Result<(), Failure> {
+        let timeout = self.world.options.election_ms * MS;
+        let round_trip = 2 * self.world.options.delay_mean_us * 1000;
+        let (start, term) = (self.world.time, self.view(via)?.term);
+        // A leader may try each full member before it finds a successor.
+        let (value_bytes, attempts) =
+            if fault == DiskFault::Full { (2000, sick.len()) } else { (1, 0) };
+        // As in production, a leader retains many such entries. Otherwise snapshots would overtake
+        // the writes, which then time out.
+        let value_bytes = if self.has_low_retention() { value_bytes.min(50) } else { value_bytes };
+        let max_outage = timeout * (OUTAGE_TIMEOUTS + attempts as u64);
+        let write = Request::Keys(request(Verb::Put, "/1/ops/sick", &"x".repeat(value_bytes)));
+        let (mut sent_at, mut written_at) = (start, start);
+        self.submit(via, write.clone());
+        for tick in 0..timeout * FAULT_TIMEOUTS / TICK {
+            self.sleep(TICK)?;
+            let (now, view) = (self.world.time, self.view(via)?);
+            if has_lease && tick % TICKS_PER_RENEWAL == 0 {
+                self.renew_lease(via);
+            }
+            let response = self.world.operator_request.as_mut().and_then(|(_, it)| it.take());
+            if matches!(response, Some(Response::Keys { result: Ok(_), .. })) {
+                written_at = now;
+            }
+            if response.is_some() || now >= sent_at + timeout {
+                sent_at = now;
+                self.submit(via, write.clone());
+            }
+            let has_sick_leader = sick.iter().any(|host| self.world.is_leader(*host));
+            let problem = match fault {
+                _ if has_lease && view.keys.lease(LEASE).is_none() => "a renewed lease has expired",
+                // The leader cannot know that the first slow operation is slow everywhere.
+                DiskFault::AllSlow if view.term > term + 1 => "leadership circles",
+                DiskFault::AllSlow => continue,
+                _ if now > written_at + max_outage => "the majority acknowledges no writes",
+                _ if fault == DiskFault::Full || !has_sick_leader || now <= start + max_outage => {
+                    continue;
+                }
+                // The leader compares its disk with its commits, and these include a round trip.
+                DiskFault::Slow if round_trip * MIN_ROUND_TRIPS > timeout => {
+                    self.world.stats.slow_leaders = 1;
+                    continue;
+                }
+                _ => "one of them leads",
+            };
+            let elapsed = (now - start) / MS;
+            return Err(Failure::Wrong(format!(
+                "{problem}, {elapsed} ms after the fault {fault:?} of the disks {sick:?}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Like etcd's client, this one does not wait for the previous response.
+    fn renew_lease(&mut self, via: usize) {
+        let id = self.world.next_request_id();
+        let request = Request::V3(Box::new(NodeRequest::KeepAlive(LEASE)));
+        if let Some(process) = self.world.process_on(via) {
+            self.world.deliver_input(process, Input::Client { id, request });
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The `migration` world: a cluster of etcd members with v3 data moves to Quorate, and back.
+//!
+//! It runs on the driver, hosts, transport and faults of [`lockstep`](super::lockstep), where a
+//! process is either a Quorate node or the model of an etcd member. This module adds the operator,
+//! and clients that speak the v3 API to both.
+
+mod clients;
+mod liveness;
+mod operator;
+mod workload;
+
+use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
+use quorate_core::base::id::ClientId;
+
+use super::lockstep::{EventQueue, MS, MixedCluster, Process, World};
+use crate::oracles::migration::MigrationOracles;
+use crate::report::Report;
+use crate::report::record::Recorder;
+use crate::scenario::Scenario;
+use clients::Client;
+use operator::Operator;
+
+/// How often the operator looks at the cluster.
+const TICK: u64 = 100 * MS;
+
+/// A scheduled event of the operator or a client.
+enum Event {
+    Tick,
+    /// A client sends its next request.
+    Send(usize),
+    /// A request reaches a process, with the client's token.
+    Request(Process, ClientId, Option<String>, Box<RpcRequest>),
+    /// A client receives the response to a request, or times out.
+    Response(ClientId, Box<Result<RpcResponse, Status>>),
+}
+
+/// A phase of a run. `since` is the time at which it began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// Faults are injected.
+    Safety,
+    /// The operator completes the route.
+    Operating {
+        since: u64,
+    },
+    /// A client must see a new write acknowledged.
+    Writing {
+        since: u64,
+    },
+    /// The clients are idle.
+    Converging {
+        since: u64,
+    },
+    Done,
+}
+
+/// The operator and the clients of one run.
+struct Migration<'a> {
+    world: &'a mut World,
+    queue: EventQueue<Event>,
+    clients: Vec<Client>,
+    operator: Operator,
+    phase: Phase,
+}
+
+/// Runs a scenario to its end, or to the first violation, and records it if `record`.
+pub(crate) fn run(scenario: &Scenario, record: bool) -> Report {
+    let Scenario { seed, options, .. } = scenario;
+    let (clients, operator) = (Client::all(options), Operator::new(options, *seed));
+    World::with_etcd(scenario.clone(), Recorder::new(record)).run_with(|world| {
+        let (queue, phase) = (EventQueue::new(), Phase::Safety);
+        Migration { world, queue, clients, operator, phase }.run();
+    })
+}
+
+impl Migration<'_> {
+    fn run(&mut self) {
+        self.found_cluster();
+        self.start_clients();
+        self.schedule(0, Event::Tick);
+        while self.phase != Phase::Done && self.world.run_event() {
+            while let Some(event) = self.queue.pop_due(self.world.time) {
+                self.dispatch(event);
+            }
+            for (id, result) in std::mem::take(&mut self.mixed().results) {
+                self.respond_to_client(id, result);
+            }
+        }
+    }
+
+    fn dispatch(&mut self, event: Event) {
+        match event {
+            Event::Tick => {
+                self.schedule(TICK, Event::Tick);
+                self.operate();
+                self.advance_phase();
+            }
+            Event::Send(client) => self.send_next_request(client),
+            Event::Request(process, ..) if self.world.hosts[process.host].is_paused() => {
+                self.schedule(10 * MS, event);
+            }
+            Event::Request(process, id, token, request) => {
+                self.world.deliver_rpc(process, id, token, *request);
+            }
+            Event::Response(id, result) => self.finish_request(id, &result),
+        }
+    }
+
+    fn schedule(&mut self, after: u64, event: Event) {
+        self.queue.push(self.world.time + after, event);
+        self.world.set_timer(after);
+    }
+
+    const fn mixed(&mut self) -> &mut MixedCluster {
+        self.world.mixed.as_mut().expect("the world has members of etcd")
+    }
+
+    const fn oracles(&self) -> &MigrationOracles {
+        &self.world.mixed.as_ref().expect("the world has members of etcd").oracles
+    }
+
+    const fn has_faults(&self) -> bool {
+        matches!(self.phase, Phase::Safety)
+    }
+}

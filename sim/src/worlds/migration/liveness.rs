@@ -1,0 +1,72 @@
+//! The phases of a `migration` run. Once the faults have ended, the operator must complete the
+//! route, a write must succeed, all leases must expire, and all members must converge.
+
+use super::{Migration, Phase};
+use crate::oracles::health::stale_problem;
+use crate::oracles::migration::Observed;
+use crate::report::Violation;
+use crate::worlds::lockstep::MS;
+
+impl Migration<'_> {
+    pub(super) fn on_write_acknowledged(&mut self, called: u64) {
+        if matches!(self.phase, Phase::Writing { since } if called >= since) {
+            self.phase = Phase::Converging { since: self.world.time };
+        }
+    }
+
+    pub(super) fn advance_phase(&mut self) {
+        let (since, unmet) = match self.phase {
+            Phase::Safety if self.world.time >= self.world.options.safety_ms * MS => {
+                self.phase = Phase::Operating { since: self.world.time };
+                return self.world.end_all_faults();
+            }
+            Phase::Safety | Phase::Done => return,
+            Phase::Operating { since } => {
+                let Some(step) = self.operator.route.front() else {
+                    return self.phase = Phase::Writing { since: self.world.time };
+                };
+                (since.max(self.operator.since), format!("the operator is stuck at {step:?}"))
+            }
+            Phase::Writing { since } => (since, "no write was acknowledged".to_owned()),
+            Phase::Converging { since } => match self.converge() {
+                Ok(()) => return self.phase = Phase::Done,
+                Err(unmet) => (since, unmet),
+            },
+        };
+        if self.world.time > since + self.world.options.liveness_ms * MS {
+            let down = self.world.hosts.iter().filter(|host| host.raft().is_none());
+            let exits: Vec<_> = down.filter_map(|host| host.last_exit.as_ref()).collect();
+            let detail = format!("{unmet}; exits: {exits:?}");
+            self.world.fail(Violation::liveness("liveness", detail));
+        }
+    }
+
+    /// Makes the last checks, if all members have applied the whole log.
+    ///
+    /// # Errors
+    /// Describes a condition that is not met yet.
+    fn converge(&mut self) -> Result<(), String> {
+        let commit = self.oracles().commit_index();
+        let mut states = Vec::new();
+        for (number, host) in self.world.hosts.iter().enumerate() {
+            let state = match host.etcd() {
+                _ if host.installation.is_none() => continue,
+                Some(member) => Some(Observed::Etcd(member.state())),
+                _ => host.view().filter(|view| view.ready).map(Observed::Quorate),
+            };
+            let state = state.filter(|state| state.applied() == commit);
+            let state = state.ok_or_else(|| format!("n{number} has not applied entry {commit}"))?;
+            if let Some(lease) = state.keys().leases().next() {
+                return Err(format!("lease {} has not expired", lease.id()));
+            }
+            if let Some(problem) = host.view().and_then(|view| stale_problem(number, view)) {
+                return Err(problem);
+            }
+            states.push((number, state));
+        }
+        if let Err(violation) = self.oracles().on_converged(&states) {
+            self.world.fail(violation);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,92 @@
+//! The liveness phase of `world`.
+
+use quorate_core::Node;
+use quorate_core::base::time::Now;
+use quorate_core::interface::View;
+
+use super::{Event, MS, WorldState};
+use crate::report::Violation;
+use crate::report::record::{Actor, Traced};
+use crate::workloads::Workload;
+use crate::worlds::hosts::liveness::{self, Liveness};
+
+/// The interval between convergence checks.
+const POLL_INTERVAL: u64 = 50 * MS;
+
+impl Liveness for WorldState {
+    type Node = Node;
+
+    fn resume_host(&mut self, host: usize) {
+        if let Some(process) = self.process_on(host) {
+            self.resume(process);
+        }
+    }
+
+    fn abort_requests(&mut self) {
+        for client in 0..self.clients.len() {
+            self.abort_request(client);
+        }
+        self.abort_v3_calls();
+    }
+
+    fn inspect<T>(&self, host: usize, f: impl FnOnce(&Node, Option<&View>) -> T) -> Option<T> {
+        let running = self.hosts[host].running.as_ref()?;
+        Some(f(&running.node(), running.view.as_deref()))
+    }
+
+    fn now(&self, host: usize) -> Now {
+        self.hosts[host].clock.now(Self::now(self))
+    }
+
+    fn check_converged(&mut self, host: usize) -> Result<(), Violation> {
+        let Some(running) = &self.hosts[host].running else { return Ok(()) };
+        self.oracles.on_converged(host, &*running.node())
+    }
+
+    fn workloads(&mut self) -> &mut Vec<Box<dyn Workload>> {
+        &mut self.workloads
+    }
+
+    fn progress(&self) -> (bool, bool) {
+        (self.write_acknowledged, self.clients.iter().any(|client| client.is_waiting()))
+    }
+
+    fn missing_event(&self) -> Option<String> {
+        self.missing_event()
+    }
+}
+
+impl WorldState {
+    /// Ends the faults, and starts the liveness phase.
+    pub(super) fn begin_liveness(&mut self) {
+        let Some(healthy) = liveness::begin(self) else {
+            self.finish_v3(&[]);
+            self.done = true;
+            return;
+        };
+        self.record(Actor::World, || Traced::LivenessBegin(healthy.clone()));
+        self.liveness_since = self.now();
+        self.healthy = Some(healthy.clone());
+        liveness::heal(self, &healthy);
+        self.begin_liveness_v3();
+        self.liveness_began.notify_waiters();
+        self.schedule(POLL_INTERVAL, Event::CheckLiveness);
+    }
+
+    /// Ends the run if the quorum has converged, or has run out of time.
+    pub(super) fn check_liveness(&mut self) {
+        let Some(healthy) = self.healthy.clone() else { return };
+        match liveness::unmet_condition(self, &healthy).or_else(|| self.unmet_v3(&healthy)) {
+            None => {
+                self.done = true;
+                liveness::finish(self, &healthy);
+                self.finish_v3(&healthy);
+            }
+            Some(why) if self.now() > self.liveness_since + self.options().liveness_ms * MS => {
+                liveness::time_out(self, &healthy, &why);
+                self.done = true;
+            }
+            Some(_) => self.schedule(POLL_INTERVAL, Event::CheckLiveness),
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Implements the driver's [`Platform`] with simulated machines.
+
+use std::future::Future;
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use madsim::runtime::NodeHandle;
+use quorate_core::base::dns::{self, DnsQuery};
+use quorate_core::base::time::Now;
+use quorate_core::base::tls::TlsRole;
+use quorate_core::base::url::{Scheme, Url};
+use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform};
+
+use super::sleep::Sleep;
+use super::tcp::{SimIncoming, SimListener, SimStream};
+use super::{Process, World, WorldState, disk};
+use crate::environment::members::{DISCOVERY_HOST, host_address, host_number};
+use crate::rng::Traffic;
+
+/// The machine, as one process sees it.
+#[derive(Clone)]
+pub(super) struct SimPlatform {
+    pub(super) world: World,
+    pub(super) process: Process,
+    pub(super) spawner: NodeHandle,
+    pub(super) dialer: Dialer,
+}
+
+impl SimPlatform {
+    pub(super) fn new(world: World, process: Process, spawner: NodeHandle) -> Self {
+        Self { world, process, spawner, dialer: Dialer::default() }
+    }
+
+    /// The host of a name or an address. The model of the discovery service runs on the clients'
+    /// host.
+    fn host_of(&self, name: &str) -> Option<usize> {
+        let state = self.world.lock();
+        match name {
+            DISCOVERY_HOST if state.options().has_real_service() => Some(state.discovery_host()),
+            DISCOVERY_HOST => Some(state.member_hosts),
+            _ => host_number(name, state.member_hosts),
+        }
+    }
+
+    /// The addresses that `name`, which belongs to `host`, resolves to. An address resolves to
+    /// itself.
+    fn addresses(&self, name: &str, host: usize, port: u16) -> Vec<SocketAddr> {
+        let dead = self.world.lock().options().dead_addresses > 0 && host % 2 == 1;
+        let dead = dead && name.parse::<IpAddr>().is_err();
+        let first = dead.then(|| dead_address(host));
+        let addresses = first.into_iter().chain([host_address(host)]);
+        addresses.map(|ip| SocketAddr::new(ip, port)).collect()
+    }
+}
+
+impl Platform for SimPlatform {
+    type Stream = SimStream;
+    type Pending = SimIncoming;
+    type Listener = SimListener;
+    type Sleep = Sleep;
+    type Disk = disk::DiskQueue;
+
+    fn now(&self) -> Now {
+        let state = self.world.lock();
+        state.hosts[self.process.host].clock.now(state.now())
+    }
+
+    fn sleep(&self, duration: Duration) -> Sleep {
+        let nanos = self.world.lock().sleep_nanos(self.process.host, duration);
+        Sleep::new(self.world.clone(), nanos)
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        drop(self.spawner.spawn(task));
+    }
+
+    async fn bind(&self, url: &Url, _: TlsRole) -> Result<Vec<SimListener>, ListenError> {
+        let refused = |cause: &str| ListenError::Address(format!("listen {url}: {cause}"));
+        if self.host_of(url.host()) != Some(self.process.host) {
+            return Err(refused("not an address of this machine"));
+        }
+        let tls = url.scheme() == Scheme::Https;
+        let bound = SimListener::new(&self.world, self.process, url.port(), tls);
+        let bound = bound.ok_or_else(|| refused("address already in use"))?;
+        Ok(vec![bound])
+    }
+
+    async fn connect(&self, to: &Endpoint, timeout: Duration) -> io::Result<SimStream> {
+        let not_found =
+            || io::Error::new(ErrorKind::NotFound, format!("{}: no such host", to.host));
+        let host = self.host_of(&to.host).ok_or_else(not_found)?;
+        let tls = to.scheme == Scheme::Https;
+        if self.world.lock().hosts[self.process.host].files.is_out_of_fds() {
+            return Err(io::Error::other("too many open files"));
+        }
+        let attempt = |at: SocketAddr| {
+            let to = (at.ip() != dead_address(host)).then_some(host);
+            let world = self.world.clone();
+            let id =
+                world.lock().with_tcp(|tcp, wire| tcp.dial(wire, self.process, to, at.port(), tls));
+            SimStream::connect(world, id)
+        };
+        let addresses = self.addresses(&to.host, host, to.port);
+        let connecting = self.dialer.connect(self, (&to.host, addresses), timeout, attempt);
+        let stream = connecting.await?;
+        if tls {
+            let verified = self.world.lock().certificates.verify(host, &to.host);
+            verified.map_err(|cause| io::Error::new(ErrorKind::InvalidData, cause))?;
+        }
+        Ok(stream)
+    }
+
+    async fn secure(&self, _: SimStream, to: &Endpoint, _: Duration) -> io::Result<SimStream> {
+        let message = format!("proxies are not simulated: {}", to.host);
+        Err(io::Error::new(ErrorKind::Unsupported, message))
+    }
+
+    async fn resolve(&self, query: DnsQuery) -> dns::DnsResult {
+        let (answer, latency) = self.world.lock().resolve(self.process, &query);
+        Sleep::new(self.world.clone(), latency).await;
+        answer
+    }
+
+    fn entropy(&self) -> [u8; 32] {
+        self.world.lock().rngs.hosts.seed()
+    }
+
+    async fn compute(&self, task: Task) -> TaskResult {
+        let latency = self.world.lock().compute_time();
+        Sleep::new(self.world.clone(), latency).await;
+        task.run()
+    }
+
+    fn disk(&self, reports: DiskReporter) -> disk::DiskQueue {
+        let (queue, worker) = disk::queue(self.world.clone(), self.process, reports);
+        self.spawn(worker);
+        queue
+    }
+}
+
+/// An additional address of a host, which never responds.
+fn dead_address(host: usize) -> IpAddr {
+    IpAddr::from([10, 1, 0, u8::try_from(host).expect("few hosts")])
+}
+
+impl WorldState {
+    /// How long the next computation outside the event loop takes, in nanoseconds.
+    fn compute_time(&mut self) -> u64 {
+        let max_delay = self.options().max_compute_time(self.healthy.is_some());
+        self.rngs.hosts.below(max_delay)
+    }
+
+    /// Resolves a query of a process. Also returns the latency, in nanoseconds.
+    fn resolve(&mut self, process: Process, query: &DnsQuery) -> (dns::DnsResult, u64) {
+        let (answer, wrong) = self.dns.resolve(process.host, query);
+        if let Some(running) = self.running(process) {
+            running.exit_reasons.on_lookup(wrong);
+        }
+        self.stats.names_wrong += u64::from(wrong);
+        let rng = &mut self.rngs.network.next(process.host, None, Traffic::Lookup);
+        let (delay, _) = self.network.delay(rng);
+        (answer, self.dns.latency(process.host, delay))
+    }
+}

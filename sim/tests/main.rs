@@ -1,0 +1,14 @@
+//! The tests of the simulator, in one binary so that it is linked once.
+
+mod command_line;
+mod digests;
+mod discovery;
+mod lockstep;
+mod migration;
+mod model;
+mod recordings;
+mod regressions;
+mod world;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
