@@ -1,8 +1,8 @@
 //! Fuzzes a whole simulated cluster, in a scenario that is derived from the input.
 
 use sim::options::Options;
-use sim::plan::Plan;
 use sim::scenario::Scenario;
+use sim::scenario::plan::Plan;
 use sim::worlds::WorldKind;
 
 /// How long faults last, in milliseconds: short, so that many scenarios are tried.

@@ -1,4 +1,4 @@
-//! Fuzzes command lines and environment variables, up to the decision of how to start.
+//! Fuzzes command lines, environment variables and YAML files, up to the decision of how to start.
 
 use quorate_core::base::error::Refusal;
 use quorate_core::config::arguments::{self, Arguments};
@@ -12,7 +12,7 @@ use crate::assert_explained;
 use crate::memory::with_alloc_limit;
 
 /// Each line is an argument, or a variable if it looks like `ETCD_…=…`. The whole input is
-/// also read as the manifest of a pod.
+/// also read as the manifest of a pod, and as a configuration file.
 pub fn run(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
     let is_variable = |line: &&str| line.starts_with("ETCD_") && line.contains('=');
@@ -25,6 +25,10 @@ pub fn run(input: &[u8]) {
     match EtcdSettings::from_manifest("etcd.yaml", input) {
         Ok(settings) => assess(&settings),
         Err(refusal) => assert_explained(&refusal),
+    }
+    let from_file = with_alloc_limit(input.len(), || Settings::new().from_file("etcd.yaml", input));
+    if let Err(refusal) = from_file.and_then(|(settings, _)| check_first_start(&settings)) {
+        assert_explained(&refusal);
     }
 
     let given = match with_alloc_limit(input.len(), || arguments::read(&args, flags::all())) {

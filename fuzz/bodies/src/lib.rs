@@ -4,6 +4,7 @@
 //! panic, parsed values round-trip, refusals have a hint, and memory is proportional to the input.
 
 pub mod backup;
+pub mod checkpoint;
 mod checksums;
 pub mod cluster;
 pub mod database;
@@ -12,14 +13,18 @@ pub mod etcd_log;
 pub mod flags;
 pub mod hpack;
 pub mod http;
+pub mod http1;
 pub mod http2;
 pub mod image;
 pub mod log;
 mod memory;
+pub mod metadata;
 pub mod peer;
+pub mod segment;
 pub mod tokens;
 pub mod urls;
 pub mod v3;
+pub mod websocket;
 
 use quorate_core::base::error::Refusal;
 
@@ -27,15 +32,20 @@ use quorate_core::base::error::Refusal;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets. Each has a corpus of the same name.
-pub const TARGETS: [Target; 15] = [
+pub const TARGETS: [Target; 20] = [
     ("flags", flags::run),
     ("urls", urls::run),
     ("discovery", discovery::run),
     ("http", http::run),
+    ("http1", http1::run),
+    ("websocket", websocket::run),
     ("hpack", hpack::run),
     ("http2", http2::run),
     ("peer", peer::run),
     ("log", log::run),
+    ("segment", segment::run),
+    ("checkpoint", checkpoint::run),
+    ("metadata", metadata::run),
     ("etcd_log", etcd_log::run),
     ("image", image::run),
     ("backup", backup::run),

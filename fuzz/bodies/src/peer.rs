@@ -1,9 +1,8 @@
-//! Fuzzes the decoders of the peer protocol: messages, entries, streams and JSON responses.
+//! Fuzzes the decoders of the peer protocol: messages, entries, streams, offers and JSON responses.
 
 use bytes::Bytes;
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::id::MemberId;
-use quorate_core::peer::hash;
 use quorate_core::peer::message::{PeerFrame, decode_message, encode_message};
 use quorate_core::peer::snapshot::SnapshotDecoder;
 use quorate_core::peer::state::{
@@ -11,6 +10,7 @@ use quorate_core::peer::state::{
     encode_snapshot,
 };
 use quorate_core::peer::stream::{MessageStreamDecoder, MsgAppStreamDecoder};
+use quorate_core::peer::{hash, offered_bytes};
 use quorate_core::state::cluster::json;
 use quorate_core::state::entry::check::reencode;
 use quorate_core::state::entry::conf_change::ConfChange;
@@ -57,6 +57,7 @@ pub fn run(input: &[u8]) {
         _ => {
             check_members(rest);
             check_hash(&data);
+            assert_ne!(with_alloc_limit(rest.len(), || offered_bytes(rest)), Some(0));
         }
     }
 }

@@ -1,9 +1,9 @@
-//! Fuzzes the decoders of v3 requests and of their gRPC and JSON streams.
+//! Fuzzes the decoders of v3 requests and responses, and of their gRPC and JSON streams.
 
 use bytes::Bytes;
 use quorate_core::api::v3::gzip::GzipMessage;
 use quorate_core::api::v3::json::Splitter;
-use quorate_core::api::v3::{RpcMethod, RpcRequest, Status, check, frame};
+use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse, Status, check, frame};
 
 use crate::memory::with_alloc_limit;
 
@@ -23,6 +23,9 @@ pub fn run(input: &[u8]) {
         let len = compressed.decompress().map(|message| message.len());
         assert!(len.is_err() || len == Ok(compressed.size()), "the announced size must be true");
     }
+    drop(with_alloc_limit(rest.len(), || {
+        RpcResponse::decode(method, Bytes::copy_from_slice(rest))
+    }));
     match kind % 4 {
         0 => check_request(rest.len(), || RpcRequest::decode(method, Bytes::copy_from_slice(rest))),
         1 => check_request(rest.len(), || RpcRequest::from_json(method, rest)),

@@ -9,11 +9,19 @@ use fuzz_bodies::TARGETS;
 const MUTATIONS: u64 = 300;
 
 /// One test for all targets, because allocations are counted for the whole process.
+/// `FUZZ_TARGET` selects targets, separated by commas.
 #[test]
 fn targets_pass_on_the_corpus_and_its_mutations() {
     let mutations =
         std::env::var("FUZZ_COPIES").map_or(MUTATIONS, |n| n.parse().expect("a number"));
+    let only = std::env::var("FUZZ_TARGET").ok();
+    for name in only.iter().flat_map(|only| only.split(',')) {
+        assert!(TARGETS.iter().any(|(target, _)| *target == name), "there is no target {name}");
+    }
     for (name, run) in TARGETS {
+        if only.as_ref().is_some_and(|only| !only.split(',').any(|it| it == name)) {
+            continue;
+        }
         let inputs = corpus(name);
         assert!(!inputs.is_empty(), "{name} has no corpus");
         for (file, input) in inputs {
