@@ -109,6 +109,7 @@ impl World {
 
 impl Operator<'_> {
     fn run(&mut self) -> Result<(), Failure> {
+        self.await_stalled_links()?;
         if self.world.options.operations == 0 {
             return self.survive_sick_disks();
         }
@@ -125,6 +126,15 @@ impl Operator<'_> {
         }
         self.duplicate_cluster()?;
         self.force_new_cluster()
+    }
+
+    /// A slow message of the safety phase holds up all later ones on its link. The cluster can
+    /// converge without a link between followers, but it is not healthy until that link works.
+    fn await_stalled_links(&mut self) -> Result<(), Failure> {
+        let processes = self.hosts.iter().filter_map(|it| self.world.hosts[*it].running.as_ref());
+        let last_arrival = processes.flat_map(|it| &it.peers).map(|link| link.last_at).max();
+        let delay = last_arrival.unwrap_or(0).saturating_sub(self.world.time);
+        if delay > self.world.options.election_ms * MS { self.sleep(delay) } else { Ok(()) }
     }
 
     /// Whether a fault of the safety phase has had a late effect.
