@@ -13,3 +13,12 @@ fn closed_pipe_ends_the_command_silently() {
         assert!(output.status.code() == Some(141) && output.stderr.is_empty(), "{output:?}");
     }
 }
+
+#[test]
+fn run_names_failed_seeds_last() {
+    // No cluster converges within a millisecond.
+    let arguments = "run --seeds 1 --first 1 --set LIVENESS_MS=1 --set safety_ms=1".split(' ');
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_sim")).args(arguments).output().expect("sim runs");
+    assert!(output.stdout.ends_with(b"FAILED: lockstep seed 1, by liveness\n"), "{output:?}");
+}

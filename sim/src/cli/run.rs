@@ -14,6 +14,7 @@ use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
 
 use super::CommandResult;
+use super::output::print_line;
 use super::progress::RunProgress;
 use super::settings::Overrides;
 
@@ -127,6 +128,7 @@ impl Run {
         let mut progress = RunProgress::new(world.name(), self.seeds);
         let mut worst = None;
         let mut error = None;
+        let mut failures = Vec::new();
         run_many(first, self.seeds, jobs, &run, &mut |report| {
             progress.add(&report.stats);
             if let Some(writer) = &mut writer
@@ -139,13 +141,18 @@ impl Run {
                     .print(&format!("seed {} has no verdict: {excused}\n", report.scenario.seed));
             }
             let kind = report.violation.as_ref().map(|(_, v)| v.kind);
-            if kind.is_some() {
+            if let Some((_, violation)) = &report.violation {
+                failures.push((report.scenario.seed, violation.oracle));
                 progress.print(&format!("{}\n", FailedRun(world, report)));
             }
             worst = worse(worst, kind);
             error.is_none() && (kind.is_none() || self.keep_going)
         });
         progress.finish(world.name());
+        // The totals are long, and a CI system may keep only the end of the output.
+        for (seed, oracle) in failures {
+            print_line(format_args!("FAILED: {} seed {seed}, by {oracle}", world.name()));
+        }
         if let Some(writer) = writer {
             writer.close()?;
         }

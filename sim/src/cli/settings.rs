@@ -13,8 +13,9 @@ pub(super) struct Overrides {
 
 fn parse(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    Options::draw(0).set(name, value)?;
-    Ok((name.to_owned(), value.to_owned()))
+    let name = name.to_lowercase();
+    Options::draw(0).set(&name, value)?;
+    Ok((name, value.to_owned()))
 }
 
 impl Overrides {
