@@ -60,8 +60,8 @@
 //!   member whose data is damaged.
 //!
 //! # Excuses
-//! No design avoids these, and `docs/failures.md` lists them for operators. Each excuses only its own
-//! consequences, and has a [ceiling](report::stats::CEILINGS) in the swarm.
+//! `docs/failures.md` lists these limits for operators. Each excuses only its own consequences, and
+//! has a [ceiling](report::stats::CEILINGS) in the swarm of `lockstep`.
 //! - `stranded`: no quorum remains, because a majority has lost its data, or only members that have
 //!   left knew of the last removal. Only liveness is excused.
 //! - `untold`: a member runs on an older copy of its directory, and no remaining peer can detect
@@ -69,6 +69,7 @@
 //! - `requests_overtaken`, `operations_disturbed` and `divergences_copied` end a last phase early.
 //! - `early_ttls` and `late_leases` allow an expiry the error of the clocks, or the time without a log.
 //! - `slow_leaders`: a leader cannot tell a slow network from slow followers. Writes must still succeed.
+//! - `missing_names`: etcd's format of the member list has no name for a member that has not started.
 //!
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs.

@@ -164,6 +164,7 @@ impl Oracles {
     pub(crate) const fn count_excuses(&self, stats: &mut Stats) {
         stats.early_ttls = self.ttl.excused;
         stats.late_leases = self.v3.late_leases();
+        stats.missing_names = self.replicated.excused;
     }
 
     /// Sets the clock drift and the election timeout from the options of the run.

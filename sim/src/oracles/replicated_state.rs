@@ -34,6 +34,8 @@ const AUDIT_INTERVAL: u64 = 64;
 #[derive(Debug, Default)]
 pub(super) struct ReplicatedState {
     pub(super) is_off: bool,
+    /// Comparisons in which only one view had the name of a member that has not started.
+    pub(super) excused: u64,
     /// The first view that was published at each retained index.
     views: BTreeMap<u64, FirstView>,
     /// The indexes of the latest snapshots, at which restarted members begin.
@@ -154,6 +156,9 @@ impl ReplicatedState {
             self.due[load] = index + FULL_INTERVAL;
             self.due[first.load] = index + FULL_INTERVAL;
         }
+        let mut members = view.cluster.iter().zip(first.view.cluster.iter());
+        let are_ready = view.ready && first.view.ready;
+        self.excused += u64::from(are_ready && members.any(|(one, other)| one.name != other.name));
         let mut verdict = compare_views(view, &first.view, is_due);
         if self.snapshots.contains(&index) {
             verdict = verdict.and_then(|()| compare_v2(&view.store, &first.view.store));

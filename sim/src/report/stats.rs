@@ -182,6 +182,8 @@ counters! {
     late_leases,
     /// Leaders that stayed despite a slow disk, because the network made their commits slow too.
     slow_leaders,
+    /// Views that lacked the name of a member that had not started, because snapshots omit it.
+    missing_names,
     /// Starts with a wrong `-initial-cluster` list.
     wrong_lists,
     /// Failures of the discovery service.
@@ -407,6 +409,7 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("early_ttls", 5),
     ("late_leases", 1),
     ("slow_leaders", 1),
+    ("missing_names", 5),
 ];
 
 impl Stats {
