@@ -14,6 +14,7 @@ const PROVIDED: &[&str] = &[
     "etcd 3.4",
     "etcd 3.5",
     "etcd-discovery",
+    "fish",
     "Kubernetes",
     "node-etcd3",
     "openssl",
@@ -24,11 +25,11 @@ const PROVIDED: &[&str] = &[
     "python3-etcd3gw",
     "root",
     "systemd-analyze",
+    "zsh",
 ];
 
 /// The requirements that it does not meet.
-const MISSING: &[&str] =
-    &["an earlier release", "cargo-deb", "etcd 2.3", "etcd 3.6", "fish", "zsh"];
+const MISSING: &[&str] = &["an earlier release", "cargo-deb", "etcd 2.3", "etcd 3.6"];
 
 #[test]
 fn gate_leaves_out_exactly_the_tests_with_a_missing_requirement() {
