@@ -139,6 +139,7 @@ mod storage {
     mod data_dir;
     mod full_disk;
     mod lost_files;
+    mod mapped_values;
     mod scheduled_backups;
     mod stale_data_dir;
     mod stalled_disk;
