@@ -89,6 +89,8 @@ impl Space {
     /// Frees one batch of compacted history, and passes each record to `on_drop`.
     pub(super) fn sweep(&mut self, cx: &mut Context, on_drop: impl FnMut(DroppedRecord)) {
         let Some((_, revision)) = self.sweep.filter(|(at, _)| cx.now >= *at) else { return };
+        // The last view still holds the records, and reports their size.
+        cx.view_dirty = true;
         if !cx.state.keys.sweep_before(revision, SWEEP_BATCH, on_drop) {
             // A later compaction waits for its own delay.
             let keys = cx.state.keys.as_image();

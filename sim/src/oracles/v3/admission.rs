@@ -249,7 +249,7 @@ impl Host {
         let replaced = last.filter_map(KeyChange::prev_kv);
         let uncounted = replaced.map(|kv| RECORD_OVERHEAD + (kv.key.len() + kv.value.len()) as u64);
         self.uncounted = self.uncounted.max(uncounted.sum::<u64>() + 4 * RECORD_OVERHEAD);
-        // A sweep frees bytes without publishing a view.
+        // A sweep frees bytes before the next view.
         let is_swept = view.keys.changes(0).next().is_none_or(|it| it.revision() >= compacted);
         if is_swept { view.bytes().saturating_sub(self.uncounted) } else { 0 }
     }
