@@ -104,7 +104,7 @@ impl StoreSize {
         Self {
             total: view.bytes(),
             live: rest + view.keys.live_bytes(),
-            memory: rest + view.keys.index_bytes(),
+            memory: view.store.bytes() + view.keys.memory_bytes(),
         }
     }
 }

@@ -162,9 +162,9 @@ impl View {
         })
     }
 
-    /// The approximate size of the keys and values of both APIs, in bytes.
+    /// The approximate size of the keys and values of both APIs, in bytes, as the quota counts it.
     pub fn bytes(&self) -> u64 {
-        self.store.bytes().saturating_add(self.keys.bytes() + self.keys.lease_bytes())
+        self.store.bytes().saturating_add(self.keys.quota_bytes())
     }
 
     /// The replicated state, for a backup.

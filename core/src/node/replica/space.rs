@@ -55,11 +55,6 @@ pub(super) struct Space {
     raise_at: Instant,
     /// Whether a task is searching for the largest prefixes.
     is_scanning: bool,
-    /// The last compacted revision, and the bytes that only the next compaction frees. The quota
-    /// ignores them, or a store whose keys were all deleted could stay full.
-    unreadable: (i64, u64),
-    /// The heap's share of those bytes, and the bytes of that revision's tombstones.
-    lingering: (u64, u64),
 }
 
 impl Space {
@@ -73,8 +68,6 @@ impl Space {
             checked_revision: 0,
             raise_at: now,
             is_scanning: false,
-            unreadable: (0, 0),
-            lingering: (0, 0),
         }
     }
 
@@ -101,7 +94,7 @@ impl Space {
     /// Whether a v2 request fits within the limits.
     pub(super) fn admits_v2(&mut self, cx: &Context, command: &Command) -> bool {
         let store = cx.state.store.as_image();
-        let v3_bytes = cx.state.keys.as_image().bytes();
+        let v3_bytes = cx.state.keys.as_image().quota_bytes();
         // Anonymous writes must not take the space that authenticated v3 users need.
         let starves_v3 = cx.state.users.as_image().enabled()
             && cx.state.auth.allows_guest_write(&command.path)
@@ -116,13 +109,13 @@ impl Space {
         proposal: &Proposal,
         pending_bytes: u64,
     ) -> bool {
-        let bytes = self.quota_bytes(cx) + pending_bytes;
+        let bytes = quota_bytes(cx) + pending_bytes;
         let compacted = cx.state.keys.as_image().compacted();
         let fits = self.quota.admits_v3(bytes, proposal)
             && self.quota.admits_compaction_key(bytes, proposal, compacted);
         // A single large write that does not fit raises no alarm.
         if !fits
-            && !self.quota.has_room(self.quota_bytes(cx))
+            && !self.quota.has_room(quota_bytes(cx))
             && !cx.state.alarms.has(AlarmType::Nospace)
         {
             propose_alarm(cx, AlarmAction::Activate, cx.owner.member.0);
@@ -130,26 +123,12 @@ impl Space {
         fits
     }
 
-    /// The approximate size of the keys of both APIs, as the quota counts it.
-    fn quota_bytes(&self, cx: &Context) -> u64 {
-        let keys = cx.state.keys.as_image();
-        let v3 = keys.bytes().saturating_sub(self.unreadable.1) + keys.lease_bytes();
-        cx.state.store.as_image().bytes().saturating_add(v3)
-    }
-
     /// Reports a filling store, and disarms alarms. `unsaved_bytes` of values await a checkpoint.
     pub(super) fn check(&mut self, cx: &mut Context, unsaved_bytes: u64, fx: &mut Effects<'_>) {
         let keys = cx.state.keys.as_image();
-        if self.unreadable.0 != keys.compacted() {
-            self.unreadable = (keys.compacted(), keys.unreadable_bytes());
-            self.lingering = keys.lingering_index_bytes();
-        }
-        let (unreadable, tombstone_bytes) = self.lingering;
-        let index = keys.index_bytes().saturating_sub(unreadable) + keys.lease_bytes();
-        let heap = cx.state.store.as_image().bytes().saturating_add(index);
-        let heap = heap.saturating_add(unsaved_bytes);
-        self.quota.observe_heap(heap, tombstone_bytes, cx.flags.memory);
-        let bytes = self.quota_bytes(cx);
+        let heap = cx.state.store.as_image().bytes() + keys.memory_bytes() + unsaved_bytes;
+        self.quota.observe_heap(heap, keys.compacted_tombstone_bytes(), cx.flags.memory);
+        let bytes = quota_bytes(cx);
         let should_report = self.quota.should_report(cx.now, bytes);
         fx.out.extend(self.quota.take_note(bytes).map(Output::Note));
         if should_report && !core::mem::replace(&mut self.is_scanning, true) {
@@ -191,7 +170,7 @@ impl Space {
         fx: &mut Effects<'_>,
     ) {
         self.is_scanning = false;
-        if let Some(Usage { bytes, limit }) = self.quota.fullest_limit(self.quota_bytes(cx)) {
+        if let Some(Usage { bytes, limit }) = self.quota.fullest_limit(quota_bytes(cx)) {
             fx.log(Note::StoreFilling { bytes, limit, largest });
         }
     }
@@ -222,6 +201,11 @@ impl Space {
             propose_alarm(cx, AlarmAction::Deactivate, member);
         }
     }
+}
+
+/// The approximate size of the keys of both APIs, as the quota counts it.
+fn quota_bytes(cx: &Context) -> u64 {
+    cx.state.store.as_image().bytes().saturating_add(cx.state.keys.as_image().quota_bytes())
 }
 
 fn propose_alarm(cx: &mut Context, action: AlarmAction, member_id: u64) {

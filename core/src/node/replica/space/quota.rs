@@ -401,9 +401,10 @@ mod tests {
         keys.delete_range(&DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() });
         keys.compact(&CompactionRequest { revision: 102, physical: false }).unwrap();
         while keys.sweep(100) {}
-        let (unreadable, tombstone_bytes) = keys.as_image().lingering_index_bytes();
+        let keys = keys.as_image();
+        assert_eq!(keys.quota_bytes(), 0);
         let mut quota = Quota::new(None);
-        quota.observe_heap(keys.as_image().index_bytes() - unreadable, tombstone_bytes, memory);
+        quota.observe_heap(keys.memory_bytes(), keys.compacted_tombstone_bytes(), memory);
         assert!(quota.has_room(0));
     }
 }

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::change::KeyChange;
 use super::record::{KeyRecord, RecordId};
 use super::{Keyspace, KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::proto::kv::{CompactionRequest, CompactionResponse};
@@ -18,6 +17,34 @@ pub(crate) struct DroppedRecord {
 impl DroppedRecord {
     fn of(record: &KeyRecord) -> Self {
         Self { id: record.id(), bytes: u32::try_from(record.segment_bytes()).unwrap_or(u32::MAX) }
+    }
+}
+
+/// The records that the changes of the compacted revision keep, in bytes. No range can read them.
+/// The limits ignore them, or a store whose keys were all deleted and compacted would stay full.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Residue {
+    /// The records that these changes have overwritten or deleted.
+    replaced: u64,
+    /// The part of `replaced` that is in the index.
+    replaced_index: u64,
+    tombstones: u64,
+}
+
+impl Residue {
+    pub(super) fn of(state: &KeyspaceState) -> Self {
+        let mut residue = Self::default();
+        let changes = state.history.since(state.compacted);
+        for change in changes.take_while(|change| change.revision() == state.compacted) {
+            if let Some(before) = change.before().filter(|before| before.is_live()) {
+                residue.replaced += before.bytes();
+                residue.replaced_index += before.bytes() - before.disk_bytes();
+            }
+            if change.is_deletion() {
+                residue.tombstones += change.after().bytes();
+            }
+        }
+        residue
     }
 }
 
@@ -37,7 +64,9 @@ impl Keyspace {
         if request.revision > self.image.revision() {
             return Err(KeyspaceError::FutureRevision);
         }
-        self.image.state_mut().compacted = request.revision;
+        let state = self.image.state_mut();
+        state.compacted = request.revision;
+        state.residue = Residue::of(state);
         Ok(CompactionResponse::default())
     }
 
@@ -75,6 +104,7 @@ impl KeyspaceImage {
         let state = self.state_mut();
         state.revision = state.revision.saturating_add(by);
         state.compacted = state.revision;
+        state.residue = Residue::of(state);
         while self.needs_sweep() {
             self.state_mut().sweep_first(drop);
         }
@@ -88,12 +118,21 @@ impl KeyspaceImage {
             .then(|| Self::new(KeyspaceState { compacted: revision, ..self.state().clone() }))
     }
 
-    /// Returns the approximate size of the records that the compacted revision overwrote. No range
-    /// can read them, but they stay until the next compaction.
-    pub(crate) fn unreadable_bytes(&self) -> u64 {
-        let compacted = self.compacted();
-        let last = self.changes(compacted).take_while(|change| change.revision() == compacted);
-        last.filter_map(KeyChange::before).filter(|it| it.is_live()).map(KeyRecord::bytes).sum()
+    /// Returns the size that counts towards the quota: with the leases, without the [`Residue`].
+    pub(crate) fn quota_bytes(&self) -> u64 {
+        let Residue { replaced, tombstones, .. } = self.state().residue;
+        self.bytes().saturating_sub(replaced + tombstones) + self.lease_bytes()
+    }
+
+    /// Returns the size that counts towards the memory limit.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.index_bytes().saturating_sub(self.state().residue.replaced_index) + self.lease_bytes()
+    }
+
+    /// Returns the part of [`memory_bytes`](Self::memory_bytes) that is the tombstones of the
+    /// compacted revision.
+    pub(crate) fn compacted_tombstone_bytes(&self) -> u64 {
+        self.state().residue.tombstones
     }
 
     pub(crate) fn needs_sweep(&self) -> bool {
