@@ -80,14 +80,23 @@ impl Space {
     }
 
     /// Frees one batch of compacted history, and passes each record to `on_drop`.
-    pub(super) fn sweep(&mut self, cx: &mut Context, on_drop: impl FnMut(DroppedRecord)) {
+    pub(super) fn sweep(&mut self, cx: &mut Context, mut on_drop: impl FnMut(DroppedRecord)) {
+        let keys = &mut cx.state.keys;
+        let compacted = keys.as_image().compacted();
+        // A smaller deletion frees no file, so its values stay for the `prev_kv` of lagging watches.
+        let should_purge = keys.as_image().purgeable_bytes() > cx.config.bounds.segment_bytes();
+        if should_purge {
+            // The compaction may have come with a snapshot.
+            self.schedule_sweep(cx.now, compacted);
+        }
         let Some((_, revision)) = self.sweep.filter(|(at, _)| cx.now >= *at) else { return };
         // The last view still holds the records, and reports their size.
         cx.view_dirty = true;
-        if !cx.state.keys.sweep_before(revision, SWEEP_BATCH, on_drop) {
+        let has_more = keys.sweep_before(revision, SWEEP_BATCH, &mut on_drop)
+            || should_purge && revision == compacted && keys.purge_deleted(SWEEP_BATCH, on_drop);
+        if !has_more {
             // A later compaction waits for its own delay.
-            let keys = cx.state.keys.as_image();
-            self.sweep = keys.needs_sweep().then(|| (cx.now + SWEEP_DELAY, keys.compacted()));
+            self.sweep = (revision < compacted).then(|| (cx.now + SWEEP_DELAY, compacted));
         }
     }
 

@@ -29,6 +29,10 @@ pub(super) struct Residue {
     /// The part of `replaced` that is in the index.
     replaced_index: u64,
     tombstones: u64,
+    /// The part of `replaced` that can be [purged](Keyspace::purge_deleted).
+    deleted: u64,
+    /// The position at which a purge continues.
+    purge_from: Option<u64>,
 }
 
 impl Residue {
@@ -42,6 +46,7 @@ impl Residue {
             }
             if change.is_deletion() {
                 residue.tombstones += change.after().bytes();
+                residue.deleted += change.deleted().map_or(0, KeyRecord::bytes);
             }
         }
         residue
@@ -95,6 +100,39 @@ impl Keyspace {
         }
         self.image.has_changes_before(revision)
     }
+
+    /// Frees the records that the compacted revision itself has deleted, for at most `steps`
+    /// changes. Returns whether more remain. All earlier changes must have been swept.
+    ///
+    /// The tombstones stay, because a watch may start at that revision. As in etcd, their events
+    /// have no `prev_kv`. Overwritten records stay too: snapshots derive versions from them.
+    pub(crate) fn purge_deleted(
+        &mut self,
+        steps: usize,
+        mut on_drop: impl FnMut(DroppedRecord),
+    ) -> bool {
+        assert!(!self.image.has_changes_before(self.image.compacted()), "the sweep comes first");
+        let KeyspaceState { history, compacted, size, residue, .. } = self.image.state_mut();
+        let first = residue.purge_from.unwrap_or_else(|| history.position_of(*compacted));
+        for position in (first..).take(steps) {
+            let Some(change) = history.get(position).filter(|it| it.revision() == *compacted)
+            else {
+                (residue.deleted, residue.purge_from) = (0, None);
+                return false;
+            };
+            residue.purge_from = Some(position + 1);
+            if change.deleted().is_some()
+                && let Some(record) = history.take_before(position)
+            {
+                let in_index = record.bytes() - record.disk_bytes();
+                residue.replaced = residue.replaced.saturating_sub(record.bytes());
+                residue.replaced_index = residue.replaced_index.saturating_sub(in_index);
+                size.remove(&record);
+                on_drop(DroppedRecord::of(&record));
+            }
+        }
+        true
+    }
 }
 
 impl KeyspaceImage {
@@ -114,7 +152,10 @@ impl KeyspaceImage {
     /// Returns this keyspace as if its last compaction had been to `revision`, or `None` if the
     /// history since then is no longer in memory.
     pub(crate) fn before_compaction(&self, revision: i64) -> Option<Self> {
-        (self.state().swept_revision <= revision)
+        let next = revision.saturating_add(1);
+        let mut changes = self.changes(next).take_while(|change| change.revision() == next);
+        let is_purged = changes.any(|change| change.is_deletion() && change.before().is_none());
+        (self.state().swept_revision <= revision && !is_purged)
             .then(|| Self::new(KeyspaceState { compacted: revision, ..self.state().clone() }))
     }
 
@@ -135,8 +176,14 @@ impl KeyspaceImage {
         self.state().residue.tombstones
     }
 
+    /// Returns the size of the records that a [purge](Keyspace::purge_deleted) frees, until it ends.
+    pub(crate) fn purgeable_bytes(&self) -> u64 {
+        self.state().residue.deleted
+    }
+
+    /// Whether compacted changes remain, or a purge is incomplete.
     pub(crate) fn needs_sweep(&self) -> bool {
-        self.has_changes_before(self.compacted())
+        self.has_changes_before(self.compacted()) || self.state().residue.purge_from.is_some()
     }
 
     fn has_changes_before(&self, revision: i64) -> bool {

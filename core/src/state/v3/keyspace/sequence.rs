@@ -50,6 +50,11 @@ impl<T: Clone> PersistentQueue<T> {
         self.rest_of_node(at).first()?.as_ref()
     }
 
+    pub(super) fn get_mut(&mut self, at: u64) -> Option<&mut T> {
+        self.get(at)?;
+        self.slot_mut(at)?.as_mut()
+    }
+
     pub(super) fn iter_from(&self, at: u64) -> impl Iterator<Item = &T> {
         let mut next = at.max(self.start);
         let mut items = [].iter();

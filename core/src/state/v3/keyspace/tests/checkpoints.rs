@@ -160,6 +160,63 @@ proptest! {
             }
         }
     }
+
+    /// Each round ends with a deletion, its compaction, a part of the purge, and a checkpoint.
+    #[test]
+    fn purge_changes_no_hash_or_event(
+        rounds in many((many(any_op(), 0..20), 0..8_usize, any::<bool>()), 1..5),
+    ) {
+        let (mut member, mut plain) = (Member::default(), Keyspace::new());
+        let sizes = CheckpointLimits { segment: 100, rewrite: 400 };
+        let (key, range_end) = ("b".into(), "\0".into());
+        let delete = Operation::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false });
+        let last = [KeyspaceOp::Write(vec![delete]), KeyspaceOp::Compact(0)];
+        let observe = |image: &KeyspaceImage| {
+            let events = image.changes(image.compacted()).map(|change| change.event(false));
+            let rows: Vec<_> = image.rows_for_watches().map(|row| row.value()).collect();
+            (image.hash_kv(0), image.quota_bytes(), rows, events.collect::<Vec<_>>())
+        };
+        for (steps, purge_steps, restarts) in rounds {
+            for step in steps.iter().chain(&last).filter(|it| !matches!(it, KeyspaceOp::Sweep(_))) {
+                plain.apply_op(step);
+                member.keys.apply_op(step);
+            }
+            plain.sweep(usize::MAX);
+            member.sweep(usize::MAX);
+            member.keys.purge_deleted(purge_steps, |record| member.dropped.push(record));
+            member.write_segments(sizes);
+            let LoadedSnapshot { state, catalog, dropped, .. } = member.save_and_load();
+            let loaded = state.v3.unwrap().keys;
+            let decoded = KeyspaceImage::decode(&member.keys.as_image().encode()).unwrap();
+            for image in [&loaded, &decoded, member.keys.as_image()] {
+                prop_assert_eq!(observe(image), observe(plain.as_image()));
+            }
+            if restarts {
+                member.keys = Keyspace::from_image(loaded);
+                (member.catalog, member.dropped) = (catalog.unwrap(), dropped);
+            }
+        }
+    }
+}
+
+#[test]
+fn purge_frees_the_segments_of_a_compacted_deletion() {
+    let sizes = CheckpointLimits { segment: 20_000, rewrite: 0 };
+    let mut member = Member::default();
+    for key in 1..=100 {
+        let (key, value) = (vec![key].into(), vec![7; 1000].into());
+        member.keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
+    }
+    member.write_segments(sizes);
+    let (key, range_end) = ("\0".into(), "\0".into());
+    member.keys.delete_range(&DeleteRangeRequest { key, range_end, prev_kv: false });
+    member.keys.apply_op(&KeyspaceOp::Compact(0));
+    member.sweep(usize::MAX);
+    assert!(member.keys.as_image().before_compaction(101).is_some());
+    while member.keys.purge_deleted(7, |record| member.dropped.push(record)) {}
+    assert!(member.keys.as_image().before_compaction(101).is_none());
+    member.write_segments(sizes);
+    assert!(member.catalog.len() < 1000, "only the tombstones are left");
 }
 
 #[test]
