@@ -141,6 +141,7 @@ mod storage {
     mod lost_files;
     mod mapped_values;
     mod scheduled_backups;
+    mod small_volume;
     mod stale_data_dir;
     mod stalled_disk;
     mod swapped_directories;

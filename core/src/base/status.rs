@@ -10,6 +10,7 @@ use super::transfer::Transfers;
 /// What a member reports about itself. `View` has an accessor for each field.
 #[derive(Clone, Default)]
 pub(crate) struct MemberStatus {
+    pub(crate) extended_quota: Option<u64>,
     pub(crate) transfers: Transfers,
     pub(crate) activity: Activity,
     pub(crate) corruption: Arc<CorruptionStatus>,

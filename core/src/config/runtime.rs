@@ -27,6 +27,8 @@ pub(crate) struct RuntimeFlags {
     pub(crate) connection_bytes: usize,
     /// The bytes of memory that this process may use, if the system reports them.
     pub(crate) memory: Option<u64>,
+    /// The quota for a store that is above the default quota when the member starts.
+    pub(crate) extended_quota: Option<u64>,
 }
 
 impl RuntimeFlags {
@@ -38,6 +40,7 @@ impl RuntimeFlags {
             forms_by_majority: settings.value("initial-cluster-form") == "majority",
             connection_bytes: Resources::of(config).connection_bytes(),
             memory: settings.memory(),
+            extended_quota: settings.extended_quota(config.storage.quota),
         }
     }
 

@@ -205,7 +205,7 @@ impl Settings {
     }
 
     /// Records the size in bytes of the file system with the data directory. The default quota then
-    /// follows it. Call this only if the process can map files of any size.
+    /// follows it. Pass no more than the process can map.
     pub fn disk_found(&mut self, bytes: u64) {
         self.disk = Some(bytes);
     }

@@ -167,6 +167,12 @@ impl View {
         self.store.bytes().saturating_add(self.keys.quota_bytes())
     }
 
+    /// The quota in effect. It is the `configured` one, unless that is the default and the store
+    /// exceeded it when the member started.
+    pub fn quota(&self, configured: Option<u64>) -> Option<u64> {
+        self.status().and_then(|status| status.extended_quota).or(configured)
+    }
+
     /// The replicated state, for a backup.
     pub fn state_snapshot(&self) -> StateSnapshot {
         let v3 = || V3State {

@@ -105,9 +105,10 @@ pub(crate) fn probe_host(settings: &mut Settings) {
         if disk.f_blocks > 0 {
             settings.free_disk_found(disk.f_bavail.saturating_mul(disk.f_frsize));
         }
-        if !memory::is_address_space_limited() {
-            settings.disk_found(disk.f_blocks.saturating_mul(disk.f_frsize));
-        }
+        // The store is memory-mapped, so it cannot use more of the disk than of the address space.
+        let mappable = memory::limit().filter(|_| memory::is_address_space_limited());
+        let size = disk.f_blocks.saturating_mul(disk.f_frsize);
+        settings.disk_found(size.min(mappable.unwrap_or(u64::MAX)));
     }
     detect_data_dir_origin(settings);
     // etcd's default data directory for this member name.

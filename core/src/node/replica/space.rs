@@ -55,6 +55,10 @@ pub(super) struct Space {
     raise_at: Instant,
     /// Whether a task is searching for the largest prefixes.
     is_scanning: bool,
+    /// The quota, if it is higher than the default because the store already was.
+    pub(super) extended_quota: Option<u64>,
+    /// Whether the member has caught up since its start, which makes its quota final.
+    is_quota_final: bool,
 }
 
 impl Space {
@@ -68,6 +72,8 @@ impl Space {
             checked_revision: 0,
             raise_at: now,
             is_scanning: false,
+            extended_quota: None,
+            is_quota_final: false,
         }
     }
 
@@ -100,8 +106,22 @@ impl Space {
         }
     }
 
+    /// Extends the default quota if the member starts with a larger store that takes writes. Such
+    /// a store comes from an earlier release, from a backup, or from peers with larger disks.
+    pub(super) fn choose_quota(&mut self, cx: &Context) {
+        if self.is_quota_final {
+            return;
+        }
+        let quota = cx.config.storage.quota;
+        let is_larger = Some(quota_bytes(cx)) > quota && !cx.state.alarms.has(AlarmType::Nospace);
+        self.extended_quota = cx.flags.extended_quota.filter(|_| is_larger);
+        self.quota.set_limit(self.extended_quota.or(quota));
+        self.is_quota_final = cx.ready && !cx.state.keys.as_image().needs_sweep();
+    }
+
     /// Whether a v2 request fits within the limits.
     pub(super) fn admits_v2(&mut self, cx: &Context, command: &Command) -> bool {
+        self.choose_quota(cx);
         let store = cx.state.store.as_image();
         let v3_bytes = cx.state.keys.as_image().quota_bytes();
         // Anonymous writes must not take the space that authenticated v3 users need.
@@ -118,6 +138,7 @@ impl Space {
         proposal: &Proposal,
         pending_bytes: u64,
     ) -> bool {
+        self.choose_quota(cx);
         let bytes = quota_bytes(cx) + pending_bytes;
         let compacted = cx.state.keys.as_image().compacted();
         let fits = self.quota.admits_v3(bytes, proposal)
@@ -134,11 +155,14 @@ impl Space {
 
     /// Reports a filling store, and disarms alarms. `unsaved_bytes` of values await a checkpoint.
     pub(super) fn check(&mut self, cx: &mut Context, unsaved_bytes: u64, fx: &mut Effects<'_>) {
+        self.choose_quota(cx);
         let keys = cx.state.keys.as_image();
         let heap = cx.state.store.as_image().bytes() + keys.memory_bytes() + unsaved_bytes;
         self.quota.observe_heap(heap, keys.compacted_tombstone_bytes(), cx.flags.memory);
         let bytes = quota_bytes(cx);
-        let should_report = self.quota.should_report(cx.now, bytes);
+        // The driver tells the limits apart by the quota in the view.
+        let is_published = cx.ready || self.extended_quota.is_none();
+        let should_report = is_published && self.quota.should_report(cx.now, bytes);
         fx.out.extend(self.quota.take_note(bytes).map(Output::Note));
         if should_report && !core::mem::replace(&mut self.is_scanning, true) {
             let task =

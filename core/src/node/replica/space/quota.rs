@@ -74,6 +74,10 @@ impl Quota {
         }
     }
 
+    pub(super) const fn set_limit(&mut self, limit: Option<u64>) {
+        self.limit = limit;
+    }
+
     /// Records the `bytes` of the store on the heap, and the `memory` that the process may use.
     ///
     /// `tombstone_bytes` of them are tombstones of the compacted revision. Only a later write and

@@ -1,0 +1,56 @@
+//! Tests that the limits follow a small volume, and that clients can empty it.
+
+use std::fs;
+
+use serde_json::json;
+
+use crate::support::client::TestResponse;
+use crate::support::cluster::Cluster;
+use crate::support::sandbox;
+use crate::support::v3_client::base64;
+use crate::support::wait::wait_until;
+
+/// A cluster whose members have volumes of these sizes, in MiB.
+fn cluster_on(volumes: &[u64], flags: &[&str]) -> Cluster {
+    let cluster = Cluster::new(volumes.len()).with_flags(flags);
+    for (member, size) in volumes.iter().enumerate() {
+        let disk = cluster.data_dir(member);
+        fs::create_dir(&disk).expect("a directory is created");
+        sandbox::sh(&format!("mount -t tmpfs -o size={size}m,mode=700 none {}", disk.display()));
+    }
+    cluster
+}
+
+/// Writes about 1 MiB.
+fn put(cluster: &Cluster, member: usize, key: usize) -> TestResponse {
+    let (key, value) = (base64(&format!("k{key:04}")), "AAAA".repeat(350_000));
+    let body = format!(r#"{{"key":"{key}","value":"{value}"}}"#);
+    let url = cluster.url(member, "/v3/kv/put");
+    cluster.client.post_json(&url, &body).expect("every write gets a response")
+}
+
+fn reported_quota(cluster: &Cluster) -> u64 {
+    let quota = cluster.post_v3(0, "maintenance/status", &json!({})).ok().at("/dbSizeQuota");
+    quota.as_str().expect("a quota").parse().expect("a number")
+}
+
+#[test]
+#[ignore = "needs root"]
+fn default_quota_fits_the_volume_but_spares_a_larger_store() {
+    if !sandbox::enter(&["--mount"], &["mount"]) {
+        return;
+    }
+    let mut cluster = cluster_on(&[500], &[]).launch();
+    assert_eq!(reported_quota(&cluster), 125 << 20);
+    cluster.kill(0);
+    cluster.start_with_args(0, &["-quota-backend-bytes=6000000000"]);
+    cluster.await_ready();
+    for key in 0..128 {
+        wait_until("a write is accepted", || put(&cluster, 0, key).status == 200);
+    }
+    cluster.kill(0);
+    cluster.start(0);
+    cluster.await_ready();
+    put(&cluster, 0, 128).ok();
+    assert!((130..=500).contains(&(reported_quota(&cluster) >> 20)));
+}
