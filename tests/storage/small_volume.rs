@@ -48,6 +48,7 @@ fn default_quota_fits_the_volume_but_spares_a_larger_store() {
     for key in 0..128 {
         wait_until("a write is accepted", || put(&cluster, 0, key).status == 200);
     }
+    assert_eq!(reported_quota(&cluster), 180 << 20, "the disk is nearer than the quota");
     cluster.kill(0);
     cluster.start(0);
     cluster.await_ready();

@@ -11,6 +11,7 @@ use super::transfer::Transfers;
 #[derive(Clone, Default)]
 pub(crate) struct MemberStatus {
     pub(crate) extended_quota: Option<u64>,
+    pub(crate) nearer_limit: Option<u64>,
     pub(crate) transfers: Transfers,
     pub(crate) activity: Activity,
     pub(crate) corruption: Arc<CorruptionStatus>,

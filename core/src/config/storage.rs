@@ -97,6 +97,11 @@ impl Settings {
         grammar::integer(&self.value("quota-backend-bytes")).unwrap_or_default()
     }
 
+    /// About the largest store that the disk can hold.
+    pub(super) fn disk_capacity(&self) -> Option<u64> {
+        disk_share(self.disk, 1)
+    }
+
     /// The higher quota for a store that already exceeds `quota`, if that is the default.
     pub(super) fn extended_quota(&self, quota: Option<u64>) -> Option<u64> {
         let is_default =

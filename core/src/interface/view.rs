@@ -173,6 +173,12 @@ impl View {
         self.status().and_then(|status| status.extended_quota).or(configured)
     }
 
+    /// The [size](Self::bytes) at which the store is full: the [quota](Self::quota), or less if the
+    /// memory or the disk runs out first. Tools for etcd know only this one limit.
+    pub fn size_limit(&self, configured: Option<u64>) -> Option<u64> {
+        self.status().and_then(|status| status.nearer_limit).or_else(|| self.quota(configured))
+    }
+
     /// The replicated state, for a backup.
     pub fn state_snapshot(&self) -> StateSnapshot {
         let v3 = || V3State {

@@ -376,8 +376,9 @@ impl Replica {
         let ready = cx.ready && !self.corruption.is_out_of_service();
         let timers = self.sessions.update_timers(cx, ready, self.expiry.clock.at(cx.now));
         let users = cx.state.users.image().with_timers(timers);
-        self.space.choose_quota(cx);
+        self.space.observe(cx, self.snapshots.unsaved_bytes());
         let status = MemberStatus {
+            nearer_limit: self.space.nearer_limit(cx),
             extended_quota: self.space.extended_quota,
             transfers: self.snapshots.take_transfers().unwrap_or_default(),
             activity: cx.activity,

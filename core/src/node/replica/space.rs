@@ -108,7 +108,7 @@ impl Space {
 
     /// Extends the default quota if the member starts with a larger store that takes writes. Such
     /// a store comes from an earlier release, from a backup, or from peers with larger disks.
-    pub(super) fn choose_quota(&mut self, cx: &Context) {
+    fn choose_quota(&mut self, cx: &Context) {
         if self.is_quota_final {
             return;
         }
@@ -153,12 +153,22 @@ impl Space {
         fits
     }
 
-    /// Reports a filling store, and disarms alarms. `unsaved_bytes` of values await a checkpoint.
-    pub(super) fn check(&mut self, cx: &mut Context, unsaved_bytes: u64, fx: &mut Effects<'_>) {
+    /// Brings the limits up to date with the state. `unsaved_bytes` of values await a checkpoint.
+    pub(super) fn observe(&mut self, cx: &Context, unsaved_bytes: u64) {
         self.choose_quota(cx);
         let keys = cx.state.keys.as_image();
         let heap = cx.state.store.as_image().bytes() + keys.memory_bytes() + unsaved_bytes;
         self.quota.observe_heap(heap, keys.compacted_tombstone_bytes(), cx.flags.memory);
+    }
+
+    /// See [`Quota::nearer_limit`].
+    pub(super) fn nearer_limit(&self, cx: &Context) -> Option<u64> {
+        self.quota.nearer_limit(quota_bytes(cx), cx.flags.disk_capacity)
+    }
+
+    /// Reports a filling store, and disarms alarms.
+    pub(super) fn check(&mut self, cx: &mut Context, unsaved_bytes: u64, fx: &mut Effects<'_>) {
+        self.observe(cx, unsaved_bytes);
         let bytes = quota_bytes(cx);
         // The driver tells the limits apart by the quota in the view.
         let is_published = cx.ready || self.extended_quota.is_none();

@@ -101,6 +101,19 @@ impl Quota {
         self.usages(bytes).max_by_key(share)
     }
 
+    /// The size at which a store of `bytes` fills the memory or the disk, if that is below the quota.
+    /// Each counts once it is half used: a small store says little about its later mix of keys.
+    pub(super) fn nearer_limit(&self, bytes: u64, disk_capacity: Option<u64>) -> Option<u64> {
+        let disk = disk_capacity.map(|limit| Usage { bytes, limit });
+        let size_when_full = |usage: Usage| {
+            let free = u128::from(usage.limit.saturating_sub(usage.bytes));
+            let growth = free * u128::from(bytes.max(usage.bytes)) / u128::from(usage.bytes);
+            bytes.saturating_add(u64::try_from(growth).unwrap_or(u64::MAX))
+        };
+        let near = self.heap.into_iter().chain(disk).filter(|it| it.bytes > it.limit / 2);
+        near.map(size_when_full).min().filter(|size| self.limit.is_none_or(|limit| *size < limit))
+    }
+
     fn fits(&self, bytes: u64, growth: u64) -> bool {
         self.usages(bytes).all(|usage| usage.bytes.saturating_add(growth) <= usage.limit)
     }
@@ -391,6 +404,20 @@ mod tests {
             quota.observe_heap(36_000, 0, memory);
             assert_eq!(quota.take_note(total), Some(Note::StoreHasRoom));
         }
+    }
+
+    #[test]
+    fn reported_limit_is_the_one_that_the_store_reaches_first() {
+        let limit = |quota, heap, disk| {
+            let mut quota = Quota::new(quota);
+            quota.observe_heap(heap, 0, Some(100_000));
+            quota.nearer_limit(80_000, Some(disk))
+        };
+        assert_eq!(limit(Some(1 << 30), 10_000, 1 << 20), None);
+        assert_eq!(limit(Some(1 << 30), 32_000, 1 << 20), Some(100_000));
+        assert_eq!(limit(None, 41_000, 1 << 20), Some(80_000));
+        assert_eq!(limit(None, 32_000, 90_000), Some(90_000));
+        assert_eq!(limit(Some(85_000), 32_000, 90_000), None);
     }
 
     #[test]
