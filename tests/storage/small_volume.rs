@@ -55,3 +55,53 @@ fn default_quota_fits_the_volume_but_spares_a_larger_store() {
     put(&cluster, 0, 128).ok();
     assert!((130..=500).contains(&(reported_quota(&cluster) >> 20)));
 }
+
+/// Fills the volumes, and restarts all members. Then deleting the older keys must free space.
+fn check_recovery(volumes: &[u64]) {
+    if !sandbox::enter(&["--mount"], &["mount"]) {
+        return;
+    }
+    let mut cluster = cluster_on(volumes, &["-quota-backend-bytes=-1"]).launch();
+    let mut keys = 0;
+    let mut write = |cluster: &Cluster| {
+        let response = put(cluster, cluster.leader(), keys);
+        keys += usize::from(response.status == 200);
+        response
+    };
+    wait_until("a write is accepted", || write(&cluster).status == 200);
+    let is_full = |response: TestResponse| response.body.contains("no space");
+    assert!((0..1000).any(|_| is_full(write(&cluster))), "the volumes do not fill");
+    cluster.kill_all();
+    for member in 0..volumes.len() {
+        // Another program takes the rest.
+        let filler = cluster.data_dir(member).join("filler");
+        sandbox::sh(&format!("cat /dev/zero > {} 2> /dev/null || true", filler.display()));
+    }
+    cluster.start_and_await_all();
+
+    let older = json!({"key": base64("k"), "range_end": base64(&format!("k{:04}", keys - 10))});
+    let revision = cluster.post_v3(0, "kv/deleterange", &older).ok().at("/header/revision");
+    cluster.post_v3(0, "kv/compaction", &json!({"revision": revision})).ok();
+    for member in 0..volumes.len() {
+        let maps = format!("/proc/{}/maps", cluster.process(member).id());
+        wait_until("the deleted values are unmapped", || {
+            let maps = fs::read_to_string(&maps).expect("the member runs");
+            maps.matches(".seg").count() <= 4 && !maps.contains(".seg (deleted)")
+        });
+        wait_until("writes are accepted again", || put(&cluster, member, keys).status == 200);
+    }
+    let all = json!({"key": base64("k"), "range_end": base64("l"), "count_only": true});
+    assert_eq!(cluster.post_v3(0, "kv/range", &all).ok().at("/count"), "11");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn deletion_and_compaction_free_a_full_disk_after_a_restart() {
+    check_recovery(&[360]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn deletion_and_compaction_free_the_full_disks_of_a_cluster() {
+    check_recovery(&[360, 400]);
+}

@@ -247,7 +247,9 @@ impl Replica {
             self.versions.stop_monitoring();
         }
         self.lifecycle.root_reset.advance(cx, fx);
-        self.log.retry(cx.now, fx.ops);
+        self.snapshots.maintain_reserve(cx, &mut self.log, fx);
+        self.log.retry(cx.now, !self.snapshots.needs_free_space(), fx.ops);
+        self.log.report_if_full(cx);
         self.log.transfer_if_full(cx);
         self.space.check(cx, self.snapshots.unsaved_bytes(), fx);
     }

@@ -186,7 +186,11 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             );
         }
         Note::DiskFull { cause } => {
-            error!(cause, "the disk is full, so writes are refused until space is freed: {cause}");
+            error!(
+                cause,
+                "the disk is full, so writes are refused until space is freed: {cause}; free space, \
+                 or delete keys and compact the history"
+            );
         }
         // File descriptors are exhausted.
         Note::NoFiles { cause } => error!(
