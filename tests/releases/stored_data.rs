@@ -52,6 +52,7 @@ fn assert_opens(release: &str) {
     assert!(of_member.len() >= 6 && of_service.len() >= 2, "the archive lacks responses");
 
     fs::rename(files.join("member"), restarted.data_dir(0)).expect("the archive has a member");
+    let is_legacy = restarted.data_dir(0).join("quorate").exists();
     restarted.start_and_await_all();
     assert_responses(&restarted, &of_member);
     let members = restarted.get(0, "/v2/members").at("/members");
@@ -62,6 +63,8 @@ fn assert_opens(release: &str) {
         "clientURLs": restarted.client_urls(),
     });
     assert_eq!(members, json!([member]));
+    let layouts = ["member", "quorate"].map(|name| restarted.data_dir(0).join(name).exists());
+    assert_eq!(layouts, [!is_legacy, is_legacy], "a directory keeps its layout");
 
     let mut restored = Cluster::new(1);
     restore_ok(&restored, 0, &files.join("backup"));
