@@ -141,6 +141,7 @@ mod storage {
     mod layout;
     mod lost_files;
     mod mapped_values;
+    pub(crate) mod salvage;
     mod scheduled_backups;
     mod small_volume;
     mod stale_data_dir;

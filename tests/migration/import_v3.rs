@@ -134,7 +134,7 @@ fn check_v3_import(members: usize, shutdown: Shutdown) {
         let stdout = import_ok(&cluster.data_dir(*member), to);
         assert!(stdout.contains("for the v3 API, it has"), "{stdout}");
         // The marker selects etcd 3's default: a trusted CA makes client certificates mandatory.
-        assert!(member_dir(&to).join("from-etcd3").exists(), "the import writes the etcd 3 marker");
+        assert!(member_dir(to).join("from-etcd3").exists(), "the import writes the etcd 3 marker");
     }
 
     cluster.start_and_await_all();

@@ -17,4 +17,6 @@ pub(crate) struct MemberStatus {
     pub(crate) corruption: Arc<CorruptionStatus>,
     /// `None` unless the cluster is migrating.
     pub(crate) migration: Option<MigrationStatus>,
+    /// Whether the member serves backups, although it has reached no quorum since its start.
+    pub(crate) is_survivor: bool,
 }

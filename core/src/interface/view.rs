@@ -94,6 +94,12 @@ impl View {
         self.ready || !self.users.is_provisional()
     }
 
+    /// Whether this member serves a backup of its own state. After a restart, it first waits for a
+    /// quorum for as long as an election may take, because the others may have newer data.
+    pub fn serves_local_backup(&self) -> bool {
+        self.ready || self.status().is_some_and(|it| it.is_survivor) && !self.is_out_of_service()
+    }
+
     /// The mode of the cluster, according to the applied state.
     pub(crate) fn mode(&self) -> ClusterMode {
         ClusterMode::of(&self.cluster, &self.store, self.has_v3)

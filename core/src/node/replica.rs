@@ -386,6 +386,7 @@ impl Replica {
             activity: cx.activity,
             corruption: self.corruption.status(),
             migration: cx.migration_status(self.corruption.comparison.last_match()),
+            is_survivor: cx.is_survivor(),
         };
         let view = View {
             member: Some(cx.owner.member),

@@ -13,6 +13,7 @@
 
 mod files;
 mod load;
+pub(crate) mod salvage;
 mod verifier;
 mod work;
 mod writer;

@@ -27,6 +27,8 @@ pub const PEERS: &str = "quorate/peers";
 pub const JOIN_MEMBERS: &str = "quorate/told";
 /// Reserves disk space for a start on a full disk. Only a running member creates it.
 pub(crate) const RESERVE: &str = "quorate/reserve";
+/// Exists while the member is out of service, and holds the cause.
+pub(crate) const OUT_OF_SERVICE: &str = "quorate/out-of-service";
 /// A new password for root, placed there by an operator.
 pub const NEW_ROOT: &str = crate::state::v2::auth::new_root::PATH;
 /// The lock file. It is outside [`ROOT`], so that taking the lock does not create a member.

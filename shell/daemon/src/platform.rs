@@ -162,6 +162,12 @@ fn timed_out<T>() -> io::Result<T> {
     Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"))
 }
 
+/// Reads the wall clock.
+pub(crate) fn wall_time() -> WallTime {
+    let elapsed = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    WallTime::from_unix_nanos(i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX))
+}
+
 impl Platform for TokioPlatform {
     type Stream = MaybeTlsStream;
     type Pending = IncomingConnection;
@@ -179,8 +185,7 @@ impl Platform for TokioPlatform {
     }
 
     fn wall(&self) -> WallTime {
-        let elapsed = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        WallTime::from_unix_nanos(i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX))
+        wall_time()
     }
 
     fn sleep(&self, duration: Duration) -> Sleep {

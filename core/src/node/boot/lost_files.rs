@@ -93,6 +93,10 @@ pub(crate) fn with_remedies(config: &Config, mut refusal: Refusal) -> Refusal {
              its -name, -data-dir, -wal-dir and -initial-advertise-peer-urls, and start it again; \
              without the restore, it starts empty"
         ),
+        format!(
+            "without a recent backup, first run 'quorate salvage {dir}': it saves the intact data \
+             as a backup, and lists what is lost"
+        ),
     ];
     let riskier = refusal.hints.split_off(at + 1);
     refusal.hints.extend(remedies.into_iter().chain(riskier));

@@ -283,7 +283,7 @@ impl StateSnapshot {
     }
 
     /// Restores the state. `term` is the term of the snapshot's last entry.
-    pub(super) fn into_state(self, term: u64) -> State {
+    pub(crate) fn into_state(self, term: u64) -> State {
         let mut state = State::new(Store::from_image(self.store), term);
         if let Some(V3State { keys, users, alarms }) = self.v3 {
             state.keys = Keyspace::from_image(keys);

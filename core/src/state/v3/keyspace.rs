@@ -280,4 +280,4 @@ impl fmt::Debug for KeyspaceImage {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -93,7 +93,7 @@ impl DataDir {
         self
     }
 
-    fn path(&self, path: &str) -> PathBuf {
+    pub(crate) fn path(&self, path: &str) -> PathBuf {
         match (path.strip_prefix(wal::DIR), &self.wal_dir) {
             (Some(""), Some(log)) => log.clone(),
             (Some(rest), Some(log)) if rest.starts_with('/') => log.join(&rest[1..]),

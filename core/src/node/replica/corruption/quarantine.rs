@@ -9,8 +9,7 @@ use crate::base::disk::{AtomicWrite, DiskErrorKind, DiskOps, Op, OpOutput, OpRes
 use crate::base::time::{Duration, Instant};
 use crate::node::replica::context::Context;
 use crate::node::replica::small_files::{SmallFile, SmallFiles, free_reserved_disk_space};
-
-const PATH: &str = "quorate/out-of-service";
+use crate::storage::disk_state::OUT_OF_SERVICE as PATH;
 
 /// The delay before an operation is retried that lacked disk space or a file descriptor.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

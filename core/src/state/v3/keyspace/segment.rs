@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
 pub(crate) use super::value::{DIR, SegmentId};
-pub(crate) use restore::{Outline, SegmentLoader};
+pub(crate) use restore::{Outline, SegmentLoader, salvage};
 
 use super::record::{RecordId, SEGMENT_OVERHEAD};
 use super::rows::KeyRows;

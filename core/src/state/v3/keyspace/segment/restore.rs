@@ -1,5 +1,7 @@
 //! Loads a keyspace from segments, and relocates the values of a running keyspace into segments.
 
+pub(crate) mod salvage;
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::Hasher as _;

@@ -19,20 +19,22 @@ use crate::storage::checkpoint::{
 use crate::storage::dump::{StateSnapshot, V3State};
 use crate::storage::snap::{self, SaveEvent, SnapshotEncoder, SnapshotWriter};
 
+pub(crate) const OWNER: LogOwner = LogOwner { member: MemberId(1), cluster: ClusterId(2) };
+
 /// A member's keyspace and its disk.
 #[derive(Default)]
-struct Member {
-    keys: Keyspace,
+pub(crate) struct Member {
+    pub(crate) keys: Keyspace,
     dropped: Vec<DroppedRecord>,
     catalog: Catalog,
     files: SegmentFiles,
-    io: FakeIo,
+    pub(crate) io: FakeIo,
 }
 
 #[derive(Default)]
-struct FakeIo {
-    disk: MockDisk,
-    ops: DiskOps,
+pub(crate) struct FakeIo {
+    pub(crate) disk: MockDisk,
+    pub(crate) ops: DiskOps,
     work: VecDeque<TaskKind>,
 }
 
@@ -48,7 +50,7 @@ impl CheckpointIo for FakeIo {
 }
 
 impl FakeIo {
-    fn finish_disk(&mut self) -> Vec<OpResult> {
+    pub(crate) fn finish_disk(&mut self) -> Vec<OpResult> {
         let mut results = Vec::new();
         for op in self.ops.drain().collect::<Vec<_>>() {
             if let Op::Read { path, ticket } = op {
@@ -66,7 +68,7 @@ impl FakeIo {
 
 impl Member {
     /// Writes the segments of a checkpoint, relocates the values, and returns the bytes written.
-    fn write_segments(&mut self, sizes: CheckpointLimits) -> u64 {
+    pub(crate) fn write_segments(&mut self, sizes: CheckpointLimits) -> u64 {
         let Self { keys, dropped, catalog, files, io } = self;
         let dropped = core::mem::take(dropped);
         let mut writer = CheckpointWriter::begin(keys.image(), catalog.clone(), dropped, sizes, io);
@@ -97,10 +99,20 @@ impl Member {
         let users = Users::new().image();
         let v3 = Some(V3State { keys: self.keys.image(), users, alarms: Alarms::default() });
         let dump = StateSnapshot { store: Store::new().image(), v3 };
-        let owner = LogOwner { member: MemberId(1), cluster: ClusterId(2) };
         let last = LogId::default();
+        self.save(last, dump);
+        let io = &self.io;
+        let (_, file) = snap::decode(&io.disk.read(&snap::path(last, "snap"))).unwrap();
+        let read = |id: segment::SegmentId| (id, io.disk.read(&id.path()));
+        let segments: BTreeMap<_, _> =
+            checkpoint::listed_segments(&file.data).into_iter().map(read).collect();
+        assert!(segments.iter().all(|(id, file)| segment::verify(*id, file)));
+        checkpoint::load(&file.data, &segments).unwrap()
+    }
+
+    pub(crate) fn save(&mut self, last: LogId, dump: StateSnapshot) {
         let catalog = Some(Arc::new(self.catalog.clone()));
-        let mut rest = Some(SnapshotEncoder::new(owner, last, ConfState::default(), dump, catalog));
+        let mut rest = Some(SnapshotEncoder::new(OWNER, last, ConfState::default(), dump, catalog));
         let io = &mut self.io;
         io.ops.push(Op::MakeDir { path: snap::DIR.into() });
         let mut saver = SnapshotWriter::create(last, &mut io.ops);
@@ -113,15 +125,9 @@ impl Member {
             let done = io.finish_disk().remove(0);
             event = saver.handle(&done, &mut io.ops);
         }
-        let (_, file) = snap::decode(&io.disk.read(&snap::path(last, "snap"))).unwrap();
-        let read = |id: segment::SegmentId| (id, io.disk.read(&id.path()));
-        let segments: BTreeMap<_, _> =
-            checkpoint::listed_segments(&file.data).into_iter().map(read).collect();
-        assert!(segments.iter().all(|(id, file)| segment::verify(*id, file)));
-        checkpoint::load(&file.data, &segments).unwrap()
     }
 
-    fn sweep(&mut self, steps: usize) {
+    pub(crate) fn sweep(&mut self, steps: usize) {
         self.keys.sweep_before(i64::MAX, steps, |record| self.dropped.push(record));
     }
 }
