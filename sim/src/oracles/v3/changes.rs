@@ -36,6 +36,8 @@ pub(super) struct Revisions {
     written: BTreeSet<i64>,
     /// The revisions to which a member has compacted.
     compactions: BTreeSet<i64>,
+    /// Whether segments may be so small that a deletion exceeds one. No other deletion is purged.
+    pub(super) may_purge: bool,
 }
 
 impl Revisions {
@@ -48,6 +50,7 @@ impl Revisions {
             published: vec![0; members],
             written: BTreeSet::new(),
             compactions: BTreeSet::new(),
+            may_purge: false,
         }
     }
 
@@ -76,7 +79,8 @@ impl Revisions {
     /// has freed.
     pub(super) fn is_purged(&self, event: &Event, found: &Event) -> bool {
         let is_compacted = |kv: &KeyValue| self.compactions.contains(&kv.mod_revision);
-        event.kv.as_ref().is_some_and(|kv| kv.version == 0 && is_compacted(kv))
+        self.may_purge
+            && event.kv.as_ref().is_some_and(|kv| kv.version == 0 && is_compacted(kv))
             && *found == Event { prev_kv: None, ..event.clone() }
     }
 
