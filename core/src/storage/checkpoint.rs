@@ -13,7 +13,6 @@
 
 mod files;
 mod load;
-pub(crate) mod salvage;
 mod verifier;
 mod work;
 mod writer;
@@ -21,8 +20,6 @@ mod writer;
 pub(crate) use super::catalog::Catalog;
 pub use crate::compat::storage::checkpoint::*;
 pub(crate) use files::{SegmentEvent, SegmentFiles, SegmentWriter, StagedSegment};
-#[cfg(feature = "fuzzing")]
-pub(crate) use load::load_with;
 pub(crate) use load::{LoadedSnapshot, listed_segments, load};
 pub(crate) use verifier::SegmentVerifier;
 pub use work::{CheckpointResult, CheckpointTask};

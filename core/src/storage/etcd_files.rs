@@ -10,15 +10,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::base::disk::DirEntry;
-use crate::storage::layout::DirLayout;
 
 /// The directory of a member of etcd 2.0.1 or later.
 pub(crate) const MEMBER: &str = "member";
 /// The name of [`MEMBER`] from the first step of a takeover to its last.
 pub(crate) const IMPORTING: &str = "member.importing";
-/// The place of etcd's files after a takeover.
-const IMPORTED_BELOW_MEMBER: &str = "member/imported";
-/// The same in the legacy layout.
+/// The name of [`MEMBER`] after a takeover.
 const IMPORTED: &str = "member.imported";
 
 /// The first segment of etcd's log. No segment of Quorate has this name: its indexes begin at 1.
@@ -77,10 +74,7 @@ pub(crate) fn find(root: &[DirEntry], own_wal: &[DirEntry], listings: &Listings)
 }
 
 /// The name for etcd's files after a takeover. Those of an earlier takeover keep theirs.
-pub(crate) fn imported_name(layout: DirLayout, root: &[DirEntry]) -> String {
-    if layout == DirLayout::Member {
-        return IMPORTED_BELOW_MEMBER.into();
-    }
+pub(crate) fn imported_name(root: &[DirEntry]) -> String {
     let numbered = (2..root.len() + 2).map(|number| format!("{IMPORTED}.{number}"));
     let mut names = [IMPORTED.into()].into_iter().chain(numbered);
     names.find(|name| !has(root, name)).unwrap_or_default()

@@ -39,8 +39,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
     let runtime = Arc::new(runtime()?);
     let mut configs = Vec::new();
     for spec in &MEMBERS {
-        let settings = crate::serve::locate_data(settings(cli, spec, dir));
-        configs.push(Config::validate(settings, TokioPlatform::random())?);
+        configs.push(Config::validate(settings(cli, spec, dir), TokioPlatform::random())?);
     }
     start_log(cli)?;
     fd_limit::raise_and_assign(&mut configs);

@@ -118,7 +118,8 @@ impl OriginCheck {
     pub(super) fn handle_written(&mut self, cx: &mut Context, done: &OpResult) {
         match (&cx.origin.kind, &done.result) {
             (OriginKind::Duplicate(clusters), _) => {
-                cx.exit = Some(Exit::Refused(refusals::duplicate_cluster(clusters, &cx.config)));
+                cx.exit =
+                    Some(Exit::Refused(refusals::duplicate_cluster(clusters, &cx.config.data_dir)));
             }
             (_, Err(error)) if error.kind.is_resource_exhausted() => {
                 self.write_due = Some(cx.now + RETRY_INTERVAL);

@@ -83,7 +83,7 @@ impl EtcdSource {
             segments,
             snap: listing(&etcd_files::snap_dir(dir)).into(),
             owns_wal,
-            imported_name: etcd_files::imported_name(config.layout(), listing("")),
+            imported_name: etcd_files::imported_name(listing("")),
             entries: entries.into(),
         };
         let may_be_restore = matches!(&*source.segments, [only] if only.name == FIRST_SEGMENT);

@@ -64,10 +64,9 @@ impl KeyCountIndex {
         self.pending = 0;
     }
 
-    /// Drops the blocks that begin before the position `start`. No count uses them, and their
-    /// records would keep deleted segments mapped.
+    /// Drops the oldest block if it ends before the position `start`.
     pub(super) fn drop_before(&mut self, start: u64) {
-        while self.blocks.get(self.blocks.start()).is_some_and(|block| block.start < start) {
+        if self.blocks.get(self.blocks.start()).is_some_and(|block| block.end <= start) {
             self.blocks.pop_front();
         }
     }

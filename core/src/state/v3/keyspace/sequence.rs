@@ -26,8 +26,7 @@ pub(super) struct PersistentQueue<T> {
 
 #[derive(Clone)]
 enum QueueNode<T> {
-    /// An item is `None` once it is popped.
-    Items(Vec<Option<T>>),
+    Items(Vec<T>),
     /// A child is `None` once all its items are popped.
     Inner(Vec<Option<Arc<Self>>>),
 }
@@ -47,12 +46,7 @@ impl<T: Clone> PersistentQueue<T> {
     }
 
     pub(super) fn get(&self, at: u64) -> Option<&T> {
-        self.rest_of_node(at).first()?.as_ref()
-    }
-
-    pub(super) fn get_mut(&mut self, at: u64) -> Option<&mut T> {
-        self.get(at)?;
-        self.slot_mut(at)?.as_mut()
+        self.rest_of_node(at).first()
     }
 
     pub(super) fn iter_from(&self, at: u64) -> impl Iterator<Item = &T> {
@@ -64,7 +58,7 @@ impl<T: Clone> PersistentQueue<T> {
                 next += more.len() as u64;
                 items = more.iter();
             }
-            items.next()?.as_ref()
+            items.next()
         })
     }
 
@@ -118,31 +112,19 @@ impl<T: Clone> PersistentQueue<T> {
             unreachable!("level 0 has only leaves")
         };
         assert_eq!(items.len(), digit(self.end, 0), "a position determines its slot");
-        items.push(Some(item));
+        items.push(item);
         self.end += 1;
     }
 
-    /// Drops the first item. It must not wait for its leaf, because it may keep files mapped.
+    /// Removes the first item. Memory is freed once a whole leaf is popped.
     pub(super) fn pop_front(&mut self) {
         if self.start == self.end {
             return;
         }
-        self.slot_mut(self.start).and_then(Option::take);
         self.start += 1;
         if self.start.is_multiple_of(FIRST_POSITION) {
             self.free_node_before_start();
         }
-    }
-
-    /// The position must be in range.
-    fn slot_mut(&mut self, at: u64) -> Option<&mut Option<T>> {
-        let mut node = &mut self.root;
-        for level in (1..=self.height).rev() {
-            let QueueNode::Inner(nodes) = Arc::make_mut(node) else { return None };
-            node = nodes.get_mut(digit(at, level))?.as_mut()?;
-        }
-        let QueueNode::Items(items) = Arc::make_mut(node) else { return None };
-        items.get_mut(digit(at, 0))
     }
 
     fn free_node_before_start(&mut self) {
@@ -161,7 +143,7 @@ impl<T: Clone> PersistentQueue<T> {
     }
 
     /// Returns the items from position `at` to the end of its leaf. Empty if `at` is out of range.
-    fn rest_of_node(&self, at: u64) -> &[Option<T>] {
+    fn rest_of_node(&self, at: u64) -> &[T] {
         if !(self.start..self.end).contains(&at) {
             return &[];
         }

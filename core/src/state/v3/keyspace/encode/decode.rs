@@ -14,7 +14,7 @@ use crate::state::v3::keyspace::history::ChangeHistory;
 use crate::state::v3::keyspace::lease::Lease;
 use crate::state::v3::keyspace::record::{KeyRecord, Payload, RecordMeta};
 use crate::state::v3::keyspace::sequence::{self, PersistentQueue};
-use crate::state::v3::keyspace::{KeyspaceState, Residue, SizeStats};
+use crate::state::v3::keyspace::{KeyspaceState, SizeStats};
 
 /// An error from decoding a keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -94,7 +94,6 @@ pub(super) fn decode(
         compacted,
         swept_revision,
         size,
-        residue: Residue::default(),
     })
 }
 

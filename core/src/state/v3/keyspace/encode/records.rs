@@ -133,7 +133,7 @@ impl RecordImporter {
         let value = if value.len() < LONG_VALUE_LEN {
             Payload::Inline(&value)
         } else {
-            Payload::Mapped(value)
+            Payload::Shared(value)
         };
         let draft = RecordDraft { meta, key: &key, value, lease };
         if revision <= self.compacted {
