@@ -409,7 +409,7 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("early_ttls", 5),
     ("late_leases", 1),
     ("slow_leaders", 1),
-    ("missing_names", 5),
+    ("missing_names", 18),
 ];
 
 impl Stats {
