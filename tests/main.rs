@@ -61,7 +61,7 @@ mod migration {
     mod import_v3;
     mod kubernetes;
     mod migrate_command;
-    mod restores;
+    pub(crate) mod restores;
     mod rollback;
     mod rolling;
     mod rules;
@@ -138,8 +138,12 @@ mod storage {
     mod crash;
     mod data_dir;
     mod full_disk;
+    mod layout;
     mod lost_files;
+    mod mapped_values;
+    pub(crate) mod salvage;
     mod scheduled_backups;
+    mod small_volume;
     mod stale_data_dir;
     mod stalled_disk;
     mod swapped_directories;

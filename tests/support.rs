@@ -24,6 +24,7 @@ pub(crate) mod identity;
 pub(crate) mod interrupt;
 pub(crate) mod kubernetes;
 pub(crate) mod lag;
+pub(crate) mod layout;
 pub(crate) mod lease_probe;
 pub(crate) mod link;
 pub(crate) mod membership;

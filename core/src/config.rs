@@ -80,6 +80,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::http::gate::OriginPolicy;
 use crate::base::time::Duration;
 use crate::base::url::Url;
+use crate::storage::layout::DirLayout;
 use crate::storage::wal;
 use environment_proxy::EnvironmentProxy;
 
@@ -162,6 +163,17 @@ impl Config {
     /// `-migrate-from-etcd`
     pub(crate) fn migrates_from_etcd(&self) -> bool {
         self.kept_flags().is_on("migrate-from-etcd")
+    }
+
+    /// The layout of the data directory; see [`Settings::layout_found`].
+    pub const fn layout(&self) -> DirLayout {
+        self.first_start.layout
+    }
+
+    /// The real path, with the data directory, for the path of a disk operation. It ignores
+    /// `-wal-dir`.
+    pub fn real_path(&self, path: &str) -> String {
+        [self.data_dir.trim_end_matches('/'), &self.layout().path(path)].join("/")
     }
 
     /// Whether the path of `-wal-dir` leads through a directory with this name.

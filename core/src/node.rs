@@ -19,6 +19,7 @@ pub mod proxy;
 pub mod replica;
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -32,6 +33,7 @@ pub use crate::interface::{Exit, Input, Output};
 use self::boot::{Boot, BootResult};
 use crate::base::disk::DiskOps;
 use crate::base::id::LogOwner;
+use crate::base::note::Note;
 use crate::base::time::{Instant, Now};
 use crate::config::Config;
 use crate::interface::effects::Effects;
@@ -75,6 +77,7 @@ impl Node {
     /// are ignored.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let is_wake = matches!(input, Input::Wake);
+        let first_output = out.len();
         let mut fx = Effects::new(&mut self.ops, &mut self.last_call, out);
         let next = match &mut self.phase {
             NodePhase::Booting(boot, early) => {
@@ -99,6 +102,10 @@ impl Node {
                 self.phase = NodePhase::Halted(Some(replica));
             }
             out.push(Output::Halt(exit));
+        }
+        // The decoders of files do not know the layout.
+        for text in out[first_output..].iter_mut().flat_map(texts_with_paths) {
+            self.config.layout().map_message(text);
         }
     }
 
@@ -132,6 +139,22 @@ impl Node {
     pub(crate) const fn has_started(&self) -> bool {
         matches!(self.phase, NodePhase::Running(_) | NodePhase::Proxying(_))
     }
+}
+
+/// The texts in an output that may name a file in the data directory.
+fn texts_with_paths(output: &mut Output) -> impl Iterator<Item = &mut String> {
+    let (message, hints) = match output {
+        Output::Halt(Exit::Refused(refusal) | Exit::Fault(refusal)) => {
+            (Some(&mut refusal.message), Some(&mut refusal.hints))
+        }
+        Output::Note(
+            Note::TornTail { file: text, .. }
+            | Note::SegmentDamaged { path: text }
+            | Note::RootUnchanged { cause: text },
+        ) => (Some(text), None),
+        _ => (None, None),
+    };
+    message.into_iter().chain(hints.into_iter().flatten())
 }
 
 /// The phase change that an input causes.

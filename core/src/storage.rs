@@ -17,6 +17,7 @@ pub mod etcd_snapshot;
 pub mod fuzzing;
 pub mod identity;
 pub(crate) mod join_members;
+pub mod layout;
 pub(crate) mod origin;
 pub mod peers;
 pub mod provenance;

@@ -1,5 +1,5 @@
 //! The logic of the commands other than the server: `backup`, `restore`, `import`, `explain`,
-//! `migrate`, `replay`, `gateway` and `ctl`.
+//! `verify`, `salvage`, `migrate`, `replay`, `gateway` and `ctl`.
 
 pub mod backup;
 pub mod client;
@@ -8,4 +8,5 @@ pub mod gateway;
 pub mod import;
 pub mod migrate;
 pub mod recording;
+pub mod salvage;
 pub mod timeline;

@@ -97,7 +97,7 @@ groups:
           severity: warning
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota."
-          description: "At the quota, it refuses writes. Compact the history (-auto-compaction-retention), delete keys, or raise -quota-backend-bytes."
+          description: "At the quota, it refuses writes. Compact the history (-auto-compaction-retention), delete keys, or raise the nearest limit: -quota-backend-bytes, the memory or the disk."
 
       - alert: QuorateStoreFull
         expr: max by (job) (quorate_alarm_nospace{job=~".*quorate.*"}) == 1

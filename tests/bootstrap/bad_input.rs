@@ -391,11 +391,11 @@ fn assert_restarts(mut cluster: Cluster) {
 #[test]
 fn wal_without_an_identity_file_is_refused() {
     let (cluster, _) = killed_member();
-    let identity = cluster.data_dir(0).join("quorate/identity");
+    let identity = cluster.member_file(0, "identity");
     let aside: TempDir = tempfile::tempdir().expect("a directory for the test");
     fs::copy(&identity, aside.path().join("identity")).expect("the file is copied");
     fs::remove_file(&identity).expect("the file is removed");
-    assert_start_refused(&cluster, "the file quorate/identity in the data directory ");
+    assert_start_refused(&cluster, "the file member/identity in the data directory ");
     fs::copy(aside.path().join("identity"), &identity).expect("the file is copied back");
     assert_restarts(cluster);
 }

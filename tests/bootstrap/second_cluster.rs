@@ -83,7 +83,7 @@ fn wiped_founder_stops_when_the_earlier_cluster_returns() {
     cluster.put(0, "/kept", "second");
     cluster.start(1);
     let refusal = await_refusal(&mut cluster);
-    for text in [SECOND_CLUSTER, &cluster.peer_list(&[1]), "quorate/origin"] {
+    for text in [SECOND_CLUSTER, &cluster.peer_list(&[1]), "member/origin"] {
         assert!(refusal.contains(text), "{text}: {refusal}");
     }
     cluster.kill(1);

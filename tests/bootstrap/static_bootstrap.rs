@@ -57,7 +57,7 @@ fn cluster_does_not_form_until_all_members_start() {
     assert!(!warning.contains("infra0 ("), "infra0 does not wait for itself: {warning}");
     for member in [0, 1] {
         assert!(!cluster.process(member).log().contains("became the leader"));
-        assert!(!cluster.data_dir(member).join("quorate/wal").exists(), "no log without a cluster");
+        assert!(!cluster.member_file(member, "wal").exists(), "no log without a cluster");
     }
     cluster.start(2);
     cluster.await_ready();

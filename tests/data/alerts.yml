@@ -96,7 +96,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate, instance: a}
             exp_annotations:
               summary: "Member a of quorate uses 96% of its quota."
-              description: "At the quota, it refuses writes. Compact the history (-auto-compaction-retention), delete keys, or raise -quota-backend-bytes."
+              description: "At the quota, it refuses writes. Compact the history (-auto-compaction-retention), delete keys, or raise the nearest limit: -quota-backend-bytes, the memory or the disk."
       - {alertname: QuorateStoreFull, eval_time: 48m}
       - alertname: QuorateStoreFull
         eval_time: 50m

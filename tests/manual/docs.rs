@@ -59,6 +59,7 @@ page_tests! {
     security_page_commands_work: "docs/security.md", "needs root";
     authentication_page_commands_work: "docs/authentication.md", "needs root";
     backups_page_commands_work: "docs/backups.md", "needs root";
+    salvage_page_commands_work: "docs/salvage.md", "needs root";
     membership_page_commands_work: "docs/membership.md", "needs root";
     storage_page_commands_work: "docs/storage.md", "needs root";
 }

@@ -26,7 +26,7 @@ fn start_first(cluster: Cluster, running: usize) -> Cluster {
 
 fn join_refused(cluster: &Cluster, member: usize, list: &str) -> ProcessExit {
     let exit = run(join_command(cluster, member, list));
-    assert!(!cluster.data_dir(member).join("quorate").exists(), "no files are left: {exit:?}");
+    assert!(!cluster.member_file(member, "").exists(), "no files are left: {exit:?}");
     exit
 }
 
@@ -232,7 +232,7 @@ fn lagging_member_alone_cannot_admit_a_joining_member() {
     let line = log.lines().find(|line| line.contains(waiting)).expect("the line is logged");
     assert!(line.contains("infra2 (no quorum has confirmed its answer"), "{line}");
     assert!(line.contains("infra0 (") && line.contains("infra1 ("), "{line}");
-    assert!(!cluster.data_dir(3).join("quorate").exists(), "no data is written while waiting");
+    assert!(!cluster.member_file(3, "").exists(), "no data is written while waiting");
     cluster.start(0);
     cluster.start(1);
     assert_eq!(cluster.process(3).wait().code(), Some(1));

@@ -153,7 +153,7 @@ fn debian_etcd_unit_starts_a_member() {
         member.signal(Signal::TERM);
         assert!(member.wait().success());
     }
-    assert!(Path::new(STATE_DIR).join("default/quorate").is_dir());
+    assert!(Path::new(STATE_DIR).join("default/member/snapshots").is_dir());
 }
 
 /// On etcd's data the start is refused, and the hinted command fixes that without changing the

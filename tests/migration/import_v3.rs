@@ -9,6 +9,7 @@ use crate::migration::import::{import_ok, start_on_dir};
 use crate::storage::backup::restore_ok;
 use crate::support::cluster::{Cluster, clean_command};
 use crate::support::etcd;
+use crate::support::layout::member_dir;
 
 /// The v3 requests that populate etcd. Keys and values are in base64.
 const WRITES: &[(&str, &str)] = &[
@@ -133,7 +134,7 @@ fn check_v3_import(members: usize, shutdown: Shutdown) {
         let stdout = import_ok(&cluster.data_dir(*member), to);
         assert!(stdout.contains("for the v3 API, it has"), "{stdout}");
         // The marker selects etcd 3's default: a trusted CA makes client certificates mandatory.
-        assert!(to.join("quorate/from-etcd3").exists(), "the import writes the etcd 3 marker");
+        assert!(member_dir(to).join("from-etcd3").exists(), "the import writes the etcd 3 marker");
     }
 
     cluster.start_and_await_all();
@@ -195,7 +196,7 @@ fn etcd_snapshot_is_restored_with_higher_revisions() {
     for member in 0..3 {
         let stdout = restore_ok(&ours, member, &file);
         assert!(stdout.contains("of etcd: v3 keys"), "{stdout}");
-        assert!(ours.data_dir(member).join("quorate/from-etcd3").exists());
+        assert!(ours.member_file(member, "from-etcd3").exists());
     }
     ours.start_and_await_all();
     for member in 0..3 {

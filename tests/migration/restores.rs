@@ -10,13 +10,20 @@ use crate::security::v3_users::log_in;
 use crate::storage::backup::restore_ok;
 use crate::support::cluster::{Cluster, clean_command, name};
 use crate::support::etcd::{self, etcdctl};
+use crate::support::layout::make_legacy;
 use crate::support::refusal::{run, run_explain};
 use crate::support::wait::{wait_for, wait_until};
 
 const ROOT: &str = "root:root";
 
 /// Runs `snapshot restore` of etcdctl 3.4 or etcdutl for a member.
-fn etcd_restore(tool: &Path, cluster: &Cluster, member: usize, file: &Path, flags: &[&str]) {
+pub(crate) fn etcd_restore(
+    tool: &Path,
+    cluster: &Cluster,
+    member: usize,
+    file: &Path,
+    flags: &[&str],
+) {
     let mut command = clean_command(tool);
     command.env("ETCDCTL_API", "3").args(["snapshot", "restore"]).arg(file);
     command.args(["--name", &name(member), "--initial-cluster", &cluster.initial_cluster()]);
@@ -30,7 +37,7 @@ fn ctl(client: &Path, cluster: &Cluster, user: &str, line: &str) {
     assert!(output.status.success(), "{line}: {output:?}");
 }
 
-fn save(client: &Path, cluster: &Cluster, user: &str) -> PathBuf {
+pub(crate) fn save(client: &Path, cluster: &Cluster, user: &str) -> PathBuf {
     let file = cluster.dir().join("snapshot.db");
     ctl(client, cluster, user, &format!("snapshot save {}", file.display()));
     file
@@ -99,6 +106,7 @@ fn start_takes_over_a_restore_and_refuses_it_beside_its_own_data() {
     fs::rename(&dir, &old).expect("the directory is moved");
     etcd_restore(&client, &cluster, 0, &file, &[]);
 
+    make_legacy(&old);
     fs::rename(old.join("quorate"), dir.join("quorate")).expect("the old member is put back");
     let message = "has data of Quorate, and of etcd in member";
     run(cluster.command(0))
@@ -107,13 +115,13 @@ fn start_takes_over_a_restore_and_refuses_it_beside_its_own_data() {
 
     let explained = run_explain(&cluster.command(0)).expect("the flags are valid");
     assert!(explained["reason"].to_string().contains("fresh from a restore"), "{explained}");
-    assert!(dir.join("member").exists() && !dir.join("quorate").exists());
+    assert!(dir.join("member/snap/db").exists() && !cluster.member_file(0, "identity").exists());
     cluster.start(0);
     cluster.await_ready();
     assert_eq!(keys(&cluster, 0, ""), good);
     let members = cluster.get(0, "/v2/members");
     assert_eq!(members.header("x-etcd-cluster-id"), explained["cluster"].as_str());
-    assert!(dir.join("member.imported/snap/db").exists() && !dir.join("member").exists());
+    assert!(dir.join("member/imported/snap/db").exists() && !dir.join("member/snap/db").exists());
 
     // etcd's tool writes the log into `-wal-dir`, wherever that is.
     for wal_dir in [cluster.dir().join("log"), dir.join("wal"), dir.join("member/wal")] {

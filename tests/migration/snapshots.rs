@@ -94,7 +94,7 @@ fn compact_at_deletion(mixed: &mut MixedCluster, slot: usize) {
 }
 
 fn snapshot_files(mixed: &MixedCluster, slot: usize) -> Vec<String> {
-    let files = fs::read_dir(mixed.cluster.data_dir(slot).join("quorate/snap"));
+    let files = fs::read_dir(mixed.cluster.member_file(slot, "snapshots"));
     let files = files.expect("the member has snapshots").flatten();
     files.map(|file| file.file_name().to_string_lossy().into_owned()).collect()
 }

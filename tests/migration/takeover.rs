@@ -42,7 +42,7 @@ fn assert_takeover_keeps_id_and_data(etcd: &Path) {
         mixed.assert_equal();
         let status = mixed.call(slot, "maintenance/status", &json!({}));
         assert_eq!(status["header"]["member_id"], ids[slot]);
-        assert!(mixed.cluster.process(slot).log().contains("kept as member.imported"));
+        assert!(mixed.cluster.process(slot).log().contains("kept as member/imported"));
     }
     mixed.cluster.kill(1);
     mixed.restart(1);
@@ -79,8 +79,7 @@ fn assert_etcd_cannot_restart(etcd: &Path) {
 
         let before = dir_contents(&data);
         let exit = run(first_start(&mixed.cluster, etcd));
-        let causes = ["not a directory", "both member and proxy"];
-        assert!(causes.iter().any(|cause| exit.output.contains(cause)), "{exit:?}");
+        assert!(exit.output.contains("not a directory"), "{exit:?}");
         assert!(exit.status != Some(0) && dir_contents(&data) == before, "{exit:?}");
         mixed.restart(0);
         assert_eq!(mixed.call(0, "kv/range", &json!({"key": base64("kept")}))["count"], "1");

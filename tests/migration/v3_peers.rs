@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::releases::upgrade::previous_binary;
 use crate::support::etcd;
+use crate::support::layout::make_legacy;
 use crate::support::mixed::{Kind, MixedCluster};
 use crate::support::v3_client::{base64, number};
 
@@ -164,7 +165,7 @@ fn etcd_can_return_until_the_migration_is_finished() {
     // Releases without migrations would replay the log by other rules. They refuse format 3.
     for _ in 0..2 {
         mixed.cluster.terminate(second);
-        let identity = fs::read(mixed.cluster.data_dir(second).join("quorate/identity")).unwrap();
+        let identity = fs::read(mixed.cluster.member_file(second, "identity")).unwrap();
         assert!(identity.starts_with(b"QUORIDNT\x03\0\0\0"), "{identity:?}");
         mixed.restart(second);
         put(&mut mixed, second, "restarted");
@@ -210,6 +211,7 @@ fn earlier_release_neither_joins_nor_resumes_a_migration() {
     };
     mixed.promote(slot);
     mixed.cluster.kill(slot);
+    make_legacy(&mixed.cluster.data_dir(slot));
     assert!(refusal(&mut mixed, slot).contains("has format 3"));
 
     mixed.restart(slot);

@@ -1,7 +1,6 @@
 //! Tests proxy mode, entered through `-proxy` or as the fallback when a discovery cluster is full.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc;
@@ -10,6 +9,7 @@ use std::thread;
 use crate::support::client::Client;
 use crate::support::cluster::{Cluster, dir_contents};
 use crate::support::etcd;
+use crate::support::layout::member_dir;
 use crate::support::proxy::{Proxy, listener};
 use crate::support::refusal::run;
 use crate::support::token::{create_token, discovery_command, registrations};
@@ -122,7 +122,7 @@ fn proxy_without_endpoints_returns_503_and_retries() {
 fn proxy_data_dir_overrides_the_bootstrap_flags() {
     let cluster = Cluster::started(1);
     let mut proxy = start_proxy(&cluster);
-    let record = proxy.data_dir().join("quorate.proxy");
+    let record = member_dir(&proxy.data_dir()).join("quorate.proxy");
     wait_until("the proxy has marked its data directory", || record.exists());
     proxy.kill();
     // The directory says where the cluster is, not the flags.
@@ -145,8 +145,8 @@ fn proxy_data_dir_overrides_the_bootstrap_flags() {
     command.args(["-force-new-cluster", "-advertise-client-urls", &proxy.url("")]);
     let exit = run(command);
     exit.assert_refused(1, "-force-new-cluster needs the data of a member, but none was found");
-    let files: Vec<_> = fs::read_dir(proxy.data_dir()).expect("the directory exists").collect();
-    assert_eq!(files.len(), 2, "only the lock file and quorate.proxy: {files:?}");
+    let files = dir_contents(&proxy.data_dir());
+    assert_eq!(files.len(), 3, "only the lock file, the guard and quorate.proxy: {files:?}");
 }
 
 #[test]
@@ -223,11 +223,11 @@ fn extra_discovery_member_falls_back_to_proxy_permanently() {
         assert_eq!(fell_back, start == 0, "only the first start logs the fallback");
         assert!(TcpStream::connect(cluster.peer_url(1).trim_start_matches("http://")).is_err());
         // A proxy forwards requests while it writes this file.
-        wait_until("the role is saved", || cluster.data_dir(1).join("quorate.proxy").exists());
+        wait_until("the role is saved", || cluster.member_file(1, "quorate.proxy").exists());
         cluster.kill(1);
     }
-    let roles: Vec<_> = fs::read_dir(cluster.data_dir(1)).expect("the directory exists").collect();
-    assert_eq!(roles.len(), 2, "only the lock file and quorate.proxy: {roles:?}");
+    let roles = dir_contents(&cluster.data_dir(1));
+    assert_eq!(roles.len(), 3, "only the lock file, the guard and quorate.proxy: {roles:?}");
     assert_eq!(registrations(&service, &url).len(), 1);
 }
 

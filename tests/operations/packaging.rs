@@ -155,7 +155,7 @@ fn packaged_unit_starts_a_member() {
     let program = Path::new("/usr/local/bin/quorate");
     let mut member = start(unit().command(program), dir.path(), "member");
     await_write(&Client::new(), "localhost");
-    assert!(Path::new(STATE_DIR).join("default/quorate").is_dir());
+    assert!(Path::new(STATE_DIR).join("default/member/snapshots").is_dir());
     let log = member.log();
     assert!(!log.contains("ETCD_"), "{log}");
     member.signal(Signal::TERM);

@@ -211,7 +211,7 @@ fn hashes(dir: &Path) -> Vec<String> {
 #[test]
 fn sigusr1_starts_and_stops_a_recording() {
     let mut cluster = Cluster::started(1);
-    let recorded = cluster.data_dir(0).join("quorate/recording");
+    let recorded = cluster.member_file(0, "recording");
     cluster.process(0).signal(Signal::USR1);
     cluster.await_log(0, "recording this member in");
     cluster.put(0, "/seen", "1");

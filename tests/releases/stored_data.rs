@@ -10,6 +10,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::storage::backup::restore_ok;
+use crate::storage::salvage::assert_prints;
 use crate::support::cluster::Cluster;
 use crate::support::generated::{read, root};
 use crate::support::service::DiscoveryProcess;
@@ -39,6 +40,11 @@ fn data_of_0_2_0_opens() {
     assert_opens("0.2.0");
 }
 
+#[test]
+fn data_of_0_3_0_opens() {
+    assert_opens("0.3.0");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();
@@ -52,6 +58,9 @@ fn assert_opens(release: &str) {
     assert!(of_member.len() >= 6 && of_service.len() >= 2, "the archive lacks responses");
 
     fs::rename(files.join("member"), restarted.data_dir(0)).expect("the archive has a member");
+    let is_legacy = restarted.data_dir(0).join("quorate").exists();
+    assert_prints("verify", &restarted.data_dir(0), 0, &["is intact"]);
+    assert_prints("salvage", &restarted.data_dir(0), 0, &["nothing is lost"]);
     restarted.start_and_await_all();
     assert_responses(&restarted, &of_member);
     let members = restarted.get(0, "/v2/members").at("/members");
@@ -62,11 +71,15 @@ fn assert_opens(release: &str) {
         "clientURLs": restarted.client_urls(),
     });
     assert_eq!(members, json!([member]));
+    let layouts = ["member", "quorate"].map(|name| restarted.data_dir(0).join(name).exists());
+    assert_eq!(layouts, [!is_legacy, is_legacy], "a directory keeps its layout");
 
-    let mut restored = Cluster::new(1);
-    restore_ok(&restored, 0, &files.join("backup"));
-    restored.start_and_await_all();
-    assert_responses(&restored, &of_member);
+    for backup in ["backup", "salvaged.backup"] {
+        let mut restored = Cluster::new(1);
+        restore_ok(&restored, 0, &files.join(backup));
+        restored.start_and_await_all();
+        assert_responses(&restored, &of_member);
+    }
 
     let service = service_on(&files.join("tokens"));
     for record in &of_service {

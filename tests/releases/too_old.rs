@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::upgrade::{accepts_v3, previous_binary, replace, started};
 use crate::support::cluster::{Cluster, clean_command};
+use crate::support::layout::make_legacy;
 use crate::support::mixed::{Kind, MixedCluster};
 use crate::support::wait::{wait_for, wait_until};
 use crate::support::{binary, etcd, membership, raw};
@@ -161,5 +162,8 @@ fn earlier_release_neither_joins_a_migrated_cluster_nor_opens_its_data() {
     };
     refusal(cluster, new, "incompatible with current running cluster");
     cluster.kill(slot);
+    refusal(cluster, slot, "was written by etcd");
+    cluster.mark_exited(slot);
+    make_legacy(&cluster.data_dir(slot));
     refusal(cluster, slot, "has format 3");
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::storage::backup::restore_ok;
 use crate::support::backup::backup_command;
 use crate::support::binary;
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, dir_contents};
 use crate::support::dataset::{self, Dataset, PacedWriter};
 use crate::support::require;
 use crate::support::wait::wait_until;
@@ -186,4 +186,15 @@ fn data_dir_and_backup_of_an_earlier_release_load_completely() {
             assert_eq!(dataset::hash(&cluster.url(0, ""), 0), *hash);
         }
     }
+}
+
+#[test]
+#[ignore = "needs an earlier release"]
+fn earlier_release_refuses_a_new_directory() {
+    let mut cluster = started(1, &binary());
+    cluster.terminate(0);
+    let before = dir_contents(&cluster.data_dir(0));
+    start(&mut cluster, 0, &previous_binary());
+    assert_eq!(cluster.process(0).wait().code(), Some(1));
+    assert!(dir_contents(&cluster.data_dir(0)) == before, "a refused start has changed the files");
 }

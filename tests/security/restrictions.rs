@@ -62,7 +62,7 @@ fn trusted_ca_requires_client_certificates_unless_the_data_dir_is_older() {
 
     cluster.kill(0);
     // Without this marker file, the directory looks as if an earlier release had created it.
-    fs::remove_file(cluster.data_dir(0).join("quorate/strict-defaults")).expect("the file exists");
+    fs::remove_file(cluster.member_file(0, "strict-defaults")).expect("the file exists");
     for _ in 0..2 {
         start_with_ca(&mut cluster, &ETCD_3_FLAGS);
         assert_eq!(can_connect(), [true; 2], "an upgrade locks no client out");

@@ -15,6 +15,7 @@ use crate::support::backup::{backup_command, restore_command};
 use crate::support::cluster::{Cluster, with_ulimits};
 use crate::support::corruption::overwrite;
 use crate::support::dataset::{self, Dataset, PacedWriter};
+use crate::support::layout::member_dir;
 use crate::support::link::ThrottledLink;
 use crate::support::refusal::refusal_lines;
 use crate::support::rng::{SplitMix64, env_number};
@@ -235,7 +236,7 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
                 revision = data.write_batch(&url, rng.below(batches));
                 *peak = anonymous_memory(id).max(*peak);
             }
-            let log = disk_use(&dir.join("quorate/wal"));
+            let log = disk_use(&member_dir(&dir).join("wal"));
             wal = wal.max(log);
             disk =
                 disk.max(disk_use(&dir).saturating_sub(default_or_full(log + REPLACED_BYTES, 0)));
@@ -257,7 +258,7 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
 /// Finds the oldest store segment of the only member. Every checkpoint refers to it, so the member
 /// cannot fall back to an earlier checkpoint.
 fn oldest_segment(cluster: &Cluster) -> PathBuf {
-    let files = fs::read_dir(cluster.data_dir(0).join("quorate/segments"));
+    let files = fs::read_dir(cluster.member_file(0, "segments"));
     let segments = files.expect("there are segments").flatten().filter_map(|file| {
         let path = file.path();
         let metadata = file.metadata().ok()?;
@@ -314,7 +315,7 @@ fn log_after_corruption(damage: impl FnOnce(&Path)) -> String {
 fn member_exits_with_the_file_name_when_it_reads_a_damaged_value() {
     let mut name = String::new();
     let log = log_after_corruption(|segment| name = flip_middle_byte(segment));
-    assert!(log.contains(&format!("wrong checksum in quorate/segments/{name}")), "{log}");
+    assert!(log.contains(&format!("wrong checksum in segments/{name}")), "{log}");
 }
 
 #[test]

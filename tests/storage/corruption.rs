@@ -137,7 +137,7 @@ fn differing_member_is_out_of_service_until_it_is_replaced() {
     assert!(report.contains(&format!("{} is out of service: {CAUSE}", name(1))), "{report}");
 
     // The member is still out after a restart, although no check can run without its peers.
-    let marker = cluster.data_dir(1).join("quorate/out-of-service");
+    let marker = cluster.member_file(1, "out-of-service");
     wait_until("the cause is on disk", || marker.exists());
     cluster.kill_all();
     cluster.start(1);
@@ -169,7 +169,7 @@ fn operator_can_override_the_verdict() {
     let [intact, damaged] = differing_backups(&source);
     let mut cluster = restored(&[&damaged, &intact, &intact]);
     cluster.start_all();
-    let marker = cluster.data_dir(0).join("quorate/out-of-service");
+    let marker = cluster.member_file(0, "out-of-service");
     wait_until("the member is out of service", || marker.exists());
     for flag in ["-corrupt-check=false", "-force-new-cluster"] {
         if flag == "-force-new-cluster" {

@@ -9,6 +9,7 @@ use std::process::{Command, Output, Stdio};
 use crate::support::QUORATE;
 use crate::support::client::TestResponse;
 use crate::support::cluster::{Cluster, clear_etcd_env};
+use crate::support::layout::member_dir;
 use crate::support::sandbox;
 use crate::support::wait::wait_until;
 
@@ -66,7 +67,7 @@ fn wal_dir_can_be_separate_and_moved() {
     let mut cluster = Cluster::new(2).with_initial(&[0]);
     let separate = cluster.dir().join("log");
     let other = cluster.dir().join("other");
-    let default = cluster.data_dir(0).join("quorate/wal");
+    let default = cluster.member_file(0, "wal");
     start(&mut cluster, 0, Some(&separate));
     cluster.await_ready();
     cluster.put(0, "/kept", "yes");
@@ -113,7 +114,7 @@ fn max_snapshots_zero_retains_all_snapshots() {
     for key in 0..200 {
         cluster.put(0, &format!("/{}", key % 10), "x");
     }
-    let dir = cluster.data_dir(0).join("quorate/snap");
+    let dir = cluster.member_file(0, "snapshots");
     let snapshots = || fs::read_dir(&dir).map_or(0, Iterator::count);
     wait_until("all snapshots are there", || snapshots() > 5);
     let before = snapshots();
@@ -345,7 +346,10 @@ fn signals_do_not_fail_wal_preallocation() {
     }
     signals.kill().expect("the shell is killed");
     signals.wait().expect("the shell exits");
-    assert!(count_segments(&dir.path().join("quorate/wal")) > 1, "space was reserved meanwhile");
+    assert!(
+        count_segments(&member_dir(dir.path()).join("wal")) > 1,
+        "space was reserved meanwhile"
+    );
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::support::wait::wait_until;
 
 fn wal_dir(cluster: &Cluster, member: usize) -> PathBuf {
     let mut flags = cluster.flags().iter().skip_while(|flag| *flag != "-wal-dir");
-    flags.nth(1).map_or_else(|| cluster.data_dir(member).join("quorate/wal"), PathBuf::from)
+    flags.nth(1).map_or_else(|| cluster.member_file(member, "wal"), PathBuf::from)
 }
 
 /// Runs a script in which `$DATA` and `$WAL` are the directories of a member.
@@ -88,7 +88,7 @@ fn single_member_without_its_log_is_refused_and_restored() {
         shell(&cluster, 0, r#"rm "$WAL"/*.wal"#);
         assert_refused(&cluster, 0, "the log of this member is missing");
         // Earlier releases wrote no marker.
-        shell(&cluster, 0, r#"rm "$DATA"/quorate/*.wal-end"#);
+        shell(&cluster, 0, r#"rm "$DATA"/member/*.wal-end"#);
         assert_refused(&cluster, 0, "the log of this member is missing");
         restore(&mut cluster);
     }
@@ -112,6 +112,7 @@ fn single_member_with_a_truncated_log_starts_only_after_the_printed_command() {
 fn running_member_that_loses_its_files_refuses_writes_and_serves_a_backup() {
     for (has_wal_dir, script) in [
         (false, r#"rm -r "$DATA""#),
+        (false, r#"rm -r "$DATA"/member"#),
         (false, r#"mv "$DATA" moved"#),
         (false, r#"truncate -s 0 "$WAL"/*.wal"#),
         (false, r#"cp "$WAL"/*.wal copy; mv copy "$WAL"/*.wal"#),

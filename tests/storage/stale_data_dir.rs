@@ -39,7 +39,7 @@ fn await_second_start(cluster: &Cluster, observer: usize, member: usize) {
     let response = cluster.get(member, "/v2/stats/self").ok();
     let id = response.at("/id").as_str().expect("the ID is text").to_owned();
     let id = u64::from_str_radix(&id, 16).expect("the ID is a number");
-    let file = cluster.data_dir(observer).join("quorate/peers");
+    let file = cluster.member_file(observer, "peers");
     wait_until("the second start is recorded", || {
         let file = fs::read(&file).expect("the file of the peers can be read");
         let record = file.windows(8 + 16 + 8).find(|part| part.starts_with(&id.to_le_bytes()));

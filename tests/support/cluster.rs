@@ -153,6 +153,11 @@ impl Cluster {
         self.dir.disable_cleanup(keeps);
     }
 
+    /// One of a member's files or directories, such as `identity`, `wal` or `segments`.
+    pub(crate) fn member_file(&self, member: usize, name: &str) -> PathBuf {
+        super::layout::member_dir(&self.data_dir(member)).join(name)
+    }
+
     pub(crate) fn data_dir(&self, member: usize) -> PathBuf {
         self.dir().join(name(member))
     }

@@ -5,10 +5,11 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use super::cluster::dir_contents;
+use super::layout::member_dir;
 
 /// The last segment of the log in a data directory.
 pub(crate) fn last_segment(data_dir: &Path) -> PathBuf {
-    let files = dir_contents(&data_dir.join("quorate/wal")).into_iter().map(|(path, _)| path);
+    let files = dir_contents(&member_dir(data_dir).join("wal")).into_iter().map(|(path, _)| path);
     let logs = files.filter(|path| path.extension().is_some_and(|kind| kind == "wal"));
     logs.max().expect("there is a log")
 }

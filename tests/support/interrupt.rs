@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use super::layout::member_dir;
 use super::process::{Process, Signal};
 
 /// How often the command is started.
@@ -28,7 +29,7 @@ pub(crate) fn kill_while_staging(
             process.signal(Signal::KILL);
         }
         process.wait();
-        let is_complete = to.join("quorate/identity").exists();
+        let is_complete = member_dir(to).join("identity").exists();
         assert_eq!(to.exists(), is_complete, "round {round}");
         if is_complete {
             fs::remove_dir_all(to).expect("a directory can be removed");

@@ -79,7 +79,7 @@ fn await_segment(cluster: &Cluster, member: usize, known: &[PathBuf]) {
 }
 
 fn segments(cluster: &Cluster, member: usize) -> Vec<PathBuf> {
-    let files = cluster.data_dir(member).join("quorate/segments").read_dir();
+    let files = cluster.member_file(member, "segments").read_dir();
     files.into_iter().flatten().flatten().map(|file| file.path()).collect()
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::support::cluster::Cluster;
 use crate::support::process::Signal;
-use crate::support::wait::{wait_for, wait_until};
+use crate::support::wait::{WAIT_TIMEOUT, wait_for, wait_until, wait_within};
 
 /// A cluster of three members with the lease 1.
 fn cluster_with_lease(ttl: u64) -> Cluster {
@@ -24,6 +24,11 @@ fn remaining_ttl(cluster: &Cluster, member: usize) -> i64 {
         (response.status == 200).then_some(response)
     });
     response.at("/TTL").as_str().map_or(0, |ttl| ttl.parse().expect("a number"))
+}
+
+fn raft_index(cluster: &Cluster) -> u64 {
+    let index = cluster.post_v3(0, "maintenance/status", &json!({})).at("/raftIndex");
+    index.as_str().and_then(|index| index.parse().ok()).expect("a number")
 }
 
 fn transfer_leadership(cluster: &Cluster) {
@@ -45,6 +50,22 @@ fn lease_keeps_its_remaining_ttl_when_leaders_change_and_members_restart() {
     cluster.kill_all();
     cluster.start_and_await_all();
     assert!(remaining_ttl(&cluster, 0) < 656);
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn new_leader_counts_the_time_in_which_the_log_was_idle() {
+    let cluster = cluster_with_lease(660);
+    let (mut index, mut logged_ttl) = (0, 0);
+    wait_within(WAIT_TIMEOUT * 4, "the lease ages without a log entry", || {
+        let (ttl, last) = (remaining_ttl(&cluster, 0), raft_index(&cluster));
+        if last != index {
+            (index, logged_ttl) = (last, ttl);
+        }
+        (ttl <= logged_ttl - 9).then_some(())
+    });
+    transfer_leadership(&cluster);
+    assert!(remaining_ttl(&cluster, 0) < logged_ttl);
 }
 
 #[test]
@@ -97,11 +118,7 @@ fn renewals_of_one_stream_share_log_entries_and_keep_their_order() {
     // renewal must clear that checkpoint, which takes a log entry.
     let granted = remaining_ttl(&cluster, 0);
     wait_until("the leases are idle", || remaining_ttl(&cluster, 0) < granted - 7);
-    let index = || {
-        let index = cluster.post_v3(0, "maintenance/status", &json!({})).at("/raftIndex");
-        index.as_str().and_then(|index| index.parse::<u64>().ok()).expect("a number")
-    };
-    let before = index();
+    let before = raft_index(&cluster);
     let requests = (1..=LEASES).map(|id| json!({"ID": id}).to_string()).collect::<Vec<_>>();
     let url = cluster.url(0, "/v3/lease/keepalive");
     let responses =
@@ -109,7 +126,7 @@ fn renewals_of_one_stream_share_log_entries_and_keep_their_order() {
     let ttl = |line| serde_json::from_str::<Value>(line).expect("JSON")["result"]["TTL"].clone();
     let expected = (1..=LEASES).map(|id| json!((600 + id).to_string()));
     assert!(responses.lines().map(ttl).eq(expected), "{responses}");
-    assert!((1..LEASES / 2).contains(&(index() - before)));
+    assert!((1..LEASES / 2).contains(&(raft_index(&cluster) - before)));
 }
 
 #[test]

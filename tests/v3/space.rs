@@ -147,3 +147,13 @@ fn member_with_a_lower_quota_raises_the_alarm_for_writes_through_another() {
     free_space(&cluster, 0);
     wait_until("writes are accepted again", || put(&cluster, 0, "/a", "0").status == 200);
 }
+
+#[test]
+fn reported_size_falls_after_one_deletion_and_one_compaction() {
+    let cluster = Cluster::new(1).with_flags(QUOTA).launch();
+    fill(&cluster, 0);
+    free_space(&cluster, 0);
+    let size = cluster.post_v3(0, "maintenance/status", &json!({})).ok().at("/dbSize");
+    let size: u64 = size.as_str().expect("a size").parse().expect("a number");
+    assert!(size < 50_000, "{size}");
+}

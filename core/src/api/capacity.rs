@@ -104,7 +104,7 @@ impl StoreSize {
         Self {
             total: view.bytes(),
             live: rest + view.keys.live_bytes(),
-            memory: rest + view.keys.index_bytes(),
+            memory: view.store.bytes() + view.keys.memory_bytes(),
         }
     }
 }
@@ -145,7 +145,7 @@ impl CapacityTracker {
         quota: Option<u64>,
         memory_limit: Option<u64>,
     ) -> Capacity {
-        let mut capacity = self.estimate(now, StoreSize::of(view), quota, memory_limit);
+        let mut capacity = self.estimate(now, StoreSize::of(view), view.quota(quota), memory_limit);
         capacity.full |= view.alarms.has(AlarmType::Nospace);
         capacity
     }

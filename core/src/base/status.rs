@@ -10,9 +10,13 @@ use super::transfer::Transfers;
 /// What a member reports about itself. `View` has an accessor for each field.
 #[derive(Clone, Default)]
 pub(crate) struct MemberStatus {
+    pub(crate) extended_quota: Option<u64>,
+    pub(crate) nearer_limit: Option<u64>,
     pub(crate) transfers: Transfers,
     pub(crate) activity: Activity,
     pub(crate) corruption: Arc<CorruptionStatus>,
     /// `None` unless the cluster is migrating.
     pub(crate) migration: Option<MigrationStatus>,
+    /// Whether the member serves backups, although it has reached no quorum since its start.
+    pub(crate) is_survivor: bool,
 }

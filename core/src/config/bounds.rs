@@ -27,8 +27,8 @@ pub struct Bounds {
     pub request_bytes: usize,
     /// The maximum number of peer messages held until their senders are known. More are dropped.
     pub held_messages: usize,
-    /// The leader logs the remaining TTL of a lease that was not renewed for this long. A leader
-    /// change can delay the expiry by this interval. More frequent renewals need no log entry.
+    /// The leader logs the remaining TTL of a lease that was not renewed for this long, or longer
+    /// if its renewals are usually further apart. A leader change can delay the expiry by that time.
     pub lease_checkpoint: Duration,
     /// The limits of Raft.
     pub raft: raft::RaftLimits,

@@ -91,7 +91,7 @@ impl Settings {
         }
         let is_given = |flag| self.given(flag).is_some();
         match flag {
-            "data-dir" => (format!("{}.quorate", self.value("name")), Origin::Derived("name")),
+            "data-dir" => (self.default_data_dir(), Origin::Derived("name")),
             "log-format" if self.text("logger") == Some("zap") => {
                 ("json".to_owned(), Origin::Derived("logger"))
             }

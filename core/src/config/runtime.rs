@@ -27,6 +27,10 @@ pub(crate) struct RuntimeFlags {
     pub(crate) connection_bytes: usize,
     /// The bytes of memory that this process may use, if the system reports them.
     pub(crate) memory: Option<u64>,
+    /// About the largest store that the disk can hold, if its size is known.
+    pub(crate) disk_capacity: Option<u64>,
+    /// The quota for a store that is above the default quota when the member starts.
+    pub(crate) extended_quota: Option<u64>,
 }
 
 impl RuntimeFlags {
@@ -38,6 +42,8 @@ impl RuntimeFlags {
             forms_by_majority: settings.value("initial-cluster-form") == "majority",
             connection_bytes: Resources::of(config).connection_bytes(),
             memory: settings.memory(),
+            disk_capacity: settings.disk_capacity(),
+            extended_quota: settings.extended_quota(config.storage.quota),
         }
     }
 

@@ -3,12 +3,16 @@
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use super::{Flag, feature_gates, flags};
+use crate::base::disk::{DirEntry, DiskError};
 use crate::base::secret::{REDACTED, Secret, redact};
 use crate::state::entry::redactor::Redactor;
+use crate::storage::disk_state::{DiskState, classify_dir, is_vacant};
+use crate::storage::layout::DirLayout;
 use crate::storage::provenance::Provenance;
 
 /// The flag values as text, and where each was given. It matters whether a value was given at all:
@@ -34,6 +38,11 @@ pub struct Settings {
     pub(super) literal_dir: Option<String>,
     #[serde(skip)]
     provenance: Option<Provenance>,
+    #[serde(skip)]
+    pub(super) layout: DirLayout,
+    /// Whether the default data directory is etcd's.
+    #[serde(skip)]
+    uses_etcd_dir: bool,
     /// Whether only the flags that validation keeps may be read. Never set outside this crate.
     #[serde(skip)]
     is_strict: bool,
@@ -76,6 +85,8 @@ impl Settings {
             disk: None,
             free_disk: None,
             provenance: None,
+            layout: DirLayout::Legacy,
+            uses_etcd_dir: false,
             is_strict: false,
         }
     }
@@ -190,6 +201,23 @@ impl Settings {
         self.etcd_dir = Some(dir);
     }
 
+    /// Chooses the default data directory, if that of [`Settings::etcd_dir`] exists: it may be the
+    /// only volume of a container. `list` lists a path in it, and `has_own_dir` says whether
+    /// `NAME.quorate` exists too.
+    pub fn choose_default_dir(
+        &mut self,
+        has_own_dir: bool,
+        mut list: impl FnMut(&str) -> Result<Vec<DirEntry>, DiskError>,
+    ) {
+        let is_empty = list("").is_ok_and(|root| is_vacant(&root));
+        let is_usable = match classify_dir(list) {
+            Ok(DiskState::Etcd(_)) | Err(_) => self.is_on("migrate-from-etcd"),
+            Ok(_) => true,
+        };
+        self.uses_etcd_dir = is_usable && !has_own_dir;
+        self.etcd_dir = self.etcd_dir().filter(|_| !self.uses_etcd_dir && !is_empty);
+    }
+
     /// Records how many bytes of memory this process may use, as reported by the system.
     pub fn memory_found(&mut self, bytes: u64) {
         self.memory = Some(bytes);
@@ -201,11 +229,23 @@ impl Settings {
 
     /// The data directory, given or derived from the name.
     pub fn data_dir(&self) -> String {
-        self.value("data-dir")
+        self.non_empty("data-dir").map_or_else(|| self.default_data_dir(), String::from)
+    }
+
+    pub(super) fn default_data_dir(&self) -> String {
+        format!("{}.{}", self.value("name"), if self.uses_etcd_dir { "etcd" } else { "quorate" })
+    }
+
+    /// Records the layout of the data directory. The driver must then map paths as it says.
+    ///
+    /// For a takeover in [`DirLayout::Member`], `Op::Remove` must remove an empty directory too, and
+    /// a second `Op::Lock` must lock a new file if the first one was moved.
+    pub const fn layout_found(&mut self, layout: DirLayout) {
+        self.layout = layout;
     }
 
     /// Records the size in bytes of the file system with the data directory. The default quota then
-    /// follows it. Call this only if the process can map files of any size.
+    /// follows it. Pass no more than the process can map.
     pub fn disk_found(&mut self, bytes: u64) {
         self.disk = Some(bytes);
     }

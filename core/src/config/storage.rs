@@ -5,6 +5,7 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use super::{Settings, grammar};
+use crate::storage::wal;
 
 /// The newest snapshot, and the one before it in case the newest cannot be read.
 const MIN_SNAPSHOTS: usize = 2;
@@ -34,12 +35,11 @@ impl StorageConfig {
             // The flag was not given.
             Err(_) => 0,
         };
-        let quota = grammar::integer(&settings.value("quota-backend-bytes")).unwrap_or_default();
         Self {
             wal_dir: settings.non_empty("wal-dir").map(String::from),
             snapshots: count("max-snapshots").max(MIN_SNAPSHOTS),
             segments: count("max-wals"),
-            quota: quota_bytes(quota, settings.memory(), settings.disk),
+            quota: quota_bytes(settings.given_quota(), settings.memory(), settings.disk),
         }
     }
 }
@@ -53,14 +53,16 @@ impl Default for StorageConfig {
 /// The quota if the machine's memory is unknown: etcd's default.
 const FALLBACK_QUOTA: u64 = 2 << 30;
 
-/// The default quota is the larger of disk and memory, divided by this. The rest is for the WAL,
-/// for data that a compaction has not freed yet, and for an incoming snapshot.
+/// The default quota is the larger of disk and memory, divided by this, if the disk can hold that.
 const QUOTA_DIVISOR: u64 = 4;
 
 /// The cap on the default quota derived from the disk size. Each segment file of the v3 store (not
 /// of the WAL) takes one memory mapping (two during a transfer), and Linux allows a process 65,530
 /// of them (`vm.max_map_count`).
 const MAX_DISK_QUOTA: u64 = 64 << 30;
+
+/// The disk space for four files of the log, and for the reserve.
+const DISK_OVERHEAD: u64 = 5 * wal::SEGMENT_BYTES;
 
 /// Locked files get the usable memory divided by this. The heap of the store and the clients may
 /// take 65 %, and the kernel cannot reclaim any of the three.
@@ -70,12 +72,42 @@ const LOCKED_DIVISOR: u64 = 4;
 /// of the file system. `None` means no limit.
 fn quota_bytes(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64> {
     match given {
-        // If the memory is unknown, only the quota keeps the key index from outgrowing the memory.
-        0 => {
-            let disk_quota = (disk.unwrap_or(0) / QUOTA_DIVISOR).min(MAX_DISK_QUOTA);
-            Some(memory.map_or(FALLBACK_QUOTA, |memory| disk_quota.max(memory / QUOTA_DIVISOR)))
-        }
+        // The other half is for garbage in segments, and for an incoming snapshot.
+        0 => Some(machine_quota(memory, disk).min(disk_share(disk, 2).unwrap_or(u64::MAX))),
         _ => u64::try_from(given).ok(),
+    }
+}
+
+/// The default quota of 0.2.0, which may exceed the disk.
+fn machine_quota(memory: Option<u64>, disk: Option<u64>) -> u64 {
+    let disk_quota = (disk.unwrap_or(0) / QUOTA_DIVISOR).min(MAX_DISK_QUOTA);
+    // If the memory is unknown, only the quota keeps the key index from outgrowing the memory.
+    memory.map_or(FALLBACK_QUOTA, |memory| disk_quota.max(memory / QUOTA_DIVISOR))
+}
+
+/// The space that a disk has for the store, divided by `divisor`.
+fn disk_share(disk: Option<u64>, divisor: u64) -> Option<u64> {
+    // Some file systems report no size.
+    let disk = disk.filter(|disk| *disk > 0)?;
+    Some((disk.saturating_sub(DISK_OVERHEAD) / divisor).max(disk / QUOTA_DIVISOR))
+}
+
+impl Settings {
+    fn given_quota(&self) -> i64 {
+        grammar::integer(&self.value("quota-backend-bytes")).unwrap_or_default()
+    }
+
+    /// About the largest store that the disk can hold.
+    pub(super) fn disk_capacity(&self) -> Option<u64> {
+        disk_share(self.disk, 1)
+    }
+
+    /// The higher quota for a store that already exceeds `quota`, if that is the default.
+    pub(super) fn extended_quota(&self, quota: Option<u64>) -> Option<u64> {
+        let is_default =
+            self.given_quota() == 0 && quota == quota_bytes(0, self.memory(), self.disk);
+        let extended = machine_quota(self.memory(), self.disk).min(self.disk?);
+        (is_default && extended > quota?).then_some(extended)
     }
 }
 
@@ -132,11 +164,25 @@ mod tests {
     }
 
     #[test]
+    fn only_the_default_quota_is_extended() {
+        let mut settings = Settings::new();
+        settings.memory_found(16 << 30);
+        settings.disk_found(1 << 30);
+        let quota = StorageConfig::read(&settings).quota;
+        assert_eq!(settings.extended_quota(quota), Some(1 << 30));
+        assert_eq!(settings.extended_quota(Some(1000)), None);
+        assert_eq!(settings.flag("quota-backend-bytes", "369098752").extended_quota(quota), None);
+    }
+
+    #[test]
     fn quota_follows_the_flag_or_the_machine() {
         let memory = Some(16 << 30);
         let disk = Some(100 << 30);
         assert_eq!(quota_bytes(0, memory, disk), Some(25 << 30));
-        assert_eq!(quota_bytes(0, memory, Some(1 << 30)), Some(4 << 30));
+        assert_eq!(quota_bytes(0, memory, Some(10 << 30)), Some(4 << 30));
+        assert_eq!(quota_bytes(0, memory, Some(1 << 30)), Some(352 << 20));
+        assert_eq!(quota_bytes(0, None, Some(400 << 20)), Some(100 << 20));
+        assert_eq!(quota_bytes(0, memory, Some(0)), Some(4 << 30));
         assert_eq!(quota_bytes(0, memory, Some(2 << 40)), Some(64 << 30));
         assert_eq!(quota_bytes(0, memory, None), Some(4 << 30));
         assert_eq!(quota_bytes(0, None, disk), Some(2 << 30));

@@ -56,8 +56,7 @@ impl Config {
             0 => DEFAULT_SNAPSHOT_COUNT,
             count => count,
         };
-        let dir = settings.non_empty("data-dir").map(String::from);
-        let data_dir = dir.unwrap_or_else(|| format!("{name}.quorate"));
+        let data_dir = settings.data_dir();
         if let Some(literal) = settings.literal_dir.take() {
             return Err(ambiguous_data_dir(&literal, &data_dir));
         }

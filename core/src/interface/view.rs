@@ -94,6 +94,12 @@ impl View {
         self.ready || !self.users.is_provisional()
     }
 
+    /// Whether this member serves a backup of its own state. After a restart, it first waits for a
+    /// quorum for as long as an election may take, because the others may have newer data.
+    pub fn serves_local_backup(&self) -> bool {
+        self.ready || self.status().is_some_and(|it| it.is_survivor) && !self.is_out_of_service()
+    }
+
     /// The mode of the cluster, according to the applied state.
     pub(crate) fn mode(&self) -> ClusterMode {
         ClusterMode::of(&self.cluster, &self.store, self.has_v3)
@@ -162,9 +168,21 @@ impl View {
         })
     }
 
-    /// The approximate size of the keys and values of both APIs, in bytes.
+    /// The approximate size of the keys and values of both APIs, in bytes, as the quota counts it.
     pub fn bytes(&self) -> u64 {
-        self.store.bytes().saturating_add(self.keys.bytes() + self.keys.lease_bytes())
+        self.store.bytes().saturating_add(self.keys.quota_bytes())
+    }
+
+    /// The quota in effect. It is the `configured` one, unless that is the default and the store
+    /// exceeded it when the member started.
+    pub fn quota(&self, configured: Option<u64>) -> Option<u64> {
+        self.status().and_then(|status| status.extended_quota).or(configured)
+    }
+
+    /// The [size](Self::bytes) at which the store is full: the [quota](Self::quota), or less if the
+    /// memory or the disk runs out first. Tools for etcd know only this one limit.
+    pub fn size_limit(&self, configured: Option<u64>) -> Option<u64> {
+        self.status().and_then(|status| status.nearer_limit).or_else(|| self.quota(configured))
     }
 
     /// The replicated state, for a backup.

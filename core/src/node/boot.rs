@@ -59,7 +59,7 @@ use crate::interface::{Effects, ListenError, Output, TaskResult};
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::Completion;
-use crate::storage::origin::{MemberFlags, Origin, OriginKind};
+use crate::storage::origin::{self, MemberFlags, Origin, OriginKind};
 use discovering::DiscoveryDecision;
 use first_log::InitialWal;
 use force::ForceNewCluster;
@@ -559,10 +559,10 @@ impl Boot {
 /// Decodes the origin file, and refuses a directory whose cluster duplicates an earlier one.
 fn check_origin(config: &Config, result: Result<OpOutput, DiskError>) -> Result<Origin, Refusal> {
     let Some(file) = optional_file(config, result)? else { return Ok(Origin::default()) };
-    let origin = Origin::decode(&file, &config.data_dir)?;
+    let origin = Origin::decode(&file, &config.real_path(origin::PATH))?;
     match &origin.kind {
         OriginKind::Duplicate(clusters) if !config.force_new_cluster => {
-            Err(refusals::duplicate_cluster(clusters, &config.data_dir))
+            Err(refusals::duplicate_cluster(clusters, config))
         }
         _ => Ok(origin),
     }

@@ -247,7 +247,9 @@ impl Replica {
             self.versions.stop_monitoring();
         }
         self.lifecycle.root_reset.advance(cx, fx);
-        self.log.retry(cx.now, fx.ops);
+        self.snapshots.maintain_reserve(cx, &mut self.log, fx);
+        self.log.retry(cx.now, !self.snapshots.needs_free_space(), fx.ops);
+        self.log.report_if_full(cx);
         self.log.transfer_if_full(cx);
         self.space.check(cx, self.snapshots.unsaved_bytes(), fx);
     }
@@ -376,11 +378,15 @@ impl Replica {
         let ready = cx.ready && !self.corruption.is_out_of_service();
         let timers = self.sessions.update_timers(cx, ready, self.expiry.clock.at(cx.now));
         let users = cx.state.users.image().with_timers(timers);
+        self.space.observe(cx, self.snapshots.unsaved_bytes());
         let status = MemberStatus {
+            nearer_limit: self.space.nearer_limit(cx),
+            extended_quota: self.space.extended_quota,
             transfers: self.snapshots.take_transfers().unwrap_or_default(),
             activity: cx.activity,
             corruption: self.corruption.status(),
             migration: cx.migration_status(self.corruption.comparison.last_match()),
+            is_survivor: cx.is_survivor(),
         };
         let view = View {
             member: Some(cx.owner.member),

@@ -447,6 +447,10 @@ bugs! {
     IgnoreRemovalInSnapshot,
     /// A member does not record the incarnations of the peers with which it forms the cluster.
     ForgetFoundingPeers,
+    /// A member with a full disk does not lend its reserve to a checkpoint.
+    KeepCheckpointReserve,
+    /// A leader fills the logs of the full followers that it needs for a quorum.
+    IgnoreFullFollowers,
     /// A leader without space for the checkpoint that a follower needs stays leader.
     LeadWithoutCheckpoint,
 }

@@ -65,6 +65,11 @@ impl Raft {
         Duration::from_nanos(self.rng.below(nanos))
     }
 
+    /// When this member last heard from its leader; `now` if it leads.
+    pub(crate) fn last_leader_contact(&self, now: Instant) -> Option<Instant> {
+        self.leader.map(|_| if self.leads() { now } else { self.leader_contact })
+    }
+
     /// When a follower's leader will have been silent for the longest election timeout. A follower
     /// that may not campaign, such as a learner, still names that leader afterwards.
     pub(crate) fn leader_silent_at(&self) -> Option<Instant> {

@@ -72,7 +72,7 @@ pub(crate) enum Applied {
     /// A v3 request was executed or rejected. Without `has_response`, the result lacks its values.
     V3 { id: u64, result: Result<V3Change, Rejection>, has_response: bool },
     /// The remaining TTLs of leases were recorded.
-    LeaseCheckpoint { id: u64 },
+    LeaseCheckpoint { id: u64, is_empty: bool },
     /// A corruption check has begun, or a member has reported its digest.
     Check(CheckEntry),
     /// A membership change was executed or rejected.

@@ -180,13 +180,7 @@ impl SegmentInfo {
 
     /// Decodes the sorted IDs of the dropped records.
     pub(super) fn dropped(&self) -> Vec<RecordId> {
-        let mut rest = &self.dropped[..];
-        let mut revision = 0_i64;
-        let next = || {
-            revision = revision.checked_add_unsigned(decode_varint(&mut rest).ok()?)?;
-            Some(RecordId { revision, sub: decode_varint(&mut rest).ok()?.try_into().ok()? })
-        };
-        core::iter::from_fn(next).collect()
+        decode_record_ids(&self.dropped)
     }
 
     fn drop_records(&mut self, records: &[DroppedRecord]) {
@@ -208,4 +202,14 @@ impl SegmentInfo {
         let bytes: u64 = records.iter().map(|record| u64::from(record.bytes)).sum();
         self.garbage = (self.garbage + bytes).min(self.len);
     }
+}
+
+/// Decodes the stored form of a list of dropped records.
+pub(super) fn decode_record_ids(mut rest: &[u8]) -> Vec<RecordId> {
+    let mut revision = 0_i64;
+    let next = || {
+        revision = revision.checked_add_unsigned(decode_varint(&mut rest).ok()?)?;
+        Some(RecordId { revision, sub: decode_varint(&mut rest).ok()?.try_into().ok()? })
+    };
+    core::iter::from_fn(next).collect()
 }

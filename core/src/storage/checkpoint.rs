@@ -13,6 +13,7 @@
 
 mod files;
 mod load;
+pub(crate) mod salvage;
 mod verifier;
 mod work;
 mod writer;
@@ -20,6 +21,8 @@ mod writer;
 pub(crate) use super::catalog::Catalog;
 pub use crate::compat::storage::checkpoint::*;
 pub(crate) use files::{SegmentEvent, SegmentFiles, SegmentWriter, StagedSegment};
+#[cfg(feature = "fuzzing")]
+pub(crate) use load::load_with;
 pub(crate) use load::{LoadedSnapshot, listed_segments, load};
 pub(crate) use verifier::SegmentVerifier;
 pub use work::{CheckpointResult, CheckpointTask};

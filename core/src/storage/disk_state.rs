@@ -1,10 +1,12 @@
 //! The paths in a data directory, and the classification of a directory by its listing.
+//!
+//! These are the paths of disk operations. The [layout](super::layout) maps them to real ones.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::etcd_files::{self, FIRST_SEGMENT, Listings, has};
-use crate::base::disk::DirEntry;
+use crate::base::disk::{DirEntry, DiskError};
 pub use crate::compat::storage::disk_state::*;
 
 /// The directory of everything that Quorate writes, within the data directory.
@@ -25,6 +27,8 @@ pub const PEERS: &str = "quorate/peers";
 pub const JOIN_MEMBERS: &str = "quorate/told";
 /// Reserves disk space for a start on a full disk. Only a running member creates it.
 pub(crate) const RESERVE: &str = "quorate/reserve";
+/// Exists while the member is out of service, and holds the cause.
+pub(crate) const OUT_OF_SERVICE: &str = "quorate/out-of-service";
 /// A new password for root, placed there by an operator.
 pub const NEW_ROOT: &str = crate::state::v2::auth::new_root::PATH;
 /// The lock file. It is outside [`ROOT`], so that taking the lock does not create a member.
@@ -54,6 +58,18 @@ pub enum DiskState {
 pub fn classify(root: &[DirEntry], wal: &[DirEntry]) -> DiskState {
     let listings = [("".into(), root.to_vec()), (WAL.into(), wal.to_vec())];
     classify_listings(&listings.into()).0
+}
+
+/// Classifies a data directory whose paths `list` lists.
+pub(crate) fn classify_dir(
+    mut list: impl FnMut(&str) -> Result<Vec<DirEntry>, DiskError>,
+) -> Result<DiskState, DiskError> {
+    let root = list("")?;
+    let dirs = root.iter().flat_map(|entry| etcd_files::dirs_below(&entry.name));
+    let mut listings: Listings =
+        dirs.filter_map(|dir| Some((dir.as_str().into(), list(&dir).ok()?))).collect();
+    listings.extend([("".into(), root), (WAL.into(), list(WAL)?)]);
+    Ok(classify_listings(&listings).0)
 }
 
 /// Classifies a data directory. Also returns etcd's files, even if they are beside Quorate's.

@@ -15,7 +15,9 @@ use crate::base::disk::DirEntry;
 pub(crate) const MEMBER: &str = "member";
 /// The name of [`MEMBER`] from the first step of a takeover to its last.
 pub(crate) const IMPORTING: &str = "member.importing";
-/// The name of [`MEMBER`] after a takeover.
+/// The place of etcd's files after a takeover.
+pub(crate) const IMPORTED_BELOW_MEMBER: &str = "member/imported";
+/// The same in the legacy layout.
 const IMPORTED: &str = "member.imported";
 
 /// The first segment of etcd's log. No segment of Quorate has this name: its indexes begin at 1.

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::checkpoint::{LoadedSnapshot, listed_segments, load};
+use super::checkpoint::{LoadedSnapshot, listed_segments, load_with};
 use super::dump::StateSnapshot;
 use super::origin::Origin;
 use super::wal::end_marker::EndMarker;
@@ -26,9 +26,11 @@ pub fn reencode_segment(original: &[u8]) -> Option<(Bytes, bool)> {
 /// Loads the data of a snapshot file, and plans the next checkpoint. `segments` are in the order of
 /// the manifest.
 pub fn load_checkpoint(data: &Bytes, segments: &[Bytes]) -> Option<StateSnapshot> {
-    let segments: BTreeMap<_, _> =
-        listed_segments(data).into_iter().zip(segments.iter().cloned()).collect();
-    let LoadedSnapshot { state, catalog, dropped, .. } = load(data, &segments).ok()?;
+    // A fuzzer cannot guess the IDs, which are checksums.
+    let encoded = segments.iter().filter_map(|file| segment::merge([(&file[..], Vec::new())], 0));
+    let segments: BTreeMap<_, _> = listed_segments(data).into_iter().zip(encoded).collect();
+    let find = |listed| segments.get(&listed).map(|segment| (segment.id, &segment.bytes));
+    let LoadedSnapshot { state, catalog, dropped, .. } = load_with(data, find).ok()?;
     if let Some((mut catalog, v3)) = catalog.zip(state.v3.as_ref()) {
         catalog.drop_records(dropped);
         catalog.plan_rewrites(1 << 10, u64::MAX);

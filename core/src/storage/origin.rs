@@ -53,12 +53,12 @@ pub(crate) struct DuplicateCluster {
 }
 
 impl Origin {
-    /// Decodes the file of the data directory `dir`.
-    pub(crate) fn decode(file: &[u8], dir: &str) -> Result<Self, Refusal> {
+    /// Decodes the file at the real `path`.
+    pub(crate) fn decode(file: &[u8], path: &str) -> Result<Self, Refusal> {
         let parse = |content| serde_json::from_slice(content).map_err(|_| FILE.damaged());
         FILE.decode(file).and_then(parse).map_err(|refusal| {
             Refusal::new(refusal.message).hint(format!(
-                "delete {dir}/{PATH}, which holds no data, and start without -force-new-cluster"
+                "delete {path}, which holds no data, and start without -force-new-cluster"
             ))
         })
     }
@@ -80,7 +80,7 @@ mod tests {
         let first_flags = Some(MemberFlags { name: "a".into(), peer_urls: "u".into() });
         let expected = Origin { kind: OriginKind::Formed { founders: 1 }, first_flags };
         assert_eq!(Origin::decode(&file, "d"), Ok(expected));
-        let refusal = Origin::decode(&file[1..], "d").unwrap_err();
+        let refusal = Origin::decode(&file[1..], "d/quorate/origin").unwrap_err();
         assert!(refusal.hints[0].starts_with("delete d/quorate/origin"), "{refusal:?}");
     }
 }

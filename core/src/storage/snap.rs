@@ -33,6 +33,7 @@ use crate::base::id::{LogId, LogOwner, MemberId};
 use crate::raft::{ConfState, Snapshot};
 
 pub use crate::compat::storage::snap::*;
+pub(crate) use choose::choose_among;
 pub use choose::{SnapshotChoice, choose};
 pub(crate) use copy::{SnapshotCopier, SnapshotDataInfo, data_of};
 pub use dir::{SnapshotCandidate, SnapshotDir, candidates, oldest_needed};
@@ -91,8 +92,7 @@ pub fn decode(file: &Bytes) -> Result<(LogOwner, Snapshot), SnapError> {
         }
         Some(version) => return Err(SnapError::Version(version)),
     }
-    let (content, _) = file.split_last_chunk::<CRC_LEN>().ok_or(SnapError::Damaged)?;
-    decode_fields(file, content).ok_or(SnapError::Damaged)
+    decode_unverified(file).ok_or(SnapError::Damaged)
 }
 
 /// Whether the CRC matches if the file's version field is replaced by `version`.
@@ -141,7 +141,9 @@ fn encode_header(
     header
 }
 
-fn decode_fields(file: &Bytes, content: &[u8]) -> Option<(LogOwner, Snapshot)> {
+/// Like [`decode`], but checks neither the version nor the CRC.
+pub(crate) fn decode_unverified(file: &Bytes) -> Option<(LogOwner, Snapshot)> {
+    let (content, _) = file.split_last_chunk::<CRC_LEN>()?;
     let mut cursor = Cursor::new(content.get(16..)?);
     let owner = cursor.owner()?;
     let last = cursor.log_id()?;

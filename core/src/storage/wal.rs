@@ -21,6 +21,7 @@ pub(crate) mod name;
 mod recovered;
 mod repair;
 mod replay;
+pub(crate) mod salvage;
 mod segment;
 mod spare;
 mod writer;
@@ -37,6 +38,7 @@ pub(crate) use crate::raft::HardState;
 
 pub use crate::compat::storage::wal::*;
 pub use batch::ENTRY_OVERHEAD;
+pub(crate) use header::has_later_format;
 pub use recovered::{RecoveredWal, TornTail};
 pub use replay::WalReader;
 pub use writer::Wal;

@@ -8,13 +8,13 @@ mod directory;
 use std::env;
 use std::fs::File;
 use std::io::{self, Error, ErrorKind, Read as _, Seek as _, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::tools::backup::fetch::BackupSources;
-use quorate_core::tools::backup::{self, BackupError, BackupHeader, BackupReader};
+use quorate_core::tools::backup::{self, BackupError, BackupHeader, BackupReader, BackupWriter};
 use quorate_shell::{FetchResult, fetch};
 use rustix::fs::{Advice, fadvise};
 use tempfile::NamedTempFile;
@@ -67,15 +67,9 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     match target {
         Target::File(to) => {
-            let path = PathBuf::from(to);
-            if path.symlink_metadata().is_ok() {
-                return Err(backup::exists(to));
-            }
-            let file =
-                tempfile::Builder::new().prefix(".quorate-backup-").tempfile_in(parent_dir(&path));
-            let mut file = BackupFile::new(to, file)?;
+            let mut file = BackupFile::create(to)?;
             let header = file.download_from_any(sources, &config)?;
-            file.persist(&header, &path)
+            file.persist(&header, Path::new(to))
         }
         Target::Dir(to, keep) => {
             let dir = BackupDir::open(to, keep)?;
@@ -102,7 +96,7 @@ enum AbortReason {
 
 /// The backup file. It has a temporary name until the backup is complete, and is deleted if the
 /// command fails. Only its owner can read it.
-struct BackupFile<'a> {
+pub(crate) struct BackupFile<'a> {
     /// The value of `-to` or `-to-dir`, for messages.
     target: &'a str,
     file: NamedTempFile,
@@ -112,6 +106,32 @@ impl<'a> BackupFile<'a> {
     fn new(target: &'a str, created: io::Result<NamedTempFile>) -> Result<Self, Refusal> {
         let file = created.map_err(|error| backup::unwritable(target, &error.to_string()))?;
         Ok(Self { target, file })
+    }
+
+    /// Begins the file `to`, which must not exist.
+    pub(crate) fn create(to: &'a str) -> Result<Self, Refusal> {
+        let path = Path::new(to);
+        if path.symlink_metadata().is_ok() {
+            return Err(backup::exists(to));
+        }
+        let file =
+            tempfile::Builder::new().prefix(".quorate-backup-").tempfile_in(parent_dir(path));
+        Self::new(to, file)
+    }
+
+    /// Writes a backup that this process encodes.
+    pub(crate) fn write(
+        &mut self,
+        header: &BackupHeader,
+        mut chunks: BackupWriter,
+    ) -> Result<(), Refusal> {
+        let bar = progress_bar("writing", header.len);
+        let written = chunks.try_for_each(|chunk| {
+            bar.inc(chunk.len() as u64);
+            self.file.write_all(&chunk)
+        });
+        bar.finish_and_clear();
+        written.map_err(|error| backup::unwritable(self.target, &error.to_string()))
     }
 
     /// Tries the endpoints in turn until one sends an intact backup.
@@ -168,7 +188,11 @@ impl<'a> BackupFile<'a> {
 
     /// Verifies the file on disk, and gives it its final name unless another file has taken that
     /// name meanwhile. Returns the lines to print.
-    fn persist(self, header: &BackupHeader, path: &Path) -> Result<Vec<String>, Refusal> {
+    pub(crate) fn persist(
+        self,
+        header: &BackupHeader,
+        path: &Path,
+    ) -> Result<Vec<String>, Refusal> {
         let Self { target, file } = self;
         let unwritable = |error: &Error| backup::unwritable(target, &error.to_string());
         sync_and_verify(file.as_file()).map_err(|error| unwritable(&error))?;

@@ -39,7 +39,8 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
     let runtime = Arc::new(runtime()?);
     let mut configs = Vec::new();
     for spec in &MEMBERS {
-        configs.push(Config::validate(settings(cli, spec, dir), TokioPlatform::random())?);
+        let settings = crate::serve::locate_data(settings(cli, spec, dir));
+        configs.push(Config::validate(settings, TokioPlatform::random())?);
     }
     start_log(cli)?;
     fd_limit::raise_and_assign(&mut configs);

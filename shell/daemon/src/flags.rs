@@ -22,6 +22,7 @@ use quorate_core::config::{
 };
 use quorate_core::state::cluster::version::ETCD_RELEASE;
 
+pub(crate) use command::DEFAULT_SALVAGE_FILE;
 pub(crate) use print_config::{ConfigFormat, command_line, print_config};
 
 use command::{Subcommand, serve};
@@ -59,6 +60,10 @@ pub(crate) enum Command {
     Backup,
     /// Create a member's data directory from a backup, for a new cluster.
     Restore,
+    /// Check this data directory.
+    Verify(String),
+    /// Write the intact data of this data directory as a backup.
+    Salvage(String),
     /// Store a new password for root in a data directory.
     ResetRoot,
     /// Run a public discovery service.
@@ -137,6 +142,8 @@ pub(crate) fn parse(
         ("man", []) => return Ok(CommandLine::print(command::man())),
         ("gateway", _) => return parse_gateway(rest, environment),
         ("replay", _) => return parse_replay(rest),
+        ("verify", _) => return parse_with_dir(&command::VERIFY, Command::Verify, rest),
+        ("salvage", _) => return parse_with_dir(&command::SALVAGE, Command::Salvage, rest),
         // `import` takes no member flags, so it ignores the environment.
         ("import", _) => return read_subcommand(&command::IMPORT, Command::Import, rest),
         ("dev", _) => (&command::DEV, Command::Dev),
@@ -226,6 +233,23 @@ fn parse_replay(args: &[String]) -> Result<CommandLine, Refusal> {
             .hint("a member records if it has -record, or gets SIGUSR1"));
     }
     Ok(parsed)
+}
+
+/// Parses `quorate COMMAND DIR [FLAGS]`.
+fn parse_with_dir(
+    subcommand: &'static Subcommand,
+    command: fn(String) -> Command,
+    args: &[String],
+) -> Result<CommandLine, Refusal> {
+    let name = subcommand.name;
+    match args {
+        [dir, flags @ ..] if !dir.starts_with('-') => {
+            read_subcommand(subcommand, command(dir.clone()), flags)
+        }
+        [arg, ..] if hints::is_help_flag(arg) => help(&[name.to_owned()]),
+        _ => Err(syntax_error(format!("quorate {name} needs the data directory of a member"))
+            .hint(format!("name it before the flags: quorate {name} DIR"))),
+    }
 }
 
 /// Reads the flags of a subcommand. If they include `-help`, the result prints the help instead.

@@ -25,6 +25,7 @@ mod recording;
 mod replay;
 mod reset_root;
 mod restore;
+mod salvage;
 mod serve;
 mod signals;
 
@@ -64,6 +65,8 @@ fn run() -> Result<ExitCode, Refusal> {
         Command::Import => run_command(&cli, import::run),
         Command::Backup => run_command(&cli, backup::run),
         Command::Restore => run_command(&cli, restore::run),
+        Command::Verify(dir) => salvage::verify(&cli, dir),
+        Command::Salvage(dir) => salvage::salvage(&cli, dir),
         Command::ResetRoot => run_command(&cli, reset_root::run),
         Command::Discovery => discovery::run(&cli),
         Command::Gateway => gateway::run(&cli),

@@ -79,6 +79,8 @@ pub(crate) fn exit_on_corruption() {
     let default_hook = panic::take_hook();
     panic::set_hook(Box::new(move |panic| match panic.payload_as_str() {
         Some(message) if message.starts_with(DAMAGED_VALUE) => {
+            // The hook does not know the layout, so it names the part that both have in common.
+            let message = message.replace("quorate/segments/", "segments/");
             write_stderr(&format!("quorate: {message}\n{CORRUPTION_HINT}"));
             process::exit(EXIT_FAULT.into());
         }

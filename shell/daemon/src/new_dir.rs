@@ -15,14 +15,15 @@ use std::path::{self, Path, PathBuf};
 use quorate_core::base::disk::{DiskOps, Op};
 use quorate_core::base::error::Refusal;
 use quorate_core::storage::directory::{DataDirContent, DataDirWriter};
-use quorate_core::storage::disk_state::{ROOT, is_vacant};
+use quorate_core::storage::disk_state::{LOCK, ROOT, is_vacant};
 use quorate_core::storage::dump::StateSnapshot;
+use quorate_core::storage::layout::DirLayout;
 use quorate_core::storage::provenance::Provenance;
 use quorate_core::storage::wal::SEGMENT_BYTES;
 use quorate_ctl::progress::{Progress, Unit};
 use quorate_shell::{DiskExecutor, FileOps as _};
 
-use crate::platform::{DataDir, TokioPlatform, parent_dir, sync_dir};
+use crate::platform::{DataDir, TokioPlatform, layout_of, parent_dir, sync_dir};
 
 /// A data directory to create.
 pub(crate) struct DataDirBuilder<'a> {
@@ -33,6 +34,7 @@ pub(crate) struct DataDirBuilder<'a> {
     staging: PathBuf,
     /// Whether `staging` is inside `dir`.
     is_nested: bool,
+    layout: DirLayout,
 }
 
 impl<'a> DataDirBuilder<'a> {
@@ -60,7 +62,7 @@ impl<'a> DataDirBuilder<'a> {
         if let Some(wal_dir) = wal_dir {
             require_empty(wal_dir, None, "log directory", "-wal-dir")?;
         }
-        Ok(Self { dir, wal_dir, staging, is_nested })
+        Ok(Self { dir, wal_dir, staging, is_nested, layout: layout_of(Path::new(dir)) })
     }
 
     /// Returns an existing directory on the file system that will hold the data.
@@ -108,7 +110,12 @@ impl<'a> DataDirBuilder<'a> {
         provenance: Provenance,
     ) -> Result<(), Refusal> {
         let mut estimate = state.as_ref().map_or(0, StateSnapshot::encoded_len);
-        let files = DataDir::new(self.staging.clone()).with_wal_dir(self.wal_dir);
+        // A log below the member's own directory moves into place with it.
+        let inner = self.wal_dir.and_then(|wal_dir| relative_to(self.dir, wal_dir));
+        let inner = inner.filter(|inner| inner.starts_with(self.layout.path(ROOT)));
+        let staged = inner.map(|inner| self.staging.join(inner));
+        let wal_dir = staged.as_deref().and_then(Path::to_str).or(self.wal_dir);
+        let files = DataDir::with_layout(self.layout, self.staging.clone()).with_wal_dir(wal_dir);
         let mut executor = DiskExecutor::new(files);
         let mut pending = DiskOps::default();
         let mut writer =
@@ -141,8 +148,13 @@ impl<'a> DataDirBuilder<'a> {
             fs::rename(&self.staging, dir)?;
             return sync_dir(parent_dir(dir));
         }
+        let own = self.layout.path(ROOT);
+        // A refused start may have left its lock there. The rename reports any other obstacle.
+        if DataDir::new(dir.into()).list(ROOT).is_ok_and(|files| files.is_empty()) {
+            let _ = fs::remove_file(dir.join(&own).join(LOCK));
+        }
         // This rename makes `dir` a data directory.
-        fs::rename(self.staging.join(ROOT), dir.join(ROOT))?;
+        fs::rename(self.staging.join(&own), dir.join(&own))?;
         fs::remove_dir_all(&self.staging)?;
         sync_dir(dir)
     }
@@ -237,7 +249,7 @@ mod tests {
             let builder = || DataDirBuilder::new(dir.to_str().unwrap(), None, "restoring");
             let new = builder().unwrap();
             // Another process creates the directory in the meantime.
-            let foreign = dir.join(ROOT).join("theirs");
+            let foreign = dir.join("member").join("theirs");
             fs::create_dir_all(&foreign).unwrap();
             let refusal = new.create(content(), None, Provenance::Current).unwrap_err();
             assert!(
@@ -245,9 +257,9 @@ mod tests {
                 "{refusal:?}"
             );
             assert!(foreign.exists());
-            fs::remove_dir_all(dir.join(ROOT)).unwrap();
+            fs::remove_dir_all(dir.join("member")).unwrap();
             builder().unwrap().create(content(), None, Provenance::Current).unwrap();
-            assert!(dir.join(ROOT).exists());
+            assert!(dir.join("member").exists());
             for path in [parent.path(), dir.as_path()] {
                 assert_eq!(fs::read_dir(path).unwrap().count(), 1, "a staging directory is left");
             }
@@ -256,7 +268,13 @@ mod tests {
 
     #[test]
     fn wal_dir_may_be_inside_the_new_directory() {
-        for (inner, exists) in [("wal", false), ("wal", true), ("member/wal", false), ("", false)] {
+        for (inner, exists) in [
+            ("wal", false),
+            ("wal", true),
+            ("member/wal", false),
+            ("member/log", false),
+            ("", false),
+        ] {
             let parent = tempfile::tempdir().unwrap();
             let dir = parent.path().join("infra0");
             let wal_dir = dir.join(inner);
@@ -265,7 +283,7 @@ mod tests {
             }
             let new = DataDirBuilder::new(dir.to_str().unwrap(), wal_dir.to_str(), "importing");
             new.unwrap().create(content(), None, Provenance::Current).unwrap();
-            assert!(dir.join("quorate/identity").exists(), "{inner}");
+            assert!(dir.join("member/identity").exists(), "{inner}");
             assert!(wal_dir.join("0000000000000000-0000000000000002.wal").exists(), "{inner}");
         }
     }
@@ -284,7 +302,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let new = DataDirBuilder::new(dir.path().to_str().unwrap(), None, "restoring").unwrap();
         new.create(content(), Some(state.clone()), Provenance::Current).unwrap();
-        let file = fs::read_dir(dir.path().join(snap::DIR)).unwrap().next().unwrap().unwrap();
+        let file =
+            fs::read_dir(dir.path().join("member/snapshots")).unwrap().next().unwrap().unwrap();
         let (_, snapshot) = snap::decode(&fs::read(file.path()).unwrap().into()).unwrap();
         assert!(snapshot.data == state.encode());
     }

@@ -13,7 +13,9 @@ mod socket_file;
 mod tests;
 mod tls;
 
-pub(crate) use files::{DataDir, parent_dir, resolve_wal_dir, separate_wal_dir, sync_dir};
+pub(crate) use files::{
+    DataDir, layout_of, parent_dir, resolve_wal_dir, separate_wal_dir, sync_dir,
+};
 pub(crate) use tls::{read_private_key, read_public_key};
 
 use std::borrow::Cow;
@@ -33,6 +35,7 @@ use quorate_core::config::NetworkConfig;
 use quorate_core::config::logging::Level;
 use quorate_core::interface::condition::{CertificateSummary, HostInfo};
 use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_core::storage::layout::DirLayout;
 use quorate_shell::timer::with_timeout;
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
 use tokio::net::UnixStream;
@@ -59,6 +62,7 @@ const SNAPSHOT_CHUNK_DELAY: Duration = Duration::from_millis(3);
 pub(crate) struct TokioPlatform {
     runtime: Handle,
     data_dir: Arc<PathBuf>,
+    layout: DirLayout,
     wal_dir: Option<Arc<str>>,
     tls: Arc<TlsManager>,
     network: Arc<NetworkConfig>,
@@ -78,6 +82,7 @@ impl TokioPlatform {
         Self {
             runtime,
             data_dir: Arc::new(PathBuf::from(&config.data_dir)),
+            layout: config.layout(),
             wal_dir: config.storage.wal_dir.as_deref().map(Arc::from),
             tls: Arc::new(TlsManager::new(config)),
             network: Arc::new(NetworkConfig::of(config)),
@@ -157,6 +162,12 @@ fn timed_out<T>() -> io::Result<T> {
     Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"))
 }
 
+/// Reads the wall clock.
+pub(crate) fn wall_time() -> WallTime {
+    let elapsed = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    WallTime::from_unix_nanos(i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX))
+}
+
 impl Platform for TokioPlatform {
     type Stream = MaybeTlsStream;
     type Pending = IncomingConnection;
@@ -174,8 +185,7 @@ impl Platform for TokioPlatform {
     }
 
     fn wall(&self) -> WallTime {
-        let elapsed = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        WallTime::from_unix_nanos(i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX))
+        wall_time()
     }
 
     fn sleep(&self, duration: Duration) -> Sleep {
@@ -287,7 +297,7 @@ impl Platform for TokioPlatform {
     }
 
     fn disk(&self, reporter: DiskReporter) -> DiskThread {
-        let data_dir = DataDir::new(self.data_dir.as_path().into());
+        let data_dir = DataDir::with_layout(self.layout, self.data_dir.as_path().into());
         let data_dir = data_dir.with_wal_dir(self.wal_dir.as_deref()).dry_run(self.is_dry_run);
         let tls = Arc::clone(&self.tls);
         let data_dir = data_dir.on_lock(move || tls.save_self_signed());

@@ -4,7 +4,7 @@
 
 mod files;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -27,7 +27,7 @@ use crate::platform::TokioPlatform;
 
 pub(crate) use files::{SUFFIX, list};
 
-/// The default of `-record`, relative to the data directory.
+/// The default of `-record`, as the path of a disk operation.
 const DEFAULT_DIR: &str = "quorate/recording";
 
 /// Events are handed to the writer thread once they reach this size, or after this interval.
@@ -87,7 +87,7 @@ impl RecordedNode {
     pub(crate) fn new(node: Node, config: &Config, recording: &RecordingConfig) -> Self {
         let dir = match &recording.dir {
             Some(dir) => PathBuf::from(dir),
-            None => Path::new(&config.data_dir).join(DEFAULT_DIR),
+            None => config.real_path(DEFAULT_DIR).into(),
         };
         let toggle = RecordingToggle::default();
         toggle.set(recording.dir.is_some());

@@ -14,12 +14,13 @@ use quorate_core::storage::disk_state::IDENTITY;
 
 use crate::flags::CommandLine;
 use crate::platform::{TokioPlatform, parent_dir, sync_dir};
+use crate::serve::locate_data;
 
 /// Generates the password and writes its hash. Returns the lines to print.
 pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
-    let config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
+    let config = Config::validate(locate_data(cli.settings.clone()), TokioPlatform::random())?;
     let dir = &config.data_dir;
-    let Ok(identity) = fs::metadata(Path::new(dir).join(IDENTITY)) else {
+    let Ok(identity) = fs::metadata(config.real_path(IDENTITY)) else {
         return Err(Refusal::new(format!("the data directory {dir} holds no member of Quorate"))
             .hint("use the -data-dir of a member of the cluster; nothing was changed")
             .hint("if the directory exists but cannot be read, run this as its owner or as root"));
@@ -27,7 +28,8 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     // 128 random bits cannot be guessed, but can still be typed.
     let password = random_u128();
     let file = new_root::file(&format!("{password:032x}"), random_u128().to_be_bytes());
-    write_atomically(&Path::new(dir).join(new_root::PATH), &file, &identity).map_err(|error| {
+    let path = config.real_path(new_root::PATH);
+    write_atomically(Path::new(&path), &file, &identity).map_err(|error| {
         Refusal::new(format!("cannot write to the data directory {dir}: {error}"))
             .hint("root's password was not changed")
     })?;

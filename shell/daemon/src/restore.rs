@@ -19,6 +19,7 @@ use crate::flags::CommandLine;
 use crate::mmap::map;
 use crate::new_dir::{DataDirBuilder, progress_bar};
 use crate::platform::{TokioPlatform, resolve_wal_dir};
+use crate::serve::locate_data;
 
 /// The number of bytes that are read at a time.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -48,7 +49,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         };
         return Ok(vec![format!("{from} is {header}"), verdict.to_owned()]);
     }
-    let mut config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
+    let mut config = Config::validate(locate_data(cli.settings.clone()), TokioPlatform::random())?;
     resolve_wal_dir(&mut config);
     let dir =
         DataDirBuilder::new(&config.data_dir, config.storage.wal_dir.as_deref(), "restoring")?;

@@ -25,7 +25,7 @@ use crate::flags::{self, Command, CommandLine, ConfigFormat};
 use crate::jwt_keys::JwtKeys;
 use crate::new_dir::nearest_dir;
 use crate::notify::ServiceManager;
-use crate::platform::{DataDir, TokioPlatform, resolve_wal_dir};
+use crate::platform::{DataDir, TokioPlatform, layout_of, resolve_wal_dir};
 use crate::recording::{RecordedNode, RecordingToggle};
 use crate::{console, fd_limit, memory, mmap, signals, start_log};
 
@@ -87,8 +87,9 @@ fn environment_proxy() -> EnvironmentProxy {
 
 /// `quorate -print-config`: prints the effective settings, then any error that startup would hit.
 pub(crate) fn print_config(cli: &CommandLine, format: ConfigFormat) -> Result<ExitCode, Refusal> {
-    let status = console::text(&flags::print_config(&cli.settings, format));
-    let config = Config::validate(cli.settings.clone(), [0; 32])?;
+    let settings = locate_data(cli.settings.clone());
+    let status = console::text(&flags::print_config(&settings, format));
+    let config = Config::validate(settings, [0; 32])?;
     // Errors in the bootstrap flags matter only at the first start, on an empty data directory.
     config.bootstrap().map_err(|refusal| refusal.hint("a member that has data ignores this"))?;
     Ok(status)
@@ -97,6 +98,7 @@ pub(crate) fn print_config(cli: &CommandLine, format: ConfigFormat) -> Result<Ex
 /// Adds facts about the host to the settings: the memory and disk size, and other directories in
 /// which the user may expect the member's data.
 pub(crate) fn probe_host(settings: &mut Settings) {
+    *settings = locate_data(settings.clone());
     if let Some(bytes) = memory::limit() {
         settings.memory_found(bytes);
     }
@@ -105,20 +107,28 @@ pub(crate) fn probe_host(settings: &mut Settings) {
         if disk.f_blocks > 0 {
             settings.free_disk_found(disk.f_bavail.saturating_mul(disk.f_frsize));
         }
-        if !memory::is_address_space_limited() {
-            settings.disk_found(disk.f_blocks.saturating_mul(disk.f_frsize));
-        }
+        // The store is memory-mapped, so it cannot use more of the disk than of the address space.
+        let mappable = memory::limit().filter(|_| memory::is_address_space_limited());
+        let size = disk.f_blocks.saturating_mul(disk.f_frsize);
+        settings.disk_found(size.min(mappable.unwrap_or(u64::MAX)));
     }
     detect_data_dir_origin(settings);
-    // etcd's default data directory for this member name.
-    if let Some(dir) = settings.etcd_dir().filter(|dir| Path::new(dir).is_dir()) {
-        settings.etcd_dir_found(dir);
-    }
     // The data directory as it was typed, before typographic quotes and the like were removed.
     // Earlier releases did not remove them, and may have stored the data there.
     if let Some(dir) = settings.literal_dir().filter(|dir| Path::new(dir).is_dir()) {
         settings.literal_dir_found(dir);
     }
+}
+
+/// Chooses between the default data directories, and detects the layout.
+pub(crate) fn locate_data(mut settings: Settings) -> Settings {
+    if let Some(dir) = settings.etcd_dir().filter(|dir| Path::new(dir).is_dir()) {
+        let has_own_dir = Path::new(&settings.data_dir()).symlink_metadata().is_ok();
+        let mut dir = DataDir::new(dir.into());
+        settings.choose_default_dir(has_own_dir, |path| dir.list(path));
+    }
+    settings.layout_found(layout_of(Path::new(&settings.data_dir())));
+    settings
 }
 
 /// Records the data directory's provenance (what created it). Startup reports any read error.

@@ -159,6 +159,7 @@ impl<F: FileOps> DiskExecutor<F> {
             }
             Op::Create { file, path } => {
                 let created = self.files.create(&path);
+                let created = created.map_err(|error| self.poison.root_cause(&path, error));
                 self.register_file(file, path, created);
             }
             Op::Open { file, path } => {
@@ -201,7 +202,7 @@ impl<F: FileOps> DiskExecutor<F> {
             }
             Op::MakeDir { path } => {
                 let result = self.files.make_dir(&path);
-                self.poison.record_paths(&[&path], result);
+                self.poison.record_dir(&path, result);
             }
             Op::Rename { from, to } => {
                 let result = self.files.rename(&from, &to);

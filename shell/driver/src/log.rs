@@ -165,7 +165,11 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         }
         Note::SnapshotSkipped { last } => {
             let index = last.index;
-            warn!(index, "the snapshot at index {index} is missing or damaged: using an older one");
+            warn!(
+                index,
+                "the snapshot at index {index}, or one of its segments, is missing or damaged: \
+                 using an older one"
+            );
         }
         Note::SegmentDamaged { path } => {
             warn!(path, "{path} is missing or damaged: check the disk");
@@ -186,7 +190,11 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             );
         }
         Note::DiskFull { cause } => {
-            error!(cause, "the disk is full, so writes are refused until space is freed: {cause}");
+            error!(
+                cause,
+                "the disk is full, so writes are refused until space is freed: {cause}; free space, \
+                 or delete keys and compact the history"
+            );
         }
         // File descriptors are exhausted.
         Note::NoFiles { cause } => error!(

@@ -50,6 +50,7 @@ impl V3Oracles {
     pub(super) fn set_features(&mut self, options: &Options) {
         self.admission = admission::Admission::new(options);
         self.compaction = auto_compaction::AutoCompaction::new(options);
+        self.changes.may_purge = options.log_bytes + options.mixed_limits > 0;
     }
 
     /// Sets how far monotonic clocks may drift, in parts per million.

@@ -106,6 +106,8 @@ pub(crate) enum HostAction {
     /// The disk becomes full.
     Fill,
     Free,
+    /// The disk has this many free bytes, for the rest of the run.
+    Limit(u64),
     /// Saves a copy of the data directory.
     Copy,
     /// Replaces the data directory with that copy.
@@ -122,6 +124,12 @@ pub(crate) enum HostAction {
     Elect,
     /// The host gets concurrent writes of new v2 keys.
     Put(Writes),
+    /// The host gets a steady stream of writes of new v3 keys.
+    Load(Writes),
+    /// The host is asked to delete this many of the oldest of those keys.
+    Delete(u64),
+    /// The host is asked to compact to its current revision.
+    Compact,
     /// The host gets a quorum read.
     Get,
 }

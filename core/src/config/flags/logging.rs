@@ -69,7 +69,7 @@ pub const LOGGING: &[Flag] = &[
         "DIR",
         "Record all that happens to this member in this directory, for 'quorate replay'. SIGUSR1 ends \
          the recording, and starts it again. Without this flag, SIGUSR1 starts one in \
-         quorate/recording in the data directory.",
+         member/recording in the data directory.",
     ),
     Flag::count(
         "record-bytes",

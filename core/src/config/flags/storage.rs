@@ -48,7 +48,8 @@ pub const STORAGE: &[Flag] = &[
         "0",
         "Maximum size of the store, in bytes. Writes that would exceed it are refused. 0 means a \
          quarter of the file system with the data directory, up to 64 GiB, or of the usable memory if that is \
-         more; a negative number means no limit. In any case, the part of the store that stays in \
+         more and fits on the disk; a negative number means no limit. \
+         In any case, the part of the store that stays in \
          memory may take 40 percent of the usable memory.",
     ),
 ];

@@ -26,7 +26,7 @@ pub(super) fn check_unused(config: &Config, listings: [&[DirEntry]; 3]) -> Resul
     };
     let dir = wal_dir(config);
     Err(Refusal::new(format!("the log of this member is missing: {dir} holds no entry"))
-        .hint(format!("{}/{trace} shows that a member has had a log", data_dir(config)))
+        .hint(format!("{} shows that a member has had a log", config.real_path(&trace)))
         .hint("if the log was moved, move it back, or start with -wal-dir and its directory")
         .with_corruption_hint())
 }
@@ -69,8 +69,8 @@ pub(super) fn check_end(
     }
     Err(refusal.hint(format!(
         "as a last resort, the only member of a cluster can give up those writes: keep a copy of \
-         its data, run 'rm {}/{ROOT}/*.{}', and start it again",
-        data_dir(config),
+         its data, run 'rm {}/*.{}', and start it again",
+        config.real_path(ROOT),
         end_marker::EXTENSION
     )))
 }
@@ -78,7 +78,7 @@ pub(super) fn check_end(
 /// Adds the commands for the remedy, if the cause of a refusal is lost or damaged data.
 pub(crate) fn with_remedies(config: &Config, mut refusal: Refusal) -> Refusal {
     let Some(at) = refusal.corruption_hint_index() else { return refusal };
-    let dir = data_dir(config);
+    let dir = config.data_dir.trim_end_matches('/');
     let dirs = match &config.storage.wal_dir {
         Some(wal_dir) => format!("{dir} and {wal_dir}"),
         None => dir.into(),
@@ -93,18 +93,18 @@ pub(crate) fn with_remedies(config: &Config, mut refusal: Refusal) -> Refusal {
              its -name, -data-dir, -wal-dir and -initial-advertise-peer-urls, and start it again; \
              without the restore, it starts empty"
         ),
+        format!(
+            "without a recent backup, first run 'quorate salvage {dir}': it saves the intact data \
+             as a backup, and lists what is lost"
+        ),
     ];
     let riskier = refusal.hints.split_off(at + 1);
     refusal.hints.extend(remedies.into_iter().chain(riskier));
     refusal
 }
 
-fn data_dir(config: &Config) -> &str {
-    config.data_dir.trim_end_matches('/')
-}
-
 fn wal_dir(config: &Config) -> String {
-    config.storage.wal_dir.clone().unwrap_or_else(|| format!("{}/{WAL}", data_dir(config)))
+    config.storage.wal_dir.clone().unwrap_or_else(|| config.real_path(WAL))
 }
 
 #[cfg(test)]

@@ -107,7 +107,7 @@ impl DirProbe {
         {
             let both = location::has_wal(self.listing(WAL));
             let refusal = if both { location::duplicate_wal } else { location::wal_in_data_dir };
-            return Err(refusal(&config.data_dir, wal_dir));
+            return Err(refusal(&config.real_path(WAL), wal_dir));
         }
         let (state, etcd) = disk_state::classify_listings(&self.listings);
         let has = |name: &str| etcd.iter().any(|entry| entry == name);
@@ -176,7 +176,7 @@ impl DirProbe {
 
     /// The refusal if there is no log, although `file` records where it was.
     fn missing_wal(&self, config: &Config, file: &[u8]) -> Refusal {
-        let dir = &config.data_dir;
+        let dir = &config.real_path(WAL);
         let not_found = |recorded: String| {
             location::wal_not_found(dir, config.storage.wal_dir.as_deref(), &recorded)
                 .with_corruption_hint()
@@ -190,6 +190,6 @@ impl DirProbe {
         if self.listing(&etcd_files::snap_dir(MEMBER)).is_empty() {
             return refusal;
         }
-        refusal.hint(refusals::use_etcd_data_hint(&config.data_dir))
+        refusal.hint(refusals::use_etcd_data_hint(config))
     }
 }

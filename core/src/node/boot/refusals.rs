@@ -14,7 +14,8 @@ use crate::state::cluster::Cluster;
 use crate::state::cluster::list::describe_members;
 use crate::storage::disk_state::{self, DiskState, PROXY, ROOT};
 use crate::storage::etcd::LATER_FORMAT_HINT;
-use crate::storage::etcd_files::{IMPORTED_SUFFIX, IMPORTING, MEMBER};
+use crate::storage::etcd_files::{FIRST_SEGMENT, IMPORTED_SUFFIX, IMPORTING, MEMBER};
+use crate::storage::layout::{DirLayout, TWO_LAYOUTS};
 use crate::storage::origin::{self, DuplicateCluster};
 
 /// A member can be replaced only while its cluster has a quorum.
@@ -37,8 +38,9 @@ pub(super) fn peers_have_quorum(
     .hint("to discard the other members and the writes that only they have, stop them first")
 }
 
-/// The cluster in `dir` was formed although an earlier one with its ID still had members.
-pub(crate) fn duplicate_cluster(clusters: &DuplicateCluster, dir: &str) -> Refusal {
+/// This member's cluster was formed although an earlier one with its ID still had members.
+pub(crate) fn duplicate_cluster(clusters: &DuplicateCluster, config: &Config) -> Refusal {
+    let dir = &config.data_dir;
     let DuplicateCluster { id, earlier_members, local_members } = clusters;
     Refusal::new(format!("this member has formed a second cluster with the ID {id}"))
         .hint(format!("the earlier cluster consists of {earlier_members}"))
@@ -52,8 +54,8 @@ pub(crate) fn duplicate_cluster(clusters: &DuplicateCluster, dir: &str) -> Refus
         ))
         .hint(NO_QUORUM_HINT)
         .hint(format!(
-            "to keep the second cluster instead, stop the earlier one, and delete {dir}/{}",
-            origin::PATH
+            "to keep the second cluster instead, stop the earlier one, and delete {}",
+            config.real_path(origin::PATH)
         ))
 }
 
@@ -130,16 +132,28 @@ pub(super) fn no_identity(config: &Config) -> Refusal {
 pub(super) fn etcd_beside_own_data(config: &Config, own: &DiskState, etcd: &[String]) -> Refusal {
     let dir = config.data_dir.trim_end_matches('/');
     let etcd = etcd.join(", ");
+    let is_legacy = config.layout() == DirLayout::Legacy;
+    let etcd_files = match is_legacy {
+        true => etcd.clone(),
+        false => format!("{dir}/{MEMBER}/snap and the log file {FIRST_SEGMENT}"),
+    };
     let use_etcd_data = match (own, &config.storage.wal_dir) {
-        (DiskState::Proxy, _) => format!("to start from etcd's data, delete {dir}/{PROXY}"),
-        (_, Some(wal_dir)) => {
-            format!("{}, and also Quorate's files in -wal-dir {wal_dir}", use_etcd_data_hint(dir))
+        (DiskState::Proxy, _) if is_legacy => {
+            format!("to start from etcd's data, delete {dir}/{PROXY}")
         }
-        (_, None) => use_etcd_data_hint(dir),
+        (_, Some(wal_dir)) => {
+            format!(
+                "{}, and also Quorate's files in -wal-dir {wal_dir}",
+                use_etcd_data_hint(config)
+            )
+        }
+        (_, None) => use_etcd_data_hint(config),
     };
     Refusal::new(format!("the data directory {dir} has data of Quorate, and of etcd in {etcd}"))
         .hint(use_etcd_data)
-        .hint(format!("to continue with Quorate's data, move {etcd} away; nothing was changed"))
+        .hint(format!(
+            "to continue with Quorate's data, move {etcd_files} away; nothing was changed"
+        ))
 }
 
 /// etcd's data in the data directory has its own log, but `-wal-dir` has another.
@@ -154,8 +168,16 @@ pub(super) fn stale_wal_dir(config: &Config) -> Refusal {
 }
 
 /// The remedy if a restore was copied beside the files of an earlier member.
-pub(super) fn use_etcd_data_hint(dir: &str) -> String {
-    format!("to start from etcd's data in {MEMBER}, as after a restore, move {dir}/{ROOT} away")
+pub(super) fn use_etcd_data_hint(config: &Config) -> String {
+    let own = config.real_path(ROOT);
+    match config.layout() {
+        DirLayout::Legacy => {
+            format!("to start from etcd's data in {MEMBER}, as after a restore, move {own} away")
+        }
+        DirLayout::Member => {
+            format!("to start from etcd's data, restore it again after you move {own} away")
+        }
+    }
 }
 
 /// etcd's data was put into a directory whose takeover had been interrupted.
@@ -216,6 +238,11 @@ pub(super) fn interrupted_takeover(dir: &str, cause: Refusal) -> Refusal {
 pub(crate) fn disk(dir: &str, error: &DiskError) -> Refusal {
     let refusal = Refusal::new(format!("cannot use the data directory {dir}: {}", error.message));
     match error.kind {
+        _ if error.message == TWO_LAYOUTS => refusal
+            .hint(format!("to start from {MEMBER}, as after a restore, move {ROOT}* out of {dir}"))
+            .hint(format!(
+                "to continue with the other data, move {MEMBER} away; nothing was changed"
+            )),
         DiskErrorKind::Locked => refusal
             .hint("another process uses it; use a different -data-dir for each member")
             .hint("if the lock is in -wal-dir, use a different -wal-dir for each member"),

@@ -69,6 +69,8 @@ struct RecoveryState {
     segments: BTreeMap<SegmentId, Bytes>,
     /// The corrupt segments that made a newer snapshot unusable.
     damaged: BTreeSet<SegmentId>,
+    /// The intact snapshot files that list such a segment.
+    incomplete: Vec<LogId>,
     /// The segments of the snapshot before `readable`. `None` if that snapshot is unreadable.
     fallback: Option<Vec<SegmentId>>,
 }
@@ -145,6 +147,7 @@ impl MemberLoader {
                     Err(SegmentError::Disk(error)) => Err(self.read_refusal(&error)),
                     Err(SegmentError::Damaged(id)) => {
                         found.damaged.insert(id);
+                        found.incomplete.push(snapshot.last);
                         self.read_snapshot(found, io.disk_ops())
                     }
                 }
@@ -262,10 +265,18 @@ impl MemberLoader {
         let snapshots = self.listings[1].1.as_deref().unwrap_or_default();
         let is_marked = |candidate: &SnapshotCandidate| recovered.marks.contains(&candidate.id);
         let candidates = snap::candidates(snapshots).into_iter().filter(is_marked).collect();
-        let (segments, damaged) = Default::default();
+        let (segments, damaged, incomplete) = Default::default();
         let fallback = Some(Vec::new());
         self.read_snapshot(
-            RecoveryState { recovered, candidates, readable: None, segments, damaged, fallback },
+            RecoveryState {
+                recovered,
+                candidates,
+                readable: None,
+                segments,
+                damaged,
+                incomplete,
+                fallback,
+            },
             ops,
         )
     }
@@ -310,7 +321,9 @@ impl MemberLoader {
     }
 
     fn finish(&self, found: RecoveryState, ops: &mut DiskOps) -> Result<LoadResult, Refusal> {
-        let RecoveryState { mut recovered, readable, segments, damaged, fallback, .. } = found;
+        let RecoveryState {
+            mut recovered, readable, segments, damaged, incomplete, fallback, ..
+        } = found;
         let [log_files, snapshot_files, segment_files, root] =
             self.listings.each_ref().map(|(_, files)| files.as_deref().unwrap_or_default());
         if is_blank(&recovered) {
@@ -318,7 +331,12 @@ impl MemberLoader {
             let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
             return Ok(LoadResult::Blank(log_files.iter().map(path).collect()));
         }
-        let choice = snap::choose(recovered.base, &recovered.marks, Vec::from_iter(readable));
+        let choice = snap::choose_among(
+            recovered.base,
+            &recovered.marks,
+            Vec::from_iter(readable),
+            &incomplete,
+        );
         lost_files::check_end(&self.config, root, recovered.end(), choice.is_ok())?;
         let choice = choice.map_err(|refusal| with_corrupt_segments(refusal, &damaged))?;
         let skipped = choice.skipped.iter().map(|id| Note::SnapshotSkipped { last: *id });

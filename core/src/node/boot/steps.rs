@@ -145,7 +145,9 @@ impl Boot {
                 self.result = Some(BootResult::Proxy(members));
                 BootStage::Finished
             }
-            (BootPath::TakeOver(plan), _) => BootStage::TakingOver(Takeover::begin(plan, fx)),
+            (BootPath::TakeOver(plan), _) => {
+                BootStage::TakingOver(Takeover::begin(&self.config, plan, fx))
+            }
             (path, None) => {
                 BootStage::ReadingIdentity(read_file(disk_state::IDENTITY.into(), fx.ops), path)
             }

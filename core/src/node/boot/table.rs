@@ -194,6 +194,10 @@ fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
                 "to start with the etcd data, stop etcd and import it first: quorate import -from \
                  {etcd} -data-dir {dir}; {etcd} was not changed"
             ))
+            .hint(format!(
+                "to use {etcd} in place, pass -data-dir {etcd}; if etcd has run on it, add \
+                 -migrate-from-etcd"
+            ))
         }
         (Etcd, DiskState::Etcd(entries)) => {
             Refusal::new(format!("the data directory {dir} was written by etcd"))

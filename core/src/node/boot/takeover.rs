@@ -4,18 +4,19 @@
 //! A start first reads all of etcd's data, which changes nothing. Each later step is durable before
 //! the next one begins:
 //!
-//! 1. For a migration, write the *guard*, a file called `proxy`.
+//! 1. Create the *interim guard*, a directory called `.touch`.
 //! 2. Rename `member` to `member.importing`.
-//! 3. For a migration, rename the guard to `member`. Rename etcd's segments, if they are in
-//!    `-wal-dir`, and remove those of an interrupted takeover.
-//! 4. Write Quorate's files.
-//! 5. Rename `member.importing` to `member.imported`.
+//! 3. Lock a new `member`. Rename etcd's segments, if they are in `-wal-dir`, and remove those of an
+//!    interrupted takeover.
+//! 4. Write Quorate's files, with the [guard](DirLayout::guard). Remove the interim guard.
+//! 5. Rename `member.importing` to `member/imported`.
 //!
 //! The member runs only after step 5. So a start that finds `member.importing` can begin again, and
-//! a member that loses its log never falls back to etcd's data.
+//! a member that loses its log never falls back to etcd's data. Without a guard, etcd would find no
+//! data, and could form a new cluster.
 //!
-//! etcd exits if either name of the guard is a file. Without the guard, it would find no data, and
-//! could form a new cluster.
+//! In the legacy layout, only a migration has a guard: a file called `proxy` from step 1, and
+//! `member` from step 3. etcd's files end in `member.imported`.
 
 mod source;
 #[cfg(test)]
@@ -36,11 +37,15 @@ use crate::state::cluster::Cluster;
 use crate::storage::directory::DataDirWriter;
 use crate::storage::disk_state::{PEERS, SNAP, WAL};
 use crate::storage::etcd_files::{self, IMPORTED_SUFFIX, IMPORTING, MEMBER};
+use crate::storage::layout::DirLayout;
 use crate::storage::provenance::Provenance;
 use crate::storage::sync_dir;
 pub(super) use source::{EtcdSource, SourceProgress, SourceReader, TakeoverPlan};
 
-/// The first name of the guard. To etcd, it is the directory of a v2 proxy.
+/// etcd tests its data directory by writing a file with this name, and exits if that fails.
+const INTERIM_GUARD: &str = ".touch";
+
+/// The first name of the legacy guard. To etcd, it is the directory of a v2 proxy.
 const GUARD: &str = "proxy";
 
 const GUARD_TEXT: &str = "Quorate has taken over this member of etcd (-migrate-from-etcd).\n\
@@ -57,7 +62,9 @@ pub(super) struct Takeover {
 #[derive(Debug)]
 enum Step {
     WritingGuard(AtomicWrite),
+    CreatingInterimGuard(Ticket),
     RenamingMember(Ticket),
+    Locking(Ticket),
     /// `-wal-dir` may have been below `member`, so its earlier listing is outdated.
     ListingWal(Ticket),
     Writing(Box<DataDirWriter>),
@@ -65,9 +72,16 @@ enum Step {
 }
 
 impl Takeover {
-    pub(super) fn begin(plan: Box<TakeoverPlan>, fx: &mut Effects<'_>) -> Self {
+    pub(super) fn begin(config: &Config, plan: Box<TakeoverPlan>, fx: &mut Effects<'_>) -> Self {
         fx.log(plan.note());
-        let step = if plan.is_migration {
+        let step = if config.layout() == DirLayout::Member {
+            if plan.source.dir == MEMBER {
+                // A killed etcd may have left its file.
+                fx.ops.push(Op::Remove { path: INTERIM_GUARD.into() });
+            }
+            fx.ops.push(Op::MakeDir { path: INTERIM_GUARD.into() });
+            Step::CreatingInterimGuard(sync_dir("", fx.ops))
+        } else if plan.is_migration {
             let text = Bytes::from_static(GUARD_TEXT.as_bytes());
             Step::WritingGuard(AtomicWrite::begin(GUARD, text, fx.ops))
         } else {
@@ -88,6 +102,7 @@ impl Takeover {
     ) -> Result<Option<Self>, Refusal> {
         let Self { step, mut plan } = self;
         let dir = &config.data_dir;
+        let is_legacy = config.layout() == DirLayout::Legacy;
         let output = match (&step, &done.result) {
             // The writer tolerates some errors.
             (Step::Writing(_), _) => &OpOutput::Nothing,
@@ -98,6 +113,18 @@ impl Takeover {
                 true => plan.rename_member(ops),
                 false => Step::WritingGuard(file),
             },
+            (Step::CreatingInterimGuard(ticket), _) if ticket == done.ticket => {
+                plan.rename_member(ops)
+            }
+            // The lock has moved with etcd's files.
+            (Step::RenamingMember(ticket), _) if ticket == done.ticket && !is_legacy => {
+                let ticket = ops.ticket();
+                ops.push(Op::Lock { ticket });
+                Step::Locking(ticket)
+            }
+            (Step::Locking(ticket), _) if ticket == done.ticket => {
+                Step::ListingWal(list_dir(WAL, ops).0)
+            }
             (Step::RenamingMember(ticket), _) if ticket == done.ticket => {
                 // Otherwise Quorate's log needs that name, and the guard keeps its first.
                 if plan.is_migration && !config.has_wal_dir_below(MEMBER) {
@@ -112,6 +139,10 @@ impl Takeover {
             (Step::Writing(mut writer), _) => match writer.handle(done, ops) {
                 Ok(false) => Step::Writing(writer),
                 Ok(true) => {
+                    if !is_legacy {
+                        ops.push(Op::Remove { path: INTERIM_GUARD.into() });
+                        sync_dir("", ops);
+                    }
                     let to = plan.source.imported_name.as_str().into();
                     ops.push(Op::Rename { from: IMPORTING.into(), to });
                     Step::Finishing(sync_dir("", ops))

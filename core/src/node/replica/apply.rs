@@ -110,7 +110,9 @@ impl Replica {
                 };
                 self.clients.proposals.complete(&mut self.cx, id, Response::V3(response));
             }
-            Applied::LeaseCheckpoint { id } => self.leases.handle_checkpoint(cx, id),
+            Applied::LeaseCheckpoint { id, is_empty } => {
+                self.leases.handle_checkpoint(cx, id, is_empty);
+            }
             Applied::Check(entry) => self.corruption.handle_entry(cx, entry),
             Applied::ConfChange { id, result: Ok(applied), .. } => {
                 clients.watches.notify(&applied.writes, &mut cx.replies);
@@ -193,6 +195,7 @@ impl Replica {
         cx.view_dirty = true;
         self.clients.watches.catch_up(cx, notified_index);
         self.expiry.restore_clock(cx);
+        self.leases.restart_measurement(cx.now);
         self.sessions.handle_snapshot();
         self.corruption.origin.record_snapshot(last.index, fx.ops);
         self.lifecycle.retry_publish(cx.now);

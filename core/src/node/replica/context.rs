@@ -26,9 +26,10 @@ use crate::proto::maintenance::AlarmRequest;
 use crate::raft::{EntryKind, Integrity, ProposeResult, Raft};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::entry::ClusterEntry;
+use crate::state::cluster::record::MEMBERS_DIR;
 use crate::state::cluster::version::{Version, VersionProfile};
 use crate::state::machine::State;
-use crate::state::v2::store::{Command, Store};
+use crate::state::v2::store::{Command, Store, Verb};
 use crate::state::v3::auth::{Users, internal_header};
 use crate::state::v3::keyspace::Keyspace;
 use crate::storage::dump::{StateSnapshot, V3State};
@@ -220,6 +221,10 @@ impl Context {
 
     /// Proposes an entry that changes nothing.
     pub(super) fn propose_no_op(&mut self) {
+        if !self.state.mode().has_v3() {
+            self.propose(Command::new(Verb::Get, MEMBERS_DIR));
+            return;
+        }
         self.propose(if self.is_migrating() {
             // This lists the alarms.
             Proposal::Alarm(AlarmRequest::default())
@@ -278,7 +283,7 @@ impl StateSnapshot {
     }
 
     /// Restores the state. `term` is the term of the snapshot's last entry.
-    pub(super) fn into_state(self, term: u64) -> State {
+    pub(crate) fn into_state(self, term: u64) -> State {
         let mut state = State::new(Store::from_image(self.store), term);
         if let Some(V3State { keys, users, alarms }) = self.v3 {
             state.keys = Keyspace::from_image(keys);

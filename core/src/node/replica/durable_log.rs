@@ -4,21 +4,33 @@
 //! do not fit are refused or resent later, and a leader transfers leadership. Running out of file
 //! descriptors counts as a full disk. Any other disk error exits the process.
 //!
+//! The next segment is allocated when the current one is half full. If that finds no space, requests
+//! that grow the store are refused. The other half is left for deletions, compactions and restarts.
+//!
 //! A follower without room for the leader's entries is *stalled*. It refuses writes and
 //! linearizable reads at once, so that clients try another member.
 
+mod full_peers;
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::context::Context;
 use super::disk_latency::DiskLatency;
 use super::durability::Durability;
 use crate::base::disk::{DiskErrorKind, DiskOps, OpResult, Ticket};
-use crate::base::id::LogId;
+use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::interface::{Effects, RequestFailure};
-use crate::raft::{Body, WriteBatch};
+use crate::raft::{Body, Entry, EntryKind, WriteBatch};
+use crate::state::entry::request::EntryRequest;
+use crate::state::machine::may_grow;
+use crate::state::v2::store::Verb;
 use crate::storage::wal::{self, SnapshotMark, Wal, WalEvent};
+use full_peers::FullPeers;
 
 /// How often allocation is retried on a full disk.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -34,6 +46,14 @@ pub(crate) struct DurableLog {
     /// The last log entry when the leader's entries or snapshot found no room, and the cause. The
     /// member is stalled as long as its log ends there.
     stalled: Option<(LogId, DiskErrorKind)>,
+    /// Whether the WAL's last attempt has found no space, as opposed to no file descriptor.
+    wal_lacks_space: bool,
+    checkpoints_lack_space: bool,
+    /// Whether a retry waits for a checkpoint, from which it would take the space of the reserve.
+    is_retry_due: bool,
+    /// Whether this member has given up leadership since its disk became full.
+    has_resigned: bool,
+    full_peers: FullPeers,
 }
 
 impl DurableLog {
@@ -41,7 +61,19 @@ impl DurableLog {
     pub(super) fn new(mut wal: Wal, segments: usize) -> Self {
         wal.set_min_segments(segments);
         let (durability, latency) = Default::default();
-        Self { wal, durability, latency, retry_at: None, rejected: false, stalled: None }
+        Self {
+            wal,
+            durability,
+            latency,
+            retry_at: None,
+            rejected: false,
+            stalled: None,
+            wal_lacks_space: false,
+            checkpoints_lack_space: false,
+            is_retry_due: false,
+            has_resigned: false,
+            full_peers: FullPeers::default(),
+        }
     }
 
     pub(super) const fn wal(&self) -> &Wal {
@@ -124,12 +156,31 @@ impl DurableLog {
         self.wal.space_error().is_some()
     }
 
-    /// Whether the next segment, or the leader's entries or snapshot, have found no room.
+    /// Whether the next segment, a checkpoint, or the leader's entries or snapshot, have found no room.
     pub(super) fn lacks_space(&self, cx: &Context) -> bool {
         // The WAL forgets its error during each retry.
         let is_full =
             if planted!(HealthyWhileRetrying) { self.is_full() } else { self.retry_at.is_some() };
-        is_full || self.stalled.is_some_and(|(last, _)| last == cx.raft.log().last())
+        is_full
+            || self.checkpoints_lack_space
+            || self.stalled.is_some_and(|(last, _)| last == cx.raft.log().last())
+    }
+
+    /// Like [`lacks_space`](Self::lacks_space), but only if deleting data would help.
+    pub(super) fn must_shrink(&self, cx: &Context) -> bool {
+        self.wal_lacks_space
+            || self.checkpoints_lack_space
+            || self.stalled == Some((cx.raft.log().last(), DiskErrorKind::NoSpace))
+    }
+
+    /// Records whether checkpoints or their reserve lack space, and logs a change.
+    pub(super) fn set_checkpoints_lack_space(&mut self, lack_space: bool, fx: &mut Effects<'_>) {
+        let has_changed =
+            core::mem::replace(&mut self.checkpoints_lack_space, lack_space) != lack_space;
+        if has_changed && self.retry_at.is_none() {
+            let cause = "no space for a checkpoint and its reserve".into();
+            fx.log(if lack_space { Note::DiskFull { cause } } else { Note::DiskRecovered });
+        }
     }
 
     /// Whether a full disk was reported, and has space again.
@@ -154,9 +205,10 @@ impl DurableLog {
             (Some((DiskErrorKind::NoFiles, cause)), None) => fx.log(Note::NoFiles { cause }),
             (Some((_, cause)), None) => fx.log(Note::DiskFull { cause }),
             (None, Some(_)) if self.wal.is_allocating() => return,
-            (None, Some(_)) => fx.log(Note::DiskRecovered),
+            (None, Some(_)) if !self.checkpoints_lack_space => fx.log(Note::DiskRecovered),
             _ => {}
         }
+        self.wal_lacks_space = self.shortage() == Some(DiskErrorKind::NoSpace);
         self.retry_at = self.wal.space_error().map(|_| now + retry_interval());
     }
 
@@ -165,9 +217,12 @@ impl DurableLog {
     }
 
     /// Retries the allocation on a full disk, if that is due.
-    pub(super) fn retry(&mut self, now: Instant, ops: &mut DiskOps) {
+    pub(super) fn retry(&mut self, now: Instant, may_allocate: bool, ops: &mut DiskOps) {
         if self.retry_at.is_some_and(|at| now >= at) {
             self.retry_at = Some(now + retry_interval());
+            self.is_retry_due = true;
+        }
+        if may_allocate && core::mem::take(&mut self.is_retry_due) {
             self.wal.retry(ops);
         }
     }
@@ -254,6 +309,47 @@ impl DurableLog {
         }
     }
 
+    /// Like [`may_propose`](Self::may_propose), for a client's request, which may grow the store.
+    pub(super) fn may_propose_request(
+        &mut self,
+        cx: &Context,
+        data: &Bytes,
+        fx: &mut Effects<'_>,
+    ) -> Result<bool, RequestFailure> {
+        let is_full = self.must_shrink(cx) && !planted!(ForwardWhileFull);
+        let is_cluster_full = self.full_peers.are_needed(cx, is_full);
+        if !((is_full || is_cluster_full) && grows_store(data)) {
+            return self.may_propose(cx, data.len(), fx);
+        }
+        // Each member resigns once, or leadership would circle among full disks.
+        if cx.raft.leads() && !is_cluster_full {
+            self.rejected |= !core::mem::replace(&mut self.has_resigned, true);
+        }
+        Err(RequestFailure::NoSpace)
+    }
+
+    /// Takes a follower's report from its proposals, and drops those that a full cluster refuses.
+    pub(super) fn filter_forwarded(
+        &mut self,
+        cx: &Context,
+        from: MemberId,
+        entries: &mut Vec<Entry>,
+    ) {
+        if entries.pop_if(|entry| entry.data.is_empty()).is_some() {
+            self.full_peers.record(cx, from);
+        }
+        if self.full_peers.are_needed(cx, self.must_shrink(cx)) {
+            entries.retain(|entry| entry.kind != EntryKind::Normal || !grows_store(&entry.data));
+        }
+    }
+
+    /// Tells the leader if the disk is full.
+    pub(super) fn report_if_full(&mut self, cx: &mut Context) {
+        let is_full = self.must_shrink(cx);
+        self.has_resigned &= is_full;
+        self.full_peers.advance(cx, is_full);
+    }
+
     /// Transfers leadership if the disk is full, or has just had no room for some entries.
     pub(super) fn transfer_if_full(&mut self, cx: &mut Context) {
         let full = self.is_exhausted();
@@ -262,6 +358,19 @@ impl DurableLog {
         if full || rejected {
             cx.raft.transfer(cx.now);
         }
+    }
+}
+
+/// Whether an entry writes a client's key, or grants a lease.
+fn grows_store(data: &Bytes) -> bool {
+    match EntryRequest::decode(data) {
+        Ok(EntryRequest::V2(command)) => {
+            matches!(command.verb, Verb::Put | Verb::Post)
+                && command.path.starts_with("/1")
+                && command.refresh != Some(true)
+        }
+        Ok(EntryRequest::V3(request)) => request.proposal.as_ref().is_some_and(may_grow),
+        Err(_) => false,
     }
 }
 

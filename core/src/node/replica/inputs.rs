@@ -89,6 +89,7 @@ impl Replica {
         let cx = &mut self.cx;
         match &mut message.body {
             Body::Propose { entries } => {
+                self.log.filter_forwarded(cx, from, entries);
                 entries.retain_mut(|entry| admit_forwarded(cx, entry));
                 self.expiry.stamp_forwarded_ttls(cx, &self.peers, entries);
                 promote::approve_forwarded(cx, entries);

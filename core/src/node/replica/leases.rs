@@ -4,18 +4,22 @@
 //! in its memory, so a new leader must assume that a lease was just renewed. *Lease checkpoints*
 //! bound the resulting extension:
 //!
-//! - The leader logs the remaining TTL of a lease that was not renewed for a few seconds. The next
-//!   renewal clears this checkpoint through the log, before the client gets its response.
-//! - While any lease has a checkpoint, one entry a second counts down all such leases.
+//! - The leader logs the remaining TTL of a lease whose renewal is overdue. The next renewal clears
+//!   this checkpoint through the log, before the client gets its response.
+//! - A *tick* in the log counts down all leases with a checkpoint. Ticks share the sync of other
+//!   entries, and are rare in an idle log. Every member measures the time since the last one.
 //!
-//! A new leader continues from the log. So no lease expires early, and time without a leader does
-//! not count against clients that could not renew.
+//! A new leader continues from the log and its own measurement. So no lease expires early, and time
+//! without a leader does not count against clients that could not renew. `docs/lease-internals.md`
+//! has the argument.
 //!
 //! While the cluster is migrating from etcd, the leader writes no checkpoints, because a later etcd
 //! leader would not clear them. It still honors and clears those that etcd has written.
 
 mod forwarder;
 mod requests;
+#[cfg(test)]
+mod tests;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -38,8 +42,10 @@ use requests::LeaseRequests;
 const REVOCATIONS_PER_ROUND: usize = 500;
 /// The delay between two such rounds, and after a proposal that Raft has dropped.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
-/// How often the leader logs the time that has passed.
+/// How often the leader logs the time that has passed, while it writes other entries.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest interval between ticks in an otherwise idle log. A restart can lose this much time.
+const IDLE_TICK_INTERVAL: Duration = Duration::from_secs(60);
 /// The most idle leases in one entry.
 const CHECKPOINTS_PER_ENTRY: usize = 2000;
 
@@ -50,12 +56,16 @@ pub(super) struct Leases {
     /// Present only on an established leader. Before that, the log may still hold a revocation.
     timers: Option<LeaseTimers>,
     requests: LeaseRequests,
+    /// The time with a working leader since this process applied the last checkpoint entry.
+    unlogged_time: Duration,
+    measured_until: Instant,
 }
 
 /// The leader's timers of all leases.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct LeaseTimers {
     term: u64,
+    started: Instant,
     /// The leases whose revocation was not proposed.
     by_id: BTreeMap<i64, LeaseTimer>,
     by_expiry: BTreeSet<(Instant, i64)>,
@@ -64,6 +74,8 @@ struct LeaseTimers {
     next_round: Instant,
     /// The time up to which the log has counted down. Remaining TTLs in the log start here.
     logged_until: Instant,
+    /// The last log entry that needs no further tick.
+    ticked_index: u64,
     /// When the next entry may be proposed after Raft has dropped one.
     retry_at: Instant,
     /// The request ID of the unapplied checkpoint entry. There is one at a time, so renewals share
@@ -77,6 +89,8 @@ struct LeaseTimers {
 struct LeaseTimer {
     expires: Instant,
     checkpoint_at: Option<Instant>,
+    /// The longest interval between two renewals that this leader has seen, in seconds.
+    renewal_interval: u32,
 }
 
 impl Leases {
@@ -85,6 +99,8 @@ impl Leases {
             idle_after: bounds.lease_checkpoint,
             timers: None,
             requests: LeaseRequests::default(),
+            unlogged_time: Duration::ZERO,
+            measured_until: Instant::default(),
         }
     }
 
@@ -100,13 +116,45 @@ impl Leases {
         assert!(!is_checkpointing || timers.in_flight.is_some(), "checkpoints are in an entry");
     }
 
-    /// Restarts the timer of a lease with its full TTL.
+    /// Restarts the timer of a lease with its full TTL. A client that keeps its pace renews it
+    /// again before the checkpoint.
     fn renew(&mut self, now: Instant, id: i64, ttl: Duration) {
-        let idle_after = if planted!(CheckpointAtHalfTtl) { ttl / 2 } else { self.idle_after };
+        let Some(timers) = &mut self.timers else { return };
+        let expires = now + ttl;
+        let renewal_interval = timers.by_id.get(&id).map_or(0, |last| {
+            let interval = u32::try_from(expires.since(last.expires).as_secs());
+            interval.unwrap_or(u32::MAX).max(last.renewal_interval)
+        });
+        let overdue_after = (seconds(renewal_interval.into()) * 3 / 2).min(ttl * 2 / 3);
+        let idle_after = if planted!(CheckpointAtHalfTtl) {
+            ttl / 2
+        } else {
+            overdue_after.max(self.idle_after)
+        };
         let checkpoint_at = Some(now + idle_after);
-        if let Some(timers) = &mut self.timers {
-            timers.set(id, LeaseTimer { expires: now + ttl, checkpoint_at });
+        timers.set(id, LeaseTimer { expires, checkpoint_at, renewal_interval });
+    }
+
+    /// Adds the time up to the last contact with the leader, if clients could renew in it.
+    fn measure_time(&mut self, cx: &Context) {
+        let contact = cx.raft.last_leader_contact(cx.now);
+        let until = contact.unwrap_or(cx.now).max(self.measured_until);
+        let elapsed = until.since(self.measured_until);
+        self.measured_until = until;
+        let has_leader = contact.is_some() && elapsed <= cx.config.election_timeout;
+        let can_write = !cx.activity.is_disk_full && !cx.activity.is_disk_stalled;
+        // An etcd leader may renew a lease without clearing its checkpoint.
+        if cx.is_migrating() {
+            self.unlogged_time = Duration::ZERO;
+        } else if has_leader && can_write {
+            self.unlogged_time += elapsed;
         }
+    }
+
+    /// Forgets the measured time, because new remaining TTLs in the state may include it.
+    pub(super) const fn restart_measurement(&mut self, now: Instant) {
+        self.unlogged_time = Duration::ZERO;
+        self.measured_until = now;
     }
 
     /// Whether this member is the leader and runs the lease timers.
@@ -125,6 +173,7 @@ impl Leases {
 
     /// Revokes expired leases, writes checkpoints, and routes the requests of clients.
     pub(super) fn serve(&mut self, cx: &mut Context, reads: &mut ReadQueue, fx: &mut Effects<'_>) {
+        self.measure_time(cx);
         let term = cx.raft.term();
         let is_primary = if planted!(EndLeasesAnywhere) {
             // Bug: followers expire leases too.
@@ -136,7 +185,7 @@ impl Leases {
             self.requeue_requests(reads);
         }
         if is_primary && self.timers.is_none() {
-            self.timers = Some(LeaseTimers::resume(cx));
+            self.timers = Some(LeaseTimers::resume(cx, whole_seconds(self.unlogged_time)));
         }
         if let Some(mut timers) = self.timers.take() {
             if timers.next_expiry(cx).is_some_and(|at| at <= cx.now) {
@@ -153,6 +202,10 @@ impl Leases {
 
     /// Proposes one entry with the elapsed time, the waiting renewals, and the idle leases.
     fn write_checkpoints(&mut self, cx: &mut Context, timers: &mut LeaseTimers) {
+        // A later tick could not share the sync of these entries.
+        if cx.now < timers.logged_until + TICK_INTERVAL {
+            timers.ticked_index = cx.raft.log().last().index;
+        }
         if timers.next_entry(cx, self.requests.has_unlogged()).is_none_or(|at| cx.now < at) {
             return;
         }
@@ -165,9 +218,9 @@ impl Leases {
         let renewed = self.requests.renewals_to_log();
         checkpoints.extend(renewed.map(|id| LeaseCheckpoint { id, remaining_ttl: 0 }));
         let idle = timers.by_checkpoint.iter().take_while(|(at, _)| !only_clears && *at <= cx.now);
-        let idle = idle.filter_map(|(_, id)| Some((*id, timers.by_id.get(id)?.expires)));
-        let idle: Vec<(i64, Instant)> = idle.take(CHECKPOINTS_PER_ENTRY).collect();
-        checkpoints.extend(idle.iter().map(|&(id, expires)| {
+        let idle = idle.filter_map(|(_, id)| Some((*id, *timers.by_id.get(id)?)));
+        let idle: Vec<(i64, LeaseTimer)> = idle.take(CHECKPOINTS_PER_ENTRY).collect();
+        checkpoints.extend(idle.iter().map(|&(id, LeaseTimer { expires, .. })| {
             // Rounded up, or a new leader would let the lease expire early.
             let remaining_ttl = whole_seconds(expires.since(logged_until)).saturating_add(1);
             LeaseCheckpoint { id, remaining_ttl }
@@ -179,9 +232,10 @@ impl Leases {
             return;
         }
         timers.logged_until = logged_until;
+        timers.ticked_index = cx.raft.log().last().index;
         self.requests.renewals_proposed();
-        for (id, expires) in idle {
-            timers.set(id, LeaseTimer { expires, checkpoint_at: None });
+        for (id, timer) in idle {
+            timers.set(id, LeaseTimer { checkpoint_at: None, ..timer });
             timers.checkpointing.insert(id);
         }
     }
@@ -214,7 +268,11 @@ impl Leases {
     }
 
     /// Responds to the renewals that were in the entry with this request ID.
-    pub(super) fn handle_checkpoint(&mut self, cx: &mut Context, id: u64) {
+    pub(super) fn handle_checkpoint(&mut self, cx: &mut Context, id: u64, is_empty: bool) {
+        // Members propose empty entries for other purposes, and those log no time.
+        if !is_empty {
+            self.restart_measurement(cx.now);
+        }
         if self.is_primary(cx)
             && let Some(timers) = &mut self.timers
             && timers.in_flight.take_if(|in_flight| *in_flight == id).is_some()
@@ -244,17 +302,25 @@ impl Leases {
 
 impl LeaseTimers {
     /// Creates the timers of a new leader. Clients get an election timeout to find that leader.
-    fn resume(cx: &Context) -> Self {
+    /// `unlogged` is the seconds that have passed since the remaining TTLs in the log.
+    fn resume(cx: &Context, unlogged: i64) -> Self {
         let (now, grace, keys) = (cx.now, cx.config.election_timeout, cx.state.keys.as_image());
-        let mut timers = Self { term: cx.raft.term(), logged_until: now, ..Self::default() };
+        let logged_until = Instant::default() + now.since(Instant::default() + seconds(unlogged));
+        let mut timers =
+            Self { term: cx.raft.term(), started: now, logged_until, ..Self::default() };
         for lease in keys.leases() {
             let remaining = keys.remaining_ttl(lease);
             let granted = lease.granted_ttl();
-            let left = seconds(if remaining > 0 { remaining.min(granted) } else { granted });
+            let left = seconds(if remaining > 0 {
+                (remaining - unlogged).max(1).min(granted)
+            } else {
+                granted
+            });
             let expires = if planted!(EndLeasesAtElection) { now } else { now + left + grace };
             // The lease may have been idle for a long time, and this leader may not last either.
-            let checkpoint_at = (remaining <= 0).then_some(now);
-            timers.set(lease.id(), LeaseTimer { expires, checkpoint_at });
+            // Renewals that have waited for the election come first, and need no entry.
+            let checkpoint_at = (remaining <= 0).then_some(now + TICK_INTERVAL);
+            timers.set(lease.id(), LeaseTimer { expires, checkpoint_at, renewal_interval: 0 });
         }
         timers
     }
@@ -299,11 +365,16 @@ impl LeaseTimers {
         }
         let tick = self.logged_until + TICK_INTERVAL;
         let has_checkpoints = self.by_checkpoint.len() < self.by_id.len();
-        // Idle leases wait for the next tick, unless the last entry had no room for them.
+        // Idle leases share one entry a second, unless the last one had no room for them.
         let idle = self.by_checkpoint.first().map(|(at, _)| match *at < self.logged_until {
             true => *at,
             false => tick.max(*at),
         });
+        // The interval doubles, so even a short-lived leader logs half of its time.
+        let backoff =
+            self.logged_until.since(self.started).clamp(TICK_INTERVAL, IDLE_TICK_INTERVAL);
+        let shares_sync = cx.raft.log().last().index > self.ticked_index;
+        let tick = if shares_sync { tick } else { self.logged_until + backoff };
         let due = [has_renewals.then(Instant::default), has_checkpoints.then_some(tick), idle];
         due.into_iter().flatten().min().map(|at| at.max(self.retry_at))
     }

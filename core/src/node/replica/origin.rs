@@ -118,8 +118,7 @@ impl OriginCheck {
     pub(super) fn handle_written(&mut self, cx: &mut Context, done: &OpResult) {
         match (&cx.origin.kind, &done.result) {
             (OriginKind::Duplicate(clusters), _) => {
-                cx.exit =
-                    Some(Exit::Refused(refusals::duplicate_cluster(clusters, &cx.config.data_dir)));
+                cx.exit = Some(Exit::Refused(refusals::duplicate_cluster(clusters, &cx.config)));
             }
             (_, Err(error)) if error.kind.is_resource_exhausted() => {
                 self.write_due = Some(cx.now + RETRY_INTERVAL);

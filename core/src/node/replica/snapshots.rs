@@ -13,6 +13,7 @@ mod download;
 mod etcd_upload;
 mod install;
 mod pacer;
+mod reserve;
 mod retention;
 mod save;
 mod spool;
@@ -47,6 +48,7 @@ use crate::storage::wal::SnapshotMark;
 use convert::ConversionStage;
 use download::Download;
 use etcd_upload::EtcdUploads;
+use reserve::CheckpointReserve;
 use retention::LogRetention;
 use save::{SnapshotDraft, SnapshotSchedule};
 use spool::Spool;
@@ -69,6 +71,7 @@ pub(super) struct Snapshots {
     counted_index: u64,
     applied_bytes: u64,
     schedule: SnapshotSchedule,
+    reserve: CheckpointReserve,
     retention: LogRetention,
     job: SnapshotJob,
     #[serde(skip)]
@@ -139,6 +142,17 @@ impl SnapshotJob {
         }
     }
 
+    /// Whether this job is writing files, or is about to.
+    const fn takes_space(&self) -> bool {
+        !matches!(
+            self,
+            Self::Idle
+                | Self::Marking { .. }
+                | Self::Relocating(_)
+                | Self::Encoding { draft: None, .. }
+        )
+    }
+
     /// Whether this job reads or saves a snapshot from etcd.
     fn converts(&self) -> bool {
         matches!(self, Self::Converting(_)) || self.draft().is_some_and(|it| it.received.is_some())
@@ -158,6 +172,7 @@ impl Snapshots {
             counted_index: applied,
             applied_bytes: 0,
             schedule: SnapshotSchedule::new(due),
+            reserve: CheckpointReserve::default(),
             retention: LogRetention::new(due),
             job: SnapshotJob::Idle,
             uploads: Uploads::default(),
@@ -203,7 +218,8 @@ impl Snapshots {
         };
         let spool = self.spool.as_ref().and_then(Spool::deadline);
         let uploads = [self.uploads.deadline(), self.etcd_uploads.deadline()];
-        [self.schedule.deadline(), download, spool].into_iter().chain(uploads).flatten().min()
+        let jobs = [self.schedule.deadline(), self.reserve.deadline(), download, spool];
+        jobs.into_iter().chain(uploads).flatten().min()
     }
 
     /// Whether serialization loses nothing.
@@ -299,13 +315,22 @@ impl Snapshots {
         self.run_uploads(cx, peers, fx);
         self.expire_spool(cx, fx);
         self.run_download(cx, log, fx);
-        if !matches!(self.job, SnapshotJob::Idle) {
-            return;
+        // The reserve cannot be lent during a step.
+        let must_wait = log.must_shrink(cx) && self.reserve.is_growing();
+        if matches!(self.job, SnapshotJob::Idle) && !must_wait {
+            match cx.raft.take_incoming_snapshot() {
+                Some(snapshot) => self.begin_install(cx, log, snapshot, incarnation, fx),
+                None => self.save_if_due(cx, log, fx),
+            }
         }
-        match cx.raft.take_incoming_snapshot() {
-            Some(snapshot) => self.begin_install(cx, log, snapshot, incarnation, fx),
-            None => self.save_if_due(cx, fx),
+        if log.must_shrink(cx) && self.job.takes_space() && self.may_free_data(cx) {
+            self.reserve.lend(fx.ops);
         }
+    }
+
+    /// Whether the free space on the disk belongs to the reserve, so that the log must not take it.
+    pub(super) fn needs_free_space(&self) -> bool {
+        self.reserve.is_lent() || self.reserve.is_growing()
     }
 
     /// Handles a finished checkpoint task, or a disk result that no other part waits for.
@@ -316,6 +341,11 @@ impl Snapshots {
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
     ) -> Option<Installed> {
+        if let Completion::Disk(done) = completion
+            && self.reserve.handle(cx.now, done, fx.ops)
+        {
+            return None;
+        }
         self.handle_upload_completion(cx, completion, fx);
         if let Completion::Disk(done) = completion {
             self.handle_spooled(cx, log, done, fx);
@@ -385,6 +415,10 @@ impl Snapshots {
             keep_from = Some(last.index);
         }
         log.remove_before(keep_from.unwrap_or(0) + 1, fx.ops);
+        if self.schedule.is_cleaning_up() {
+            log.free_space(fx.ops);
+            self.dir.free_space(fx.ops);
+        }
     }
 }
 

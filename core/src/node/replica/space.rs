@@ -55,11 +55,10 @@ pub(super) struct Space {
     raise_at: Instant,
     /// Whether a task is searching for the largest prefixes.
     is_scanning: bool,
-    /// The last compacted revision, and the bytes that only the next compaction frees. The quota
-    /// ignores them, or a store whose keys were all deleted could stay full.
-    unreadable: (i64, u64),
-    /// The heap's share of those bytes, and the bytes of that revision's tombstones.
-    lingering: (u64, u64),
+    /// The quota, if it is higher than the default because the store already was.
+    pub(super) extended_quota: Option<u64>,
+    /// Whether the member has caught up since its start, which makes its quota final.
+    is_quota_final: bool,
 }
 
 impl Space {
@@ -73,8 +72,8 @@ impl Space {
             checked_revision: 0,
             raise_at: now,
             is_scanning: false,
-            unreadable: (0, 0),
-            lingering: (0, 0),
+            extended_quota: None,
+            is_quota_final: false,
         }
     }
 
@@ -87,19 +86,44 @@ impl Space {
     }
 
     /// Frees one batch of compacted history, and passes each record to `on_drop`.
-    pub(super) fn sweep(&mut self, cx: &mut Context, on_drop: impl FnMut(DroppedRecord)) {
-        let Some((_, revision)) = self.sweep.filter(|(at, _)| cx.now >= *at) else { return };
-        if !cx.state.keys.sweep_before(revision, SWEEP_BATCH, on_drop) {
-            // A later compaction waits for its own delay.
-            let keys = cx.state.keys.as_image();
-            self.sweep = keys.needs_sweep().then(|| (cx.now + SWEEP_DELAY, keys.compacted()));
+    pub(super) fn sweep(&mut self, cx: &mut Context, mut on_drop: impl FnMut(DroppedRecord)) {
+        let keys = &mut cx.state.keys;
+        let compacted = keys.as_image().compacted();
+        // A smaller deletion frees no file, so its values stay for the `prev_kv` of lagging watches.
+        let should_purge = keys.as_image().purgeable_bytes() > cx.config.bounds.segment_bytes();
+        if should_purge {
+            // The compaction may have come with a snapshot.
+            self.schedule_sweep(cx.now, compacted);
         }
+        let Some((_, revision)) = self.sweep.filter(|(at, _)| cx.now >= *at) else { return };
+        // The last view still holds the records, and reports their size.
+        cx.view_dirty = true;
+        let has_more = keys.sweep_before(revision, SWEEP_BATCH, &mut on_drop)
+            || should_purge && revision == compacted && keys.purge_deleted(SWEEP_BATCH, on_drop);
+        if !has_more {
+            // A later compaction waits for its own delay.
+            self.sweep = (revision < compacted).then(|| (cx.now + SWEEP_DELAY, compacted));
+        }
+    }
+
+    /// Extends the default quota if the member starts with a larger store that takes writes. Such
+    /// a store comes from an earlier release, from a backup, or from peers with larger disks.
+    fn choose_quota(&mut self, cx: &Context) {
+        if self.is_quota_final {
+            return;
+        }
+        let quota = cx.config.storage.quota;
+        let is_larger = Some(quota_bytes(cx)) > quota && !cx.state.alarms.has(AlarmType::Nospace);
+        self.extended_quota = cx.flags.extended_quota.filter(|_| is_larger);
+        self.quota.set_limit(self.extended_quota.or(quota));
+        self.is_quota_final = cx.ready && !cx.state.keys.as_image().needs_sweep();
     }
 
     /// Whether a v2 request fits within the limits.
     pub(super) fn admits_v2(&mut self, cx: &Context, command: &Command) -> bool {
+        self.choose_quota(cx);
         let store = cx.state.store.as_image();
-        let v3_bytes = cx.state.keys.as_image().bytes();
+        let v3_bytes = cx.state.keys.as_image().quota_bytes();
         // Anonymous writes must not take the space that authenticated v3 users need.
         let starves_v3 = cx.state.users.as_image().enabled()
             && cx.state.auth.allows_guest_write(&command.path)
@@ -114,13 +138,14 @@ impl Space {
         proposal: &Proposal,
         pending_bytes: u64,
     ) -> bool {
-        let bytes = self.quota_bytes(cx) + pending_bytes;
+        self.choose_quota(cx);
+        let bytes = quota_bytes(cx) + pending_bytes;
         let compacted = cx.state.keys.as_image().compacted();
         let fits = self.quota.admits_v3(bytes, proposal)
             && self.quota.admits_compaction_key(bytes, proposal, compacted);
         // A single large write that does not fit raises no alarm.
         if !fits
-            && !self.quota.has_room(self.quota_bytes(cx))
+            && !self.quota.has_room(quota_bytes(cx))
             && !cx.state.alarms.has(AlarmType::Nospace)
         {
             propose_alarm(cx, AlarmAction::Activate, cx.owner.member.0);
@@ -128,27 +153,26 @@ impl Space {
         fits
     }
 
-    /// The approximate size of the keys of both APIs, as the quota counts it.
-    fn quota_bytes(&self, cx: &Context) -> u64 {
+    /// Brings the limits up to date with the state. `unsaved_bytes` of values await a checkpoint.
+    pub(super) fn observe(&mut self, cx: &Context, unsaved_bytes: u64) {
+        self.choose_quota(cx);
         let keys = cx.state.keys.as_image();
-        let v3 = keys.bytes().saturating_sub(self.unreadable.1) + keys.lease_bytes();
-        cx.state.store.as_image().bytes().saturating_add(v3)
+        let heap = cx.state.store.as_image().bytes() + keys.memory_bytes() + unsaved_bytes;
+        self.quota.observe_heap(heap, keys.compacted_tombstone_bytes(), cx.flags.memory);
     }
 
-    /// Reports a filling store, and disarms alarms. `unsaved_bytes` of values await a checkpoint.
+    /// See [`Quota::nearer_limit`].
+    pub(super) fn nearer_limit(&self, cx: &Context) -> Option<u64> {
+        self.quota.nearer_limit(quota_bytes(cx), cx.flags.disk_capacity)
+    }
+
+    /// Reports a filling store, and disarms alarms.
     pub(super) fn check(&mut self, cx: &mut Context, unsaved_bytes: u64, fx: &mut Effects<'_>) {
-        let keys = cx.state.keys.as_image();
-        if self.unreadable.0 != keys.compacted() {
-            self.unreadable = (keys.compacted(), keys.unreadable_bytes());
-            self.lingering = keys.lingering_index_bytes();
-        }
-        let (unreadable, tombstone_bytes) = self.lingering;
-        let index = keys.index_bytes().saturating_sub(unreadable) + keys.lease_bytes();
-        let heap = cx.state.store.as_image().bytes().saturating_add(index);
-        let heap = heap.saturating_add(unsaved_bytes);
-        self.quota.observe_heap(heap, tombstone_bytes, cx.flags.memory);
-        let bytes = self.quota_bytes(cx);
-        let should_report = self.quota.should_report(cx.now, bytes);
+        self.observe(cx, unsaved_bytes);
+        let bytes = quota_bytes(cx);
+        // The driver tells the limits apart by the quota in the view.
+        let is_published = cx.ready || self.extended_quota.is_none();
+        let should_report = is_published && self.quota.should_report(cx.now, bytes);
         fx.out.extend(self.quota.take_note(bytes).map(Output::Note));
         if should_report && !core::mem::replace(&mut self.is_scanning, true) {
             let task =
@@ -189,7 +213,7 @@ impl Space {
         fx: &mut Effects<'_>,
     ) {
         self.is_scanning = false;
-        if let Some(Usage { bytes, limit }) = self.quota.fullest_limit(self.quota_bytes(cx)) {
+        if let Some(Usage { bytes, limit }) = self.quota.fullest_limit(quota_bytes(cx)) {
             fx.log(Note::StoreFilling { bytes, limit, largest });
         }
     }
@@ -220,6 +244,11 @@ impl Space {
             propose_alarm(cx, AlarmAction::Deactivate, member);
         }
     }
+}
+
+/// The approximate size of the keys of both APIs, as the quota counts it.
+fn quota_bytes(cx: &Context) -> u64 {
+    cx.state.store.as_image().bytes().saturating_add(cx.state.keys.as_image().quota_bytes())
 }
 
 fn propose_alarm(cx: &mut Context, action: AlarmAction, member_id: u64) {

@@ -5,7 +5,8 @@ use prost::Message as _;
 
 use super::command::CommandError;
 use crate::proto::log::{Proposal, RaftRequest};
-use crate::state::v2::store::Command;
+use crate::state::v2::auth::is_auth_path;
+use crate::state::v2::store::{Command, Verb};
 
 /// The first byte of an unwrapped v2 command, which always starts with field 1.
 pub(super) const COMMAND_TAG: u8 = 1 << 3;
@@ -32,6 +33,29 @@ impl EntryRequest {
             return Ok(Self::V3(request));
         }
         Command::decode(data).map(Self::V2)
+    }
+
+    /// Whether the request may change users or roles, or turn auth on or off, in either API.
+    pub(crate) fn changes_auth(&self) -> bool {
+        match self {
+            Self::V2(command) => command.verb != Verb::Get && is_auth_path(&command.path),
+            Self::V3(request) => matches!(
+                request.proposal,
+                Some(
+                    Proposal::AuthEnable(_)
+                        | Proposal::AuthDisable(_)
+                        | Proposal::UserAdd(_)
+                        | Proposal::UserDelete(_)
+                        | Proposal::UserChangePassword(_)
+                        | Proposal::UserGrantRole(_)
+                        | Proposal::UserRevokeRole(_)
+                        | Proposal::RoleAdd(_)
+                        | Proposal::RoleDelete(_)
+                        | Proposal::RoleGrantPermission(_)
+                        | Proposal::RoleRevokePermission(_)
+                )
+            ),
+        }
     }
 }
 

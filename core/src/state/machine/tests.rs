@@ -88,7 +88,10 @@ fn v3_request_is_malformed_until_v3_is_enabled() {
     let mut state = v3_state();
     assert_eq!(state.mode(), ClusterMode::Restored);
     let checkpoint = v3(Proposal::LeaseCheckpoint(LeaseCheckpointRequest::default()));
-    assert!(matches!(apply(&mut state, checkpoint), Applied::LeaseCheckpoint { id: ID }));
+    assert!(matches!(
+        apply(&mut state, checkpoint),
+        Applied::LeaseCheckpoint { id: ID, is_empty: true }
+    ));
 }
 
 #[test]

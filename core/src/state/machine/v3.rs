@@ -67,7 +67,7 @@ impl State {
         let id = header.id;
         if let Proposal::LeaseCheckpoint(request) = &proposal {
             self.keys.checkpoint(request);
-            return Applied::LeaseCheckpoint { id };
+            return Applied::LeaseCheckpoint { id, is_empty: request.checkpoints.is_empty() };
         }
         let rules = Rules::of(self);
         if let Err(rejection) = self.admit(rules, &header, &proposal) {

@@ -63,6 +63,7 @@ use core::fmt;
 
 use crate::base::status::MemberStatus;
 use crate::state::tree::Tree;
+use compaction::Residue;
 use history::ChangeHistory;
 use record::KeyRecord;
 
@@ -151,6 +152,7 @@ struct KeyspaceState {
     /// incomplete up to it. At most `compacted`.
     swept_revision: i64,
     size: SizeStats,
+    residue: Residue,
 }
 
 /// The size of all records, in bytes.
@@ -193,13 +195,15 @@ impl KeyspaceState {
             compacted: -1,
             swept_revision: -1,
             size: SizeStats::default(),
+            residue: Residue::default(),
         }
     }
 }
 
 impl KeyspaceImage {
-    fn new(state: KeyspaceState) -> Self {
+    fn new(mut state: KeyspaceState) -> Self {
         assert!(state.compacted <= state.revision, "the compacted revision is in the future");
+        state.residue = Residue::of(&state);
         Self { state: Arc::new(state), view_status: None }
     }
 
@@ -259,18 +263,6 @@ impl KeyspaceImage {
         self.state.size.freed
     }
 
-    /// Returns the [index bytes](Self::index_bytes) that only the next compaction frees: those of
-    /// the [unreadable](Self::unreadable_bytes) records, and of the compacted revision's
-    /// tombstones.
-    pub(crate) fn lingering_index_bytes(&self) -> (u64, u64) {
-        let compacted = self.compacted();
-        let last = || self.changes(compacted).take_while(|change| change.revision() == compacted);
-        let in_index = |record: &KeyRecord| record.bytes() - record.disk_bytes();
-        let deletions = last().map(KeyChange::after).filter(|after| !after.is_live());
-        let overwritten = last().filter_map(KeyChange::before).filter(|before| before.is_live());
-        (overwritten.map(in_index).sum(), deletions.map(in_index).sum())
-    }
-
     /// Returns the changes from `revision` on, in order. Changes before the compacted revision are
     /// available only until they are swept.
     pub fn changes(&self, revision: i64) -> impl Iterator<Item = &KeyChange> {
@@ -288,4 +280,4 @@ impl fmt::Debug for KeyspaceImage {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

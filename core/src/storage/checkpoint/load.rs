@@ -39,6 +39,14 @@ pub(crate) fn load(
     data: &Bytes,
     segments: &BTreeMap<SegmentId, Bytes>,
 ) -> Result<LoadedSnapshot, DecodeError> {
+    load_with(data, |id| Some((id, segments.get(&id)?)))
+}
+
+/// Like [`load`]. `find` returns the ID and the content of the segment to use for a listed one.
+pub(crate) fn load_with<'a>(
+    data: &Bytes,
+    find: impl Fn(SegmentId) -> Option<(SegmentId, &'a Bytes)>,
+) -> Result<LoadedSnapshot, DecodeError> {
     let len = data.len() as u64;
     let Some(manifest) = dump::manifest(data) else {
         let state = StateSnapshot::try_decode(data, Some(data))?;
@@ -49,9 +57,8 @@ pub(crate) fn load(
     let mut loader = SegmentLoader::new(manifest.outline);
     let mut catalog = Catalog::default();
     for listed in manifest.segments {
-        let found =
-            NonZeroU64::new(listed.id).and_then(|id| segments.get_key_value(&SegmentId(id)));
-        let (&id, file) = found.ok_or_else(|| corrupt("the manifest lists an unknown segment"))?;
+        let found = NonZeroU64::new(listed.id).and_then(|id| find(SegmentId(id)));
+        let (id, file) = found.ok_or_else(|| corrupt("the manifest lists an unknown segment"))?;
         let len = file.len() as u64;
         let segment = SegmentInfo {
             id,

@@ -74,6 +74,8 @@ pub(crate) enum ResultKind {
     Loaded(Result<LoadedSnapshot, DecodeError>),
     Hashed(HashProgress),
     Converted(Result<StateSnapshot, ConversionError>),
+    /// An input of a merge was damaged after its verification.
+    Damaged(SegmentId),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -138,16 +140,19 @@ impl TaskKind {
                         segment.dropped.clear();
                     }
                 }
-                let inputs = inputs.iter().map(|(segment, file)| (&file[..], segment.dropped()));
+                let files = inputs.iter().map(|(segment, file)| (&file[..], segment.dropped()));
                 // The size of the garbage is an estimate.
-                let segment = segment::merge(inputs, (bytes + bytes / 8) as usize);
+                let segment = segment::merge(files, (bytes + bytes / 8) as usize);
+                // The OS may have read the inputs from disk again, and the copy has new checksums.
+                let damaged = inputs.iter().find(|(old, file)| !segment::verify(old.id, file));
+                if let Some((old, _)) = damaged {
+                    return ResultKind::Damaged(old.id);
+                }
                 ResultKind::Encoded { segment, rest: PendingRows::default() }
             }
             Self::Verify { id, segment, relocates } => {
-                let is_intact = segment::verify(id, &segment);
-                if let Some(keys) = relocates.filter(|_| is_intact) {
-                    keys.relocate(id, &segment);
-                }
+                let is_intact = segment::verify(id, &segment)
+                    && relocates.is_none_or(|keys| keys.relocate(id, &segment));
                 ResultKind::Intact(is_intact)
             }
             Self::VerifySnapshot(file) => ResultKind::Intact(snap::decode(&file).is_ok()),
@@ -214,8 +219,32 @@ impl fmt::Debug for CheckpointResult {
             ResultKind::Loaded(loaded) => {
                 write!(f, "Loaded({:?})", loaded.as_ref().map(drop).map_err(DecodeError::to_string))
             }
+            ResultKind::Damaged(id) => write!(f, "Damaged({})", id.name()),
             ResultKind::Hashed(progress) => progress.fmt(f),
             ResultKind::Converted(state) => write!(f, "Converted({:?})", state.as_ref().map(drop)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::*;
+    use crate::proto::kv::PutRequest;
+    use crate::state::v3::keyspace::Keyspace;
+
+    #[test]
+    fn merge_fails_when_an_input_is_damaged_after_verification() {
+        let mut keys = Keyspace::new();
+        keys.put(&PutRequest { key: "a".into(), value: "b".into(), ..PutRequest::default() })
+            .unwrap();
+        let old = segment::encode(&mut keys.as_image().rows_after(0), usize::MAX).unwrap();
+        for at in 0..old.bytes.len() {
+            let mut damaged = old.bytes.to_vec();
+            damaged[at] ^= 1;
+            let result = TaskKind::Merge(vec![(SegmentInfo::new(&old), damaged.into())]).run();
+            assert!(matches!(result, ResultKind::Damaged(id) if id == old.id), "byte {at}");
         }
     }
 }

@@ -119,6 +119,10 @@ impl CheckpointWriter {
                 SegmentEvent::Nothing => {}
             },
             (
+                CheckpointStage::Merging(_, pending),
+                Completion::Work(call, ResultKind::Damaged(id)),
+            ) if *pending == call => return Err(SegmentError::Damaged(*id)),
+            (
                 CheckpointStage::Planning(pending)
                 | CheckpointStage::Encoding(pending)
                 | CheckpointStage::Merging(_, pending),
@@ -180,6 +184,7 @@ impl CheckpointWriter {
                 }
             }
             ResultKind::Intact(_)
+            | ResultKind::Damaged(_)
             | ResultKind::Loaded(_)
             | ResultKind::Hashed(_)
             | ResultKind::Converted(_) => return,

@@ -27,7 +27,17 @@ pub struct SnapshotChoice {
 pub fn choose(
     base: LogId,
     marks: &[LogId],
+    readable: Vec<Snapshot>,
+) -> Result<SnapshotChoice, Refusal> {
+    choose_among(base, marks, readable, &[])
+}
+
+/// Like [`choose`]. The snapshots in `incomplete` are intact files that lack an intact segment.
+pub(crate) fn choose_among(
+    base: LogId,
+    marks: &[LogId],
     mut readable: Vec<Snapshot>,
+    incomplete: &[LogId],
 ) -> Result<SnapshotChoice, Refusal> {
     let mut skipped = Vec::new();
     let oldest = if planted!(RefuseSnapshotAtBase) { base.index + 1 } else { base.index };
@@ -44,7 +54,7 @@ pub fn choose(
         "the log begins after entry {}, but no snapshot up to that entry can be read",
         base.index
     ));
-    for id in skipped {
+    for id in skipped.into_iter().filter(|id| !incomplete.contains(id)) {
         refusal = refusal.hint(format!("{} is missing or damaged", path(id, "snap")));
     }
     Err(refusal.with_corruption_hint())

@@ -23,6 +23,14 @@ pub(super) const LEN: u64 = 256;
 const LEN_USIZE: usize = 256;
 const MAGIC: [u8; 8] = *b"QUORWAL\n";
 const VERSION: u32 = 1;
+pub(super) const SALT_OFFSET: u64 = 40;
+
+/// Whether a segment has a later format version, and a CRC that rules out damage to that field.
+pub(crate) fn has_later_format(file: &[u8]) -> bool {
+    matches!(SegmentHeader::decode(file), Err(HeaderError::Version(_)))
+        && file.len() >= LEN_USIZE
+        && crc32fast::hash(&file[..LEN_USIZE - 4]) == crc(file)
+}
 
 /// Returns the CRC of a segment's header, which the first batch stores as its previous CRC.
 pub(super) fn crc(file: &[u8]) -> u32 {

@@ -37,26 +37,26 @@ pub(crate) fn has_wal(listing: &[DirEntry]) -> bool {
 }
 
 /// Returns the error for an empty `-wal-dir` while the data directory has a log.
-pub(crate) fn wal_in_data_dir(data_dir: &str, wal_dir: &str) -> Refusal {
-    Refusal::new(format!("there is no log in -wal-dir {wal_dir}: it is in {data_dir}/quorate/wal"))
-        .hint(format!("to move it: mkdir -p {wal_dir} && mv {data_dir}/quorate/wal/* {wal_dir}/"))
+pub(crate) fn wal_in_data_dir(default_dir: &str, wal_dir: &str) -> Refusal {
+    Refusal::new(format!("there is no log in -wal-dir {wal_dir}: it is in {default_dir}"))
+        .hint(format!("to move it: mkdir -p {wal_dir} && mv {default_dir}/* {wal_dir}/"))
         .hint("to leave it there, start without -wal-dir; nothing was changed")
 }
 
 /// Returns the error for a log in both directories.
-pub(crate) fn duplicate_wal(data_dir: &str, wal_dir: &str) -> Refusal {
+pub(crate) fn duplicate_wal(default_dir: &str, wal_dir: &str) -> Refusal {
     Refusal::new(format!(
-        "there are two logs: one in -wal-dir {wal_dir}, one in {data_dir}/quorate/wal"
+        "there are two logs: one in -wal-dir {wal_dir}, one in {default_dir}"
     ))
     .hint("find out which log was written last: it belongs to this member; move the other one away")
     .hint("nothing was changed")
 }
 
 /// Returns the error for a missing log. `recorded` is its last known location.
-pub(crate) fn wal_not_found(data_dir: &str, wal_dir: Option<&str>, recorded: &str) -> Refusal {
+pub(crate) fn wal_not_found(default_dir: &str, wal_dir: Option<&str>, recorded: &str) -> Refusal {
     let location = match wal_dir {
         Some(dir) => format!("in -wal-dir {dir}"),
-        None => format!("in {data_dir}/quorate/wal"),
+        None => format!("in {default_dir}"),
     };
     if wal_dir == Some(recorded) {
         Refusal::new(format!("the log of this member is missing: there is none {location}"))

@@ -50,7 +50,7 @@ pub(super) fn read<E>(
 }
 
 /// Returns the offset after the last non-zero byte. Skips the preallocated zeros block by block.
-fn written_len(file: &[u8]) -> u64 {
+pub(super) fn written_len(file: &[u8]) -> u64 {
     // Slices are compared by `memcmp`, which is fast in an unoptimized build too.
     const ZEROS: &[u8] = &[0; 4096];
     let zeros = ZEROS.len() * file.rchunks_exact(ZEROS.len()).take_while(|it| *it == ZEROS).count();

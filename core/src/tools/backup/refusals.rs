@@ -88,5 +88,5 @@ pub(super) fn all_members_failed(causes: impl IntoIterator<Item = String>) -> Re
     refusal.hint(
         "give client URLs of running members with -endpoints; if the quorum is lost, use -local to \
          back up what one of them has",
-    )
+    ).hint("if that fails too, stop a member, and run 'quorate salvage DIR' on its data directory")
 }

@@ -148,6 +148,38 @@ static RESTORE_FLAGS: [Flag; 5] = [
     ),
 ];
 
+/// The file that `quorate salvage` writes without `-to`.
+pub(crate) const DEFAULT_SALVAGE_FILE: &str = "salvaged.backup";
+
+const SOURCE_WAL_DIR: Flag = Flag::new(
+    "wal-dir",
+    "DIR",
+    Grammar::Text,
+    "",
+    "Directory of the member's log, if it has moved (default: where the member last had it).",
+);
+
+static VERIFY_FLAGS: [Flag; 1] = [SOURCE_WAL_DIR];
+
+static SALVAGE_FLAGS: [Flag; 3] = [
+    Flag::new(
+        "to",
+        "FILE",
+        Grammar::Text,
+        DEFAULT_SALVAGE_FILE,
+        "File to write, outside the data directory. It must not exist yet.",
+    ),
+    SOURCE_WAL_DIR,
+    Flag::new(
+        "keep-unverified",
+        "",
+        Grammar::Bool,
+        "false",
+        "Also keep readable data that cannot be verified, and list it. Such a value may be wrong, \
+         outdated or deleted.",
+    ),
+];
+
 /// The member flags that `quorate discovery` accepts.
 const DISCOVERY_MEMBER_FLAGS: [&str; 23] = [
     "data-dir",
@@ -297,7 +329,7 @@ const HELP_FOOTER: &str = "Without a command, quorate runs a member. Flags take 
 
 /// A subcommand that takes flags.
 pub(super) struct Subcommand {
-    name: &'static str,
+    pub(super) name: &'static str,
     about: &'static str,
     /// The flags that only this subcommand has.
     pub(super) own_flags: &'static [Flag],
@@ -320,6 +352,9 @@ impl Subcommand {
         }
         if self.name == REPLAY.name {
             return command.override_usage("quorate replay DIR... [OPTIONS]");
+        }
+        if [VERIFY.name, SALVAGE.name].contains(&self.name) {
+            return command.override_usage(format!("quorate {} DIR [OPTIONS]", self.name));
         }
         command
     }
@@ -352,6 +387,22 @@ pub(super) static RESTORE: Subcommand = Subcommand {
             cluster. Restore each of its members from the same file.",
     own_flags: &RESTORE_FLAGS,
     accepts: |name| RESTORE_MEMBER_FLAGS.contains(&name),
+};
+
+pub(super) static VERIFY: Subcommand = Subcommand {
+    name: "verify",
+    about: "Check the data directory of a stopped member, and change nothing. The exit status is 0 \
+            if it is intact, 3 if a start does not need the damaged data, and otherwise 1.",
+    own_flags: &VERIFY_FLAGS,
+    accepts: |_| false,
+};
+
+pub(super) static SALVAGE: Subcommand = Subcommand {
+    name: "salvage",
+    about: "Save the intact data of a stopped member as a backup, and list what is lost. The exit \
+            status is 0 if nothing is lost, 3 if the backup is incomplete, and 1 without a backup.",
+    own_flags: &SALVAGE_FLAGS,
+    accepts: |_| false,
 };
 
 pub(super) static RESET_ROOT: Subcommand = Subcommand {
@@ -407,8 +458,20 @@ pub(super) static JOIN: Subcommand = Subcommand {
 };
 
 /// All subcommands with flags, in the order of the help.
-static SUBCOMMANDS: [&Subcommand; 10] =
-    [&DEV, &IMPORT, &BACKUP, &RESTORE, &RESET_ROOT, &DISCOVERY, &GATEWAY, &EXPLAIN, &REPLAY, &JOIN];
+static SUBCOMMANDS: [&Subcommand; 12] = [
+    &DEV,
+    &IMPORT,
+    &BACKUP,
+    &RESTORE,
+    &VERIFY,
+    &SALVAGE,
+    &RESET_ROOT,
+    &DISCOVERY,
+    &GATEWAY,
+    &EXPLAIN,
+    &REPLAY,
+    &JOIN,
+];
 
 /// Builds the top-level command: the member flags and all subcommands.
 pub(super) fn serve() -> Command {

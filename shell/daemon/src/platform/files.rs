@@ -12,6 +12,7 @@ use procfs::{Current as _, LockType, Locks};
 use quorate_core::Config;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
 use quorate_core::storage::disk_state::{LOCK, LOG_LOCK, ROOT};
+use quorate_core::storage::layout::DirLayout;
 use quorate_core::storage::{checkpoint, wal};
 use quorate_shell::FileOps;
 use rustix::fs::{
@@ -34,6 +35,9 @@ const PREALLOCATE_CHUNK: u64 = 4 << 20;
 #[derive(Debug)]
 pub(crate) struct DataDir {
     root: PathBuf,
+    layout: DirLayout,
+    /// Whether this process has written or found the guard of the layout.
+    is_guarded: bool,
     wal_dir: Option<PathBuf>,
     locks: Vec<File>,
     /// Whether locks are only probed, not taken.
@@ -54,9 +58,15 @@ impl std::fmt::Debug for LockHook {
 }
 
 impl DataDir {
-    pub(crate) const fn new(root: PathBuf) -> Self {
+    pub(crate) fn new(root: PathBuf) -> Self {
+        Self::with_layout(layout_of(&root), root)
+    }
+
+    pub(crate) const fn with_layout(layout: DirLayout, root: PathBuf) -> Self {
         Self {
             root,
+            layout,
+            is_guarded: false,
             wal_dir: None,
             locks: Vec::new(),
             is_dry_run: false,
@@ -83,13 +93,36 @@ impl DataDir {
         self
     }
 
-    fn path(&self, path: &str) -> PathBuf {
+    pub(crate) fn path(&self, path: &str) -> PathBuf {
         match (path.strip_prefix(wal::DIR), &self.wal_dir) {
-            _ if path.is_empty() => self.root.clone(),
             (Some(""), Some(log)) => log.clone(),
             (Some(rest), Some(log)) if rest.starts_with('/') => log.join(&rest[1..]),
-            _ => self.root.join(path),
+            _ => self.in_root(&self.layout.path(path)),
         }
+    }
+
+    fn in_root(&self, real_path: &str) -> PathBuf {
+        if real_path.is_empty() { self.root.clone() } else { self.root.join(real_path) }
+    }
+
+    /// Writes the guard of the layout, unless it exists.
+    fn ensure_guard(&mut self) -> Result<(), DiskError> {
+        let Some((path, text)) = self.layout.guard().filter(|_| !self.is_guarded) else {
+            return Ok(());
+        };
+        let path = self.root.join(path);
+        make_dir(parent_dir(&path))?;
+        // A script, or a failed start of etcd, may have left an empty directory.
+        let _ = fs::remove_dir(&path);
+        match OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(&path) {
+            // An empty file is a guard too.
+            Ok(file) => drop(file.write_all_at(text.as_bytes(), 0)),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(disk_error("create", &path, &error)),
+        }
+        self.sync_dir(ROOT)?;
+        self.is_guarded = true;
+        Ok(())
     }
 }
 
@@ -97,15 +130,18 @@ impl FileOps for DataDir {
     type File = OpenFile;
 
     fn lock(&mut self) -> Result<(), DiskError> {
+        let own = (parent_dir(&self.path(LOCK)).to_owned(), LOCK);
+        let mut wanted = [own].into_iter().chain(self.wal_dir.clone().map(|log| (log, LOG_LOCK)));
         if self.is_dry_run {
-            check_lock(&self.root, LOCK)?;
-            return self.wal_dir.iter().try_for_each(|log| check_lock(log, LOG_LOCK));
+            return wanted.try_for_each(|(dir, name)| check_lock(&dir, name));
         }
-        let mut locks = vec![lock(&self.root, LOCK)?];
-        if let Some(log) = &self.wal_dir {
-            locks.push(lock(log, LOG_LOCK)?);
+        for (dir, name) in wanted {
+            // A takeover locks again, after it has moved the lock of the data directory.
+            let path = dir.join(name);
+            if !path.exists() || self.locks.iter().all(|held| is_other_inode(held, &path)) {
+                self.locks.push(lock(&dir, name)?);
+            }
         }
-        self.locks = locks;
         if let Some(LockHook(hook)) = self.on_lock.take() {
             hook();
         }
@@ -114,7 +150,7 @@ impl FileOps for DataDir {
 
     fn make_dir(&mut self, path: &str) -> Result<(), DiskError> {
         // A new directory in the place of a lost one would keep an operator from moving that back.
-        let own = self.root.join(ROOT);
+        let own = self.path(ROOT);
         if self.dirs.contains_key(&own) {
             fs::metadata(&own).map_err(|error| disk_error("stat", &own, &error))?;
         }
@@ -122,34 +158,14 @@ impl FileOps for DataDir {
     }
 
     fn list(&mut self, path: &str) -> Result<Vec<DirEntry>, DiskError> {
-        let path = self.path(path);
-        if self.dirs.get(&path).is_some_and(|dir| is_other_inode(dir, &path)) {
-            return Ok(Vec::new());
-        }
-        let to_error = |error| disk_error("list", &path, &error);
-        let entries = match fs::read_dir(&path) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(to_error(error)),
+        let list = |path: PathBuf| match self.dirs.get(&path) {
+            Some(dir) if is_other_inode(dir, &path) => Ok(Vec::new()),
+            _ => list_dir(&path),
         };
-        let mut found = Vec::new();
-        for entry in entries {
-            let entry = entry.map_err(to_error)?;
-            let meta = match entry.metadata() {
-                Ok(meta) => meta,
-                // The file was removed after it was listed.
-                Err(error) if error.kind() == ErrorKind::NotFound => continue,
-                Err(error) => return Err(to_error(error)),
-            };
-            let target = meta.is_symlink().then(|| fs::metadata(entry.path()).ok()).flatten();
-            found.push(DirEntry {
-                name: entry.file_name().to_string_lossy().into_owned(),
-                is_dir: meta.is_dir(),
-                len: if meta.is_dir() { 0 } else { target.unwrap_or(meta).len() },
-            });
+        match &self.wal_dir {
+            Some(log) if path == wal::DIR => list(log.clone()),
+            _ => self.layout.list(path, |path| list(self.in_root(path))),
         }
-        found.sort_by(|a, b| a.name.cmp(&b.name));
-        Ok(found)
     }
 
     fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {
@@ -169,6 +185,7 @@ impl FileOps for DataDir {
     }
 
     fn create(&mut self, path: &str) -> Result<OpenFile, DiskError> {
+        self.ensure_guard()?;
         let path = self.path(path);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true).mode(FILE_MODE);
@@ -230,7 +247,8 @@ impl FileOps for DataDir {
         let is_large = checkpoint::is_immutable(path) && !path.ends_with(".snap");
         let path = self.path(path);
         let open = is_large.then(|| File::open(&path));
-        let removed = fs::remove_file(&path);
+        let removed =
+            fs::remove_file(&path).or_else(|error| fs::remove_dir(&path).map_err(|_| error));
         if let Some(file) = open {
             mmap::drop_in_background(file);
         }
@@ -243,6 +261,10 @@ impl FileOps for DataDir {
     }
 
     fn sync_dir(&mut self, path: &str) -> Result<(), DiskError> {
+        // The layout has moved some entries of the data directory, such as the file of a proxy.
+        if path.is_empty() && self.is_guarded {
+            self.sync_dir(ROOT)?;
+        }
         let path = self.path(path);
         let to_error = |error| disk_error("fsync", &path, &error);
         let dir = match self.dirs.entry(path.clone()) {
@@ -255,6 +277,38 @@ impl FileOps for DataDir {
     fn is_replaced(&mut self, open: &mut OpenFile, path: &str) -> bool {
         is_other_inode(&open.file, &self.path(path)) || open.is_overwritten()
     }
+}
+
+/// Returns the layout that a data directory has, or will get.
+pub(crate) fn layout_of(dir: &Path) -> DirLayout {
+    DirLayout::detect(|path| list_dir(&dir.join(path)))
+}
+
+fn list_dir(path: &Path) -> Result<Vec<DirEntry>, DiskError> {
+    let to_error = |error| disk_error("list", path, &error);
+    let entries = match fs::read_dir(path) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) => return Err(to_error(error)),
+    };
+    let mut found = Vec::new();
+    for entry in entries {
+        let entry = entry.map_err(to_error)?;
+        let meta = match entry.metadata() {
+            Ok(meta) => meta,
+            // The file was removed after it was listed.
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            Err(error) => return Err(to_error(error)),
+        };
+        let target = meta.is_symlink().then(|| fs::metadata(entry.path()).ok()).flatten();
+        found.push(DirEntry {
+            name: entry.file_name().to_string_lossy().into_owned(),
+            is_dir: meta.is_dir(),
+            len: if meta.is_dir() { 0 } else { target.unwrap_or(meta).len() },
+        });
+    }
+    found.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(found)
 }
 
 fn read_mapped(file: &File, path: &Path) -> io::Result<Bytes> {
@@ -276,7 +330,7 @@ pub(crate) fn resolve_wal_dir(config: &mut Config) {
 /// location inside the data directory.
 pub(crate) fn separate_wal_dir(data_dir: &str, wal_dir: Option<&str>) -> Option<String> {
     let wal_dir = path::absolute(wal_dir?).ok()?;
-    let default = path::absolute(Path::new(data_dir).join(wal::DIR)).ok()?;
+    let default = path::absolute(DataDir::new(data_dir.into()).path(wal::DIR)).ok()?;
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let same = real(&wal_dir) == real(&default);
     (!same).then(|| wal_dir.to_string_lossy().into_owned())

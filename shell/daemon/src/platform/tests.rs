@@ -68,7 +68,7 @@ fn file_is_created_written_renamed_read_and_removed() {
     let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(&root), 0o700);
     assert_eq!(mode(&root.join("snap")), 0o700);
-    assert_eq!(mode(&root.join(LOCK)), 0o600);
+    assert_eq!(mode(&root.join("member").join(LOCK)), 0o600);
 }
 
 #[test]

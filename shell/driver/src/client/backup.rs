@@ -8,7 +8,7 @@ use quorate_core::api::budget::Account;
 use quorate_core::api::v2::read::admit;
 use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::base::http::{Reply, RequestHead};
-use quorate_core::interface::{self, Request};
+use quorate_core::interface::{self, Request, View};
 use quorate_core::state::cluster::record::MEMBERS_DIR;
 use quorate_core::state::v2::store::{Command, Verb};
 use quorate_core::tools::backup::{self, BackupHeader, BackupWriter};
@@ -55,10 +55,12 @@ impl<P: Platform> ClientPort<P> {
         caller: &ConnectInfo,
         account: &Account,
     ) -> Result<ServerResponse, Reply> {
+        let is_local = backup::requests_local_state(head);
+        let admit = if is_local { View::serves_local_backup } else { admit };
         self.require_root(head, caller, admit).await?;
         let permit =
             Arc::clone(&self.backups).try_acquire_owned().map_err(|_| backup::busy_response())?;
-        if !backup::requests_local_state(head) {
+        if !is_local {
             let quorum_read = Command::new(Verb::Get, MEMBERS_DIR);
             let response = self.send_to_node(Request::Keys(quorum_read)).await;
             if matches!(response, interface::Response::Failed(_)) {

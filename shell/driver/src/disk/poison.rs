@@ -10,11 +10,13 @@ use quorate_core::base::disk::{DiskError, FileId};
 pub(super) struct DeferredErrors {
     files: BTreeMap<FileId, DiskError>,
     paths: BTreeMap<String, DiskError>,
+    /// The directories whose last creation has failed.
+    missing_dirs: BTreeMap<String, DiskError>,
 }
 
 impl DeferredErrors {
     pub(super) const fn new() -> Self {
-        Self { files: BTreeMap::new(), paths: BTreeMap::new() }
+        Self { files: BTreeMap::new(), paths: BTreeMap::new(), missing_dirs: BTreeMap::new() }
     }
 
     /// Poisons a file until it is closed. Only its first error is kept.
@@ -39,6 +41,21 @@ impl DeferredErrors {
                 self.paths.entry(poisoned.to_owned()).or_insert_with(|| error.clone());
             }
         }
+    }
+
+    /// Like [`record_paths`](Self::record_paths), for the creation of a directory.
+    pub(super) fn record_dir(&mut self, path: &str, result: Result<(), DiskError>) {
+        match &result {
+            Ok(()) => self.missing_dirs.remove(path),
+            Err(error) => self.missing_dirs.insert(path.to_owned(), error.clone()),
+        };
+        self.record_paths(&[path], result);
+    }
+
+    /// Why the file at `path` could not be created. If a full disk had no space for its directory,
+    /// `error` only says that the directory is absent.
+    pub(super) fn root_cause(&self, path: &str, error: DiskError) -> DiskError {
+        self.missing_dirs.get(parent(path)).cloned().unwrap_or(error)
     }
 
     /// Returns the error of `path` once. After that, the path can be retried.

@@ -205,6 +205,13 @@ fn file_stays_usable_after_preallocation_finds_no_space() {
 }
 
 #[test]
+fn file_reports_why_its_directory_was_not_created() {
+    let ops = vec![Op::MakeDir { path: "d".into() }, create(1, "d/a"), sync(1, 1)];
+    let (_, results) = run(&["make_dir d", "create d/a"], ops);
+    assert_eq!(results, [TicketResult(1, Err("make_dir d".to_owned()))]);
+}
+
+#[test]
 fn failed_rename_is_reported_once_by_the_directory_sync() {
     let rename = || Op::Rename { from: "d/a".into(), to: "d/b".into() };
     let ops = vec![rename(), sync_dir(1), sync_dir(2), rename(), sync_dir(3)];

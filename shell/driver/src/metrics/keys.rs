@@ -136,6 +136,7 @@ impl MvccGauges {
         for gauge in &self.bytes {
             gauge.set(view.bytes().cast_signed());
         }
+        let quota = view.size_limit(quota);
         self.quota.set(quota.map_or(0, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)));
         self.is_full.set(view.alarms.has(AlarmType::Nospace).into());
         self.keys.set(i64::try_from(view.keys.len()).unwrap_or(i64::MAX));

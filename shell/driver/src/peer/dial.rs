@@ -146,6 +146,8 @@ async fn attempt<P: Platform>(
     match opened.unwrap_or_else(|| Err("no answer".to_owned())) {
         Err(cause) => DialOutcome::Failed(cause),
         Ok((connection, response)) if response.status() == StatusCode::OK => {
+            // The stream can last for months, and the view would keep deleted segments mapped.
+            drop(view);
             link.report(LinkEvent::Connected);
             if kind == StreamKind::Message {
                 // The wording is etcd's: the start scripts of container images wait for it.

@@ -170,7 +170,14 @@ impl<P: Platform> Effects<P> {
             Output::Note(note) => {
                 self.shared.metrics.record_note(now, &note);
                 self.shared.metrics.capacity.record_note(&note, &self.shared.published);
-                if !super::memory_limit::log(&note, self.shared.options.v3.quota) {
+                let configured = self.shared.options.v3.quota;
+                let quota = || {
+                    self.shared
+                        .published
+                        .with_view(|view| view.quota(configured))
+                        .unwrap_or(configured)
+                };
+                if !super::memory_limit::log(&note, quota) {
                     log::note_with_names(&note, MemberNames::new(&self.shared));
                 }
                 if let Note::Applied { .. } = note {

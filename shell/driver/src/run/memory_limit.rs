@@ -11,15 +11,15 @@ use crate::log::format_prefixes;
 const REMEDY: &str = "delete keys and compact, or give all members more memory";
 
 /// Logs `note` if it is about the memory limit. Returns false for any other note.
-pub(super) fn log(note: &Note, quota: Option<u64>) -> bool {
+pub(super) fn log(note: &Note, quota: impl Fn() -> Option<u64>) -> bool {
     match *note {
-        Note::StoreFull { bytes, limit } if Some(limit) != quota => error!(
+        Note::StoreFull { bytes, limit } if Some(limit) != quota() => error!(
             bytes,
             limit,
             "the store holds {bytes} bytes in memory, and the memory limit is {limit}: writes that \
              would make it larger are refused, whatever -quota-backend-bytes is; {REMEDY}"
         ),
-        Note::StoreFilling { bytes, limit, ref largest } if Some(limit) != quota => warn!(
+        Note::StoreFilling { bytes, limit, ref largest } if Some(limit) != quota() => warn!(
             bytes,
             limit,
             "the store holds {}% of its memory limit; {REMEDY}; most space is taken by {}",

@@ -55,6 +55,8 @@ pub struct FileSystem {
     open: BTreeMap<Inode, u32>,
     locked: bool,
     full: bool,
+    /// The bytes that all files may take together.
+    capacity: Option<u64>,
     no_space: u64,
     fd_exhaustion: FdExhaustion,
     failed_opens: u64,
@@ -119,6 +121,24 @@ impl FileSystem {
     /// Sets whether the disk is full. Reserved space can still be written.
     pub const fn set_full(&mut self, full: bool) {
         self.full = full;
+    }
+
+    /// Leaves only `free` more bytes. Unlike on a [full](Self::set_full) disk, the space of a removed
+    /// file can be used again.
+    pub(crate) fn limit(&mut self, free: u64) {
+        self.capacity = Some(self.used_bytes() + free);
+    }
+
+    fn used_bytes(&self) -> u64 {
+        self.names.values().filter_map(|inode| self.files.get(inode)).map(File::len).sum()
+    }
+
+    fn free_bytes(&self) -> u64 {
+        match self.capacity {
+            _ if self.full => 0,
+            Some(capacity) => capacity.saturating_sub(self.used_bytes()),
+            None => u64::MAX,
+        }
     }
 
     /// Makes the next sync fail. Only `lockstep` and `migration` observe this.
@@ -195,8 +215,8 @@ impl FileSystem {
 
     /// Replaces this directory with `other`. The disk-full state and the counters stay.
     pub fn replace(&mut self, other: Self) {
-        let Self { full, no_space, misreads, failed_opens, fd_exhaustion, .. } = *self;
-        *self = Self { full, no_space, misreads, failed_opens, fd_exhaustion, ..other };
+        let Self { full, capacity, no_space, misreads, failed_opens, fd_exhaustion, .. } = *self;
+        *self = Self { full, capacity, no_space, misreads, failed_opens, fd_exhaustion, ..other };
     }
 
     /// Takes the lock of the data directory.
@@ -322,9 +342,10 @@ impl FileSystem {
     /// # Errors
     /// No space is left.
     pub fn preallocate(&mut self, inode: Inode, len: u64) -> Result<(), DiskError> {
+        let free = self.free_bytes();
         let Some(file) = self.files.get_mut(&inode) else { return Ok(()) };
         if len > file.len() {
-            if self.full {
+            if len - file.len() > free {
                 self.no_space += 1;
                 let message = format!("preallocate: {NO_SPACE}");
                 return Err(error(DiskErrorKind::NoSpace, message));
@@ -339,8 +360,9 @@ impl FileSystem {
     /// # Errors
     /// No space is left.
     pub fn write(&mut self, inode: Inode, at: u64, bytes: Bytes) -> Result<(), DiskError> {
+        let free = self.free_bytes();
         let Some(file) = self.files.get_mut(&inode) else { return Ok(()) };
-        if self.full && at + bytes.len() as u64 > file.len() {
+        if (at + bytes.len() as u64).saturating_sub(file.len()) > free {
             self.no_space += 1;
             return Err(error(DiskErrorKind::NoSpace, format!("write: {NO_SPACE}")));
         }

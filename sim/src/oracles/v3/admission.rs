@@ -24,7 +24,6 @@ use quorate_core::proto::maintenance::{AlarmAction, AlarmType};
 use quorate_core::raft::EntryKind;
 use quorate_core::state::cluster::Cluster;
 use quorate_core::state::entry::request::EntryRequest;
-use quorate_core::state::v3::keyspace::KeyChange;
 use state::State;
 use users::Users;
 
@@ -70,8 +69,6 @@ struct Host {
     views: Vec<Published>,
     /// The users with which the process was last compared.
     compared: Option<Arc<Users>>,
-    /// The most bytes that the quota has ever ignored, because only the next compaction frees them.
-    uncounted: u64,
     stream: Option<tokens::OpenStream>,
     ages: tokens::SessionAges,
 }
@@ -198,7 +195,7 @@ impl Admission {
         if host.settings.quota.is_some_and(|quota| bytes > quota / 10 * 9) {
             self.were_full.insert(member.0);
         }
-        let counted_bytes = host.counted_bytes(view);
+        let counted_bytes = counted_bytes(view);
         host.views.push(Published {
             until: u64::MAX,
             member,
@@ -241,18 +238,14 @@ impl Host {
             && (compared.is_some_and(|it| Arc::ptr_eq(&it, users)) || has_users(view, users));
         if is_same { Ok(()) } else { Err(format!("{:?} does not match {users:?}", view.users)) }
     }
+}
 
-    /// A lower bound of the bytes that the member compares with its quota.
-    fn counted_bytes(&mut self, view: &View) -> u64 {
-        let compacted = view.keys.compacted();
-        let last = view.keys.changes(compacted).take_while(|change| change.revision() == compacted);
-        let replaced = last.filter_map(KeyChange::prev_kv);
-        let uncounted = replaced.map(|kv| RECORD_OVERHEAD + (kv.key.len() + kv.value.len()) as u64);
-        self.uncounted = self.uncounted.max(uncounted.sum::<u64>() + 4 * RECORD_OVERHEAD);
-        // A sweep frees bytes without publishing a view.
-        let is_swept = view.keys.changes(0).next().is_none_or(|it| it.revision() >= compacted);
-        if is_swept { view.bytes().saturating_sub(self.uncounted) } else { 0 }
-    }
+/// A lower bound of the bytes that the member compares with its quota.
+fn counted_bytes(view: &View) -> u64 {
+    // A sweep frees bytes before the next view.
+    let compacted = view.keys.compacted();
+    let is_swept = view.keys.changes(0).next().is_none_or(|it| it.revision() >= compacted);
+    if is_swept { view.bytes().saturating_sub(4 * RECORD_OVERHEAD) } else { 0 }
 }
 
 /// Whether a view has the users, the roles and the oldest session of the model.

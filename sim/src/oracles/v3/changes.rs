@@ -34,6 +34,10 @@ pub(super) struct Revisions {
     published: Vec<i64>,
     /// The revisions of acknowledged requests that have changed keys.
     written: BTreeSet<i64>,
+    /// The revisions to which a member has compacted.
+    compactions: BTreeSet<i64>,
+    /// Whether segments may be so small that a deletion exceeds one. No other deletion is purged.
+    pub(super) may_purge: bool,
 }
 
 impl Revisions {
@@ -45,6 +49,8 @@ impl Revisions {
             compared: vec![FIRST_REVISION; members],
             published: vec![0; members],
             written: BTreeSet::new(),
+            compactions: BTreeSet::new(),
+            may_purge: false,
         }
     }
 
@@ -69,11 +75,21 @@ impl Revisions {
         self.events.get(at)?.as_deref()
     }
 
+    /// Whether `found` is the deletion `event`, whose `prev_kv` a compaction to exactly its revision
+    /// has freed.
+    pub(super) fn is_purged(&self, event: &Event, found: &Event) -> bool {
+        let is_compacted = |kv: &KeyValue| self.compactions.contains(&kv.mod_revision);
+        self.may_purge
+            && event.kv.as_ref().is_some_and(|kv| kv.version == 0 && is_compacted(kv))
+            && *found == Event { prev_kv: None, ..event.clone() }
+    }
+
     /// Checks the keyspace of a member that has applied entries.
     ///
     /// # Errors
     /// If it made other changes than another member, or if a revision has none.
     pub(super) fn on_apply(&mut self, node: usize, image: &KeyspaceImage) -> Result<(), Violation> {
+        self.compactions.insert(image.compacted());
         let reached = image.revision();
         let first = (self.compared[node] + 1).max(image.compacted());
         if reached < first {
@@ -111,7 +127,8 @@ impl Revisions {
             self.events[at] = Some(events);
             return Ok(());
         };
-        if *first == events {
+        let is_same = |(event, found)| event == found || self.is_purged(event, found);
+        if first.len() == events.len() && first.iter().zip(&events).all(is_same) {
             return Ok(());
         }
         let detail = format!("the changes are {events:?} here, and {first:?} elsewhere");

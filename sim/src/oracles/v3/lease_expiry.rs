@@ -3,6 +3,8 @@
 //! Only time with a working leader counts: the time between moments at which the leader has applied
 //! its whole log, unless they are far apart, as with a full disk. At those moments, the oracle
 //! checks the TTL that the next leader would find. So a run need not outlast a long lease.
+//!
+//! An idle log has such gaps too. They count once the same leader has worked again for a while.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +20,8 @@ const SECOND: u64 = 1_000_000_000;
 
 /// The delay that any expiry may have: until the lease's first checkpoint, and from rounding.
 const BASE_SLACK: u64 = 9 * SECOND;
+/// The part of that until the first checkpoint. After a renewal, it can be two thirds of the TTL.
+const CHECKPOINT_DELAY: u64 = 5 * SECOND;
 /// The extra delay allowed for each period with a working leader, besides two election timeouts.
 const SLACK_PER_PERIOD: u64 = 2 * SECOND;
 /// How long after its response a renewal may take effect again: it may have been forwarded twice.
@@ -36,7 +40,7 @@ pub(super) struct LeaseExpiry {
     periods: Vec<(u64, u64)>,
     leases: BTreeMap<i64, LeaseTimes>,
     next_check: u64,
-    /// The start and end of each time in which the log of a leader was stuck.
+    /// The start and end of each time in which the log of a leader was stuck or idle.
     gaps: Vec<(u64, u64)>,
     /// How often only these gaps have explained an overdue lease.
     pub(super) excused: u64,
@@ -48,6 +52,8 @@ struct LeaseTimes {
     granted: Option<u64>,
     /// The last moment at which an acknowledged renewal may have taken effect.
     renewed: u64,
+    /// The term of the last working leader when the last renewal was sent.
+    term: u64,
     /// Renewals without a response. They may take effect at any time.
     open_renewals: u64,
     /// Whether a client has requested the ID a second time, so that it may name a later lease.
@@ -64,7 +70,9 @@ impl LeaseExpiry {
         | V3Op::Call(RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id }))
         | V3Op::CallAs(_, RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id })) = op
         {
-            self.leases.entry(*id).or_default().open_renewals += 1;
+            let lease = self.leases.entry(*id).or_default();
+            lease.open_renewals += 1;
+            lease.term = self.term;
         } else if let V3Op::Call(RpcRequest::LeaseGrant(request)) = op {
             self.leases.entry(request.id).and_modify(|lease| lease.is_reused = true).or_default();
         }
@@ -100,6 +108,13 @@ impl LeaseExpiry {
             }
         }
         self.term = term;
+        while let [.., before, (from, _)] = &mut self.periods[..]
+            && now > *from + MAX_GAP
+            && self.gaps.pop_if(|gap| *gap == (before.1, *from)).is_some()
+        {
+            before.1 = now;
+            self.periods.pop();
+        }
         if now < self.next_check {
             return Ok(());
         }
@@ -114,6 +129,10 @@ impl LeaseExpiry {
             let ttl = stored.granted_ttl();
             let left = Some(keys.remaining_ttl(stored)).filter(|left| *left > 0).unwrap_or(ttl);
             let used = (ttl - left.min(ttl)).unsigned_abs() * SECOND;
+            // Only a lease without a checkpoint at a leader change, or now, loses this time.
+            let delay = if lease.renewed > 0 { ttl.unsigned_abs() * SECOND / 3 * 2 } else { 0 };
+            let is_exposed = keys.remaining_ttl(stored) <= 0 || lease.term != term;
+            let slack = slack + if is_exposed { delay.saturating_sub(CHECKPOINT_DELAY) } else { 0 };
             // Clocks drift by up to 2 %.
             let is_overdue = |time: u64| {
                 lease.open_renewals == 0 && !lease.is_reused && time / 100 * 97 > used + slack

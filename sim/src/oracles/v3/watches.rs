@@ -366,7 +366,9 @@ impl Watch {
         }
         if let Some(expected) = self.events(revision, changes)
             && (expected.len() != received.len()
-                || !expected.iter().zip(received).all(|(event, sent)| self.is_sent_as(event, sent)))
+                || !expected.iter().zip(received).all(|(event, sent)| {
+                    self.is_sent_as(event, sent) || changes.revisions.is_purged(event, sent)
+                }))
         {
             return Err(format!("{self:?} must get {expected:?}"));
         }

@@ -35,6 +35,8 @@ pub(super) struct ScriptRun {
     since: Option<u64>,
     /// The roles that have fired the trigger of the current step.
     fired: Vec<Role>,
+    /// The number of keys that `load` has sent.
+    loaded: u64,
     /// The hosts that the script keeps down.
     down: BTreeSet<usize>,
     /// The links that hold their messages, by sender and receiver, with the deliveries that wait.
@@ -51,6 +53,7 @@ impl ScriptRun {
             next: 0,
             since: None,
             fired: Vec::new(),
+            loaded: 0,
             down: BTreeSet::new(),
             held: BTreeMap::new(),
             script,

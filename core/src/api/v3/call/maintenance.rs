@@ -41,7 +41,7 @@ pub(super) fn status(CallContext { view, settings, .. }: CallContext<'_>) -> Sta
             .chain(out_of_service(view))
             .chain(view.alarms.iter().map(|alarm| describe(&alarm)))
             .collect(),
-        db_size_quota: settings.quota.map_or(0, number),
+        db_size_quota: view.size_limit(settings.quota).map_or(0, number),
         is_learner: is_learner(view),
         storage_version: versions.storage.map(|version| version.to_string()).unwrap_or_default(),
         downgrade_info: Some(DowngradeInfo::default()),

@@ -18,6 +18,7 @@ use crate::storage::etcd_dir::{DATABASE_FILE, EtcdDirReader, EtcdSubdir};
 use crate::storage::etcd_files::{
     self, FIRST_SEGMENT, IMPORTED_SUFFIX, IMPORTING, Listings, MEMBER, has,
 };
+use crate::storage::layout::DirLayout;
 
 /// The copies of the data that a migration needs space for: the snapshot that it writes, and the
 /// segments of the first checkpoint.
@@ -83,7 +84,11 @@ impl EtcdSource {
             segments,
             snap: listing(&etcd_files::snap_dir(dir)).into(),
             owns_wal,
-            imported_name: etcd_files::imported_name(listing("")),
+            imported_name: if config.layout() == DirLayout::Member {
+                etcd_files::IMPORTED_BELOW_MEMBER.into()
+            } else {
+                etcd_files::imported_name(listing(""))
+            },
             entries: entries.into(),
         };
         let may_be_restore = matches!(&*source.segments, [only] if only.name == FIRST_SEGMENT);

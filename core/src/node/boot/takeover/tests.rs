@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::*;
 use crate::base::disk::mock::{MockDisk, TestRng};
+use crate::base::disk::{DiskError, DiskErrorKind, FileId};
 use crate::base::time::{Instant, Now, WallTime};
 use crate::config::Settings;
 use crate::interface::{Exit, Input, Output};
@@ -57,6 +58,8 @@ fn boot_with(
     config.wal_segment_bytes = MIN_SEGMENT_BYTES;
     config.storage.wal_dir = (wal_dir == WAL).then(|| "/log".into());
     let now = Now { mono: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(1) };
+    let layout = config.layout();
+    let mut ops = VecDeque::new();
     let mut node = Node::new(config, [1; 32], now);
     let mut inputs = VecDeque::from([Input::Wake]);
     disk.kill_process();
@@ -66,7 +69,7 @@ fn boot_with(
             node.handle(now, input, &mut outputs);
             for output in outputs {
                 match output {
-                    Output::Disk(op) => disk.push(op),
+                    Output::Disk(op) => ops.push_back(op),
                     Output::Listen { .. } => inputs.push_back(Input::Listening { result: Ok(()) }),
                     Output::Halt(Exit::Refused(refusal)) => return Some(Err(refusal)),
                     _ => {}
@@ -76,10 +79,59 @@ fn boot_with(
         if node.has_started() {
             return Some(Ok(node));
         }
-        assert!(disk.is_busy(), "the boot waits for something other than the disk");
-        inputs.extend(disk.step(false).into_iter().map(Input::Disk));
+        let op = ops.pop_front().expect("the boot waits for the disk");
+        inputs.extend(execute(disk, layout, op).map(Input::Disk));
     }
     None
+}
+
+/// Executes an operation as a driver with this layout does.
+fn execute(disk: &mut MockDisk, layout: DirLayout, mut op: Op) -> Option<OpResult> {
+    let Some((guard, _)) = layout.guard() else {
+        disk.push(op);
+        return disk.run_all().pop();
+    };
+    let create = |path: &str| Op::Create { file: FileId(0), path: path.into() };
+    let sync_member = Op::SyncDir { path: MEMBER.into(), ticket: Ticket(0) };
+    match &op {
+        Op::List { path, ticket } => {
+            let list = |path: &str| match path == guard && has_guard(disk) {
+                true => Err(DiskError { kind: DiskErrorKind::Other, message: "a file".into() }),
+                false => Ok(disk.list(path)),
+            };
+            let result = layout.list(path, list).map(OpOutput::Entries);
+            return Some(OpResult { ticket: *ticket, result });
+        }
+        // The mock lists no empty directory.
+        Op::MakeDir { path } if &**path == INTERIM_GUARD => op = create(INTERIM_GUARD),
+        Op::Lock { .. } => disk.push(create("member/quorate.lock")),
+        Op::Create { .. } if !has_guard(disk) => {
+            disk.push(create(guard));
+            disk.push(sync_member);
+        }
+        Op::SyncDir { path, .. } if path.is_empty() => disk.push(sync_member),
+        _ => {}
+    }
+    disk.run_all();
+    let paths = match &mut op {
+        Op::Rename { from, to } => Vec::from([from, to]),
+        Op::MakeDir { path }
+        | Op::Read { path, .. }
+        | Op::Create { path, .. }
+        | Op::Open { path, .. }
+        | Op::Remove { path }
+        | Op::SyncDir { path, .. } => Vec::from([path]),
+        _ => Vec::new(),
+    };
+    for path in paths {
+        *path = layout.path(path).into();
+    }
+    disk.push(op);
+    disk.run_all().pop()
+}
+
+fn has_guard(disk: &MockDisk) -> bool {
+    disk.list(MEMBER).iter().any(|entry| entry.name == "snap" && !entry.is_dir)
 }
 
 fn start(disk: &mut MockDisk, wal_dir: &str) -> Result<Node, Refusal> {
@@ -123,6 +175,32 @@ fn takeover_survives_crashes_at_every_step() {
             }
             assert_taken_over(&mut disk, wal_dir);
         }
+    }
+}
+
+#[test]
+#[ignore = "slow: runs in CI"]
+fn takeover_below_member_is_guarded_and_survives_crashes_at_every_step() {
+    let (mut rng, wal_dir) = (TestRng(1), WAL_DIRS[0]);
+    let mut settings = Settings::new();
+    settings.layout_found(DirLayout::Member);
+    let boot = |disk: &mut MockDisk, ops| boot_with(settings.clone(), disk, wal_dir, ops);
+    let total = (1..).find(|ops| boot(&mut restored(wal_dir), *ops).is_some()).unwrap();
+    for (first, round) in (0..=total).flat_map(|ops| [(ops, 0), (ops, 1)]) {
+        let mut disk = restored(wal_dir);
+        for (ops, loses_power) in [(first, round > 0), (rng.below(total), true)] {
+            assert_eq!(boot(&mut disk, ops).and_then(Result::err), None, "after {first}");
+            if loses_power {
+                disk.lose_power(&mut rng);
+            }
+            let is_intact = etcd_files::has(&disk.list("member/snap"), DATABASE_FILE);
+            let is_guarded = has_guard(&disk) || etcd_files::has(&disk.list(""), INTERIM_GUARD);
+            assert!(is_intact || is_guarded, "after {first} operations");
+        }
+        let node = boot(&mut disk, usize::MAX).unwrap().unwrap();
+        assert_eq!(node.inspect().unwrap().keys.revision(), REVISION);
+        assert_eq!(root_names(&disk), [MEMBER]);
+        assert!(has_guard(&disk) && disk.read("member/imported/snap/db") == DATABASE);
     }
 }
 

@@ -120,7 +120,7 @@ impl PendingRequests {
         fx: &mut Effects<'_>,
     ) {
         while let Some(&(id, ref draft)) = self.unproposed.front() {
-            let failure = match log.may_propose(cx, draft.data.len(), fx) {
+            let failure = match log.may_propose_request(cx, &draft.data, fx) {
                 Ok(false) => return,
                 Ok(true) => {
                     let data = stamp_ttl(cx, draft.clone());

@@ -14,6 +14,8 @@ use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::interface::RequestFailure;
+use crate::raft::Integrity;
+use crate::state::entry::request::EntryRequest;
 
 /// Election timeouts without a leader before that is reported. An election takes one or two.
 const REPORT_TIMEOUTS: u32 = 3;
@@ -131,7 +133,28 @@ impl Context {
         let elapsed = self.now.since(self.leadership.since);
         let timeout = self.config.election_timeout;
         let missing = self.leadership.outage.report(self.now, others, voters, elapsed, timeout)?;
+        self.view_dirty |= self.is_survivor();
         Some(Note::NoQuorum { missing, voters, served: self.ready })
+    }
+
+    /// Whether this member has restarted, finds no quorum, and can authorize a backup by itself.
+    ///
+    /// The commit index on disk lags, so the member may have applied more entries before its restart.
+    /// If one of them changes users, the state could admit a client that has lost its access. So
+    /// could the old state of a member that has never caught up, or has lost data.
+    pub(crate) fn is_survivor(&self) -> bool {
+        let Leadership { leader, outage, .. } = &self.leadership;
+        if self.ready || leader.is_some() || outage.reported.is_none() {
+            return false;
+        }
+        let own = self.state.cluster.members.get(&self.owner.member);
+        let log = self.raft.log();
+        let unapplied =
+            (self.raft.applied_index() + 1..=log.last().index).filter_map(|at| log.get(at));
+        let mut requests = unapplied.filter_map(|entry| EntryRequest::decode(&entry.data).ok());
+        own.is_some_and(|member| !member.client_urls.is_empty())
+            && self.raft.integrity() != Integrity::Behind
+            && !requests.any(|request| request.changes_auth())
     }
 }
 

@@ -9,8 +9,7 @@ use crate::base::disk::{AtomicWrite, DiskErrorKind, DiskOps, Op, OpOutput, OpRes
 use crate::base::time::{Duration, Instant};
 use crate::node::replica::context::Context;
 use crate::node::replica::small_files::{SmallFile, SmallFiles, free_reserved_disk_space};
-
-const PATH: &str = "quorate/out-of-service";
+use crate::storage::disk_state::OUT_OF_SERVICE as PATH;
 
 /// The delay before an operation is retried that lacked disk space or a file descriptor.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -117,7 +116,7 @@ fn parse_cause(file: &[u8]) -> String {
     let text = str::from_utf8(file).ok().map(str::trim).filter(is_plain);
     match text.filter(|text| (1..=MAX_CAUSE_LEN).contains(&text.len())) {
         Some(text) => text.into(),
-        None => format!("its data directory has the file {PATH}"),
+        None => "its data directory has the file out-of-service".into(),
     }
 }
 
@@ -131,7 +130,7 @@ mod tests {
         for file in
             [&b""[..], b"\xff", b"a\x1b[2J", b"two\nlines", b"\"", &[b'a'; MAX_CAUSE_LEN + 1]]
         {
-            assert_eq!(parse_cause(file), "its data directory has the file quorate/out-of-service");
+            assert_eq!(parse_cause(file), "its data directory has the file out-of-service");
         }
     }
 }

@@ -71,7 +71,7 @@ impl Snapshots {
                     index: last.index,
                     dump: data,
                     sender: spool.intro.server.unwrap_or(DEFAULT_VERSION),
-                    quota: cx.config.storage.quota,
+                    quota: cx.flags.extended_quota.or(cx.config.storage.quota),
                     heap_limit: cx.flags.heap_limit(),
                 };
                 let call = fx.compute(TaskKind::Convert { snapshot, database });

@@ -12,8 +12,9 @@ use core::mem;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::reserve::max_unsaved_bytes;
 use super::{Installed, SavedSnapshot, SnapshotJob, Snapshots};
-use crate::base::disk::{DiskError, OpResult};
+use crate::base::disk::{DiskError, DiskErrorKind, OpResult};
 use crate::base::id::{CallId, LogId};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
@@ -37,6 +38,17 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// After this many halvings of its rewrite budget, a checkpoint rewrites a single segment.
 const MAX_HALVINGS: u32 = 8;
 
+/// Files are removed only once two snapshots do not need them.
+const CLEANUP_SNAPSHOTS: u8 = 2;
+
+/// The snapshots that a full disk needs, so that old log files and deleted data are removed.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Cleanup {
+    remaining: u8,
+    /// The largest size of the store since they began. They begin again if it shrinks.
+    peak_bytes: u64,
+}
+
 /// When the next snapshot is due.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct SnapshotSchedule {
@@ -54,6 +66,10 @@ pub(super) struct SnapshotSchedule {
     dropped_bytes: u64,
     /// Whether the last attempt has failed for lack of space or descriptors.
     has_failed: bool,
+    /// Whether it was for lack of space.
+    lacks_space: bool,
+    /// `None` unless the disk is full.
+    cleanup: Option<Cleanup>,
     /// Whether this member has given up leadership since its last snapshot.
     has_resigned: bool,
     /// How often the rewrite budget was halved, because the disk had no space.
@@ -99,6 +115,25 @@ impl SnapshotSchedule {
         if self.has_failed { applied_bytes - self.applied_bytes } else { 0 }
     }
 
+    pub(super) const fn is_cleaning_up(&self) -> bool {
+        self.cleanup.is_some()
+    }
+
+    fn has_cleanup_left(&self) -> bool {
+        self.cleanup.is_some_and(|cleanup| cleanup.remaining > 0)
+    }
+
+    fn plan_cleanup(&mut self, cx: &Context, is_disk_full: bool) {
+        let bytes = cx.state.store.as_image().bytes() + cx.state.keys.as_image().bytes();
+        let margin = (bytes / 64).min(cx.config.bounds.segment_bytes());
+        self.cleanup = is_disk_full.then(|| match self.cleanup {
+            Some(cleanup) if bytes + margin >= cleanup.peak_bytes => {
+                Cleanup { peak_bytes: cleanup.peak_bytes.max(bytes), ..cleanup }
+            }
+            _ => Cleanup { remaining: CLEANUP_SNAPSHOTS, peak_bytes: bytes },
+        });
+    }
+
     pub(super) const fn set_due(&mut self, index: u64) {
         self.due = index;
     }
@@ -114,6 +149,10 @@ impl SnapshotSchedule {
         self.segment_bytes = catalog.map_or(0, Catalog::len);
         self.garbage_budget = catalog.map_or(0, Catalog::garbage_headroom);
         self.has_failed = false;
+        self.lacks_space = false;
+        if let Some(cleanup) = &mut self.cleanup {
+            cleanup.remaining = cleanup.remaining.saturating_sub(1);
+        }
         self.has_resigned = false;
         self.dropped_bytes = dropped_bytes;
     }
@@ -137,8 +176,31 @@ impl Snapshots {
         );
     }
 
+    /// Keeps the reserve at its size, and tells the log whether checkpoints lack space.
+    pub(crate) fn maintain_reserve(
+        &mut self,
+        cx: &Context,
+        log: &mut DurableLog,
+        fx: &mut Effects<'_>,
+    ) {
+        let Self { schedule, reserve, .. } = self;
+        if matches!(self.job, SnapshotJob::Idle) {
+            let segments = schedule.segment_bytes + self.files.obsolete_bytes();
+            reserve.resize(&cx.config, segments / 2 + schedule.size, !schedule.has_cleanup_left());
+        }
+        if !self.job.takes_space() {
+            reserve.reclaim();
+        }
+        reserve.advance(&cx.config, cx.now, fx.ops);
+        let garbage = schedule.dropped_bytes + self.files.obsolete_bytes();
+        let backlog = schedule.unsaved_bytes(self.applied_bytes).max(garbage);
+        let is_overdue = schedule.lacks_space && backlog >= max_unsaved_bytes(&cx.config);
+        log.set_checkpoints_lack_space(is_overdue || reserve.is_depleted(), fx);
+    }
+
     /// Starts a snapshot if one is due, or if a follower needs one.
-    pub(super) fn save_if_due(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+    pub(super) fn save_if_due(&mut self, cx: &mut Context, log: &DurableLog, fx: &mut Effects<'_>) {
+        self.schedule.plan_cleanup(cx, log.must_shrink(cx));
         let may_write = self.schedule.retry_at.is_none();
         if may_write && !self.unmapped.is_empty() {
             let mut verifier = SegmentVerifier::relocating(cx.state.keys.image());
@@ -146,7 +208,7 @@ impl Snapshots {
             self.job = SnapshotJob::Relocating(verifier);
             return;
         }
-        let save = may_write && self.is_save_due(cx);
+        let save = may_write && self.is_save_due(cx, log);
         let sends_whole = cx.raft.wants_snapshot() && !self.full_state_targets(cx).is_empty();
         if !save && !sends_whole {
             return;
@@ -220,7 +282,7 @@ impl Snapshots {
             || cx.state.keys.as_image().bytes() > cx.config.bounds.snapshot_chunk()
     }
 
-    fn is_save_due(&mut self, cx: &mut Context) -> bool {
+    fn is_save_due(&mut self, cx: &mut Context, log: &DurableLog) -> bool {
         let bounds = &cx.config.bounds;
         let schedule = &self.schedule;
         let index = cx.raft.applied_index();
@@ -236,11 +298,12 @@ impl Snapshots {
         {
             return true;
         }
-        if !self.can_free_space(cx) {
+        if !self.can_free_space(cx) && !self.is_cleanup_due(cx) {
             return false;
         }
         // A snapshot is named after its last entry, so an idle cluster needs a no-op entry first.
-        if !has_new_entries && self.schedule.propose_at.is_none() {
+        let may_propose = log.stall_error(cx).is_none();
+        if !has_new_entries && may_propose && self.schedule.propose_at.is_none() {
             self.schedule.propose_at = Some(cx.now + RETRY_INTERVAL);
             cx.propose_no_op();
         }
@@ -267,6 +330,31 @@ impl Snapshots {
             && self.catalog().is_some()
             && !cx.state.keys.as_image().needs_sweep()
             && (excess > threshold || obsolete > threshold.max(schedule.segment_bytes / 8))
+    }
+
+    /// Whether the disk is full, and a snapshot would free any space. Each may cost a log entry, so
+    /// this must become false.
+    fn is_cleanup_due(&self, cx: &Context) -> bool {
+        let schedule = &self.schedule;
+        let can_rewrite =
+            schedule.garbage_budget < 0 && schedule.halvings < MAX_HALVINGS && !is_urgent(&cx.raft);
+        let frees_space = schedule.has_cleanup_left()
+            || can_rewrite
+            || self.files.obsolete_bytes() > schedule.size;
+        schedule.is_cleaning_up()
+            && cx.ready
+            && (schedule.has_failed || frees_space && !cx.state.keys.as_image().needs_sweep())
+    }
+
+    /// Whether the current job may lead to the removal of stored data. Otherwise it does not get the
+    /// reserve, which the program that has filled the disk could take before a client deletes keys.
+    pub(super) fn may_free_data(&self, cx: &Context) -> bool {
+        let schedule = &self.schedule;
+        cx.raft.is_installing()
+            || schedule.dropped_bytes + self.files.obsolete_bytes() > 0
+            || schedule.garbage_budget < 0
+            // A large v2 store may have shrunk.
+            || schedule.size > cx.config.bounds.segment_bytes()
     }
 
     fn write_segments(
@@ -529,6 +617,7 @@ impl Snapshots {
         if !mem::replace(&mut self.schedule.has_failed, true) {
             self.schedule.halvings = (self.schedule.halvings + 1).min(MAX_HALVINGS);
         }
+        self.schedule.lacks_space = error.kind == DiskErrorKind::NoSpace;
         self.schedule.retry_at = Some(cx.now + RETRY_INTERVAL);
         let wait = (cx.config.snapshot_count / 10).max(1);
         self.schedule.due = cx.raft.applied_index().saturating_add(wait);

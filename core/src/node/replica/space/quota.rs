@@ -74,6 +74,10 @@ impl Quota {
         }
     }
 
+    pub(super) const fn set_limit(&mut self, limit: Option<u64>) {
+        self.limit = limit;
+    }
+
     /// Records the `bytes` of the store on the heap, and the `memory` that the process may use.
     ///
     /// `tombstone_bytes` of them are tombstones of the compacted revision. Only a later write and
@@ -95,6 +99,19 @@ impl Quota {
         let share =
             |usage: &Usage| (u128::from(usage.bytes) << 32) / u128::from(usage.limit.max(1));
         self.usages(bytes).max_by_key(share)
+    }
+
+    /// The size at which a store of `bytes` fills the memory or the disk, if that is below the quota.
+    /// Each counts once it is half used: a small store says little about its later mix of keys.
+    pub(super) fn nearer_limit(&self, bytes: u64, disk_capacity: Option<u64>) -> Option<u64> {
+        let disk = disk_capacity.map(|limit| Usage { bytes, limit });
+        let size_when_full = |usage: Usage| {
+            let free = u128::from(usage.limit.saturating_sub(usage.bytes));
+            let growth = free * u128::from(bytes.max(usage.bytes)) / u128::from(usage.bytes);
+            bytes.saturating_add(u64::try_from(growth).unwrap_or(u64::MAX))
+        };
+        let near = self.heap.into_iter().chain(disk).filter(|it| it.bytes > it.limit / 2);
+        near.map(size_when_full).min().filter(|size| self.limit.is_none_or(|limit| *size < limit))
     }
 
     fn fits(&self, bytes: u64, growth: u64) -> bool {
@@ -390,6 +407,20 @@ mod tests {
     }
 
     #[test]
+    fn reported_limit_is_the_one_that_the_store_reaches_first() {
+        let limit = |quota, heap, disk| {
+            let mut quota = Quota::new(quota);
+            quota.observe_heap(heap, 0, Some(100_000));
+            quota.nearer_limit(80_000, Some(disk))
+        };
+        assert_eq!(limit(Some(1 << 30), 10_000, 1 << 20), None);
+        assert_eq!(limit(Some(1 << 30), 32_000, 1 << 20), Some(100_000));
+        assert_eq!(limit(None, 41_000, 1 << 20), Some(80_000));
+        assert_eq!(limit(None, 32_000, 90_000), Some(90_000));
+        assert_eq!(limit(Some(85_000), 32_000, 90_000), None);
+    }
+
+    #[test]
     fn full_index_has_room_after_its_keys_are_deleted_and_compacted() {
         let mut keys = Keyspace::new();
         for byte in 1..=100 {
@@ -401,9 +432,10 @@ mod tests {
         keys.delete_range(&DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() });
         keys.compact(&CompactionRequest { revision: 102, physical: false }).unwrap();
         while keys.sweep(100) {}
-        let (unreadable, tombstone_bytes) = keys.as_image().lingering_index_bytes();
+        let keys = keys.as_image();
+        assert_eq!(keys.quota_bytes(), 0);
         let mut quota = Quota::new(None);
-        quota.observe_heap(keys.as_image().index_bytes() - unreadable, tombstone_bytes, memory);
+        quota.observe_heap(keys.memory_bytes(), keys.compacted_tombstone_bytes(), memory);
         assert!(quota.has_room(0));
     }
 }

@@ -94,6 +94,16 @@ impl KeyChange {
     pub(super) fn before(&self) -> Option<&KeyRecord> {
         self.before.as_ref()
     }
+
+    pub(super) const fn take_before(&mut self) -> Option<KeyRecord> {
+        self.before.take()
+    }
+
+    /// Returns the record of an earlier revision that this change has deleted.
+    pub(super) fn deleted(&self) -> Option<&KeyRecord> {
+        let is_older = |before: &&KeyRecord| before.mod_revision < self.revision();
+        self.before().filter(|before| self.is_deletion() && before.is_live()).filter(is_older)
+    }
 }
 
 impl fmt::Debug for KeyChange {

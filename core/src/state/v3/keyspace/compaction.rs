@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::change::KeyChange;
 use super::record::{KeyRecord, RecordId};
 use super::{Keyspace, KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::proto::kv::{CompactionRequest, CompactionResponse};
@@ -18,6 +17,39 @@ pub(crate) struct DroppedRecord {
 impl DroppedRecord {
     fn of(record: &KeyRecord) -> Self {
         Self { id: record.id(), bytes: u32::try_from(record.segment_bytes()).unwrap_or(u32::MAX) }
+    }
+}
+
+/// The records that the changes of the compacted revision keep, in bytes. No range can read them.
+/// The limits ignore them, or a store whose keys were all deleted and compacted would stay full.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Residue {
+    /// The records that these changes have overwritten or deleted.
+    replaced: u64,
+    /// The part of `replaced` that is in the index.
+    replaced_index: u64,
+    tombstones: u64,
+    /// The part of `replaced` that can be [purged](Keyspace::purge_deleted).
+    deleted: u64,
+    /// The position at which a purge continues.
+    purge_from: Option<u64>,
+}
+
+impl Residue {
+    pub(super) fn of(state: &KeyspaceState) -> Self {
+        let mut residue = Self::default();
+        let changes = state.history.since(state.compacted);
+        for change in changes.take_while(|change| change.revision() == state.compacted) {
+            if let Some(before) = change.before().filter(|before| before.is_live()) {
+                residue.replaced += before.bytes();
+                residue.replaced_index += before.bytes() - before.disk_bytes();
+            }
+            if change.is_deletion() {
+                residue.tombstones += change.after().bytes();
+                residue.deleted += change.deleted().map_or(0, KeyRecord::bytes);
+            }
+        }
+        residue
     }
 }
 
@@ -37,7 +69,9 @@ impl Keyspace {
         if request.revision > self.image.revision() {
             return Err(KeyspaceError::FutureRevision);
         }
-        self.image.state_mut().compacted = request.revision;
+        let state = self.image.state_mut();
+        state.compacted = request.revision;
+        state.residue = Residue::of(state);
         Ok(CompactionResponse::default())
     }
 
@@ -66,6 +100,39 @@ impl Keyspace {
         }
         self.image.has_changes_before(revision)
     }
+
+    /// Frees the records that the compacted revision itself has deleted, for at most `steps`
+    /// changes. Returns whether more remain. All earlier changes must have been swept.
+    ///
+    /// The tombstones stay, because a watch may start at that revision. As in etcd, their events
+    /// have no `prev_kv`. Overwritten records stay too: snapshots derive versions from them.
+    pub(crate) fn purge_deleted(
+        &mut self,
+        steps: usize,
+        mut on_drop: impl FnMut(DroppedRecord),
+    ) -> bool {
+        assert!(!self.image.has_changes_before(self.image.compacted()), "the sweep comes first");
+        let KeyspaceState { history, compacted, size, residue, .. } = self.image.state_mut();
+        let first = residue.purge_from.unwrap_or_else(|| history.position_of(*compacted));
+        for position in (first..).take(steps) {
+            let Some(change) = history.get(position).filter(|it| it.revision() == *compacted)
+            else {
+                (residue.deleted, residue.purge_from) = (0, None);
+                return false;
+            };
+            residue.purge_from = Some(position + 1);
+            if change.deleted().is_some()
+                && let Some(record) = history.take_before(position)
+            {
+                let in_index = record.bytes() - record.disk_bytes();
+                residue.replaced = residue.replaced.saturating_sub(record.bytes());
+                residue.replaced_index = residue.replaced_index.saturating_sub(in_index);
+                size.remove(&record);
+                on_drop(DroppedRecord::of(&record));
+            }
+        }
+        true
+    }
 }
 
 impl KeyspaceImage {
@@ -75,6 +142,7 @@ impl KeyspaceImage {
         let state = self.state_mut();
         state.revision = state.revision.saturating_add(by);
         state.compacted = state.revision;
+        state.residue = Residue::of(state);
         while self.needs_sweep() {
             self.state_mut().sweep_first(drop);
         }
@@ -84,20 +152,38 @@ impl KeyspaceImage {
     /// Returns this keyspace as if its last compaction had been to `revision`, or `None` if the
     /// history since then is no longer in memory.
     pub(crate) fn before_compaction(&self, revision: i64) -> Option<Self> {
-        (self.state().swept_revision <= revision)
+        let next = revision.saturating_add(1);
+        let mut changes = self.changes(next).take_while(|change| change.revision() == next);
+        let is_purged = changes.any(|change| change.is_deletion() && change.before().is_none());
+        (self.state().swept_revision <= revision && !is_purged)
             .then(|| Self::new(KeyspaceState { compacted: revision, ..self.state().clone() }))
     }
 
-    /// Returns the approximate size of the records that the compacted revision overwrote. No range
-    /// can read them, but they stay until the next compaction.
-    pub(crate) fn unreadable_bytes(&self) -> u64 {
-        let compacted = self.compacted();
-        let last = self.changes(compacted).take_while(|change| change.revision() == compacted);
-        last.filter_map(KeyChange::before).filter(|it| it.is_live()).map(KeyRecord::bytes).sum()
+    /// Returns the size that counts towards the quota: with the leases, without the [`Residue`].
+    pub(crate) fn quota_bytes(&self) -> u64 {
+        let Residue { replaced, tombstones, .. } = self.state().residue;
+        self.bytes().saturating_sub(replaced + tombstones) + self.lease_bytes()
     }
 
+    /// Returns the size that counts towards the memory limit.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.index_bytes().saturating_sub(self.state().residue.replaced_index) + self.lease_bytes()
+    }
+
+    /// Returns the part of [`memory_bytes`](Self::memory_bytes) that is the tombstones of the
+    /// compacted revision.
+    pub(crate) fn compacted_tombstone_bytes(&self) -> u64 {
+        self.state().residue.tombstones
+    }
+
+    /// Returns the size of the records that a [purge](Keyspace::purge_deleted) frees, until it ends.
+    pub(crate) fn purgeable_bytes(&self) -> u64 {
+        self.state().residue.deleted
+    }
+
+    /// Whether compacted changes remain, or a purge is incomplete.
     pub(crate) fn needs_sweep(&self) -> bool {
-        self.has_changes_before(self.compacted())
+        self.has_changes_before(self.compacted()) || self.state().residue.purge_from.is_some()
     }
 
     fn has_changes_before(&self, revision: i64) -> bool {

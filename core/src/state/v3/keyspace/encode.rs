@@ -1,7 +1,8 @@
 //! Encodes the v3 keyspace for snapshots.
 //!
 //! The encoding depends only on the state that clients can observe, not on sweep progress or tree
-//! shape. So members with equal keyspaces write equal snapshots.
+//! shape. So members with equal keyspaces write equal snapshots, unless only some of them have
+//! [purged](super::Keyspace::purge_deleted) a large deletion.
 //!
 //! ```text
 //! section = 1 (the version) revision compacted+1 changes keys leases

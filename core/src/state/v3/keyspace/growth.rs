@@ -64,9 +64,10 @@ impl KeyCountIndex {
         self.pending = 0;
     }
 
-    /// Drops the oldest block if it ends before the position `start`.
+    /// Drops the blocks that begin before the position `start`. No count uses them, and their
+    /// records would keep deleted segments mapped.
     pub(super) fn drop_before(&mut self, start: u64) {
-        if self.blocks.get(self.blocks.start()).is_some_and(|block| block.end <= start) {
+        while self.blocks.get(self.blocks.start()).is_some_and(|block| block.start < start) {
             self.blocks.pop_front();
         }
     }

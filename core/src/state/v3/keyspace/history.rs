@@ -98,6 +98,11 @@ impl ChangeHistory {
         self.changes.get(position)
     }
 
+    /// Unlinks the previous record from the change at `position`.
+    pub(super) fn take_before(&mut self, position: u64) -> Option<KeyRecord> {
+        self.changes.get_mut(position)?.take_before()
+    }
+
     pub(super) fn pop_front(&mut self) {
         self.changes.pop_front();
         self.key_counts.drop_before(self.changes.start());

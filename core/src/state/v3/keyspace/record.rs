@@ -12,7 +12,7 @@ use once_cell::race::OnceBox;
 use serde::{Deserialize, Serialize};
 use triomphe::ThinArc;
 
-use super::value::{LongValue, SegmentId};
+use super::value::{LongValue, ValueLocation};
 use crate::proto::kv::KeyValue;
 use crate::state::tree::TreeEntry;
 
@@ -85,9 +85,14 @@ pub(super) enum Payload<'a> {
     Inline(&'a [u8]),
     /// Shared with the record.
     Shared(Bytes),
+    /// A value that is shared with a file, which may be memory-mapped.
+    Mapped(Bytes),
 }
 
 impl<'a> Payload<'a> {
+    /// Stands for a long value until [`KeyRecord::relocate`] is called.
+    const UNLOCATED: Self = Self::Shared(Bytes::new());
+
     pub(super) fn key(key: &'a [u8]) -> Self {
         Self::new(key, LONG_KEY_LEN)
     }
@@ -110,7 +115,7 @@ impl<'a> Payload<'a> {
         if value.len() < LONG_VALUE_LEN {
             Self::Inline(value)
         } else {
-            Self::Shared(file.slice_ref(value))
+            Self::Mapped(file.slice_ref(value))
         }
     }
 
@@ -125,7 +130,7 @@ impl<'a> Payload<'a> {
     fn into_bytes(self) -> Bytes {
         match self {
             Self::Inline(bytes) => Bytes::copy_from_slice(bytes),
-            Self::Shared(bytes) => bytes,
+            Self::Shared(bytes) | Self::Mapped(bytes) => bytes,
         }
     }
 }
@@ -136,7 +141,7 @@ impl Deref for Payload<'_> {
     fn deref(&self) -> &[u8] {
         match self {
             Self::Inline(bytes) => bytes,
-            Self::Shared(bytes) => bytes,
+            Self::Shared(bytes) | Self::Mapped(bytes) => bytes,
         }
     }
 }
@@ -150,16 +155,20 @@ impl KeyRecord {
                 assert!(key.len() < LONG_KEY_LEN, "a long key must be shared");
                 (key.len() as u8, key)
             }
-            Payload::Shared(key) => {
+            Payload::Shared(key) | Payload::Mapped(key) => {
                 extra.key = OnceBox::with_value(Box::new(key));
                 (EXTERNAL_KEY, &b""[..])
             }
         };
-        let is_long = matches!(value, Payload::Shared(_));
+        let is_long = !matches!(value, Payload::Inline(_));
         let value = match value {
             Payload::Inline(value) => value,
             Payload::Shared(value) => {
                 extra.value = LongValue::new(value);
+                b""
+            }
+            Payload::Mapped(value) => {
+                extra.value = LongValue::in_file(value);
                 b""
             }
         };
@@ -171,6 +180,17 @@ impl KeyRecord {
         inline[1..=key.len()].copy_from_slice(key);
         inline[1 + key.len()..].copy_from_slice(value);
         Self(ThinArc::from_header_and_slice(RecordHeader { meta, extra }, inline))
+    }
+
+    /// Creates a record with the same key and value. A long value is not read, and keeps its
+    /// location and checksum.
+    pub(super) fn with_same_value(&self, meta: RecordMeta, lease: i64) -> Self {
+        let Some(value) = self.long_value() else {
+            return Self::new(meta, self.key_payload(), self.value(), lease);
+        };
+        let record = Self::new(meta, self.key_payload(), Payload::UNLOCATED, lease);
+        record.relocate(value.location());
+        record
     }
 
     pub(super) fn key(&self) -> &[u8] {
@@ -210,10 +230,10 @@ impl KeyRecord {
         self.key().len() + self.value_len() + SEGMENT_OVERHEAD
     }
 
-    /// Moves a long value into a segment: see [`LongValue::relocate`].
-    pub(super) fn relocate(&self, segment: SegmentId, file: &Bytes, stored: &[u8]) {
-        if let Some(value) = self.long_value() {
-            value.relocate(segment, file.slice_ref(stored));
+    /// Moves the value, which must be long: see [`LongValue::relocate`].
+    pub(super) fn relocate(&self, location: ValueLocation) {
+        if let Some(extra) = self.extra() {
+            extra.value.relocate(location);
         }
     }
 
@@ -346,7 +366,7 @@ mod tests {
             for lease in [0, 7] {
                 let meta = RecordMeta { version: 1, ..RecordMeta::default() };
                 let first = KeyRecord::new(meta, Payload::key(&key), Payload::value(&value), lease);
-                let copy = KeyRecord::new(meta, first.key_payload(), first.value(), lease);
+                let copy = first.with_same_value(meta, lease);
                 for record in [first, copy] {
                     assert!(record.key() == key && *record.value() == value);
                     assert_eq!(record.lease(), lease);

@@ -11,7 +11,8 @@
 //! - `revision` is a delta to the previous record, and `age` is the delta to the create revision.
 //! - The [ID](SegmentId) is both name and checksum: the SipHash-1-3, with a zero key, of the CRCs
 //!   followed by the index. So equal segments have the same name on every member.
-//! - Each value has its own CRC-32, which is checked on every read.
+//! - Each value has its own CRC-32. The ID binds it to the key and the revision of its record. A
+//!   loaded record keeps the CRC in memory, and checks it on every read.
 //! - The format version is stored in the snapshot file that lists the segment.
 
 mod restore;
@@ -28,7 +29,7 @@ use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
 pub(crate) use super::value::{DIR, SegmentId};
-pub(crate) use restore::{Outline, SegmentLoader};
+pub(crate) use restore::{Outline, SegmentLoader, salvage};
 
 use super::record::{RecordId, SEGMENT_OVERHEAD};
 use super::rows::KeyRows;

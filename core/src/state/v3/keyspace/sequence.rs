@@ -26,7 +26,8 @@ pub(super) struct PersistentQueue<T> {
 
 #[derive(Clone)]
 enum QueueNode<T> {
-    Items(Vec<T>),
+    /// An item is `None` once it is popped.
+    Items(Vec<Option<T>>),
     /// A child is `None` once all its items are popped.
     Inner(Vec<Option<Arc<Self>>>),
 }
@@ -46,7 +47,12 @@ impl<T: Clone> PersistentQueue<T> {
     }
 
     pub(super) fn get(&self, at: u64) -> Option<&T> {
-        self.rest_of_node(at).first()
+        self.rest_of_node(at).first()?.as_ref()
+    }
+
+    pub(super) fn get_mut(&mut self, at: u64) -> Option<&mut T> {
+        self.get(at)?;
+        self.slot_mut(at)?.as_mut()
     }
 
     pub(super) fn iter_from(&self, at: u64) -> impl Iterator<Item = &T> {
@@ -58,7 +64,7 @@ impl<T: Clone> PersistentQueue<T> {
                 next += more.len() as u64;
                 items = more.iter();
             }
-            items.next()
+            items.next()?.as_ref()
         })
     }
 
@@ -112,19 +118,31 @@ impl<T: Clone> PersistentQueue<T> {
             unreachable!("level 0 has only leaves")
         };
         assert_eq!(items.len(), digit(self.end, 0), "a position determines its slot");
-        items.push(item);
+        items.push(Some(item));
         self.end += 1;
     }
 
-    /// Removes the first item. Memory is freed once a whole leaf is popped.
+    /// Drops the first item. It must not wait for its leaf, because it may keep files mapped.
     pub(super) fn pop_front(&mut self) {
         if self.start == self.end {
             return;
         }
+        self.slot_mut(self.start).and_then(Option::take);
         self.start += 1;
         if self.start.is_multiple_of(FIRST_POSITION) {
             self.free_node_before_start();
         }
+    }
+
+    /// The position must be in range.
+    fn slot_mut(&mut self, at: u64) -> Option<&mut Option<T>> {
+        let mut node = &mut self.root;
+        for level in (1..=self.height).rev() {
+            let QueueNode::Inner(nodes) = Arc::make_mut(node) else { return None };
+            node = nodes.get_mut(digit(at, level))?.as_mut()?;
+        }
+        let QueueNode::Items(items) = Arc::make_mut(node) else { return None };
+        items.get_mut(digit(at, 0))
     }
 
     fn free_node_before_start(&mut self) {
@@ -143,7 +161,7 @@ impl<T: Clone> PersistentQueue<T> {
     }
 
     /// Returns the items from position `at` to the end of its leaf. Empty if `at` is out of range.
-    fn rest_of_node(&self, at: u64) -> &[T] {
+    fn rest_of_node(&self, at: u64) -> &[Option<T>] {
         if !(self.start..self.end).contains(&at) {
             return &[];
         }

@@ -1,6 +1,6 @@
 //! Generators and helpers for the tests of the v3 keyspace.
 
-mod checkpoints;
+pub(crate) mod checkpoints;
 mod etcd_quirks;
 mod invalid_requests;
 mod model;

@@ -2,10 +2,15 @@
 //!
 //! The tree, the history, leases and old images share each record. A lock in the record lets its
 //! value move for all of them at once. Only the location changes, so images stay immutable.
+//!
+//! A record keeps the checksum of a mapped value in memory. The checksum that follows the value in
+//! a segment would not do: it also matches if both have landed in the place of another record.
 
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use core::num::NonZeroU64;
+use core::ops::Range;
 use core::panic::RefUnwindSafe;
 
 use bytes::Bytes;
@@ -52,43 +57,79 @@ pub(super) struct LongValue(RwLock<ValueLocation>);
 // No code panics while it holds the lock.
 impl RefUnwindSafe for LongValue {}
 
-#[derive(Clone, Default)]
-struct ValueLocation {
-    /// In a segment, the value is followed by its checksum.
-    bytes: Bytes,
-    segment: Option<SegmentId>,
+/// A verified segment, which the records with a value in it share.
+pub(super) struct MappedSegment {
+    pub(super) id: SegmentId,
+    pub(super) bytes: Bytes,
+}
+
+#[derive(Clone)]
+pub(super) enum ValueLocation {
+    Heap(Bytes),
+    /// In a snapshot file, a backup or etcd's database, until the next checkpoint.
+    File {
+        bytes: Bytes,
+        crc: u32,
+    },
+    Segment {
+        segment: Arc<MappedSegment>,
+        range: Range<usize>,
+        crc: u32,
+    },
+}
+
+impl Default for ValueLocation {
+    fn default() -> Self {
+        Self::Heap(Bytes::new())
+    }
 }
 
 impl LongValue {
     pub(super) fn new(bytes: Bytes) -> Self {
-        Self(RwLock::new(ValueLocation { bytes, segment: None }))
+        Self(RwLock::new(ValueLocation::Heap(bytes)))
     }
 
-    /// Returns the length without touching the segment.
+    /// Wraps a slice of a file that has no checksums for single values.
+    pub(super) fn in_file(bytes: Bytes) -> Self {
+        Self(RwLock::new(ValueLocation::File { crc: crc32fast::hash(&bytes), bytes }))
+    }
+
+    /// Returns the length without touching the file.
     pub(super) fn len(&self) -> usize {
-        let location = self.0.read();
-        location.bytes.len() - if location.segment.is_some() { CRC_LEN } else { 0 }
+        match &*self.0.read() {
+            ValueLocation::Heap(bytes) | ValueLocation::File { bytes, .. } => bytes.len(),
+            ValueLocation::Segment { range, .. } => range.len(),
+        }
     }
 
     pub(super) fn is_in_segment(&self) -> bool {
-        self.0.read().segment.is_some()
+        matches!(*self.0.read(), ValueLocation::Segment { .. })
     }
 
+    /// Returns the verified value. Do not store the result: the OS may read it from disk again.
+    ///
     /// # Panics
     /// If the value is corrupt on disk: see [`DAMAGED_VALUE`].
     pub(super) fn get(&self) -> Bytes {
         // A page fault can take long, so the lock is released first.
-        let ValueLocation { mut bytes, segment } = self.0.read().clone();
-        if let Some(id) = segment {
-            assert!(is_intact(&bytes), "{DAMAGED_VALUE} in {}", id.path());
-            bytes.truncate(bytes.len() - CRC_LEN);
-        }
+        let (bytes, crc, segment) = match &*self.0.read() {
+            ValueLocation::Heap(bytes) => return bytes.clone(),
+            ValueLocation::File { bytes, crc } => (bytes.clone(), *crc, None),
+            ValueLocation::Segment { segment, range, crc } => {
+                (segment.bytes.slice(range.clone()), *crc, Some(segment.id))
+            }
+        };
+        let file = || segment.map_or_else(|| "a snapshot file".into(), SegmentId::path);
+        assert!(crc32fast::hash(&bytes) == crc, "{DAMAGED_VALUE} in {}", file());
         bytes
     }
 
-    /// Points the value to `stored`, a slice of a segment with the same content and its checksum.
-    pub(super) fn relocate(&self, segment: SegmentId, stored: Bytes) {
-        let location = ValueLocation { bytes: stored, segment: Some(segment) };
+    pub(super) fn location(&self) -> ValueLocation {
+        self.0.read().clone()
+    }
+
+    /// Points the value to another copy of its content.
+    pub(super) fn relocate(&self, location: ValueLocation) {
         // The old memory is freed after the lock is released.
         let _old = core::mem::replace(&mut *self.0.write(), location);
     }
@@ -98,4 +139,19 @@ impl LongValue {
 pub(super) fn is_intact(stored: &[u8]) -> bool {
     let parts = stored.split_last_chunk();
     parts.is_some_and(|(value, crc)| crc32fast::hash(value).to_le_bytes() == *crc)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "a stored value has a wrong checksum in a snapshot file")]
+    fn damaged_value_is_not_served_from_a_snapshot_file() {
+        let value = LongValue::in_file("intact".into());
+        if let ValueLocation::File { bytes, .. } = &mut *value.0.write() {
+            *bytes = "broken".into();
+        }
+        value.get();
+    }
 }

@@ -82,18 +82,20 @@ impl<'a> WriteTxn<'a> {
     pub(super) fn put(&mut self, request: &PutRequest) -> PutResponse {
         let before = self.state.keys.get(&request.key).cloned();
         let existing = before.as_ref().filter(|before| before.is_live());
-        let key = existing.map_or_else(|| Payload::key(&request.key), KeyRecord::key_payload);
-        let value = match existing {
-            Some(existing) if request.ignore_value => existing.value(),
-            _ => Payload::from_request(&request.value, self.request_len),
-        };
         let old_lease = existing.filter(|_| request.ignore_lease).map(KeyRecord::lease);
         let meta = RecordMeta {
             create_revision: existing.map_or(self.revision, |existing| existing.create_revision),
             version: existing.map_or(0, |existing| existing.version) + 1,
             ..self.next_meta(before.as_ref())
         };
-        let record = KeyRecord::new(meta, key, value, old_lease.unwrap_or(request.lease));
+        let lease = old_lease.unwrap_or(request.lease);
+        let record = if let Some(existing) = existing.filter(|_| request.ignore_value) {
+            existing.with_same_value(meta, lease)
+        } else {
+            let key = existing.map_or_else(|| Payload::key(&request.key), KeyRecord::key_payload);
+            let value = Payload::from_request(&request.value, self.request_len);
+            KeyRecord::new(meta, key, value, lease)
+        };
         let prev_kv = existing.filter(|_| request.prev_kv).map(KeyRecord::to_kv);
         self.add(record, before);
         PutResponse { header: None, prev_kv }

@@ -263,7 +263,8 @@ impl<P: Platform> ClientPort<P> {
 }
 
 fn serves(view: &View, method: RpcMethod) -> bool {
-    is_ready(method, view) && !is_v3_support_undecided(method, view)
+    let is_backup = method == RpcMethod::Snapshot && view.serves_local_backup();
+    (is_ready(method, view) || is_backup) && !is_v3_support_undecided(method, view)
 }
 
 /// Cleans up through the node if the client abandons a call that waits for a key.

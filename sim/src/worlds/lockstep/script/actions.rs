@@ -1,8 +1,10 @@
 //! The actions of scripts. They inject the same faults as plans, with the same safeguards.
 
 use quorate_core::base::id::ClientId;
-use quorate_core::interface::v3::NodeRequest;
+use quorate_core::interface::v3::{NodeRequest, WriteRequest};
 use quorate_core::interface::{Input, Request, Response};
+use quorate_core::proto::kv::{CompactionRequest, DeleteRangeRequest, PutRequest};
+use quorate_core::proto::log::Proposal;
 use quorate_core::state::v2::store::{Command, Expiry, Verb};
 use quorate_core::storage::disk_state::ROOT;
 
@@ -14,11 +16,14 @@ use crate::workloads::{TTL_DIR, request};
 use crate::worlds::hosts::splits::ORIGIN;
 use crate::worlds::hosts::{FaultEvent, Hosts as _, Injector as _};
 use crate::worlds::lockstep::host::ScriptRequest;
-use crate::worlds::lockstep::{Event, Process, World};
+use crate::worlds::lockstep::{Event, MS, Process, World};
 use crate::worlds::script::{Action, HostAction, Writes};
 
 /// The length of a fault that lasts until a later step ends it: a day.
 const FOREVER_US: u64 = 86_400_000_000;
+
+/// The time between two writes of `load`.
+const LOAD_INTERVAL: u64 = 20 * MS;
 
 impl World {
     /// Executes an action. Returns false if it has no effect.
@@ -120,6 +125,32 @@ impl World {
                 self.put(process, *writes);
                 return true;
             }
+            (HostAction::Limit(free), _) => {
+                self.files(host).limit(*free);
+                return true;
+            }
+            (HostAction::Load(Writes { count, bytes, .. }), Some(process)) => {
+                for number in 0..*count {
+                    let key = load_key(run.loaded + number);
+                    let value = vec![b'x'; *bytes as usize].into();
+                    let put = Proposal::Put(PutRequest { key, value, ..PutRequest::default() });
+                    self.submit_v3(process, number * LOAD_INTERVAL, put);
+                }
+                run.loaded += count;
+                return true;
+            }
+            (HostAction::Delete(count), Some(process)) => {
+                let (key, range_end) = (load_key(0), load_key(*count));
+                let delete = DeleteRangeRequest { key, range_end, prev_kv: false };
+                self.submit_v3(process, 0, Proposal::DeleteRange(delete));
+                return true;
+            }
+            (HostAction::Compact, Some(process)) => {
+                let revision = self.hosts[host].view().map_or(0, |view| view.keys.revision());
+                let compact = CompactionRequest { revision, physical: false };
+                self.submit_v3(process, 0, Proposal::Compaction(compact));
+                return true;
+            }
             (HostAction::Get, Some(process)) => {
                 self.get(process);
                 return true;
@@ -174,6 +205,12 @@ impl World {
         }
     }
 
+    fn submit_v3(&mut self, process: Process, delay: u64, proposal: Proposal) {
+        let request = Request::V3(Box::new(NodeRequest::Write(WriteRequest::internal(proposal))));
+        let input = Input::Client { id: self.next_request_id(), request };
+        self.queue.push(self.time + delay, Event::Input(process, Box::new(input)));
+    }
+
     fn submit(&mut self, process: Process, request: Request) -> ClientId {
         let id = self.next_request_id();
         self.queue.push(self.time, Event::Input(process, Box::new(Input::Client { id, request })));
@@ -202,4 +239,8 @@ impl World {
         };
         self.check(verdict);
     }
+}
+
+fn load_key(number: u64) -> bytes::Bytes {
+    format!("load/{number:06}").into()
 }

@@ -14,7 +14,7 @@ use crate::state::v3::keyspace::history::ChangeHistory;
 use crate::state::v3::keyspace::lease::Lease;
 use crate::state::v3::keyspace::record::{KeyRecord, Payload, RecordMeta};
 use crate::state::v3::keyspace::sequence::{self, PersistentQueue};
-use crate::state::v3::keyspace::{KeyspaceState, SizeStats};
+use crate::state::v3::keyspace::{KeyspaceState, Residue, SizeStats};
 
 /// An error from decoding a keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -94,6 +94,7 @@ pub(super) fn decode(
         compacted,
         swept_revision,
         size,
+        residue: Residue::default(),
     })
 }
 

@@ -133,7 +133,7 @@ impl RecordImporter {
         let value = if value.len() < LONG_VALUE_LEN {
             Payload::Inline(&value)
         } else {
-            Payload::Shared(value)
+            Payload::Mapped(value)
         };
         let draft = RecordDraft { meta, key: &key, value, lease };
         if revision <= self.compacted {

@@ -1,19 +1,27 @@
 //! Loads a keyspace from segments, and relocates the values of a running keyspace into segments.
 
+pub(crate) mod salvage;
+
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::hash::Hasher as _;
 
 use bytes::Bytes;
+use siphasher::sip::SipHasher13;
 
-use super::{SegmentId, SegmentReader, SegmentRecord, live_records};
+use super::{MAGIC, SegmentId, SegmentReader, SegmentRecord, segment_id};
 use crate::state::tree::Tree;
 use crate::state::v3::keyspace::builder::{KeyspaceBuilder, RecordDraft, Revisions};
 use crate::state::v3::keyspace::encode::MAX_REVISION;
 use crate::state::v3::keyspace::record::{
     KeyRecord, LONG_VALUE_LEN, Payload, RecordId, RecordMeta,
 };
+use crate::state::v3::keyspace::value::{MappedSegment, ValueLocation, is_intact};
 use crate::state::v3::keyspace::{
     DroppedRecord, KeyChange, Keyspace, KeyspaceImage, KeyspaceState, Lease,
 };
+
+const DAMAGED_SEGMENT: &str = "its checksum is wrong";
 
 /// The state of a keyspace apart from its records, as stored in a checkpoint's manifest.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -71,19 +79,60 @@ impl KeyspaceImage {
     }
 
     /// Points long values to their copies in a verified segment, for all images that share them.
-    pub(crate) fn relocate(&self, id: SegmentId, segment: &Bytes) {
-        let mut items = SegmentReader::new(segment).into_iter().flatten().peekable();
-        let Some(first) = items.peek() else { return };
-        // The history has the order of the segment, so only older records need a lookup.
-        let mut history = self.changes(first.id.revision).map(KeyChange::after).peekable();
-        for item in items.filter(|item| item.value().len() >= LONG_VALUE_LEN) {
+    /// Returns false, and moves no value, if its index or checksums were damaged since.
+    pub(crate) fn relocate(&self, id: SegmentId, segment: &Bytes) -> bool {
+        let mut history = None;
+        let mut moves = Vec::new();
+        let result = visit_records(id, segment, |item, location| {
+            let Some(location) = location else { return Ok(()) };
+            // The history has the order of the segment, so only older records need a lookup.
+            let history = history.get_or_insert_with(|| {
+                self.changes(item.id.revision).map(KeyChange::after).peekable()
+            });
             while history.next_if(|record| record.id() < item.id).is_some() {}
             let in_history = history.next_if(|record| record.id() == item.id);
-            if let Some(record) = in_history.or_else(|| self.state().find(item.key, item.id)) {
-                record.relocate(id, segment, item.stored);
+            let record = in_history.or_else(|| self.state().find(item.key, item.id));
+            moves.extend(record.filter(|it| it.disk_bytes() > 0).map(|it| (it, location)));
+            Ok(())
+        });
+        if result.is_ok() {
+            for (record, location) in moves {
+                record.relocate(location);
             }
         }
+        result.is_ok()
     }
+}
+
+/// Visits each record of a segment, with the location of its value if that is long.
+///
+/// The OS may have read the segment from disk again since its verification. So this fails at the
+/// end unless the index, and the checksums that were passed to `visit`, match the ID.
+fn visit_records(
+    id: SegmentId,
+    bytes: &Bytes,
+    mut visit: impl FnMut(SegmentRecord<'_>, Option<ValueLocation>) -> Result<(), &'static str>,
+) -> Result<(), &'static str> {
+    let items = SegmentReader::new(bytes).ok_or(DAMAGED_SEGMENT)?;
+    let index = items.index;
+    let segment = Arc::new(MappedSegment { id, bytes: bytes.clone() });
+    let mut hasher = SipHasher13::new();
+    let mut offset = MAGIC.len();
+    for item in items {
+        let mut location = None;
+        if let Some((value, &crc)) = item.stored.split_last_chunk() {
+            location = (value.len() >= LONG_VALUE_LEN).then(|| ValueLocation::Segment {
+                segment: Arc::clone(&segment),
+                range: offset..offset + value.len(),
+                crc: u32::from_le_bytes(crc),
+            });
+            hasher.write(&crc);
+        }
+        offset += item.stored.len();
+        visit(item, location)?;
+    }
+    hasher.write(index);
+    if segment_id(&hasher) == id { Ok(()) } else { Err(DAMAGED_SEGMENT) }
 }
 
 impl KeyspaceState {
@@ -121,12 +170,24 @@ impl SegmentLoader {
     ) -> Result<(), &'static str> {
         let history =
             RecordId { revision: self.outline.history_revision, sub: self.outline.history_sub };
-        for item in live_records(segment, dropped) {
+        let mut dropped = dropped.into_iter().peekable();
+        visit_records(id, segment, |item, location| {
+            if dropped.next_if_eq(&item.id).is_some() {
+                return Ok(());
+            }
             if item.id <= self.last || item.id.revision > self.outline.revision {
                 return Err("a record is out of order");
             }
             self.last = item.id;
-            let draft = draft(segment, &item);
+            let value = match location {
+                Some(_) => Payload::Shared(segment.slice_ref(item.value())),
+                // A short value is copied, so no read verifies it later.
+                None if item.version == 0 || is_intact(item.stored) => {
+                    Payload::Inline(item.value())
+                }
+                None => return Err(DAMAGED_SEGMENT),
+            };
+            let draft = draft(&item, value);
             let record = if item.id >= history {
                 self.builder.add_change(draft)
             } else if item.version > 0 && self.builder.latest(item.key).is_none() {
@@ -134,9 +195,11 @@ impl SegmentLoader {
             } else {
                 return Err("a compacted record is not listed as dropped");
             };
-            record.relocate(id, segment, item.stored);
-        }
-        Ok(())
+            if let Some(location) = location {
+                record.relocate(location);
+            }
+            Ok(())
+        })
     }
 
     /// Sweeps any pending compaction, and returns the keyspace and the swept records.
@@ -168,7 +231,7 @@ impl SegmentLoader {
     }
 }
 
-fn draft<'a>(segment: &Bytes, item: &SegmentRecord<'a>) -> RecordDraft<'a> {
+fn draft<'a>(item: &SegmentRecord<'a>, value: Payload<'a>) -> RecordDraft<'a> {
     let meta = RecordMeta {
         create_revision: item.create_revision,
         mod_revision: item.id.revision,
@@ -176,6 +239,5 @@ fn draft<'a>(segment: &Bytes, item: &SegmentRecord<'a>) -> RecordDraft<'a> {
         sub: item.id.sub,
         ..RecordMeta::default()
     };
-    let value = Payload::from_file(segment, item.value());
     RecordDraft { meta, key: item.key, value, lease: item.lease }
 }

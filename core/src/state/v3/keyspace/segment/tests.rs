@@ -82,3 +82,32 @@ fn value_is_not_served_when_it_is_damaged_after_verification() {
     keys.as_image().relocate(id, &damaged.into());
     value_of(keys.as_image());
 }
+
+#[test]
+fn load_fails_for_any_bit_that_flips_after_verification() {
+    let mut keys = Keyspace::new();
+    put(&mut keys, "a", b"one", 0);
+    put(&mut keys, "b", b"two", 0);
+    let EncodedSegment { id, bytes, .. } = segment_of(&keys);
+    let load = |bytes: &Bytes| SegmentLoader::new(keys.as_image().outline()).add(id, bytes, vec![]);
+    assert_eq!(load(&bytes), Ok(()));
+    for bit in 0..bytes.len() * 8 {
+        let mut damaged = bytes.to_vec();
+        damaged[bit / 8] ^= 1 << (bit % 8);
+        assert!(load(&damaged.into()).is_err(), "bit {bit}");
+    }
+}
+
+#[test]
+fn records_adopt_no_checksums_that_are_swapped_after_verification() {
+    let mut keys = Keyspace::new();
+    put(&mut keys, "a", &[1; 500], 0);
+    put(&mut keys, "b", &[2; 500], 0);
+    let EncodedSegment { id, bytes, .. } = segment_of(&keys);
+    let mut swapped = bytes.to_vec();
+    swapped[MAGIC.len()..][..2 * (500 + CRC_LEN)].rotate_left(500 + CRC_LEN);
+    let swapped = swapped.into();
+    assert!(SegmentLoader::new(keys.as_image().outline()).add(id, &swapped, vec![]).is_err());
+    assert!(!keys.as_image().relocate(id, &swapped));
+    assert_eq!(value_of(keys.as_image()), vec![1; 500]);
+}

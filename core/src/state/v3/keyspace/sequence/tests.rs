@@ -49,7 +49,7 @@ proptest! {
         for remaining in (0..len).rev() {
             queue.pop_front();
             let held = Arc::strong_count(&item) as u64 - 1;
-            prop_assert!(held < remaining + SLOTS as u64);
+            prop_assert_eq!(held, remaining);
         }
     }
 }

@@ -19,20 +19,22 @@ use crate::storage::checkpoint::{
 use crate::storage::dump::{StateSnapshot, V3State};
 use crate::storage::snap::{self, SaveEvent, SnapshotEncoder, SnapshotWriter};
 
+pub(crate) const OWNER: LogOwner = LogOwner { member: MemberId(1), cluster: ClusterId(2) };
+
 /// A member's keyspace and its disk.
 #[derive(Default)]
-struct Member {
-    keys: Keyspace,
+pub(crate) struct Member {
+    pub(crate) keys: Keyspace,
     dropped: Vec<DroppedRecord>,
     catalog: Catalog,
     files: SegmentFiles,
-    io: FakeIo,
+    pub(crate) io: FakeIo,
 }
 
 #[derive(Default)]
-struct FakeIo {
-    disk: MockDisk,
-    ops: DiskOps,
+pub(crate) struct FakeIo {
+    pub(crate) disk: MockDisk,
+    pub(crate) ops: DiskOps,
     work: VecDeque<TaskKind>,
 }
 
@@ -48,7 +50,7 @@ impl CheckpointIo for FakeIo {
 }
 
 impl FakeIo {
-    fn finish_disk(&mut self) -> Vec<OpResult> {
+    pub(crate) fn finish_disk(&mut self) -> Vec<OpResult> {
         let mut results = Vec::new();
         for op in self.ops.drain().collect::<Vec<_>>() {
             if let Op::Read { path, ticket } = op {
@@ -66,7 +68,7 @@ impl FakeIo {
 
 impl Member {
     /// Writes the segments of a checkpoint, relocates the values, and returns the bytes written.
-    fn write_segments(&mut self, sizes: CheckpointLimits) -> u64 {
+    pub(crate) fn write_segments(&mut self, sizes: CheckpointLimits) -> u64 {
         let Self { keys, dropped, catalog, files, io } = self;
         let dropped = core::mem::take(dropped);
         let mut writer = CheckpointWriter::begin(keys.image(), catalog.clone(), dropped, sizes, io);
@@ -97,10 +99,20 @@ impl Member {
         let users = Users::new().image();
         let v3 = Some(V3State { keys: self.keys.image(), users, alarms: Alarms::default() });
         let dump = StateSnapshot { store: Store::new().image(), v3 };
-        let owner = LogOwner { member: MemberId(1), cluster: ClusterId(2) };
         let last = LogId::default();
+        self.save(last, dump);
+        let io = &self.io;
+        let (_, file) = snap::decode(&io.disk.read(&snap::path(last, "snap"))).unwrap();
+        let read = |id: segment::SegmentId| (id, io.disk.read(&id.path()));
+        let segments: BTreeMap<_, _> =
+            checkpoint::listed_segments(&file.data).into_iter().map(read).collect();
+        assert!(segments.iter().all(|(id, file)| segment::verify(*id, file)));
+        checkpoint::load(&file.data, &segments).unwrap()
+    }
+
+    pub(crate) fn save(&mut self, last: LogId, dump: StateSnapshot) {
         let catalog = Some(Arc::new(self.catalog.clone()));
-        let mut rest = Some(SnapshotEncoder::new(owner, last, ConfState::default(), dump, catalog));
+        let mut rest = Some(SnapshotEncoder::new(OWNER, last, ConfState::default(), dump, catalog));
         let io = &mut self.io;
         io.ops.push(Op::MakeDir { path: snap::DIR.into() });
         let mut saver = SnapshotWriter::create(last, &mut io.ops);
@@ -113,15 +125,9 @@ impl Member {
             let done = io.finish_disk().remove(0);
             event = saver.handle(&done, &mut io.ops);
         }
-        let (_, file) = snap::decode(&io.disk.read(&snap::path(last, "snap"))).unwrap();
-        let read = |id: segment::SegmentId| (id, io.disk.read(&id.path()));
-        let segments: BTreeMap<_, _> =
-            checkpoint::listed_segments(&file.data).into_iter().map(read).collect();
-        assert!(segments.iter().all(|(id, file)| segment::verify(*id, file)));
-        checkpoint::load(&file.data, &segments).unwrap()
     }
 
-    fn sweep(&mut self, steps: usize) {
+    pub(crate) fn sweep(&mut self, steps: usize) {
         self.keys.sweep_before(i64::MAX, steps, |record| self.dropped.push(record));
     }
 }
@@ -160,6 +166,63 @@ proptest! {
             }
         }
     }
+
+    /// Each round ends with a deletion, its compaction, a part of the purge, and a checkpoint.
+    #[test]
+    fn purge_changes_no_hash_or_event(
+        rounds in many((many(any_op(), 0..20), 0..8_usize, any::<bool>()), 1..5),
+    ) {
+        let (mut member, mut plain) = (Member::default(), Keyspace::new());
+        let sizes = CheckpointLimits { segment: 100, rewrite: 400 };
+        let (key, range_end) = ("b".into(), "\0".into());
+        let delete = Operation::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false });
+        let last = [KeyspaceOp::Write(vec![delete]), KeyspaceOp::Compact(0)];
+        let observe = |image: &KeyspaceImage| {
+            let events = image.changes(image.compacted()).map(|change| change.event(false));
+            let rows: Vec<_> = image.rows_for_watches().map(|row| row.value()).collect();
+            (image.hash_kv(0), image.quota_bytes(), rows, events.collect::<Vec<_>>())
+        };
+        for (steps, purge_steps, restarts) in rounds {
+            for step in steps.iter().chain(&last).filter(|it| !matches!(it, KeyspaceOp::Sweep(_))) {
+                plain.apply_op(step);
+                member.keys.apply_op(step);
+            }
+            plain.sweep(usize::MAX);
+            member.sweep(usize::MAX);
+            member.keys.purge_deleted(purge_steps, |record| member.dropped.push(record));
+            member.write_segments(sizes);
+            let LoadedSnapshot { state, catalog, dropped, .. } = member.save_and_load();
+            let loaded = state.v3.unwrap().keys;
+            let decoded = KeyspaceImage::decode(&member.keys.as_image().encode()).unwrap();
+            for image in [&loaded, &decoded, member.keys.as_image()] {
+                prop_assert_eq!(observe(image), observe(plain.as_image()));
+            }
+            if restarts {
+                member.keys = Keyspace::from_image(loaded);
+                (member.catalog, member.dropped) = (catalog.unwrap(), dropped);
+            }
+        }
+    }
+}
+
+#[test]
+fn purge_frees_the_segments_of_a_compacted_deletion() {
+    let sizes = CheckpointLimits { segment: 20_000, rewrite: 0 };
+    let mut member = Member::default();
+    for key in 1..=100 {
+        let (key, value) = (vec![key].into(), vec![7; 1000].into());
+        member.keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
+    }
+    member.write_segments(sizes);
+    let (key, range_end) = ("\0".into(), "\0".into());
+    member.keys.delete_range(&DeleteRangeRequest { key, range_end, prev_kv: false });
+    member.keys.apply_op(&KeyspaceOp::Compact(0));
+    member.sweep(usize::MAX);
+    assert!(member.keys.as_image().before_compaction(101).is_some());
+    while member.keys.purge_deleted(7, |record| member.dropped.push(record)) {}
+    assert!(member.keys.as_image().before_compaction(101).is_none());
+    member.write_segments(sizes);
+    assert!(member.catalog.len() < 1000, "only the tombstones are left");
 }
 
 #[test]

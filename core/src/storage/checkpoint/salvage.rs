@@ -1,0 +1,50 @@
+//! Loads the state from a snapshot whose segments may be damaged or missing.
+
+use alloc::collections::BTreeMap;
+use core::num::NonZeroU64;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::load::listed_segments;
+use crate::state::v3::keyspace::RecordId;
+use crate::state::v3::keyspace::segment::SegmentId;
+use crate::state::v3::keyspace::segment::salvage::{CheckedSegment, RecordDamage, SalvageLoader};
+use crate::storage::catalog::{Manifest, decode_record_ids};
+use crate::storage::dump::{self, StateSnapshot};
+use crate::storage::error::{DecodeError, corrupt};
+
+/// Loads snapshot data of any version. `progress` gets the size of each loaded segment.
+pub(crate) fn load(
+    data: &Bytes,
+    segments: &BTreeMap<SegmentId, CheckedSegment>,
+    progress: &dyn Fn(u64),
+) -> Result<(StateSnapshot, RecordDamage), DecodeError> {
+    let Some(manifest) = dump::manifest(data) else {
+        return Ok((StateSnapshot::try_decode(data, Some(data))?, RecordDamage::default()));
+    };
+    let manifest = Manifest::decode(manifest).map_err(corrupt)?;
+    let last_ids = manifest.segments.iter().map(|it| (it.last_revision, it.last_sub));
+    if !last_ids.is_sorted() {
+        return Err(corrupt("the segments are out of order"));
+    }
+    let mut loader = SalvageLoader::new(manifest.outline);
+    let missing = CheckedSegment::default();
+    for listed in manifest.segments {
+        let id = NonZeroU64::new(listed.id).ok_or_else(|| corrupt("a segment has no ID"))?;
+        let segment = segments.get(&SegmentId(id)).unwrap_or(&missing);
+        let last = RecordId { revision: listed.last_revision, sub: listed.last_sub };
+        let dropped = decode_record_ids(&listed.dropped);
+        loader.add(segment, last, listed.live_records, &dropped);
+        progress(segment.file.len() as u64);
+    }
+    let (keys, damage) = loader.finish().map_err(corrupt)?;
+    // The OS may read a value from disk again, so each read must check its CRC.
+    let has_crcs = |it: &&CheckedSegment| it.is_intact || it.is_verified && !it.damaged.is_empty();
+    for id in listed_segments(data) {
+        if let Some(segment) = segments.get(&id).filter(has_crcs) {
+            keys.relocate(id, &segment.file);
+        }
+    }
+    Ok((StateSnapshot::decode_with_keys(data, &keys)?, damage))
+}
