@@ -128,6 +128,7 @@ mod soak {
     mod mixed;
     mod patroni;
     mod proxy;
+    mod repair;
     mod resize;
 }
 
@@ -141,6 +142,7 @@ mod storage {
     mod layout;
     mod lost_files;
     mod mapped_values;
+    mod repair;
     pub(crate) mod salvage;
     mod scheduled_backups;
     mod small_volume;

@@ -22,6 +22,7 @@ pub mod note;
 pub(crate) mod prefixes;
 pub(crate) mod redact;
 pub(crate) mod release;
+pub mod repair;
 pub mod rng;
 pub(crate) mod scan;
 pub mod secret;

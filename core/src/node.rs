@@ -31,9 +31,11 @@ pub use crate::base::timer::Timer;
 pub use crate::interface::{Exit, Input, Output};
 
 use self::boot::{Boot, BootResult};
+use crate::base::corruption::CheckEvent;
 use crate::base::disk::DiskOps;
 use crate::base::id::LogOwner;
 use crate::base::note::Note;
+use crate::base::repair::RepairEvent;
 use crate::base::time::{Instant, Now};
 use crate::config::Config;
 use crate::interface::effects::Effects;
@@ -150,6 +152,12 @@ fn texts_with_paths(output: &mut Output) -> impl Iterator<Item = &mut String> {
         Output::Note(
             Note::TornTail { file: text, .. }
             | Note::SegmentDamaged { path: text }
+            | Note::CorruptionCheck(CheckEvent::Repair(
+                RepairEvent::Damaged { path: text }
+                | RepairEvent::Repaired { path: text }
+                | RepairEvent::Waiting { cause: text }
+                | RepairEvent::Reset { cause: text },
+            ))
             | Note::RootUnchanged { cause: text },
         ) => (Some(text), None),
         _ => (None, None),

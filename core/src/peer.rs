@@ -11,6 +11,7 @@ pub mod intro;
 pub mod leases;
 pub mod members;
 pub mod message;
+pub mod records;
 pub mod snapshot;
 pub mod state;
 pub mod stream;

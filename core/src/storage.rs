@@ -21,6 +21,7 @@ pub mod layout;
 pub(crate) mod origin;
 pub mod peers;
 pub mod provenance;
+pub(crate) mod roster;
 pub mod snap;
 pub mod wal;
 

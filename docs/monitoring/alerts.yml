@@ -107,6 +107,23 @@ groups:
           summary: "{{ $labels.job }} has raised the alarm NOSPACE. It refuses writes."
           description: "Delete keys and compact the history, or raise -quota-backend-bytes or the memory. The log names the limit and the largest prefixes."
 
+      - alert: QuorateDamagedFiles
+        expr: quorate_health_problem{job=~".*quorate.*", problem="damaged_files"} == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} cannot repair its damaged files."
+          description: "Do not stop it. Its log names the files and keys; docs/repair.md has the remedy."
+
+      - alert: QuorateFilesRepaired
+        expr: increase(quorate_repairs_total{job=~".*quorate.*"}[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} has repaired damaged files."
+          description: "Check its disk and its kernel log: the disk may be failing."
+
       - alert: QuorateHashMismatch
         expr: max by (job) (quorate_hash_mismatch{job=~".*quorate.*"}) == 1
         labels:

@@ -346,6 +346,8 @@ options! {
     /// Whether disk faults last. The minority of the liveness phase then stays connected with hung
     /// disks. In `lockstep`, runs without another last phase end with sick disks.
     lasting_faults,
+    /// Whether such a run of `lockstep` finally damages the files of all members.
+    damaged_files,
     /// Whether the operator repeats membership changes, and retires the old URL of a moved member.
     careless_changes,
     /// Whether members run with `-strict-reconfig-check=false`. Random runs then remove no member.

@@ -54,11 +54,14 @@ mod fake;
 
 use std::collections::BTreeSet;
 
+use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::id::{CallId, LogId, MemberId};
 use quorate_core::base::note::Note;
+use quorate_core::base::repair::RepairEvent;
 use quorate_core::base::time::Now;
 use quorate_core::base::transfer::TransferStatus;
 use quorate_core::interface::{Input, Output, Task, View};
+use quorate_core::peer::records::RECORDS_PATH;
 use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::identity::Introduction;
@@ -268,6 +271,10 @@ impl Oracles {
             }
             // The leader has replicated the member's lost data, so it rejoins the quorum.
             Note::BroughtBack => self.durability.on_recovered(node),
+            Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::Reset { .. })) => {
+                self.bootstrap.on_replace(node);
+                self.durability.on_replace(node);
+            }
             Note::DiskRecovered => self.repetition.on_disk_recovered(node),
             Note::Formed => self.bootstrap.on_formed(node, machine)?,
             Note::Joined => self.bootstrap.on_joined(node)?,
@@ -359,7 +366,9 @@ impl Oracles {
         url: &str,
     ) -> Result<(), Violation> {
         match machine.raft_status() {
-            Some(status) if url.contains(FILE_PREFIX) => self.transfers.on_fetch(node, status.term),
+            Some(status) if url.contains(FILE_PREFIX) && !url.contains(RECORDS_PATH) => {
+                self.transfers.on_fetch(node, status.term)
+            }
             _ => Ok(()),
         }
     }

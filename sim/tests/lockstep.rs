@@ -80,7 +80,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         // cluster know each other before they send messages, so hardly any message is held.
         let optional = matches!(name, "torn_tails" | "unknown_dropped");
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
-        // give up on a lost snapshot. Most corruption is found at startup, not by a running member.
+        // give up on a lost snapshot. Few runs have segments, but no corruption checks.
         // Fragments need a megabyte of values, which is too costly for many runs.
         // Few runs add members as learners, or end with a diverged member that recovers.
         let rare = matches!(
@@ -90,7 +90,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "grown_to_two"
                 | "shrunk_to_one"
                 | "snapshots_given_up"
-                | "damage_exits"
+                | "values_damaged"
                 | "fragments"
                 | "back_in_service"
                 | "promotions"

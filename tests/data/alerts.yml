@@ -277,6 +277,30 @@ tests:
             exp_annotations:
               summary: "Member a of quorate has a certificate that expires within a week."
               description: "Replace the file, which quorate ctl status names. The member reloads it automatically."
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_health_problem{job="quorate", instance="a", problem="damaged_files"}', values: 0x20 1x20}
+    alert_rule_test:
+      - {alertname: QuorateDamagedFiles, eval_time: 20m}
+      - alertname: QuorateDamagedFiles
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate, instance: a, problem: damaged_files}
+            exp_annotations:
+              summary: "Member a of quorate cannot repair its damaged files."
+              description: "Do not stop it. Its log names the files and keys; docs/repair.md has the remedy."
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_repairs_total{job="quorate", instance="a"}', values: 0x20 1x20}
+    alert_rule_test:
+      - {alertname: QuorateFilesRepaired, eval_time: 20m}
+      - alertname: QuorateFilesRepaired
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate, instance: a}
+            exp_annotations:
+              summary: "Member a of quorate has repaired damaged files."
+              description: "Check its disk and its kernel log: the disk may be failing."
   # Scrapes before and after an election see two leaders once.
   - interval: 1m
     input_series:

@@ -292,8 +292,8 @@ fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
     assert!(message.contains(&name), "{name} is not in: {message}");
 }
 
-/// Damages a store segment of a running member, and reads all values. Returns its log after exit.
-fn log_after_corruption(damage: impl FnOnce(&Path)) -> String {
+/// Damages a store segment of a running member, and reads all values.
+fn read_after_corruption(damage: impl FnOnce(&Path)) -> Cluster {
     let mut cluster = Cluster::started(1);
     Dataset::new("data", 40 * MB).write_all(&cluster.url(0, ""));
     // A checkpoint is the snapshot of the v3 store, and is logged as a snapshot.
@@ -304,24 +304,26 @@ fn log_after_corruption(damage: impl FnOnce(&Path)) -> String {
     cluster.await_ready();
     damage(&oldest_segment(&cluster));
 
-    let hashed = cluster.client.post_json(&cluster.url(0, "/v3/maintenance/hash"), "{}");
-    assert!(hashed.is_err(), "damaged values were served: {hashed:?}");
-    assert_eq!(cluster.process(0).wait().code(), Some(70));
-    cluster.process(0).log()
+    let range = r#"{"key":"AA==","range_end":"AA=="}"#;
+    let response = cluster.client.post_json(&cluster.url(0, "/v3/kv/range"), range);
+    assert!(!response.is_ok_and(|it| it.status == 200), "damaged values were served");
+    cluster
 }
 
 #[test]
 #[ignore = "slow: runs in CI"]
-fn member_exits_with_the_file_name_when_it_reads_a_damaged_value() {
+fn member_logs_the_file_name_when_it_reads_a_damaged_value() {
     let mut name = String::new();
-    let log = log_after_corruption(|segment| name = flip_middle_byte(segment));
-    assert!(log.contains(&format!("wrong checksum in segments/{name}")), "{log}");
+    let mut cluster = read_after_corruption(|segment| name = flip_middle_byte(segment));
+    cluster.await_log(0, &format!("segments/{name} is missing or damaged"));
 }
 
 #[test]
 #[ignore = "slow: runs in CI"]
-fn member_exits_with_a_message_when_a_mapped_page_cannot_be_read() {
-    let log =
-        log_after_corruption(|segment| fs::write(segment, "").expect("the segment is truncated"));
-    assert!(log.contains("cannot read a mapped file"), "{log}");
+fn member_restarts_from_its_log_when_a_mapped_page_cannot_be_read() {
+    let mut cluster =
+        read_after_corruption(|segment| fs::write(segment, "").expect("the segment is truncated"));
+    cluster.await_log(0, "restarting for a repair: cannot read a mapped file");
+    cluster.await_log(0, "repaired member/segments");
+    dataset::hash(&cluster.url(0, ""), 0);
 }

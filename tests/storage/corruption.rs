@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::membership::join::join_command;
 use crate::storage::backup::{backup, restore_ok};
 use crate::support::binary;
-use crate::support::cluster::{Cluster, clean_command, name};
+use crate::support::cluster::{Cluster, clean_command, dir_contents, name};
 use crate::support::wait::wait_until;
 
 /// The v3 key `k`, and two values of the same length.
@@ -97,6 +97,8 @@ fn differing_member_is_out_of_service_until_it_is_replaced() {
     let source = Cluster::started(1);
     let [intact, damaged] = differing_backups(&source);
     let mut cluster = restored(&[&intact, &damaged, &intact]);
+    // After an earlier divergence, a member does not repair itself.
+    fs::create_dir(cluster.member_file(1, "diverged")).expect("the directory is created");
 
     // Two of three members differ, so there is no majority: both report it, and both serve.
     for member in [0, 1] {
@@ -183,4 +185,20 @@ fn operator_can_override_the_verdict() {
         cluster.await_member(0);
     }
     wait_until("the only voter forgets the verdict", || !marker.exists());
+}
+
+#[test]
+fn differing_member_keeps_the_evidence_and_takes_the_state_of_the_majority() {
+    let source = Cluster::started(1);
+    let [intact, damaged] = differing_backups(&source);
+    let mut cluster = restored(&[&intact, &damaged, &intact]);
+    cluster.start_all();
+    cluster.await_log(1, "back in service");
+    assert_eq!(cluster.post_v3(1, "kv/range", &json!({"key": KEY})).at("/kvs/0/value"), VALUE.1);
+    let evidence = dir_contents(&cluster.member_file(1, "diverged"));
+    let mut snapshots =
+        evidence.iter().filter(|it| it.0.extension().is_some_and(|it| it == "snap"));
+    assert!(snapshots.any(|it| it.1.windows(DAMAGED_VALUE.len()).any(|it| it == DAMAGED_VALUE)));
+    let report = diagnosis(&cluster);
+    assert!(report.contains(&format!("{} has repaired damaged files", name(1))), "{report}");
 }

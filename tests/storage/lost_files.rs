@@ -137,6 +137,9 @@ fn majority_serves_and_replaces_a_leader_that_loses_its_log() {
     let mut cluster = Cluster::started(3);
     let lost = cluster.leader();
     let other = (lost + 1) % 3;
+    // Without its roster, the member cannot ask for a repair.
+    await_roster(&cluster, lost);
+    shell(&cluster, lost, r#"rm "$DATA"/member/roster"#);
     shell(&cluster, lost, r#"rm "$WAL"/*.wal"#);
     await_refused_write(&cluster, lost, "the deletion");
     cluster.put(other, "/kept", "yes");
@@ -150,4 +153,23 @@ fn majority_serves_and_replaces_a_leader_that_loses_its_log() {
     cluster.start_with(lost, replace);
     cluster.await_member(lost);
     assert_eq!(cluster.await_converged("/kept").at("/node/value"), "yes");
+}
+
+fn await_roster(cluster: &Cluster, member: usize) {
+    wait_until("the roster names all members", || {
+        let file = std::fs::read(cluster.member_file(member, "roster")).unwrap_or_default();
+        String::from_utf8_lossy(&file).matches("infra").count() == cluster.size()
+    });
+}
+
+#[test]
+fn majority_repairs_a_leader_that_loses_its_log() {
+    let mut cluster = Cluster::started(3);
+    let lost = cluster.leader();
+    cluster.put(lost, "/kept", "yes");
+    await_roster(&cluster, lost);
+    shell(&cluster, lost, r#"rm "$WAL"/*.wal"#);
+    cluster.await_log(lost, "the leader will restore this member's data");
+    cluster.await_member(lost);
+    assert_eq!(cluster.get_quorum(lost, "/kept").at("/node/value"), "yes");
 }

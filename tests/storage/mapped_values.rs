@@ -46,9 +46,9 @@ fn find_value(dir: &Path) -> Vec<(PathBuf, usize)> {
 fn assert_damage_is_detected(cluster: &mut Cluster) {
     let range = json!({"key": base64("a")}).to_string();
     let response = cluster.client.post_json(&cluster.url(0, "/v3/kv/range"), &range);
-    assert!(!response.is_ok_and(|it| it.status == 200), "a damaged value was served");
-    assert_eq!(cluster.process(0).wait().code(), Some(70));
-    assert!(cluster.process(0).log().contains("wrong checksum"));
+    assert_eq!(response.expect("the member responds").status, 503);
+    cluster.await_log(0, r#"has an intact value of "a""#);
+    assert_eq!(cluster.post_v3(0, "kv/range", &json!({"key": base64("b")})).status, 200);
 }
 
 #[test]

@@ -175,8 +175,8 @@ fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
     }
 }
 
-/// No crash corrupts the middle of a WAL, so the start is refused with the offset and a remedy. The
-/// other members keep serving, and the remedy works.
+/// No crash corrupts the middle of a WAL, so the start is refused with the offset and a remedy, if
+/// the member does not know whom to ask. The other members keep serving, and the remedy works.
 #[test]
 #[ignore = "slow: runs in CI"]
 fn member_with_a_corrupt_wal_is_refused_and_replaced() {
@@ -188,6 +188,7 @@ fn member_with_a_corrupt_wal_is_refused_and_replaced() {
     let at = (256 + written_len(&log)) / 2;
     let byte = fs::read(&log).expect("the log is read")[at];
     overwrite(&log, at, &[byte ^ 1]);
+    fs::remove_file(cluster.member_file(2, "roster")).expect("the roster is removed");
     let before = dir_contents(&dir);
     cluster.start(2);
     assert_eq!(cluster.process(2).wait().code(), Some(1));
@@ -210,5 +211,24 @@ fn member_with_a_corrupt_wal_is_refused_and_replaced() {
     join(&mut cluster, 2, &[0, 1, 2]);
     cluster.await_ready();
     assert_eq!(cluster.await_converged("/without").at("/node/value"), "it");
+    assert_eq!(cluster.get_quorum(2, "/key19").at("/node/value"), "x");
+}
+
+#[test]
+fn member_with_a_corrupt_wal_waits_for_a_quorum_and_is_repaired() {
+    let mut cluster = Cluster::started(3);
+    fill(&cluster, 2, 20);
+    cluster.kill_all();
+    let log = last_segment(&cluster.data_dir(2));
+    overwrite(&log, (256 + written_len(&log)) / 2, b"damaged bytes");
+    let before = dir_contents(&cluster.data_dir(2));
+    cluster.start(2);
+    cluster.start(1);
+    cluster.await_log(2, "waiting for the other members to repair this one");
+    assert!(dir_contents(&cluster.data_dir(2)) == before, "files changed without a quorum");
+    cluster.start(0);
+    cluster.await_ready();
+    cluster.kill(0);
+    cluster.put(2, "/with", "its vote");
     assert_eq!(cluster.get_quorum(2, "/key19").at("/node/value"), "x");
 }

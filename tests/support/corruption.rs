@@ -1,11 +1,15 @@
-//! Corrupts the log file of a stopped member.
+//! Corrupts the files of a member, and checks their repair.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use super::binary;
 use super::cluster::dir_contents;
+use super::cluster::{Cluster, clean_command};
 use super::layout::member_dir;
+use super::refusal::run;
+use super::wait::{WAIT_TIMEOUT, wait_within};
 
 /// The last segment of the log in a data directory.
 pub(crate) fn last_segment(data_dir: &Path) -> PathBuf {
@@ -28,4 +32,35 @@ pub(crate) fn overwrite(file: &Path, at: usize, bytes: &[u8]) {
 
 fn open(file: &Path) -> File {
     OpenOptions::new().write(true).open(file).expect("the file is opened")
+}
+
+/// The complete files in a directory of a member, sorted by name.
+pub(crate) fn files_in(cluster: &Cluster, member: usize, dir: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(cluster.member_file(member, dir)).expect("the directory exists");
+    let mut files: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
+    files.retain(|path| path.extension().is_some_and(|it| it != "tmp"));
+    files.sort();
+    files
+}
+
+/// Waits until each running member serves, and reports no problem.
+pub(crate) fn await_repaired(cluster: &Cluster) {
+    for member in cluster.running() {
+        wait_within(5 * WAIT_TIMEOUT, &format!("member {member} is repaired"), || {
+            let get = |path| cluster.client.get(&cluster.url(member, path)).ok();
+            get("/v2/keys/?quorum=true").filter(|response| response.status == 200)?;
+            get("/debug/vars")?.at("/quorate.health/problems").as_array()?.is_empty().then_some(())
+        });
+    }
+}
+
+/// Stops all members, and checks that `quorate verify` finds no damage.
+pub(crate) fn assert_verified(cluster: &mut Cluster) {
+    cluster.kill_all();
+    for member in 0..cluster.size() {
+        let mut verify = clean_command(binary());
+        verify.arg("verify").arg(cluster.data_dir(member));
+        let exit = run(verify);
+        assert_eq!(exit.status, Some(0), "{exit:?}");
+    }
 }

@@ -19,6 +19,7 @@ use crate::interface::response::failure_message;
 use crate::interface::{MembershipConfirmation, Response, View};
 use crate::peer::hash::HASH_MATCHED_HEADER;
 use crate::peer::members as headers;
+use crate::peer::records::STATE_REPAIRING;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
 use crate::state::cluster::version::{NOT_DECIDED, Version};
 pub use hash::{HASH_PATH, HashQuery, hash_reply, parse_hash_request};
@@ -79,6 +80,12 @@ pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
 /// - `X-Quorate-Known`: the incarnations that it has recorded for its peers
 /// - `X-Quorate-Unlisted`: the members that contact it but are not in its member list
 pub fn members(view: &View) -> Reply {
+    if view.stored_records().is_some() {
+        let mut reply =
+            reply::text_error(503, "this member has damaged files, and waits for a repair\n");
+        reply.headers.push(("X-Quorate-State", STATE_REPAIRING.into()));
+        return reply;
+    }
     if view.member.is_none() {
         let message = "this member is still starting and cannot list members yet\n";
         return reply::text_error(503, message);

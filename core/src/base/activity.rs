@@ -29,6 +29,10 @@ pub struct Activity {
     pub has_lost_data: bool,
     /// Whether this member follows a leader that has been silent for two election timeouts.
     pub is_leader_silent: bool,
+    /// Whether a file is missing or damaged, and not repaired yet.
+    pub has_damaged_files: bool,
+    /// The damaged files that were replaced. A discarded log counts as one.
+    pub repairs: u64,
     /// Whether this data directory takes, or took, part in a migration from etcd.
     pub(crate) has_migrated: bool,
 }

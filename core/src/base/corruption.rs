@@ -7,10 +7,11 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::id::MemberId;
+use super::repair::RepairEvent;
 use super::time::{Duration, WallTime};
 
 /// How to bring back a member that differs from the majority.
-pub const REMEDY: &str = "stop the member, move its data directory away, and run quorate join \
+pub const REMEDY: &str = "unless the member repairs itself, stop it, move its data directory away, and run quorate join \
                           -replace on its machine; see docs/corruption.md";
 
 /// How to resolve a mismatch without a majority.
@@ -189,4 +190,6 @@ pub enum CheckEvent {
         /// Whether it proposes its promotion. Otherwise the operator promotes it.
         is_automatic: bool,
     },
+    /// This member repairs damaged files.
+    Repair(RepairEvent),
 }

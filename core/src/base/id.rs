@@ -110,7 +110,9 @@ pub(crate) fn hex(mut number: u64, digits: &mut [u8; 16]) -> &str {
 }
 
 /// The term and index of a log entry. Term 0, index 0 is the position before the first entry.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct LogId {
     /// The term of the entry.
     pub term: u64,

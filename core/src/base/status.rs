@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use super::activity::Activity;
 use super::corruption::CorruptionStatus;
 use super::migration::MigrationStatus;
+use super::repair::StoredRecords;
 use super::transfer::Transfers;
 
 /// What a member reports about itself. `View` has an accessor for each field.
@@ -19,4 +20,6 @@ pub(crate) struct MemberStatus {
     pub(crate) migration: Option<MigrationStatus>,
     /// Whether the member serves backups, although it has reached no quorum since its start.
     pub(crate) is_survivor: bool,
+    /// `None` unless the member cannot start, and waits for a repair.
+    pub(crate) stored_records: Option<Arc<StoredRecords>>,
 }

@@ -4,11 +4,13 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::{Output, Task};
+use crate::base::corruption::CheckEvent;
 use crate::base::disk::DiskOps;
 use crate::base::dns::DnsQuery;
 use crate::base::http::Call;
 use crate::base::id::CallId;
 use crate::base::note::Note;
+use crate::base::repair::RepairEvent;
 use crate::storage::checkpoint::{CheckpointIo, CheckpointTask, TaskKind};
 
 /// The effects of one input, from all parts of a node.
@@ -31,6 +33,10 @@ impl<'a> Effects<'a> {
 
     pub(crate) fn log(&mut self, note: Note) {
         self.out.push(Output::Note(note));
+    }
+
+    pub(crate) fn log_repair(&mut self, event: RepairEvent) {
+        self.log(Note::CorruptionCheck(CheckEvent::Repair(event)));
     }
 
     pub(crate) fn log_all(&mut self, notes: impl IntoIterator<Item = Note>) {

@@ -16,6 +16,7 @@ use crate::raft::Message;
 use crate::state::cluster::identity::Introduction;
 use crate::state::v3::keyspace::{self, KvHash};
 use crate::storage::checkpoint;
+use crate::storage::checkpoint::CheckpointResult;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::etcd_db;
 use crate::storage::snap::SnapshotChunk;
@@ -115,6 +116,16 @@ pub enum Input {
         /// The peer URLs that the sender claims.
         urls: Vec<Url>,
     },
+}
+
+impl Input {
+    /// Returns the input that starts a repair, if `panic_message` is that of a read of a
+    /// [damaged value](crate::state::v3::keyspace::DAMAGED_VALUE).
+    pub fn for_damaged_value(panic_message: &str) -> Option<Self> {
+        let result = TaskResult::Checkpoint(CheckpointResult::for_damaged_value(panic_message)?);
+        // The IDs of tasks begin at 1.
+        Some(Self::Computed { call: CallId(0), result })
+    }
 }
 
 /// Why a listener failed. The text names the URL or the file.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::usage::largest_prefixes;
 use super::{Routes, TaskResult, View};
+use crate::base::disk::DiskError;
 use crate::base::disk::Op;
 use crate::base::dns::DnsQuery;
 use crate::base::error::Refusal;
@@ -140,6 +141,20 @@ pub enum Task {
 }
 
 impl Task {
+    /// Like [`run`](Self::run), but also verifies the files of the member.
+    ///
+    /// `read` returns a file of the data directory, if possible from the device and not from a cache.
+    /// It gets the path, and the number of leading bytes that are enough.
+    pub fn run_with_files(
+        self,
+        read: impl FnOnce(&str, u64) -> Result<Bytes, DiskError>,
+    ) -> TaskResult {
+        match self {
+            Self::Checkpoint(work) => TaskResult::Checkpoint(work.run_with_files(read)),
+            other => other.run(),
+        }
+    }
+
     /// Computes the result. Drivers call this on a separate thread, or in place.
     pub fn run(self) -> TaskResult {
         match self {

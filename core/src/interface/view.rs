@@ -14,6 +14,7 @@ use crate::base::corruption::CorruptionStatus;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::migration::MigrationStatus;
+use crate::base::repair::StoredRecords;
 use crate::base::status::MemberStatus;
 use crate::base::time::ExpiryClock;
 use crate::base::transfer::Transfers;
@@ -139,6 +140,11 @@ impl View {
     /// The events and the background work of this member.
     pub fn activity(&self) -> Activity {
         self.status().map(|status| status.activity).unwrap_or_default()
+    }
+
+    /// The files of a member that cannot start, and waits for a repair.
+    pub(crate) fn stored_records(&self) -> Option<&StoredRecords> {
+        self.status()?.stored_records.as_deref()
     }
 
     /// The results of corruption checks.

@@ -26,7 +26,9 @@ pub(crate) mod members_response;
 mod new_cluster;
 mod outcome;
 mod probe;
+mod recovery;
 pub(crate) mod refusals;
+pub(crate) mod repair_calls;
 mod restore;
 pub(crate) mod srv;
 mod stage;
@@ -52,6 +54,7 @@ use crate::base::http::CallResponse;
 use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::note::Note;
+use crate::base::repair::StoredRecords;
 use crate::base::time::Instant;
 use crate::base::url::Url;
 use crate::config::{Config, MemberSource};
@@ -64,9 +67,10 @@ use discovering::DiscoveryDecision;
 use first_log::InitialWal;
 use force::ForceNewCluster;
 use forming::FormDecision;
-pub(crate) use outcome::{BootOutcome, BootResult, RestoredSnapshot};
+pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot};
 use probe::{DirProbe, ProbeResult};
-use restore::{LoadResult, MemberLoader};
+use recovery::Recovery;
+use restore::LoadResult;
 use srv::SrvRefresh;
 use stage::{BootPath, BootStage};
 use table::BootPlan;
@@ -140,6 +144,7 @@ impl Boot {
                 }
             }
             BootStage::Forcing(forcing) => forcing.wake(now, fx),
+            BootStage::Loading(recovery) => recovery.wake(now, fx)?,
             BootStage::Forming(cluster, forming) => {
                 if let Some(srv_refresh) = &mut self.srv_refresh {
                     srv_refresh.wake(now, &cluster.list, &forming.differences(), fx)?;
@@ -187,6 +192,14 @@ impl Boot {
     /// The members of the cluster that is being formed or joined.
     pub(crate) fn members(&self) -> Vec<Member> {
         self.stage.members()
+    }
+
+    /// The records that this member serves while it waits for a repair.
+    pub(crate) fn stored_records(&self) -> Option<Arc<StoredRecords>> {
+        match &self.stage {
+            BootStage::Loading(recovery) => recovery.records(),
+            _ => None,
+        }
     }
 
     /// Records that a member with the same cluster ID has contacted this member.
@@ -249,9 +262,9 @@ impl Boot {
             BootStage::ReadingIdentity(ticket, path) if ticket == done.ticket => {
                 self.handle_identity(now, path, done.result, fx)?;
             }
-            BootStage::ReadingOrigin(ticket) if ticket == done.ticket => {
+            BootStage::ReadingOrigin(ticket, identity) if ticket == done.ticket => {
                 self.origin = Some(check_origin(&self.config, done.result)?);
-                let loader = MemberLoader::begin(&self.config, fx.ops);
+                let loader = Recovery::begin(&self.config, identity, self.is_marked_migrating, fx);
                 self.stage = BootStage::Loading(Box::new(loader));
             }
             BootStage::Discovering(discovering) => {
@@ -313,11 +326,12 @@ impl Boot {
     fn advance_loader(
         &mut self,
         now: Instant,
-        mut loader: Box<MemberLoader>,
+        mut loader: Box<Recovery>,
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
-        match loader.handle(completion, fx)? {
+        self.identity = Some(loader.identity);
+        match loader.handle(now, completion, self.should_force(), fx)? {
             None => self.stage = BootStage::Loading(loader),
             Some(LoadResult::Member(loaded)) if self.should_force() => {
                 let forcing = ForceNewCluster::begin(&self.config, *loaded, now)?;
@@ -524,6 +538,10 @@ impl Boot {
             BootStage::Forcing(mut forcing) => {
                 forcing.handle_response(call, &result)?;
                 self.stage = BootStage::Forcing(forcing);
+            }
+            BootStage::Loading(mut recovery) => {
+                recovery.handle_response(now, call, &result, fx)?;
+                self.stage = BootStage::Loading(recovery);
             }
             BootStage::Joining(mut join) => match join.handle_response(now, call, result, fx)? {
                 None => self.stage = BootStage::Joining(join),

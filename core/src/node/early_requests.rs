@@ -7,6 +7,7 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
 
 use crate::base::id::{ClientId, LogOwner, MemberId};
+use crate::base::status::MemberStatus;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::{Effects, Output, Request, RequestFailure, Response, View};
@@ -121,6 +122,7 @@ fn view_before_start(boot: &Boot) -> View {
         users: Users::new().image().with_provisional(is_provisional),
         ..View::new(boot.members())
     }
+    .with_status(MemberStatus { stored_records: boot.stored_records(), ..MemberStatus::default() })
 }
 
 /// Fails a request, because no member will start to handle it.

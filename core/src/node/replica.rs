@@ -24,6 +24,7 @@ mod migration;
 mod origin;
 mod peers;
 mod promote;
+mod repair;
 mod requests;
 mod sessions;
 mod small_files;
@@ -64,6 +65,7 @@ use lifecycle::Lifecycle;
 use lifecycle::swapped_directory::refuse_swapped_directory;
 use origin::OriginCheck;
 use peers::KnownPeers;
+use repair::Repair;
 use sessions::SessionExpiry;
 use small_files::{SmallFile, SmallFiles};
 use snapshots::Snapshots;
@@ -91,6 +93,7 @@ pub(crate) struct Replica {
     origin: OriginCheck,
     data_loss: DataLossDetector,
     corruption: CorruptionDetector,
+    repair: Repair,
     /// The cluster version, and the upgrades that depend on the versions of the members.
     versions: Versions,
     clients: Clients,
@@ -137,7 +140,11 @@ impl Replica {
         raft.set_limits(config.bounds.raft);
         let state = snapshot.into_state(last.term);
         let join_members = booted.join_members.into_iter().collect();
-        let cx = Context::new(config, owner, now, raft, state, join_members, booted.join_version);
+        let mut cx =
+            Context::new(config, owner, now, raft, state, join_members, booted.join_version);
+        cx.is_restoring = booted.repairs.is_restoring;
+        cx.activity.repairs = booted.repairs.resets;
+        booted.repairs.damaged.into_iter().for_each(|file| cx.damage.report(file));
         let config = &cx.config;
         let mut replica = Self {
             directory: DirectoryCheck::new(now.mono, start),
@@ -146,6 +153,7 @@ impl Replica {
             files: SmallFiles::open(config, fx.ops),
             snapshots,
             peers: KnownPeers::default(),
+            repair: Repair::default(),
             origin: OriginCheck::default(),
             data_loss: DataLossDetector::new(
                 booted.identity,
@@ -199,6 +207,7 @@ impl Replica {
         self.check_corruption(now, fx);
         // After applying, so that snapshots and reads see the newest state.
         self.write_files(fx);
+        self.repair_files(fx);
         self.serve_clients(fx);
         // After all phases that propose, so that their entries share one write and one message.
         self.flush_raft(fx);
@@ -387,6 +396,7 @@ impl Replica {
             corruption: self.corruption.status(),
             migration: cx.migration_status(self.corruption.comparison.last_match()),
             is_survivor: cx.is_survivor(),
+            stored_records: None,
         };
         let view = View {
             member: Some(cx.owner.member),
@@ -439,7 +449,7 @@ impl Replica {
     /// When the next wake is due, and why. The first timer wins a tie.
     pub(crate) fn deadline(&self) -> Option<(Instant, Timer)> {
         if self.is_detached() {
-            return None;
+            return self.repair.restart.deadline().map(|at| (at, Timer::Ask));
         }
         let cx = &self.cx;
         let is_leader = cx.is_established_leader();
@@ -455,6 +465,7 @@ impl Replica {
             (self.directory.deadline().filter(|_| !planted!(NoIdentityTimer)), Timer::DiskRetry),
             (self.peers.deadline(), Timer::Remember),
             (self.origin.deadline(), Timer::DiskRetry),
+            (self.repair.scrubber.deadline(), Timer::DiskRetry),
             (cx.raft.leader_silent_at().filter(|_| !cx.activity.is_leader_silent), Timer::Election),
             (self.lifecycle.stop.deadline(), Timer::Stop),
             (self.lifecycle.publish_deadline(cx, &self.data_loss), Timer::Publish),

@@ -131,6 +131,16 @@ pub(crate) fn chunk_request(
 ) -> Call {
     let Range { start, end } = range;
     let url = format!("{url}{FILE_PREFIX}{name}?offset={start}&length={}", end - start);
+    download(url, owner, incarnation, timeout)
+}
+
+/// Builds a request for a URL below [`FILE_PREFIX`].
+pub(crate) fn download(
+    url: String,
+    owner: LogOwner,
+    incarnation: Incarnation,
+    timeout: Duration,
+) -> Call {
     let headers = Vec::from([
         (SERVER_FROM.into(), owner.member.to_string()),
         (CLUSTER_ID.into(), owner.cluster.to_string()),

@@ -355,6 +355,12 @@ bugs! {
     ResumeWithDamagedSegment,
     /// A leader does not verify a file that a follower reports as corrupt.
     OfferDamagedFileAgain,
+    /// A start uses a rebuilt segment that lacks some of its records.
+    RebuildWithoutAllRecords,
+    /// A member that has discarded its damaged log does not record the loss.
+    VoteAfterReset,
+    /// The scrubber ignores a missing or shortened file.
+    IgnoreMissingFile,
     /// A follower keeps fetching a checkpoint from a leader that was replaced.
     FetchFromFormerLeader,
     /// A restarted member serves `MemberList` and `Status` before it has loaded its data.

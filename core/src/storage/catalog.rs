@@ -64,6 +64,12 @@ pub(super) struct ManifestEntry {
     pub(super) garbage: u64,
 }
 
+impl ManifestEntry {
+    pub(super) const fn last(&self) -> RecordId {
+        RecordId { revision: self.last_revision, sub: self.last_sub }
+    }
+}
+
 impl Catalog {
     /// Encodes the manifest of `keys`, whose records are in these segments.
     pub(super) fn encode_manifest(&self, keys: &KeyspaceImage) -> Vec<u8> {

@@ -13,7 +13,9 @@
 
 mod files;
 mod load;
+pub(crate) mod records;
 pub(crate) mod salvage;
+mod scrub;
 mod verifier;
 mod work;
 mod writer;
@@ -21,9 +23,8 @@ mod writer;
 pub(crate) use super::catalog::Catalog;
 pub use crate::compat::storage::checkpoint::*;
 pub(crate) use files::{SegmentEvent, SegmentFiles, SegmentWriter, StagedSegment};
-#[cfg(feature = "fuzzing")]
-pub(crate) use load::load_with;
-pub(crate) use load::{LoadedSnapshot, listed_segments, load};
+pub(crate) use load::{LoadedSnapshot, listed_segments, load, load_with};
+pub(crate) use scrub::StoredFile;
 pub(crate) use verifier::SegmentVerifier;
 pub use work::{CheckpointResult, CheckpointTask};
 pub(crate) use work::{HashProgress, PendingHash, ResultKind, TaskKind};

@@ -29,6 +29,8 @@ pub const JOIN_MEMBERS: &str = "quorate/told";
 pub(crate) const RESERVE: &str = "quorate/reserve";
 /// Exists while the member is out of service, and holds the cause.
 pub(crate) const OUT_OF_SERVICE: &str = "quorate/out-of-service";
+/// The directory with the files of a state that differed from the majority's.
+pub(crate) const DIVERGED: &str = "quorate/diverged";
 /// A new password for root, placed there by an operator.
 pub const NEW_ROOT: &str = crate::state::v2::auth::new_root::PATH;
 /// The lock file. It is outside [`ROOT`], so that taking the lock does not create a member.

@@ -27,13 +27,15 @@ const ETCD_WAL: &str = "member/wal";
 const OWN_NAMES: [&str; 4] = ["identity", "snapshots", "segments", PROXY];
 
 /// The entries of [`ROOT`] that messages name. Any other path in a message is the user's.
-const MESSAGE_NAMES: [&str; 11] = [
+const MESSAGE_NAMES: [&str; 13] = [
+    "diverged",
     "identity",
     "new-root",
     "origin",
     "out-of-service",
     "peers",
     "registration",
+    "roster",
     "segments",
     "snap",
     "told",

@@ -9,7 +9,8 @@
 //!
 //! Every batch carries a *durable offset*: the offset up to which its segment was known to be
 //! durable. These offsets distinguish a torn tail from corruption. Damage at or after the last one
-//! can result from a crash, and is truncated. Earlier damage cannot, and the log is refused.
+//! can result from a crash, and is truncated. Earlier damage cannot. It costs the log, unless a
+//! snapshot covers the damaged entries.
 
 mod batch;
 pub(crate) mod cursor;
@@ -41,6 +42,7 @@ pub use batch::ENTRY_OVERHEAD;
 pub(crate) use header::has_later_format;
 pub use recovered::{RecoveredWal, TornTail};
 pub use replay::WalReader;
+pub(crate) use segment::is_intact;
 pub use writer::Wal;
 
 /// The directory of the log, relative to the data directory. The platform maps it to `-wal-dir`.

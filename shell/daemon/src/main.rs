@@ -22,6 +22,7 @@ mod new_dir;
 mod notify;
 mod platform;
 mod recording;
+mod repair;
 mod replay;
 mod reset_root;
 mod restore;
@@ -46,7 +47,8 @@ fn main() -> ExitCode {
     // which makes memory that the store has released resident again. The call fails harmlessly on
     // kernels without huge pages.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
-    mmap::exit_on_corruption();
+    repair::install_panic_hook();
+    mmap::handle_unreadable_pages();
     run().unwrap_or_else(|error| exit::report_fatal(&error))
 }
 

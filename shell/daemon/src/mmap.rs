@@ -7,16 +7,16 @@
 use std::fs::File;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{LazyLock, Once, OnceLock, mpsc};
-use std::{io, panic, process, thread};
+use std::time::Duration;
+use std::{io, thread};
 
 use bytes::Bytes;
-use memmap2::{Mmap, MmapOptions};
-use quorate_core::state::v3::keyspace::DAMAGED_VALUE;
+use memmap2::{Advice, Mmap, MmapOptions};
 
-use crate::EXIT_FAULT;
+use crate::{EXIT_FAULT, repair};
 
-const CORRUPTION_HINT: &str =
-    "  hint: check the disk, then start again: a start verifies every file\n";
+/// How long a thread with a failed page fault waits for the process to be replaced.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How many more bytes of mapped files may be locked in RAM. Unset without `-memory-mlock`.
 static LOCKABLE_BYTES: OnceLock<AtomicU64> = OnceLock::new();
@@ -68,39 +68,32 @@ pub(crate) fn map(file: &File) -> io::Result<Bytes> {
     // written once, under a temporary name, and the data directory's lock keeps other members out.
     // Files to restore or import are documented to be at rest. If another process writes to one
     // anyway, readers see different bytes, which they treat as untrusted: they check bounds and
-    // checksums. If it truncates one, `exit_on_corruption` terminates the process.
+    // checksums. If it truncates one, `handle_unreadable_pages` ends the process.
     let mapping = unsafe { MmapOptions::new().map_copy_read_only(file) }?;
     let locked = lock(&mapping);
     Ok(Bytes::from_owner(MappedFile(Some((mapping, locked)))))
 }
 
-/// Makes the process exit with a message if a mapped page is unreadable or a value is corrupt.
-pub(crate) fn exit_on_corruption() {
-    let default_hook = panic::take_hook();
-    panic::set_hook(Box::new(move |panic| match panic.payload_as_str() {
-        Some(message) if message.starts_with(DAMAGED_VALUE) => {
-            // The hook does not know the layout, so it names the part that both have in common.
-            let message = message.replace("quorate/segments/", "segments/");
-            write_stderr(&format!("quorate: {message}\n{CORRUPTION_HINT}"));
-            process::exit(EXIT_FAULT.into());
-        }
-        _ => default_hook(panic),
-    }));
-    let on_sigbus = || {
-        write_stderr(
-            "quorate: cannot read a mapped file: an I/O error, or the file was truncated\n",
-        );
-        write_stderr(CORRUPTION_HINT);
-        signal_exit();
-    };
-    // SAFETY: the handler calls only `write` and `_exit`, which are async-signal-safe.
-    // If registration fails, SIGBUS still terminates the process, only without a message.
-    let _ = unsafe { signal_hook_registry::register(libc::SIGBUS, on_sigbus) };
+/// Whether the device fails to read a part of a file. Kernels before 5.14 cannot tell.
+pub(crate) fn is_unreadable(file: &File) -> bool {
+    // SAFETY: the mapped bytes are never accessed.
+    let mapping = unsafe { MmapOptions::new().map_copy_read_only(file) };
+    let populated = mapping.and_then(|mapping| mapping.advise(Advice::PopulateRead));
+    populated.is_err_and(|error| error.raw_os_error() == Some(libc::EFAULT))
 }
 
-/// Writes to standard error without a lock or an allocation.
-fn write_stderr(text: &str) {
-    let _ = rustix::io::write(rustix::stdio::stderr(), text.as_bytes());
+/// Makes the process restart, or else exit with a message, if a mapped page is unreadable.
+pub(crate) fn handle_unreadable_pages() {
+    let on_sigbus = || {
+        if repair::request_restart() {
+            thread::sleep(RESTART_TIMEOUT);
+        }
+        repair::print_fatal(repair::UNREADABLE_PAGE);
+        signal_exit();
+    };
+    // SAFETY: the handler only wakes a thread, sleeps, writes and exits, which is async-signal-safe.
+    // If registration fails, SIGBUS still terminates the process, only without a message.
+    let _ = unsafe { signal_hook_registry::register(libc::SIGBUS, on_sigbus) };
 }
 
 fn signal_exit() {

@@ -12,15 +12,18 @@ mod socket_file;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod uncached;
 
 pub(crate) use files::{
     DataDir, layout_of, parent_dir, resolve_wal_dir, separate_wal_dir, sync_dir,
 };
 pub(crate) use tls::{read_private_key, read_public_key};
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::future::Future;
 use std::io;
+use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -40,10 +43,11 @@ use quorate_shell::timer::with_timeout;
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
 use tokio::net::UnixStream;
 use tokio::runtime::Handle;
+use tokio::task::JoinError;
 use tokio::time::Sleep;
 use tracing::{Instrument as _, Span};
 
-use crate::logging;
+use crate::{logging, mmap, repair};
 use disk::DiskThread;
 use listener::{BoundListener, ListenerSet};
 use resolver::DnsResolver;
@@ -56,6 +60,9 @@ const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay before each snapshot chunk. Without it, a snapshot occupies a whole CPU, which triples
 /// the p99.9 write latency on two cores. The core enlarges the chunks if the snapshot falls behind.
 const SNAPSHOT_CHUNK_DELAY: Duration = Duration::from_millis(3);
+
+/// How long a task waits for the repair of a value that it needs, in seconds.
+const REPAIR_WAIT_S: u32 = 30;
 
 /// The operating system resources of one member.
 #[derive(Clone, Debug)]
@@ -168,6 +175,15 @@ pub(crate) fn wall_time() -> WallTime {
     WallTime::from_unix_nanos(i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX))
 }
 
+/// Returns the panic of a task that has met a damaged value. Any other panic is a bug, which the
+/// hook has printed.
+async fn damage_panic(error: JoinError) -> Box<dyn Any + Send> {
+    match error.try_into_panic() {
+        Ok(panic) if repair::damage_in(&*panic).is_some() => panic,
+        _ => std::future::pending().await,
+    }
+}
+
 impl Platform for TokioPlatform {
     type Stream = MaybeTlsStream;
     type Pending = IncomingConnection;
@@ -261,7 +277,28 @@ impl Platform for TokioPlatform {
         if matches!(task, Task::EncodePiece { .. }) {
             self.sleep(SNAPSHOT_CHUNK_DELAY).await;
         }
-        self.run_blocking(|| task.run()).await
+        let mut waited_s = 0;
+        loop {
+            let dir = DataDir::with_layout(self.layout, self.data_dir.to_path_buf())
+                .with_wal_dir(self.wal_dir.as_deref());
+            let attempt = task.clone();
+            let run = move || attempt.run_with_files(|path, len| dir.read_uncached(path, len));
+            let panic = match self.runtime.spawn_blocking(run).await {
+                Ok(result) => {
+                    // It may hold the last reference to a large state.
+                    mmap::drop_in_background(task);
+                    return result;
+                }
+                Err(error) => damage_panic(error).await,
+            };
+            match task {
+                _ if waited_s < REPAIR_WAIT_S => self.sleep(Duration::from_secs(1)).await,
+                // The member can do without these.
+                Task::HashKeys { .. } | Task::LayOut(_) => resume_unwind(panic),
+                _ => repair::restart(repair::damage_in(&*panic).unwrap_or_default()),
+            }
+            waited_s += 1;
+        }
     }
 
     fn run_blocking<T: Send + 'static>(
@@ -272,8 +309,7 @@ impl Platform for TokioPlatform {
         Box::pin(async {
             match handle.await {
                 Ok(result) => result,
-                // The closure panicked, which is a bug. The panic hook has printed the message.
-                Err(_) => std::future::pending().await,
+                Err(error) => resume_unwind(damage_panic(error).await),
             }
         })
     }

@@ -264,6 +264,7 @@ impl StateMachine for RecordedNode {
             recorder.input(now, &input);
         }
         self.node.handle(now, input, out);
+        crate::repair::observe(&out[before..]);
         if let Some(recorder) = &mut self.recorder {
             recorder.outputs(&out[before..]);
             // The recording would have to include the state that the member is about to fetch, so it

@@ -27,6 +27,7 @@ use crate::new_dir::nearest_dir;
 use crate::notify::ServiceManager;
 use crate::platform::{DataDir, TokioPlatform, layout_of, resolve_wal_dir};
 use crate::recording::{RecordedNode, RecordingToggle};
+use crate::repair;
 use crate::{console, fd_limit, memory, mmap, signals, start_log};
 
 /// One member in this process.
@@ -48,6 +49,7 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     let command_line = flags::command_line(&cli.settings);
     let recording = cli.settings.recording();
     let mut member = MemberRunner::new(&runtime, &config, command_line, &recording, None)?;
+    repair::enable(member.driver.damage_reporter());
     let manager = member.attach_service_manager();
     let recorders = vec![member.recording_toggle()];
     signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
@@ -213,7 +215,13 @@ impl MemberRunner {
     pub(crate) fn run(self, runtime: &Runtime) -> Exit {
         let span = self.span.unwrap_or_else(Span::none);
         let task = runtime.spawn(self.driver.run().instrument(span));
-        runtime.block_on(task).unwrap_or_else(|error| resume_unwind(error.into_panic()))
+        runtime.block_on(task).unwrap_or_else(|error| {
+            let panic = error.into_panic();
+            match repair::damage_in(&*panic) {
+                Some(cause) => repair::restart(cause),
+                None => resume_unwind(panic),
+            }
+        })
     }
 }
 

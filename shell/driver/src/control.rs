@@ -22,6 +22,19 @@ impl Stopper {
     }
 }
 
+/// Tells a node that a read has met a damaged value, so that the node repairs it.
+#[derive(Clone, Debug)]
+pub struct DamageReporter(pub(crate) mpsc::UnboundedSender<Input>);
+
+impl DamageReporter {
+    /// Reports the message of a panic. See [`Input::for_damaged_value`].
+    pub fn report(&self, panic_message: &str) {
+        if let Some(input) = Input::for_damaged_value(panic_message) {
+            let _ = self.0.send(input);
+        }
+    }
+}
+
 /// Detects whether the event loop of a node is hung.
 #[derive(Clone, Debug)]
 pub struct LivenessProbe {

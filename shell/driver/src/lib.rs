@@ -45,8 +45,9 @@ mod testing;
 pub mod timer;
 mod watch_channel;
 
-#[doc(hidden)]
 pub use crate::compat::root::*;
+#[doc(hidden)]
+pub use control::DamageReporter;
 pub use control::{LivenessProbe, Stopper};
 pub use dialer::Dialer;
 pub use discovery_service::DiscoveryFrontend;

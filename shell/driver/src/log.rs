@@ -9,6 +9,7 @@
 mod changes;
 mod corruption;
 mod names;
+mod repair;
 mod waiting;
 
 use quorate_core::base::id::MemberId;

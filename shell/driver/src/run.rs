@@ -22,6 +22,7 @@ use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
 use quorate_core::interface::{Exit, Input, Output};
 use quorate_core::node::Node;
 
+use crate::control::DamageReporter;
 use crate::control::LivenessProbe;
 use crate::mailbox::Mailbox;
 use crate::metrics::NodeMetrics;
@@ -152,6 +153,11 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
     /// Returns a handle that stops this node. It can be used from any thread.
     pub fn stopper(&self) -> Stopper {
         Stopper::new(self.mailbox.control.clone())
+    }
+
+    /// Returns a handle for a panic hook. It can be used from any thread.
+    pub fn damage_reporter(&self) -> DamageReporter {
+        DamageReporter(self.mailbox.control.clone())
     }
 
     /// Runs the node until it halts, then shuts down its tasks and closes its disk.

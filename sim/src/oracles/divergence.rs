@@ -2,7 +2,7 @@
 //! member does. Without a majority of equal digests, all members stay and report the mismatch.
 //!
 //! A member that is out of service serves no reads, gives up leadership and sends no snapshot. It
-//! is still out after a restart, and returns only once its state matches again.
+//! is still out after a restart. It then takes the leader's state, and returns once that matches.
 //!
 //! A diverged leader may copy its damage to followers by snapshot. They must not outvote a healthy
 //! member, and all must report the mismatch. Snapshots can also make all states equal before a check.
@@ -110,6 +110,7 @@ pub struct Divergence {
     /// Whether the member has restarted, and has not published a view since.
     is_restarting: bool,
     was_out: bool,
+    is_repairing: bool,
     /// Whether its last view was out of service. A snapshot from the leader can repair it.
     is_out: bool,
     /// The members to which the damage was copied.
@@ -126,6 +127,7 @@ impl Divergence {
             has_majority,
             is_restarting: false,
             was_out: false,
+            is_repairing: false,
             is_out: false,
             copies: BTreeSet::new(),
         }
@@ -134,6 +136,7 @@ impl Divergence {
     /// Records that the diverged member restarts.
     pub const fn on_restart(&mut self) {
         self.is_restarting = true;
+        self.is_repairing = true;
     }
 
     /// Checks a view that a member publishes.
@@ -199,8 +202,8 @@ impl Divergence {
         if self.is_restarting {
             return Some("the member has not restarted".to_owned());
         }
-        // A restart undoes the damage, unless a snapshot has saved it.
-        let differs = !self.was_out || self.damage.is_in(own);
+        // The restart must repair the member.
+        let differs = !self.was_out || self.damage.is_in(own) && !self.is_repairing;
         let is_out = differs && self.has_majority;
         if own.is_out_of_service() != is_out || own.ready == is_out {
             return Some(format!("the member differs: {differs}; it is ready: {}", own.ready));

@@ -9,8 +9,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::note::Note;
+use quorate_core::base::repair::RepairEvent;
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::boots::AckPosition;
 use quorate_core::state::cluster::identity::Introduction;
@@ -24,6 +26,8 @@ const NAME: &str = "old_copies";
 #[derive(Debug)]
 pub(super) struct OldCopies {
     members: Vec<CopyState>,
+    /// Whether the log on each host was ever wiped or discarded. No such loss goes undetected.
+    pub(super) has_lost_log: Vec<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -48,7 +52,10 @@ struct CopyState {
 
 impl OldCopies {
     pub(super) fn new(members: usize) -> Self {
-        Self { members: (0..members).map(|_| CopyState::default()).collect() }
+        Self {
+            members: (0..members).map(|_| CopyState::default()).collect(),
+            has_lost_log: vec![false; members],
+        }
     }
 
     pub(super) fn on_replace(&mut self, node: usize) {
@@ -57,10 +64,12 @@ impl OldCopies {
 
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
+        self.has_lost_log.swap(a, b);
     }
 
     pub(super) fn on_host_reset(&mut self, node: usize) {
         self.members[node] = CopyState::default();
+        self.has_lost_log[node] = false;
     }
 
     /// Records a restart. The member remembers its data loss only if it had persisted it.
@@ -125,12 +134,16 @@ impl OldCopies {
         let member = &mut self.members[node];
         match note {
             // `Behind` reports a data loss, and `BroughtBack` the recovery from it.
-            Note::Behind { cause } if !member.replaced => {
+            Note::Behind { cause } if !member.replaced && !self.has_lost_log[node] => {
                 let detail =
                     format!("reports an older copy, but its directory was never replaced: {cause}");
                 return Err(Violation::safety(NAME, node, detail));
             }
             Note::Behind { cause } => member.record_loss(cause.clone()),
+            Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::Reset { .. })) => {
+                self.has_lost_log[node] = true;
+                member.record_loss("it has discarded its log".to_owned());
+            }
             Note::BroughtBack => {
                 *member = CopyState {
                     replaced: member.replaced,

@@ -87,6 +87,12 @@ impl Oracles {
         self.incarnations.on_replace(node);
     }
 
+    /// Records the wipe of a learner that may join again. The leader may remember its progress.
+    pub(crate) fn on_early_wipe(&mut self, node: usize) {
+        self.on_host_reset(node);
+        self.old_copies.has_lost_log[node] = true;
+    }
+
     /// Records that two hosts swapped directories, and with them their durability obligations.
     pub fn on_swap(&mut self, a: usize, b: usize) {
         self.committed_log.on_swap(a, b);

@@ -5,6 +5,7 @@ use std::fmt;
 use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
+use quorate_core::base::repair::RepairEvent;
 use quorate_core::base::transfer::TransferDirection;
 use quorate_core::config::BoundsReached;
 use quorate_core::proto::log::Proposal;
@@ -236,8 +237,16 @@ counters! {
     transfers,
     /// Such reports with a failure.
     transfers_interrupted,
-    /// Running members that exited because one of their files was corrupt.
-    damage_exits,
+    /// Damaged files that a running member has replaced.
+    repairs,
+    /// Responses with records for a repair.
+    records_fetched,
+    /// Logs that were discarded for a repair.
+    log_resets,
+    /// Runs that ended with damage to the files of all members.
+    all_damaged,
+    /// Mapped values that were damaged under a running member.
+    values_damaged,
     /// Lost snapshots whose senders learned of the loss late.
     late_news,
     /// Leaders that reached the in-flight limit of a follower. This counter and the next ones count
@@ -418,6 +427,12 @@ impl Stats {
         match note {
             Note::BecameLeader { .. } => self.leaders += 1,
             Note::Joined => self.joined += 1,
+            Note::CorruptionCheck(CheckEvent::Repair(event)) => match event {
+                RepairEvent::Repaired { .. } => self.repairs += 1,
+                RepairEvent::Fetched { .. } => self.records_fetched += 1,
+                RepairEvent::Reset { .. } => self.log_resets += 1,
+                _ => {}
+            },
             Note::Behind { .. } => self.behind += 1,
             Note::BroughtBack => self.brought_back += 1,
             Note::AllQuorate => self.all_quorate += 1,

@@ -22,8 +22,10 @@ pub(crate) use faults::Injector;
 pub(crate) use interface::{FaultEvent, Hosts, PendingCrash, WorldParts};
 use membership::ChangeRequest;
 pub(crate) use membership::ChangeResult;
+use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
+use quorate_core::base::repair::RepairEvent;
 use quorate_core::base::url::Url;
 use quorate_core::interface::Exit;
 use triggers::Triggers;
@@ -191,7 +193,10 @@ impl HostState {
                 self.data_lost &= !self.recovered;
                 self.recovered = false;
             }
-            Note::Behind { .. } => self.mark_data_lost(),
+            Note::Behind { .. }
+            | Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::Reset { .. })) => {
+                self.mark_data_lost()
+            }
             // The member has recovered the data that it reported as lost with `Note::Behind`.
             Note::BroughtBack => self.recovered = true,
             Note::Applied { .. } | Note::SnapshotInstalled { .. } => self.formed = true,

@@ -95,6 +95,11 @@ problems! {
     CertificateExpiring = "certificate_expiring",
         "has a certificate that expires within a week",
         "replace the file; the member reads it by itself";
+    /// A file is missing or damaged, and not repaired yet.
+    DamagedFiles = "damaged_files",
+        "has damaged files, and is repairing them",
+        "check its disk. Its log names the files, and any keys without an intact copy; see \
+         docs/repair.md";
 }
 
 impl HealthProblem {
@@ -105,7 +110,10 @@ impl HealthProblem {
 
     /// Whether clients of the member get errors or timeouts.
     pub const fn blocks_clients(self) -> bool {
-        !matches!(self, Self::DataLost | Self::ClockSkew | Self::CertificateExpiring)
+        !matches!(
+            self,
+            Self::DataLost | Self::ClockSkew | Self::CertificateExpiring | Self::DamagedFiles
+        )
     }
 }
 
@@ -130,6 +138,10 @@ impl HealthVerdict {
             .with(HealthProblem::NoLeader, view.leader.is_none() || activity.is_leader_silent)
             .with(HealthProblem::Starting, !view.ready && !view.is_out_of_service())
             .with(HealthProblem::DataLost, activity.has_lost_data)
+            .with(
+                HealthProblem::DamagedFiles,
+                activity.has_damaged_files || view.stored_records().is_some(),
+            )
     }
 
     pub(crate) const fn with(self, problem: HealthProblem, is_present: bool) -> Self {
@@ -186,6 +198,8 @@ pub struct HealthReport {
     pub problems: HealthVerdict,
     /// The clock of each reachable peer, by its ID.
     pub clock_offsets_ms: BTreeMap<String, ClockOffset>,
+    /// The damaged files that the member has replaced since its start.
+    pub repairs: u64,
 }
 
 impl HealthReport {
@@ -202,6 +216,6 @@ impl HealthReport {
             .with(HealthProblem::ClockSkew, clocks.clone().any(|(_, offset)| offset.is_skewed()))
             .with(HealthProblem::CertificateExpiring, days.any(|days| days <= EXPIRY_WARNING_DAYS));
         let clock_offsets_ms = clocks.map(|(peer, offset)| (peer.to_string(), *offset)).collect();
-        Self { problems, clock_offsets_ms }
+        Self { problems, clock_offsets_ms, repairs: view.activity().repairs }
     }
 }

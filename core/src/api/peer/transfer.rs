@@ -5,6 +5,7 @@ use alloc::vec;
 
 use crate::base::http::{Reply, RequestHead, reply};
 use crate::interface::View;
+use crate::peer::records;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, TransferReport, requested_range};
 
 /// Reports this member's progress in fetching a checkpoint.
@@ -18,9 +19,18 @@ pub(super) fn status(view: &View) -> Reply {
 }
 
 /// Serves a chunk of the file `name`, but only to a follower to which the file was offered.
+/// Any member gets single [records].
 pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply, Reply> {
     let not_offered = || reply::text(404, "this file is not offered\n");
     let from = view.local_member().ok_or_else(not_offered)?.check_download(head)?;
+    if head.path == records::RECORDS_PATH && !view.is_out_of_service() {
+        let query = records::parse_query(&head.query);
+        let query = query.ok_or_else(|| reply::text(400, "the range of records is malformed\n"))?;
+        return Ok(match view.stored_records() {
+            Some(stored) => records::reply(stored.copies(query)),
+            None => records::reply(view.keys.copies(query)),
+        });
+    }
     let transfers = view.transfers();
     let offered = transfers.offered.as_ref().filter(|_| transfers.outgoing(from).is_some());
     let offered = offered.filter(|_| !view.is_out_of_service());

@@ -154,6 +154,7 @@ impl InitialWal {
             campaign: self.campaign,
             join_members: if self.joined { self.members } else { Vec::new() },
             join_version,
+            repairs: Default::default(),
         }
     }
 }

@@ -10,8 +10,8 @@ use crate::config::Config;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::SEGMENT_DIR;
 use crate::storage::disk_state::{JOIN_MEMBERS, RESERVE, ROOT, SNAP, WAL, find_file};
-use crate::storage::snap;
 use crate::storage::wal::end_marker::{self, EndMarker};
+use crate::storage::{roster, snap};
 
 /// The directories whose files can show that a member has had a log.
 pub(super) const TRACE_DIRS: [&str; 3] = [ROOT, SNAP, SEGMENT_DIR];
@@ -40,6 +40,7 @@ fn find_trace([root, snapshots, segments]: [&[DirEntry]; 3]) -> Option<Arc<str>>
     (marker.or(snapshot))
         .or_else(|| segment.map(|id| id.path().into()))
         .or_else(|| has_run.then(|| RESERVE.into()))
+        .or_else(|| find_file(root, roster::PATH).map(|_| roster::PATH.into()))
 }
 
 /// Checks a log whose files reach as far as `found`, given the listing of [`ROOT`]. `is_usable`

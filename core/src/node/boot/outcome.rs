@@ -40,6 +40,18 @@ pub(crate) struct BootOutcome {
     pub(crate) join_members: Vec<Member>,
     /// The cluster version at that time, if the cluster was migrating from etcd.
     pub(crate) join_version: Option<Version>,
+    pub(crate) repairs: BootRepairs,
+}
+
+/// The repairs that a start has begun.
+#[derive(Debug, Default)]
+pub(crate) struct BootRepairs {
+    /// The files that the running member must replace.
+    pub(crate) damaged: Vec<checkpoint::StoredFile>,
+    /// How often this start has discarded the log.
+    pub(crate) resets: u64,
+    /// Whether the log was discarded, so that only `join_members` has the current members.
+    pub(crate) is_restoring: bool,
 }
 
 /// A snapshot that was read from disk.

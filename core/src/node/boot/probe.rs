@@ -15,6 +15,7 @@ use crate::base::error::Refusal;
 use crate::config::Config;
 use crate::storage::disk_state::{self, DiskState, ROOT, WAL};
 use crate::storage::etcd_files::{self, FIRST_SEGMENT, IMPORTING, Listings, MEMBER};
+use crate::storage::roster;
 use crate::storage::wal::location;
 
 /// What a data directory holds.
@@ -149,6 +150,15 @@ impl DirProbe {
         let etcd = if let DiskState::Etcd(entries) = &state { entries.as_slice() } else { &[] };
         let is_resuming = etcd.iter().any(|entry| entry == IMPORTING);
         let wal_dir = &config.storage.wal_dir;
+        // Peers can restore a lost log. Without its lock, `-wal-dir` is probably not mounted.
+        let has = |dir, path| disk_state::find_file(self.listing(dir), path).is_some();
+        let is_in_place = match &file {
+            None => wal_dir.is_none(),
+            Some(file) => location::decode(file).ok() == *wal_dir && has(WAL, disk_state::LOG_LOCK),
+        };
+        if state == DiskState::Empty && is_in_place && has(ROOT, roster::PATH) {
+            return Ok(ProbeResult::Dir(DiskState::Member));
+        }
         // A takeover records the location after it has renamed etcd's segments, and before it writes
         // its own.
         let owns_wal = match file {

@@ -8,7 +8,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{BootOutcome, Listing, RestoredSnapshot, list_dir, lost_files, read_file, refusals};
+use super::{
+    BootOutcome, BootRepairs, Listing, RestoredSnapshot, list_dir, lost_files, read_file, refusals,
+};
 use crate::base::disk::{DirEntry, DiskError, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{LogId, LogOwner};
@@ -20,9 +22,9 @@ use crate::state::cluster::identity::Identity;
 use crate::state::cluster::version::Version;
 use crate::state::entry::command::ClockUpdate;
 use crate::state::v2::store::{Command, LeaderClock};
-use crate::state::v3::keyspace::segment::SegmentId;
+use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
 use crate::storage::checkpoint::{
-    self, CheckpointIo, Completion, SegmentError, SegmentFiles, SegmentVerifier,
+    self, CheckpointIo, Completion, SegmentError, SegmentFiles, SegmentVerifier, StoredFile,
 };
 use crate::storage::disk_state::{JOIN_MEMBERS, ROOT};
 use crate::storage::join_members;
@@ -39,6 +41,24 @@ pub(super) struct MemberLoader {
     /// The member list that was saved when this member joined. Empty if there is no such file.
     join_file: (Ticket, Option<Bytes>),
     step: Option<LoadStep>,
+    pub(super) rebuilt: RebuiltSegments,
+    /// The newest intact snapshot file that lists a damaged segment.
+    pub(super) incomplete: Option<LogId>,
+    /// Whether a read has failed for a reason that says nothing about the file.
+    has_read_error: bool,
+}
+
+/// The segments that stand in for the damaged ones of a snapshot.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RebuiltSegments {
+    pub(super) snapshot: Option<LogId>,
+    pub(super) segments: BTreeMap<SegmentId, EncodedSegment>,
+}
+
+impl RebuiltSegments {
+    fn get(&self, snapshot: LogId, id: SegmentId) -> Option<&EncodedSegment> {
+        self.segments.get(&id).filter(|_| self.snapshot == Some(snapshot))
+    }
 }
 
 #[derive(Debug)]
@@ -97,6 +117,7 @@ pub(super) struct LoadedMember {
     pub(super) join_members: Vec<Member>,
     join_version: Option<Version>,
     pub(super) notes: Vec<Note>,
+    pub(super) repairs: BootRepairs,
 }
 
 impl LoadedMember {
@@ -116,6 +137,7 @@ impl LoadedMember {
             campaign: false,
             join_members: self.join_members,
             join_version: self.join_version,
+            repairs: self.repairs,
         }
     }
 }
@@ -128,6 +150,9 @@ impl MemberLoader {
                 .map(|dir| list_dir(dir, ops)),
             join_file: (read_file(JOIN_MEMBERS.into(), ops), None),
             step: None,
+            rebuilt: RebuiltSegments::default(),
+            incomplete: None,
+            has_read_error: false,
         }
     }
 
@@ -148,6 +173,7 @@ impl MemberLoader {
                     Err(SegmentError::Damaged(id)) => {
                         found.damaged.insert(id);
                         found.incomplete.push(snapshot.last);
+                        self.incomplete.get_or_insert(snapshot.last);
                         self.read_snapshot(found, io.disk_ops())
                     }
                 }
@@ -163,7 +189,15 @@ impl MemberLoader {
         }
     }
 
-    fn read_refusal(&self, error: &DiskError) -> Refusal {
+    /// Whether the error of [`handle`](Self::handle) is about missing or damaged data.
+    pub(super) fn is_damage(&self, refusal: &Refusal) -> bool {
+        !self.has_read_error && refusal.corruption_hint_index().is_some()
+    }
+
+    fn read_refusal(&mut self, error: &DiskError) -> Refusal {
+        // The other large files are mapped, so only the log reports a bad sector here.
+        self.has_read_error =
+            error.kind != DiskErrorKind::Other || !matches!(self.step, Some(LoadStep::Log(..)));
         if error.kind.is_resource_exhausted() {
             return refusals::disk(&self.config.data_dir, error);
         }
@@ -216,7 +250,9 @@ impl MemberLoader {
                     return self.read_snapshot(found, ops);
                 };
                 let mut verifier = SegmentVerifier::default();
-                verifier.add(checkpoint::listed_segments(&snapshot.data), io);
+                let listed = checkpoint::listed_segments(&snapshot.data).into_iter();
+                verifier
+                    .add(listed.filter(|id| self.rebuilt.get(snapshot.last, *id).is_none()), io);
                 self.verify(verifier, snapshot, found, io.disk_ops())
             }
             (Some(LoadStep::Fallback(ticket, found)), OpOutput::Bytes(bytes))
@@ -235,14 +271,16 @@ impl MemberLoader {
 
     /// Starts reading the WAL, once all listings have arrived.
     fn start_replay(&mut self, ops: &mut DiskOps) -> Result<(), Refusal> {
-        if let [(_, Some(segments)), (_, Some(snapshots)), (_, Some(_)), (_, Some(_))] =
+        if let [(_, Some(segments)), (_, Some(snapshots)), (_, Some(others)), (_, Some(root))] =
             &self.listings
             && self.join_file.1.is_some()
         {
             // Skipping old segments pays off only if `-max-wals` retains them.
             let from = snap::oldest_needed(snapshots).filter(|_| self.config.storage.segments > 0);
-            let replay = WalReader::new(segments)?.skip_to(from.unwrap_or_default());
-            // A member has at least one segment: without any, this would not be a restart.
+            let replay = WalReader::open(segments, true)?.skip_to(from.unwrap_or_default());
+            if replay.is_empty() {
+                lost_files::check_unused(&self.config, [root, snapshots, others])?;
+            }
             let loaded = self.read_log(replay, ops)?;
             assert!(loaded.is_none(), "a log is read before its member is restored");
         }
@@ -338,13 +376,26 @@ impl MemberLoader {
             &incomplete,
         );
         lost_files::check_end(&self.config, root, recovered.end(), choice.is_ok())?;
-        let choice = choice.map_err(|refusal| with_corrupt_segments(refusal, &damaged))?;
+        let choice = choice.map_err(|refusal| match recovered.damage().last() {
+            Some((_, cause)) if damaged.is_empty() => cause.clone(),
+            _ => with_corrupt_segments(refusal, &damaged),
+        })?;
         let skipped = choice.skipped.iter().map(|id| Note::SnapshotSkipped { last: *id });
         let causes = damaged.iter().map(|id| Note::SegmentDamaged { path: id.path() });
         let mut notes: Vec<Note> = causes.chain(skipped).collect();
         let base = choice.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
-        let mut snapshot =
-            choice.snapshot.map(|file| restore_state(file, &segments)).transpose()?;
+        let rebuilt = self.rebuilt.segments.iter().filter(|_| self.rebuilt.snapshot == Some(base));
+        let rebuilt = rebuilt.flat_map(|(old, new)| [*old, new.id]);
+        let logs = recovered.damage().iter().map(|(path, _)| StoredFile::Log((**path).into()));
+        let unreadable = choice.skipped.iter().filter(|id| !incomplete.contains(id));
+        let damaged: Vec<_> = (damaged.into_iter().chain(rebuilt).map(StoredFile::Segment))
+            .chain(unreadable.copied().map(StoredFile::Snapshot))
+            .chain(logs)
+            .collect();
+        let mut snapshot = choice
+            .snapshot
+            .map(|file| restore_state(file, &segments, &self.rebuilt))
+            .transpose()?;
         let lacks_clock = |restored: &&mut RestoredSnapshot| {
             let store = &restored.content.state.store;
             store.has_ttl() && store.leader_clock() == LeaderClock::default()
@@ -369,7 +420,7 @@ impl MemberLoader {
         let catalog = snapshot.as_ref().and_then(|restored| restored.content.catalog.as_ref());
         let mut segments = SegmentFiles::new(segment_files, catalog, ops);
         segments.set_previous(fallback);
-        if !choice.skipped.is_empty() {
+        if !choice.skipped.is_empty() || self.rebuilt.snapshot == Some(base) {
             segments.keep_all();
         }
         let log = Log::new(base, entries);
@@ -389,6 +440,7 @@ impl MemberLoader {
             join_members,
             join_version: self.join_file.1.as_deref().and_then(join_members::version),
             notes,
+            repairs: BootRepairs { damaged, ..BootRepairs::default() },
         };
         Ok(LoadResult::Member(Box::new(loaded)))
     }
@@ -441,8 +493,13 @@ fn with_corrupt_segments(mut refusal: Refusal, damaged: &BTreeSet<SegmentId>) ->
 fn restore_state(
     snapshot: Snapshot,
     segments: &BTreeMap<SegmentId, Bytes>,
+    rebuilt: &RebuiltSegments,
 ) -> Result<RestoredSnapshot, Refusal> {
-    let content = checkpoint::load(&snapshot.data, segments).map_err(|cause| {
+    let find = |id| match rebuilt.get(snapshot.last, id) {
+        Some(segment) => Some((segment.id, &segment.bytes)),
+        None => Some((id, segments.get(&id)?)),
+    };
+    let content = checkpoint::load_with(&snapshot.data, find).map_err(|cause| {
         Refusal::new(format!(
             "the snapshot at entry {} cannot be read: {cause}",
             snapshot.last.index

@@ -12,7 +12,7 @@ use super::join::{ClusterJoin, JoinInfo};
 use super::list_check::ListCheck;
 use super::new_cluster::{ClusterParams, NewCluster};
 use super::probe::DirProbe;
-use super::restore::MemberLoader;
+use super::recovery::Recovery;
 use super::srv::SrvSearch;
 use super::takeover::{SourceReader, Takeover, TakeoverPlan};
 use crate::base::disk::{AtomicWrite, Ticket};
@@ -55,9 +55,9 @@ pub(super) enum BootStage {
     /// Records the members of the cluster that this member joins.
     WritingJoinedMembers(AtomicWrite, Identity, JoinInfo),
     CreatingLog(Box<InitialWal>),
-    ReadingOrigin(Ticket),
+    ReadingOrigin(Ticket, Identity),
     /// An ordinary restart: loads the snapshot and the WAL.
-    Loading(Box<MemberLoader>),
+    Loading(Box<Recovery>),
     /// Queries the peers, then rewrites the log for `-force-new-cluster`.
     Forcing(Box<ForceNewCluster>),
     /// The boot sequence has a result, or was refused.
@@ -97,6 +97,7 @@ impl BootStage {
             Self::Idle => Some(Instant::default()),
             Self::Forming(_, forming) => forming.deadline(),
             Self::Forcing(forcing) => forcing.deadline(),
+            Self::Loading(recovery) => recovery.deadline(),
             Self::RequestingMemberAdd(enroll) => enroll.deadline(),
             Self::Joining(join) => join.deadline(),
             Self::Discovering(discovering) => discovering.deadline(),
@@ -114,6 +115,7 @@ impl BootStage {
             Self::Joining(join) => join.local_ids(),
             Self::WritingJoinedMembers(_, _, joined) => Some(joined.owner),
             Self::CreatingLog(initial_wal) => Some(initial_wal.owner),
+            Self::Loading(recovery) => recovery.local_ids(),
             _ => None,
         }
     }
@@ -126,6 +128,7 @@ impl BootStage {
             }
             Self::WritingJoinedMembers(_, _, joined) => joined.members.clone(),
             Self::CreatingLog(initial_wal) => initial_wal.members.clone(),
+            Self::Loading(recovery) => recovery.members(),
             _ => Vec::new(),
         }
     }

@@ -151,8 +151,8 @@ impl Boot {
             (path, None) => {
                 BootStage::ReadingIdentity(read_file(disk_state::IDENTITY.into(), fx.ops), path)
             }
-            (BootPath::Restart, Some(_)) => {
-                BootStage::ReadingOrigin(read_file(origin::PATH.into(), fx.ops))
+            (BootPath::Restart, Some(identity)) => {
+                BootStage::ReadingOrigin(read_file(origin::PATH.into(), fx.ops), identity)
             }
             (BootPath::Form(cluster), Some(identity)) => self.form(now, cluster, identity, fx),
             (BootPath::Join(joined), Some(identity)) => {

@@ -1,5 +1,6 @@
 //! The context that all parts of a replica borrow: Raft, the replicated state, and pending output.
 
+mod damage;
 mod gate;
 mod leadership;
 mod migration;
@@ -60,6 +61,9 @@ pub(crate) struct Context {
     /// Which internal limits this member has reached, apart from Raft's.
     pub(super) bounds_reached: BoundsReached,
     pub(super) activity: Activity,
+    pub(super) damage: damage::DamagedFiles,
+    /// Whether the leader is restoring a discarded log, whose membership is outdated until then.
+    pub(super) is_restoring: bool,
     /// The activity in the last view.
     published_activity: Activity,
     /// Whether readers need a new view.
@@ -130,6 +134,8 @@ impl Context {
             bounds_reached: BoundsReached::default(),
             activity: Activity::default(),
             published_activity: Activity::default(),
+            damage: Default::default(),
+            is_restoring: false,
             view_dirty: true,
             replies: Vec::new(),
             exit: None,
@@ -171,7 +177,11 @@ impl Context {
     pub(super) fn members(&self) -> &Arc<Cluster> {
         let cluster = &self.state.cluster;
         let is_listed = cluster.members.contains_key(&self.owner.member) || self.is_removed();
-        if is_listed || self.join_members.members.is_empty() { cluster } else { &self.join_members }
+        if is_listed && !self.is_restoring || self.join_members.members.is_empty() {
+            cluster
+        } else {
+            &self.join_members
+        }
     }
 
     pub(super) fn other_members(&self) -> impl Iterator<Item = &Member> {
@@ -183,7 +193,7 @@ impl Context {
     }
 
     pub(super) fn is_only_voter(&self) -> bool {
-        self.raft.conf().voters.iter().eq([&self.owner.member])
+        !self.is_restoring && self.raft.conf().voters.iter().eq([&self.owner.member])
     }
 
     /// Whether this member leads, and has applied all entries of earlier terms.
@@ -260,13 +270,6 @@ impl Context {
     pub(super) fn exit_on_disk_error(&mut self, context: &str, error: &DiskError) {
         let refusal = Refusal::new(format!("{context}: {}", error.message))
             .hint("only durable writes were acknowledged; check the disk, then start again");
-        self.exit = Some(Exit::Fault(refusal));
-    }
-
-    /// Exits the process, because a file that clients may be reading is corrupt.
-    pub(super) fn exit_on_corruption(&mut self, path: &str) {
-        let refusal = Refusal::new(format!("{path} is missing or damaged"))
-            .hint("check the disk, then start again: a start verifies every file");
         self.exit = Some(Exit::Fault(refusal));
     }
 }

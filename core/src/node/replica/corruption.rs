@@ -92,6 +92,11 @@ impl CorruptionDetector {
         self.quarantine.cause().is_some()
     }
 
+    /// Whether the next start would know that too.
+    pub(super) fn is_durably_out_of_service(&self) -> bool {
+        self.is_out_of_service() && self.quarantine.is_durable()
+    }
+
     /// The status, for the view.
     pub(super) fn status(&self) -> Arc<CorruptionStatus> {
         self.status.clone()

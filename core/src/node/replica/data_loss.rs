@@ -105,6 +105,11 @@ impl DataLossDetector {
         matches!(self.file, IdentityFile::Dirty).then_some(self.retry_at)
     }
 
+    /// Writes the file again, because it is damaged.
+    pub(super) fn rewrite(&mut self) {
+        self.set_identity(self.identity);
+    }
+
     fn set_identity(&mut self, identity: Identity) {
         self.identity = identity;
         if !matches!(self.file, IdentityFile::Writing(..)) {
@@ -165,7 +170,12 @@ impl DataLossDetector {
                 Integrity::Sound
             }
             true => {
-                let cause = "it stopped before the leader had restored it".into();
+                let cause = if cx.is_restoring {
+                    "a repair has discarded its log"
+                } else {
+                    "it stopped before the leader had restored it"
+                };
+                let cause = cause.into();
                 fx.log(Note::Behind { cause });
                 Integrity::Behind
             }
@@ -236,6 +246,7 @@ impl DataLossDetector {
         self.set_identity(Identity { behind: false, boots, ..identity });
         self.baseline = AckPosition::from_log(cx.raft.term(), cx.raft.log().last());
         self.sent_acks.clear();
+        cx.is_restoring = false;
         cx.raft.set_integrity(cx.now, Integrity::Sound);
         fx.log(Note::BroughtBack);
     }

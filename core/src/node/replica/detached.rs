@@ -2,7 +2,8 @@
 //!
 //! Its memory and its mapped files may be the last copy of the data. If it exited, a supervisor
 //! would restart it on an empty directory. So it keeps its last view, from which the driver serves
-//! backups. It writes nothing, and its peers see it as down.
+//! backups. It writes nothing, and its peers see it as down. If only the log is gone, they can
+//! [repair](super::repair::restart) it.
 
 use alloc::vec::Vec;
 
@@ -59,6 +60,7 @@ impl Replica {
     pub(super) fn handle_detached(&mut self, input: Input, fx: &mut Effects<'_>) {
         match input {
             Input::Wake => {
+                self.repair.restart.advance(&self.cx, self.cx.activity.is_directory_lost, fx);
                 self.publish_view(fx);
                 fx.out.append(&mut self.cx.replies);
                 // An operator may have asked for a stop before the loss was noticed.
@@ -75,6 +77,8 @@ impl Replica {
             Input::Disk(done) if self.deferred_exit.is_some() => {
                 self.handle_listing(&done, fx);
             }
+            Input::Disk(done) => drop(self.repair.restart.handle_listing(&self.cx, &done)),
+            Input::Http { call, result } => self.repair.restart.handle_response(call, &result, fx),
             Input::Stop => self.cx.exit = Some(self.lifecycle.stop.exit()),
             _ => {}
         }

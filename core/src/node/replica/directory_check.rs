@@ -44,6 +44,10 @@ impl DirectoryCheck {
         Self { due: now, pending: Vec::new(), last_active: None, stores_files }
     }
 
+    pub(super) fn stores_files(&self) -> bool {
+        self.stores_files == Some(true)
+    }
+
     pub(super) const fn is_idle(&self) -> bool {
         self.pending.is_empty()
     }

@@ -152,6 +152,17 @@ impl DurableLog {
         self.wal.free_space(ops);
     }
 
+    /// Stops writing to a damaged file, and removes it once it is obsolete. Returns whether it is
+    /// still part of the log.
+    pub(super) fn retire_file(&mut self, path: &str, ops: &mut DiskOps) -> bool {
+        if self.wal.active_file().is_some_and(|(active, _)| *active == *path) {
+            self.wal.rotate(ops);
+        } else if !self.is_full() {
+            self.wal.free_space(ops);
+        }
+        self.wal.retains(path)
+    }
+
     pub(super) fn is_full(&self) -> bool {
         self.wal.space_error().is_some()
     }

@@ -16,6 +16,7 @@ use crate::interface::{Effects, Input, LinkEvent, Output, Request, Response, Tas
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::raft::{Body, Message};
 use crate::state::cluster::identity::Introduction;
+use crate::storage::checkpoint::StoredFile;
 use crate::storage::checkpoint::{Completion, ResultKind};
 use crate::storage::wal::WalEvent;
 
@@ -40,7 +41,10 @@ impl Replica {
             Input::Gone { id } => self.clients.cancel(id),
             Input::Disk(done) => {
                 self.log.latency.record_progress(now.mono);
-                if !self.handle_listing(&done, fx) {
+                if !self.repair.scrubber.handle_listing(cx, &done)
+                    && !self.repair.restart.handle_listing(cx, &done)
+                    && !self.handle_listing(&done, fx)
+                {
                     self.handle_disk(&done, fx);
                     self.defer_exit(&done, fx);
                 }
@@ -50,6 +54,8 @@ impl Replica {
                 self.snapshots.handle_report(cx, call, &result, fx);
                 self.snapshots.handle_chunk(cx, &mut self.log, call, &result, fx);
                 self.origin.handle_response(cx, call, &result);
+                self.repair.values.handle_response(cx, call, &result, fx);
+                self.repair.restart.handle_response(call, &result, fx);
                 self.leases.handle_response(cx, call, &result);
                 self.clients.promotions.handle_response(cx, call, &result);
                 self.clients.conf_changes.handle_response(cx, call, &result);
@@ -231,6 +237,7 @@ impl Replica {
                 }
             }
             SmallFile::Origin => self.origin.handle_written(cx, done),
+            SmallFile::Roster => self.repair.roster.handle_written(cx, done),
             SmallFile::RootReset => self.lifecycle.root_reset.handle_read(cx.now, done, fx),
             SmallFile::Quarantine => self.corruption.handle_file(cx, done, fx),
             SmallFile::UnconfirmedCopy => self.corruption.origin.handle_read(done),
@@ -256,6 +263,15 @@ impl Replica {
                 ResultKind::Hashed(progress) => {
                     self.corruption.handle_hashed(cx, call, progress, fx);
                 }
+                ResultKind::Scrubbed(damage) => {
+                    self.repair.scrubber.handle_verified(cx.now, call, damage);
+                }
+                ResultKind::FoundDamagedValues(found) => {
+                    self.repair.values.handle_scanned(cx, found, fx);
+                }
+                ResultKind::RestoredValues => self.repair.values.is_restoring = false,
+                ResultKind::ReadFailed(Some(id)) => cx.damage.report(StoredFile::Segment(id)),
+                ResultKind::ReadFailed(None) => cx.damage.needs_scan = true,
                 outcome => self.advance_snapshots(Completion::Work(call, &outcome), fx),
             },
             TaskResult::HashedKeys(Ok(hash)) => {

@@ -106,10 +106,16 @@ impl OriginCheck {
         self.write_due
     }
 
-    /// Starts to write the file, if that is due. The origin changes at most once in a process, so
-    /// no other write is in flight.
+    /// Writes the file again, because it is damaged.
+    pub(super) const fn rewrite(&mut self, now: Instant) {
+        self.write_due = Some(now);
+    }
+
+    /// Starts to write the file, if that is due.
     pub(super) fn write(&mut self, cx: &Context, files: &mut SmallFiles, ops: &mut DiskOps) {
-        if self.write_due.take_if(|due| *due <= cx.now).is_some() {
+        if !files.is_busy(SmallFile::Origin)
+            && self.write_due.take_if(|due| *due <= cx.now).is_some()
+        {
             files.track(SmallFile::Origin, cx.origin.write(ops));
         }
     }

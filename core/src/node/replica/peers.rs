@@ -221,6 +221,11 @@ impl KnownPeers {
         }
     }
 
+    /// Writes the file again, because it is damaged.
+    pub(super) const fn rewrite(&mut self, now: Instant) {
+        self.write_due = Some(now);
+    }
+
     fn record_ack(&mut self, now: Instant, peer: MemberId, acked: AckPosition) {
         if self.known.get(&peer).is_some_and(|known| known.past.acked < acked) {
             self.update(now, peer, |past| past.acked = acked);
@@ -415,7 +420,7 @@ fn is_from_earlier_cluster(cx: &Context, intro: Introduction) -> bool {
     let may_be_older_copy = intro.nonce.is_some()
         && intro.nonce == cluster.nonce
         && !matches!(cx.origin.kind, OriginKind::Forced { .. });
-    !may_be_older_copy && cluster.members.keys().eq([&cx.owner.member])
+    !may_be_older_copy && !cx.is_restoring && cluster.members.keys().eq([&cx.owner.member])
 }
 
 fn last_boot(boots: Option<BootHistory>) -> Boot {

@@ -34,6 +34,8 @@ pub(super) enum SmallFile {
     Origin,
     /// Whether the state is an unconfirmed copy of a leader's.
     UnconfirmedCopy,
+    /// The peers that can repair this member.
+    Roster,
 }
 
 /// The meaning of a disk result for the small files.

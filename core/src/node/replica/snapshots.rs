@@ -9,6 +9,7 @@
 //! for recovery only once its *mark*, a record in the WAL, is durable.
 
 mod convert;
+mod damage;
 mod download;
 mod etcd_upload;
 mod install;
@@ -405,6 +406,9 @@ impl Snapshots {
             return;
         }
         self.job = SnapshotJob::Idle;
+        if self.dir.kept().last() == Some(&last) {
+            self.files.keep_fallback();
+        }
         self.dir.on_mark_durable(last, fx.ops);
         let catalog = self.newest.as_ref().and_then(|newest| newest.catalog.as_deref());
         self.files.on_mark_durable(catalog, fx.ops);

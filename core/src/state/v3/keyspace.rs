@@ -36,6 +36,7 @@
 mod builder;
 mod change;
 mod compaction;
+pub(crate) mod copies;
 mod cost;
 mod digest;
 mod encode;

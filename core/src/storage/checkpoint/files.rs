@@ -108,6 +108,16 @@ impl SegmentFiles {
         self.newest.clear();
     }
 
+    /// Retains the previous checkpoint at the next mark, which only replaces the last one.
+    pub(crate) fn keep_fallback(&mut self) {
+        self.newest.extend(&self.previous);
+    }
+
+    /// Returns the existing segments of the last two checkpoints, and their sizes.
+    pub(crate) fn listed(&self) -> impl Iterator<Item = (SegmentId, u64)> {
+        self.present.iter().map(|(id, len)| (*id, *len)).filter(|(id, _)| self.is_listed(*id))
+    }
+
     /// Records that a snapshot's mark is durable, and removes the segments that are now unneeded.
     pub(crate) fn on_mark_durable(&mut self, catalog: Option<&Catalog>, ops: &mut DiskOps) {
         if planted!(RemoveFallbackSegments) {

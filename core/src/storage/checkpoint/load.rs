@@ -9,8 +9,8 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
+use crate::state::v3::keyspace::DroppedRecord;
 use crate::state::v3::keyspace::segment::{SegmentId, SegmentLoader};
-use crate::state::v3::keyspace::{DroppedRecord, RecordId};
 use crate::storage::catalog::{Catalog, Manifest, SegmentInfo};
 use crate::storage::dump::{self, StateSnapshot};
 use crate::storage::error::{DecodeError, corrupt};
@@ -63,7 +63,7 @@ pub(crate) fn load_with<'a>(
         let segment = SegmentInfo {
             id,
             len,
-            last: RecordId { revision: listed.last_revision, sub: listed.last_sub },
+            last: listed.last(),
             live_records: listed.live_records,
             dropped: listed.dropped,
             garbage: listed.garbage.min(len),

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::load::listed_segments;
-use crate::state::v3::keyspace::RecordId;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::state::v3::keyspace::segment::salvage::{CheckedSegment, RecordDamage, SalvageLoader};
 use crate::storage::catalog::{Manifest, decode_record_ids};
@@ -33,7 +32,7 @@ pub(crate) fn load(
     for listed in manifest.segments {
         let id = NonZeroU64::new(listed.id).ok_or_else(|| corrupt("a segment has no ID"))?;
         let segment = segments.get(&SegmentId(id)).unwrap_or(&missing);
-        let last = RecordId { revision: listed.last_revision, sub: listed.last_sub };
+        let last = listed.last();
         let dropped = decode_record_ids(&listed.dropped);
         loader.add(segment, last, listed.live_records, &dropped);
         progress(segment.file.len() as u64);

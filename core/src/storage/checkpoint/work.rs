@@ -10,11 +10,15 @@ use core::ops::Range;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::records::decode_page;
+use super::scrub::StoredFile;
 use super::{CheckpointLimits, LoadedSnapshot, load};
+use crate::base::disk::DiskError;
 use crate::state::digest::{StateDigest, StateHasher};
 use crate::state::entry::redactor::Redactor;
+use crate::state::v3::keyspace::copies::DamagedValues;
 use crate::state::v3::keyspace::segment::{self, EncodedSegment, SegmentId};
-use crate::state::v3::keyspace::{DroppedRecord, KeyRows, KeyspaceImage};
+use crate::state::v3::keyspace::{DAMAGED_VALUE, DroppedRecord, KeyRows, KeyspaceImage, RecordId};
 use crate::storage::catalog::{Catalog, SegmentInfo};
 use crate::storage::dump::StateSnapshot;
 use crate::storage::error::{DecodeError, corrupt};
@@ -42,20 +46,54 @@ pub(crate) enum TaskKind {
         sizes: CheckpointLimits,
     },
     /// Encodes the next segment of new records.
-    Encode { rows: PendingRows, bytes: u64 },
+    Encode {
+        rows: PendingRows,
+        bytes: u64,
+    },
     /// Merges the live records of several segments into one.
     Merge(Vec<(SegmentInfo, Bytes)>),
     /// Verifies a segment. If it is intact, the keyspace `relocates` reads its long values from the
     /// segment from then on, instead of from the heap.
-    Verify { id: SegmentId, segment: Bytes, relocates: Option<KeyspaceImage> },
+    Verify {
+        id: SegmentId,
+        segment: Bytes,
+        relocates: Option<KeyspaceImage>,
+    },
     /// Verifies a snapshot file.
     VerifySnapshot(Bytes),
     /// Verifies and loads a snapshot file whose segments are already verified.
-    Load { file: Bytes, segments: BTreeMap<SegmentId, Bytes> },
+    Load {
+        file: Bytes,
+        segments: BTreeMap<SegmentId, Bytes>,
+    },
     /// Continues to compute the digest of a state.
     Hash(PendingHash),
     /// Builds the state from a snapshot of etcd.
-    Convert { snapshot: ReceivedSnapshot, database: Bytes },
+    Convert {
+        snapshot: ReceivedSnapshot,
+        database: Bytes,
+    },
+    /// Reads and verifies a file. A log file is durable up to the offset `durable`.
+    Scrub {
+        file: StoredFile,
+        durable: u64,
+    },
+    FindDamagedValues {
+        keys: KeyspaceImage,
+        suspects: BTreeMap<SegmentId, u64>,
+    },
+    /// Replaces damaged values by the copies in a peer's response.
+    RestoreValues {
+        keys: KeyspaceImage,
+        page: Bytes,
+    },
+    /// Encodes the records of the damaged segment `id` from memory.
+    Reencode {
+        keys: KeyspaceImage,
+        id: SegmentId,
+        first: RecordId,
+        last: RecordId,
+    },
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -76,6 +114,12 @@ pub(crate) enum ResultKind {
     Converted(Result<StateSnapshot, ConversionError>),
     /// An input of a merge was damaged after its verification.
     Damaged(SegmentId),
+    /// If the file is damaged: the length that it has at most.
+    Scrubbed(Option<u64>),
+    FoundDamagedValues(DamagedValues),
+    RestoredValues,
+    /// A reader has met a damaged value in this segment, or in a snapshot file.
+    ReadFailed(Option<SegmentId>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -109,6 +153,19 @@ impl CheckpointTask {
     /// Computes the result.
     pub fn run(self) -> CheckpointResult {
         CheckpointResult(Box::new(self.0.run()))
+    }
+
+    pub(crate) fn run_with_files(
+        self,
+        read: impl FnOnce(&str, u64) -> Result<Bytes, DiskError>,
+    ) -> CheckpointResult {
+        let TaskKind::Scrub { file, durable } = &*self.0 else { return self.run() };
+        let len = if matches!(file, StoredFile::Log(_)) { *durable } else { u64::MAX };
+        let content = read(&file.path(), len);
+        let len = content.as_ref().map_or(u64::MAX, |content| content.len() as u64);
+        CheckpointResult(Box::new(ResultKind::Scrubbed(
+            file.is_damaged(*durable, content).then_some(len),
+        )))
     }
 
     /// Whether this task begins a checkpoint, and so captures the current state.
@@ -166,6 +223,21 @@ impl TaskKind {
             Self::Convert { snapshot, database } => {
                 ResultKind::Converted(snapshot.into_state(&database))
             }
+            // The driver gives tasks no access to files.
+            Self::Scrub { .. } => ResultKind::Scrubbed(None),
+            Self::FindDamagedValues { keys, suspects } => {
+                ResultKind::FoundDamagedValues(keys.damaged_values(&suspects))
+            }
+            Self::RestoreValues { keys, page } => {
+                keys.restore_values(decode_page(&page));
+                ResultKind::RestoredValues
+            }
+            Self::Reencode { keys, id, first, last } => {
+                match segment::encode_between(&keys, first, last) {
+                    None => ResultKind::Damaged(id),
+                    segment => ResultKind::Encoded { segment, rest: PendingRows::default() },
+                }
+            }
             Self::Hash(mut pending) => {
                 let digest = pending.hasher.as_mut().and_then(|it| it.step(HASH_STEP_BYTES));
                 ResultKind::Hashed(digest.map_or(HashProgress::Paused(pending), HashProgress::Done))
@@ -175,6 +247,11 @@ impl TaskKind {
 }
 
 impl CheckpointResult {
+    pub(crate) fn for_damaged_value(panic_message: &str) -> Option<Self> {
+        let name = panic_message.strip_prefix(DAMAGED_VALUE)?.rsplit('/').next();
+        Some(Self(Box::new(ResultKind::ReadFailed(name.and_then(SegmentId::parse)))))
+    }
+
     /// Returns a copy for a recording, with zeroed segments and a redacted state.
     pub(crate) fn redacted(&self, redactor: &Redactor) -> Self {
         let mut redacted = self.clone();
@@ -187,6 +264,7 @@ impl CheckpointResult {
                 *state =
                     StateSnapshot::decode(&state.encode_redacted(redactor)).unwrap_or_default();
             }
+            ResultKind::FoundDamagedValues(found) => found.keys.clear(),
             _ => {}
         }
         redacted
@@ -202,6 +280,10 @@ impl fmt::Debug for CheckpointTask {
             TaskKind::Verify { id, .. } => write!(f, "Verify({})", id.name()),
             TaskKind::VerifySnapshot(_) => f.write_str("VerifySnapshot"),
             TaskKind::Load { segments, .. } => write!(f, "Load({})", segments.len()),
+            TaskKind::Scrub { file, .. } => write!(f, "Scrub({})", file.path()),
+            TaskKind::FindDamagedValues { .. } => f.write_str("FindDamagedValues"),
+            TaskKind::RestoreValues { page, .. } => write!(f, "RestoreValues({})", page.len()),
+            TaskKind::Reencode { id, .. } => write!(f, "Reencode({})", id.name()),
             TaskKind::Hash(_) => f.write_str("Hash"),
             TaskKind::Convert { database, .. } => write!(f, "Convert({})", database.len()),
         }
@@ -220,6 +302,10 @@ impl fmt::Debug for CheckpointResult {
                 write!(f, "Loaded({:?})", loaded.as_ref().map(drop).map_err(DecodeError::to_string))
             }
             ResultKind::Damaged(id) => write!(f, "Damaged({})", id.name()),
+            ResultKind::Scrubbed(damage) => write!(f, "Scrubbed({damage:?})"),
+            ResultKind::FoundDamagedValues(found) => write!(f, "Found({:?})", found.queries),
+            ResultKind::RestoredValues => f.write_str("RestoredValues"),
+            ResultKind::ReadFailed(id) => write!(f, "ReadFailed({:?})", id.map(SegmentId::name)),
             ResultKind::Hashed(progress) => progress.fmt(f),
             ResultKind::Converted(state) => write!(f, "Converted({:?})", state.as_ref().map(drop)),
         }

@@ -2,6 +2,7 @@
 //!
 //! Only one segment is in memory at a time. It is synced in chunks, so log writes can interleave.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Range;
 
@@ -12,11 +13,14 @@ use super::{
     CheckpointIo, CheckpointLimits, Completion, ResultKind, SegmentError, SegmentEvent,
     SegmentFiles, SegmentVerifier, SegmentWriter, TaskKind,
 };
-use crate::base::disk::DiskOps;
+use crate::base::disk::{DiskError, DiskOps};
 use crate::base::id::CallId;
 use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
-use crate::state::v3::keyspace::{DroppedRecord, KeyspaceImage};
+use crate::state::v3::keyspace::{DroppedRecord, KeyspaceImage, RecordId};
 use crate::storage::catalog::{Catalog, SegmentInfo};
+
+/// The damaged segments that one checkpoint replaces. New values stay on the heap until it ends.
+const MAX_REPAIRS: usize = 32;
 
 /// Writes the segments of one checkpoint.
 #[derive(Clone, Debug)]
@@ -34,6 +38,11 @@ pub(crate) struct CheckpointWriter {
     /// The new segments that were not on disk before.
     created: Vec<SegmentId>,
     written: u64,
+    keys: KeyspaceImage,
+    /// The segments that are known to be damaged, and whether each can be encoded from memory.
+    pub(crate) damaged: BTreeMap<SegmentId, bool>,
+    /// The segments that a rewrite has found damaged. They stay as they are.
+    pub(crate) newly_damaged: Vec<SegmentId>,
 }
 
 #[derive(Clone, Debug)]
@@ -56,7 +65,7 @@ impl CheckpointWriter {
         sizes: CheckpointLimits,
         io: &mut impl CheckpointIo,
     ) -> Self {
-        let call = io.compute(TaskKind::Plan { keys, catalog, dropped, sizes });
+        let call = io.compute(TaskKind::Plan { keys: keys.clone(), catalog, dropped, sizes });
         Self {
             segment_bytes: sizes.segment,
             stage: CheckpointStage::Planning(call),
@@ -67,6 +76,9 @@ impl CheckpointWriter {
             new_segments: Vec::new(),
             created: Vec::new(),
             written: 0,
+            keys,
+            damaged: BTreeMap::new(),
+            newly_damaged: Vec::new(),
         }
     }
 
@@ -88,30 +100,33 @@ impl CheckpointWriter {
     /// Handles a completion, and writes up to `chunk` bytes. Returns true once all is durable.
     ///
     /// # Errors
-    /// The disk failed, or an old segment is damaged. The caller must then [abort](Self::abort).
+    /// The disk failed. The caller must then [abort](Self::abort).
     pub(crate) fn handle(
         &mut self,
         completion: Completion<'_>,
         chunk: u64,
         files: &mut SegmentFiles,
         io: &mut impl CheckpointIo,
-    ) -> Result<bool, SegmentError> {
+    ) -> Result<bool, DiskError> {
         match (&mut self.stage, completion) {
-            (CheckpointStage::Verifying(run, verifier), _) => {
-                verifier.handle(completion, io)?;
-                if verifier.is_done() {
+            (CheckpointStage::Verifying(run, verifier), _) => match verifier.handle(completion, io)
+            {
+                Err(SegmentError::Disk(error)) => return Err(error),
+                Err(SegmentError::Damaged(id)) => self.skip_damaged(id, io),
+                Ok(()) if !verifier.is_done() => {}
+                Ok(()) => {
                     let verified = verifier.take_segments();
                     let input = |old: &SegmentInfo| (old.clone(), verified[&old.id].clone());
                     let inputs = self.catalog.segments[run.clone()].iter().map(input).collect();
                     self.stage =
                         CheckpointStage::Merging(run.clone(), io.compute(TaskKind::Merge(inputs)));
                 }
-            }
+            },
             (
                 CheckpointStage::Writing { .. } | CheckpointStage::SyncingDirs,
                 Completion::Disk(done),
             ) => match self.disk.handle(done, io.disk_ops()) {
-                SegmentEvent::Failed(error) => return Err(SegmentError::Disk(error)),
+                SegmentEvent::Failed(error) => return Err(error),
                 SegmentEvent::Staged(staged) => {
                     files.add(staged, io.disk_ops());
                     self.next_segment(io);
@@ -121,7 +136,7 @@ impl CheckpointWriter {
             (
                 CheckpointStage::Merging(_, pending),
                 Completion::Work(call, ResultKind::Damaged(id)),
-            ) if *pending == call => return Err(SegmentError::Damaged(*id)),
+            ) if *pending == call => self.skip_damaged(*id, io),
             (
                 CheckpointStage::Planning(pending)
                 | CheckpointStage::Encoding(pending)
@@ -163,7 +178,7 @@ impl CheckpointWriter {
         match outcome {
             ResultKind::Planned { catalog, rewrites, rows } => {
                 self.catalog.clone_from(catalog);
-                self.rewrites.clone_from(rewrites);
+                self.rewrites = self.with_repairs(rewrites);
                 self.rows = Some(rows.clone());
             }
             ResultKind::Encoded { segment, rest } => {
@@ -183,12 +198,25 @@ impl CheckpointWriter {
                     return;
                 }
             }
-            ResultKind::Intact(_)
-            | ResultKind::Damaged(_)
-            | ResultKind::Loaded(_)
-            | ResultKind::Hashed(_)
-            | ResultKind::Converted(_) => return,
+            _ => return,
         }
+        self.next_segment(io);
+    }
+
+    /// Replaces the planned runs that have a damaged segment by the repair of that segment.
+    fn with_repairs(&self, planned: &[Range<usize>]) -> Vec<Range<usize>> {
+        let damage = |at: usize| self.damaged.get(&self.catalog.segments[at].id);
+        let intact =
+            planned.iter().filter(|run| (run.start..run.end).all(|at| damage(at).is_none()));
+        let repairs = (0..self.catalog.segments.len()).filter(|at| damage(*at) == Some(&true));
+        let repairs = repairs.take(MAX_REPAIRS).map(|at| at..at + 1);
+        let mut runs: Vec<_> = intact.cloned().chain(repairs).collect();
+        runs.sort_by_key(|run| run.start);
+        runs
+    }
+
+    fn skip_damaged(&mut self, id: SegmentId, io: &mut impl CheckpointIo) {
+        self.newly_damaged.push(id);
         self.next_segment(io);
     }
 
@@ -196,6 +224,15 @@ impl CheckpointWriter {
         self.stage = if let Some(rows) = self.rows.take() {
             let task = TaskKind::Encode { rows, bytes: self.segment_bytes };
             CheckpointStage::Encoding(io.compute(task))
+        } else if let Some(run) = self
+            .rewrites
+            .pop_if(|run| self.damaged.contains_key(&self.catalog.segments[run.start].id))
+        {
+            let SegmentInfo { id, last, .. } = self.catalog.segments[run.start];
+            let before = self.catalog.segments[..run.start].last();
+            let first = before.map_or_else(RecordId::default, |before| before.last.next());
+            let task = TaskKind::Reencode { keys: self.keys.clone(), id, first, last };
+            CheckpointStage::Merging(run, io.compute(task))
         } else if let Some(run) = self.rewrites.pop() {
             let mut verifier = SegmentVerifier::default();
             verifier.add(self.catalog.segments[run.clone()].iter().map(|old| old.id), io);

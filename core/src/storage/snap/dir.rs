@@ -97,6 +97,11 @@ impl SnapshotDir {
         self.remove_all_but(2, ops);
     }
 
+    pub(crate) fn remove(&mut self, id: LogId, ops: &mut DiskOps) {
+        self.retained.retain(|kept| *kept != id);
+        ops.push(Op::Remove { path: path(id, "snap").into() });
+    }
+
     fn remove_all_but(&mut self, count: usize, ops: &mut DiskOps) {
         while self.retained.len() > count {
             ops.push(Op::Remove { path: path(self.retained.remove(0), "snap").into() });

@@ -32,6 +32,13 @@ pub(crate) fn has_later_format(file: &[u8]) -> bool {
         && crc32fast::hash(&file[..LEN_USIZE - 4]) == crc(file)
 }
 
+/// Whether the header of a segment is intact, except for its version field.
+pub(super) fn has_damaged_version(file: &[u8]) -> bool {
+    let Some(mut header) = file.first_chunk::<LEN_USIZE>().copied() else { return false };
+    header[MAGIC.len()..][..4].copy_from_slice(&VERSION.to_le_bytes());
+    SegmentHeader::decode(&header).is_ok()
+}
+
 /// Returns the CRC of a segment's header, which the first batch stores as its previous CRC.
 pub(super) fn crc(file: &[u8]) -> u32 {
     let crc = file.get(LEN_USIZE - 4..).and_then(|bytes| Cursor::new(bytes).u32());

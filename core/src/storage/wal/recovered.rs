@@ -2,6 +2,7 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -50,6 +51,11 @@ impl RecoveredWal {
     /// Returns how far the files of the log reach.
     pub(crate) const fn end(&self) -> EndMarker {
         EndMarker { sequence: self.position.sequence, len: self.position.len }
+    }
+
+    /// Returns the damaged files before [`base`](Self::base), each with a description.
+    pub(crate) fn damage(&self) -> &[(Arc<str>, Refusal)] {
+        &self.position.damage
     }
 
     /// Takes the entries that follow `snapshot`. `LogId::default()` takes the whole log.

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::batch::{VerifiedBatch, WalRecord};
-use super::header::{HeaderError, PrevSegment, SegmentHeader};
+use super::header::{HeaderError, PrevSegment, SegmentHeader, has_damaged_version};
 use super::log_state::LogState;
 use super::segment::{self, SegmentScan};
 use super::writer::{AppendPosition, WalSegment};
@@ -33,6 +33,9 @@ pub struct WalReader {
     skipped: VecDeque<WalSegment>,
     temp_files: Vec<Arc<str>>,
     log: Option<ReplayedLog>,
+    /// Whether the log may begin after damage.
+    skips_damage: bool,
+    damage: Vec<(Arc<str>, Refusal)>,
 }
 
 #[derive(Clone, Debug)]
@@ -51,6 +54,14 @@ struct ReplayedLog {
     entries: Vec<Entry>,
     segments: VecDeque<WalSegment>,
     latest: LastSegment,
+    gap: Option<Gap>,
+}
+
+/// Skipped damage in the latest segment, and what the records since have not made up for.
+#[derive(Clone, Copy, Debug)]
+struct Gap {
+    lacks_position: bool,
+    lacks_hard_state: bool,
 }
 
 /// The most recently read segment.
@@ -73,6 +84,12 @@ impl WalReader {
     /// # Errors
     /// A segment number is missing or duplicated.
     pub fn new(listing: &[DirEntry]) -> Result<Self, Refusal> {
+        Self::open(listing, false)
+    }
+
+    /// With `skips_damage`, the log begins after the last damage. It then needs a later snapshot.
+    pub(crate) fn open(listing: &[DirEntry], skips_damage: bool) -> Result<Self, Refusal> {
+        let mut damage = Vec::new();
         let files = || listing.iter().filter(|entry| !entry.is_dir);
         let path = |name: &str| Arc::from(format!("{DIR}/{name}"));
         let mut unread: Vec<SegmentName> = files()
@@ -92,12 +109,23 @@ impl WalReader {
             if next != after.sequence {
                 let message = format!("{DIR}: segment {next:016x} of the log is missing");
                 let hint = format!("its neighbors are {} and {}", before.path, after.path);
-                return Err(Refusal::new(message).hint(hint).with_corruption_hint());
+                let refusal = Refusal::new(message).hint(hint).with_corruption_hint();
+                if !skips_damage {
+                    return Err(refusal);
+                }
+                damage.push((before.path.clone(), refusal));
             }
         }
         let temp_files =
             files().filter(|e| e.name.ends_with(".tmp")).map(|e| path(&e.name)).collect();
-        Ok(Self { unread: unread.into(), skipped: VecDeque::new(), temp_files, log: None })
+        Ok(Self {
+            unread: unread.into(),
+            skipped: VecDeque::new(),
+            temp_files,
+            log: None,
+            skips_damage,
+            damage,
+        })
     }
 
     /// Skips the segments that hold nothing after the entry `index`.
@@ -106,7 +134,7 @@ impl WalReader {
         while self.unread.get(1).is_some_and(|next| next.first <= index)
             && let Some(SegmentName { path, first, .. }) = self.unread.pop_front()
         {
-            self.skipped.push_back(WalSegment { path, base: first.saturating_sub(1) });
+            self.skipped.push_back(WalSegment { path, base: first.saturating_sub(1), end: 0 });
         }
         self
     }
@@ -132,20 +160,42 @@ impl WalReader {
     pub fn feed(&mut self, bytes: &Bytes) -> Result<(), Refusal> {
         let listed = self.unread.pop_front().expect("a file is fed only when it was requested");
         let path = &listed.path;
-        let header = SegmentHeader::decode(bytes).map_err(|error| header_error(path, error))?;
+        let header = match self.read_header(&listed, bytes) {
+            Err(cause)
+                if self.skips_damage
+                    && !self.unread.is_empty()
+                    && cause.corruption_hint_index().is_some() =>
+            {
+                self.discard_log();
+                let base = listed.first.saturating_sub(1);
+                self.skipped.push_back(WalSegment { path: path.clone(), base, end: 0 });
+                self.damage.push((path.clone(), cause));
+                return Ok(());
+            }
+            header => header?,
+        };
         let SegmentHeader { sequence, salt, .. } = header;
-        let first = header.first_index();
-        if (sequence, first) != (listed.sequence, listed.first) {
-            return Err(Refusal::new(format!("{path}: the header does not match the file name"))
-                .hint(format!("the header has segment {sequence:016x}, first entry {first:016x}"))
-                .with_corruption_hint());
+        if self.skips_damage {
+            self.skip_damaged_end(&header);
         }
         if let Some(log) = &self.log {
             log.check_continuity(path, &header)?;
         }
         let mut log = self.log.take().unwrap_or_else(|| ReplayedLog::new(&header));
-        log.segments.push_back(WalSegment { path: path.clone(), base: header.state.last.index });
-        let scan = segment::read(bytes, salt, |at, batch| log.apply_batch(path, at, batch))?;
+        let mut scan = segment::read(bytes, salt, |at, batch| log.apply_batch(path, at, batch))?;
+        while self.skips_damage
+            && scan.is_corrupt()
+            && let Some(next) = segment::skip_damage(bytes, salt, scan)
+        {
+            self.damage.push((path.clone(), corrupt(path, scan.end, scan.durable)));
+            log.gap = Some(Gap { lacks_position: true, lacks_hard_state: true });
+            scan = segment::resume(bytes, salt, next, |at, it| log.apply_batch(path, at, it))?;
+        }
+        log.segments.push_back(WalSegment {
+            path: path.clone(),
+            base: header.state.last.index,
+            end: scan.end,
+        });
         let offset = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
         // The range is invalid in a corrupt segment, which is refused later.
         let unsynced = bytes.get(offset(scan.durable)..offset(scan.end)).unwrap_or_default();
@@ -154,6 +204,48 @@ impl WalReader {
         log.latest = LastSegment { path: path.clone(), sequence, salt, scan, len, unsynced };
         self.log = Some(log);
         Ok(())
+    }
+
+    fn read_header(&self, listed: &SegmentName, file: &[u8]) -> Result<SegmentHeader, Refusal> {
+        let path = &listed.path;
+        let header = SegmentHeader::decode(file).map_err(|error| match error {
+            // Only etcd names a file for the entry 0.
+            HeaderError::Magic if self.skips_damage && listed.first > 0 => {
+                header_error(path, error).with_corruption_hint()
+            }
+            HeaderError::Version(_) if self.skips_damage && has_damaged_version(file) => {
+                header_error(path, HeaderError::Damaged)
+            }
+            _ => header_error(path, error),
+        })?;
+        let (sequence, first) = (header.sequence, header.first_index());
+        if (sequence, first) != (listed.sequence, listed.first) {
+            return Err(Refusal::new(format!("{path}: the header does not match the file name"))
+                .hint(format!("the header has segment {sequence:016x}, first entry {first:016x}"))
+                .with_corruption_hint());
+        }
+        Ok(header)
+    }
+
+    /// Begins the log again at `next`, if the records just before it are lost.
+    fn skip_damaged_end(&mut self, next: &SegmentHeader) {
+        let Some(log) = self.log.as_mut().filter(|log| log.owner == next.owner) else { return };
+        let LastSegment { path, sequence, salt, scan, .. } = &log.latest;
+        let lost_end = next.previous.filter(|it| it.salt == *salt && it.end > scan.end);
+        self.damage.extend(lost_end.map(|it| (path.clone(), corrupt(path, scan.end, it.end))));
+        let gap = log.gap.take();
+        if lost_end.is_some()
+            || sequence + 1 != next.sequence
+            || gap.is_some_and(|it| it.lacks_position)
+        {
+            self.discard_log();
+        } else if gap.is_some() {
+            log.state = LogState { last: log.state.last, ..next.state.clone() };
+        }
+    }
+
+    fn discard_log(&mut self) {
+        self.skipped.extend(self.log.take().into_iter().flat_map(|log| log.segments));
     }
 
     /// Returns the recovered log, or `None` if there is no log.
@@ -168,7 +260,7 @@ impl WalReader {
         let Some(mut log) = self.log else { return Ok(None) };
         self.skipped.append(&mut log.segments);
         log.segments = self.skipped;
-        log.finish(self.temp_files).map(Some)
+        log.finish(self.temp_files, self.damage).map(Some)
     }
 }
 
@@ -181,6 +273,7 @@ impl ReplayedLog {
             entries: Vec::new(),
             segments: VecDeque::new(),
             latest: LastSegment::default(),
+            gap: None,
         }
     }
 
@@ -233,7 +326,19 @@ impl ReplayedLog {
     }
 
     fn apply_record(&mut self, record: Option<WalRecord>) -> Result<(), &'static str> {
-        match record.ok_or("holds a record that this release cannot read")? {
+        let record = record.ok_or("holds a record that this release cannot read")?;
+        match (&mut self.gap, &record) {
+            (Some(gap), WalRecord::HardState(_)) => gap.lacks_hard_state = false,
+            (Some(gap), WalRecord::Mark(SnapshotMark::Installed(_))) => gap.lacks_position = false,
+            (Some(gap), WalRecord::Entry(entry)) if gap.lacks_position => {
+                gap.lacks_position = false;
+                self.entries.clear();
+                self.base = LogId { term: 0, index: entry.index.saturating_sub(1) };
+                self.state.last = self.base;
+            }
+            _ => {}
+        }
+        match record {
             WalRecord::HardState(hard_state) => self.state.hard_state = hard_state,
             WalRecord::Mark(mark) => {
                 self.state.add_mark(mark);
@@ -273,7 +378,16 @@ impl ReplayedLog {
         Ok(())
     }
 
-    fn finish(self, temp_files: Vec<Arc<str>>) -> Result<RecoveredWal, Refusal> {
+    fn finish(
+        self,
+        temp_files: Vec<Arc<str>>,
+        damage: Vec<(Arc<str>, Refusal)>,
+    ) -> Result<RecoveredWal, Refusal> {
+        if self.gap.is_some_and(|gap| gap.lacks_position || gap.lacks_hard_state)
+            && let Some((_, cause)) = damage.last()
+        {
+            return Err(cause.clone());
+        }
         let LastSegment { path, sequence, salt, scan, len, unsynced } = self.latest;
         if scan.is_corrupt() {
             return Err(corrupt(&path, scan.end, scan.durable));
@@ -292,6 +406,7 @@ impl ReplayedLog {
             written,
             len,
             unsynced,
+            damage,
         };
         let Self { owner, state: LogState { hard_state, marks, .. }, base, entries, .. } = self;
         Ok(RecoveredWal { owner, hard_state, marks, base, entries, tail, position })

@@ -6,6 +6,7 @@ use core::ops::Range;
 
 use super::batch::VerifiedBatch;
 use super::header;
+use super::name;
 
 /// The extent of the valid batches in a segment, and of the data after them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,11 +32,39 @@ impl SegmentScan {
 pub(super) fn read<E>(
     file: &[u8],
     salt: u64,
+    visit: impl FnMut(u64, &VerifiedBatch<'_>) -> Result<(), E>,
+) -> Result<SegmentScan, E> {
+    let start = SegmentScan {
+        end: header::LEN,
+        durable: header::LEN,
+        written: 0,
+        prev_crc: header::crc(file),
+    };
+    resume(file, salt, start, visit)
+}
+
+/// Whether the file at `path` is undamaged up to the offset `end`.
+pub(crate) fn is_intact(path: &str, file: &[u8], end: u64) -> bool {
+    header::SegmentHeader::decode(file).is_ok_and(|header| {
+        path.ends_with(&name::format(header.sequence, header.first_index(), "wal"))
+            && read(file, header.salt, |_, _| Ok::<_, ()>(())).is_ok_and(|scan| scan.end >= end)
+    })
+}
+
+/// Moves a scan that has ended at damage to the next intact batch.
+pub(super) fn skip_damage(file: &[u8], salt: u64, scan: SegmentScan) -> Option<SegmentScan> {
+    (scan.end..scan.written).step_by(8).find_map(|end| {
+        Some(SegmentScan { end, prev_crc: VerifiedBatch::at(file, end, salt)?.prev_crc, ..scan })
+    })
+}
+
+/// Like [`read`], from the end of an earlier scan.
+pub(super) fn resume<E>(
+    file: &[u8],
+    salt: u64,
+    SegmentScan { mut end, mut durable, mut prev_crc, .. }: SegmentScan,
     mut visit: impl FnMut(u64, &VerifiedBatch<'_>) -> Result<(), E>,
 ) -> Result<SegmentScan, E> {
-    let mut end = header::LEN;
-    let mut durable = header::LEN;
-    let mut prev_crc = header::crc(file);
     while let Some(batch) =
         VerifiedBatch::at(file, end, salt).filter(|batch| batch.prev_crc == prev_crc)
     {

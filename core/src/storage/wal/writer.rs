@@ -6,6 +6,7 @@
 
 use alloc::collections::VecDeque;
 use alloc::format;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -20,6 +21,7 @@ use super::repair::SegmentRepair;
 use super::spare::SpareSegment;
 use super::{DIR, MIN_SEGMENT_BYTES, SnapshotMark, WalBatch, WalEvent, name};
 use crate::base::disk::{DiskError, DiskOps, FileId, Op, OpResult, Ticket};
+use crate::base::error::Refusal;
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::HardState;
 use crate::storage::disk_state::{ROOT, SNAP};
@@ -75,6 +77,8 @@ pub(super) struct AppendPosition {
     pub(super) len: u64,
     /// The batches before `end` that no durable offset covers.
     pub(super) unsynced: Bytes,
+    /// The damage that the reader has skipped, by file.
+    pub(super) damage: Vec<(Arc<str>, Refusal)>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -82,6 +86,8 @@ pub(super) struct WalSegment {
     pub(super) path: Arc<str>,
     /// The index of the last entry before the segment.
     pub(super) base: u64,
+    /// The offset after its last batch. 0 if the segment was not read.
+    pub(super) end: u64,
 }
 
 /// The segment that batches are appended to.
@@ -237,6 +243,28 @@ impl Wal {
     /// Returns the path of the segment that batches are appended to, and its minimum length.
     pub(crate) fn active_file(&self) -> Option<(Arc<str>, u64)> {
         Some((self.segments.back()?.path.clone(), self.current.as_ref()?.file_len()))
+    }
+
+    /// Returns the path of each segment that a start reads, and the offset up to which it is durable.
+    pub(crate) fn durable_files(&self) -> impl Iterator<Item = (String, u64)> {
+        let mut active = self.current.as_ref().map(|current| current.durable);
+        let ends = self.segments.iter().rev().map(move |it| (it, active.take().unwrap_or(it.end)));
+        ends.filter(|(_, end)| *end > 0).map(|(segment, end)| ((*segment.path).into(), end))
+    }
+
+    /// Continues in a new segment, if that is possible now.
+    pub(crate) fn rotate(&mut self, ops: &mut DiskOps) {
+        match (&self.stage, &self.spare) {
+            _ if self.failed => {}
+            (WalStage::Open, SpareSegment::Absent) => {
+                self.spare = SpareSegment::prepare(self.segment_bytes, ops)
+            }
+            (WalStage::Open, SpareSegment::Ready(_)) => {
+                self.stage = WalStage::Cutting;
+                self.advance(ops);
+            }
+            _ => {}
+        }
     }
 
     /// Whether the segment at `path` is still part of the log.
@@ -659,14 +687,20 @@ impl Wal {
     fn activate_segment(&mut self, file: FileId, header: &SegmentHeader, ops: &mut DiskOps) {
         if let Some(old) = self.current.take() {
             ops.push(Op::Close { file: old.file });
+            if let Some(closed) = self.segments.back_mut() {
+                closed.end = old.end;
+            }
         }
         if planted!(ReleaseFull) {
             // Bug: remove full segments that no snapshot covers.
             self.to_remove.extend(self.segments.drain(..).map(|segment| segment.path));
             self.remove_next(ops);
         }
-        self.segments
-            .push_back(WalSegment { path: path_of(header), base: header.state.last.index });
+        self.segments.push_back(WalSegment {
+            path: path_of(header),
+            base: header.state.last.index,
+            end: header::LEN,
+        });
         self.current = Some(ActiveSegment {
             file,
             sequence: header.sequence,

@@ -6,10 +6,12 @@ use alloc::vec::Vec;
 
 use serde::Serialize;
 
+use crate::base::corruption::CheckEvent;
 use crate::base::dns::{DnsQuery, DnsRecords, DnsResult, SrvRecord};
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::note::Note;
+use crate::base::repair::RepairEvent;
 use crate::storage::disk_state::DiskState;
 
 /// What a start would do.
@@ -209,6 +211,12 @@ impl Findings {
                      -migrate-from-etcd, at revision {revision}. etcd's files would be kept as \
                      {kept_as}"
                 );
+            }
+            Note::CorruptionCheck(CheckEvent::Repair(
+                RepairEvent::Waiting { cause } | RepairEvent::Reset { cause },
+            )) => {
+                self.decision = Some(StartDecision::Restart);
+                self.reason = format!("its peers would first have to repair it: {cause}");
             }
             Note::Formed => self.observed.formed = true,
             Note::Joined => self.observed.joined = true,

@@ -12,6 +12,7 @@ use crate::base::time::Now;
 use crate::interface::v3::{NodeRequest, WriteRequest};
 use crate::interface::{Input, Request, TaskResult};
 use crate::peer::etcd_transfer::TransferRequest;
+use crate::peer::records::NEXT_RECORD_HEADER;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, CheckpointOffer};
 use crate::proto::bbolt::read::declared_size;
 use crate::raft::{Body, Message};
@@ -58,7 +59,7 @@ pub(super) fn is_checkpoint(file: &[u8]) -> bool {
 
 /// Whether a response carries a chunk of such a file.
 pub(super) fn is_chunk(response: &CallResponse) -> bool {
-    response.header(APPLIED_BYTES_HEADER).is_some()
+    [APPLIED_BYTES_HEADER, NEXT_RECORD_HEADER].iter().any(|name| response.header(name).is_some())
 }
 
 /// Redacts an input. Returns `None` if it can be recorded as it is.

@@ -13,6 +13,7 @@ use quorate_core::Config;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
 use quorate_core::storage::disk_state::{LOCK, LOG_LOCK, ROOT};
 use quorate_core::storage::layout::DirLayout;
+use quorate_core::storage::snap;
 use quorate_core::storage::{checkpoint, wal};
 use quorate_shell::FileOps;
 use rustix::fs::{
@@ -21,7 +22,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::open_file::{OpenFile, is_other_inode};
-use crate::mmap;
+use crate::{mmap, repair};
 
 const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -101,6 +102,12 @@ impl DataDir {
         }
     }
 
+    /// Reads at least `len` leading bytes of a file from the device.
+    pub(super) fn read_uncached(&self, path: &str, len: u64) -> Result<Bytes, DiskError> {
+        let path = self.path(path);
+        super::uncached::read(&path, len).map_err(|error| disk_error("read", &path, &error))
+    }
+
     fn in_root(&self, real_path: &str) -> PathBuf {
         if real_path.is_empty() { self.root.clone() } else { self.root.join(real_path) }
     }
@@ -154,7 +161,12 @@ impl FileOps for DataDir {
         if self.dirs.contains_key(&own) {
             fs::metadata(&own).map_err(|error| disk_error("stat", &own, &error))?;
         }
-        make_dir(&self.path(path))
+        let is_repairable = [checkpoint::SEGMENT_DIR, snap::DIR].contains(&path);
+        let path = self.path(path);
+        if is_repairable && self.dirs.get(&path).is_some_and(|dir| is_other_inode(dir, &path)) {
+            self.dirs.remove(&path);
+        }
+        make_dir(&path)
     }
 
     fn list(&mut self, path: &str) -> Result<Vec<DirEntry>, DiskError> {
@@ -170,6 +182,7 @@ impl FileOps for DataDir {
 
     fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {
         let is_immutable = checkpoint::is_immutable(path);
+        let is_own = path.starts_with(ROOT);
         let is_etcd_database = path.ends_with("/snap/db");
         let path = self.path(path);
         let to_error = |error| disk_error("read", &path, &error);
@@ -180,6 +193,10 @@ impl FileOps for DataDir {
         // The lock lasts as long as the mapping, so etcd cannot start on data that is taken over.
         if is_etcd_database && matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
             return Err(locked_error(&path));
+        }
+        // A bad sector would end the start. An empty file is damage that it repairs.
+        if is_own && repair::is_loading() && mmap::is_unreadable(&file) {
+            return Ok(Bytes::new());
         }
         read_mapped(&file, &path).map_err(to_error)
     }

@@ -74,6 +74,7 @@ pub(super) fn log(event: &CheckEvent, names: MemberNames<'_>) {
             "this learner's hash has matched, so it can become a voter: run 'etcdctl member promote \
              {member}'"
         ),
+        CheckEvent::Repair(event) => super::repair::log(event),
         _ => info!("corruption check: {event:?}"),
     }
 }

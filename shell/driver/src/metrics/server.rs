@@ -103,6 +103,7 @@ impl ServerCounters {
 /// The metrics that are copied from the view at scrape time.
 pub(super) struct ServerGauges {
     late_heartbeats: IntCounter,
+    repairs: IntCounter,
     slow_read_indexes: IntCounter,
     failed_reads: IntCounter,
     expired_leases: IntCounter,
@@ -116,6 +117,8 @@ pub(super) struct ServerGauges {
 impl ServerGauges {
     pub(super) fn new(factory: &MetricFactory<'_>) -> Self {
         Self {
+            repairs: factory
+                .counter("quorate_repairs_total", "Damaged files that this member has replaced."),
             late_heartbeats: factory.counter(
                 "etcd_server_heartbeat_send_failures_total",
                 "Heartbeats that the leader sent more than one interval late.",
@@ -158,6 +161,7 @@ impl ServerGauges {
     pub(super) fn update(&self, view: &View) {
         let activity = view.activity();
         set_counter(&self.late_heartbeats, activity.late_heartbeats);
+        set_counter(&self.repairs, activity.repairs);
         set_counter(&self.slow_read_indexes, activity.slow_read_indexes);
         set_counter(&self.failed_reads, activity.failed_reads);
         set_counter(&self.expired_leases, activity.expired_leases);

@@ -15,6 +15,7 @@ use quorate_core::peer::headers::{
 };
 use quorate_core::peer::leases::RENEWAL_BATCH_PATH;
 use quorate_core::peer::members::PROMOTE_PREFIX;
+use quorate_core::peer::records::RECORDS_PATH;
 use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
@@ -63,6 +64,10 @@ impl<P: Platform> Service for PeerPort<P> {
             path if path.starts_with(PROMOTE_PREFIX) => {
                 Box::pin(promotion::handle(&self.context, head)).await
             }
+            RECORDS_PATH => {
+                let (port, head, caller) = (self.clone(), head.clone(), caller.clone());
+                self.context.platform.run_blocking(move || port.handle_chunk(&head, &caller)).await
+            }
             path if path.starts_with(FILE_PREFIX) => self.handle_chunk(head, caller),
             _ => self.handle_query(head).await.ok_or_else(not_found),
         };
@@ -82,7 +87,7 @@ impl<P: Platform> PeerPort<P> {
         Some(api::peer::quorum_check_reply(&*published.view()?, &response))
     }
 
-    /// Serves a chunk of a checkpoint to the follower that it was offered to.
+    /// Serves a chunk of a checkpoint to the follower that it was offered to, or records to any peer.
     fn handle_chunk(&self, head: &RequestHead, caller: &ConnectInfo) -> Result<Reply, Reply> {
         let view = self.context.shared.published.view().ok_or_else(not_found)?;
         let local = view.local_member().ok_or_else(not_found)?;

@@ -75,6 +75,17 @@ impl FileSystem {
         file.corrupt(|content| rot.corrupt(content, durable_len))
     }
 
+    /// Changes `len` bytes from the start of `value`, in each segment. Returns whether any has it.
+    pub(crate) fn corrupt_value(&mut self, value: &[u8], len: usize) -> bool {
+        let corrupt = |content: &mut [u8]| {
+            let at = content.windows(value.len()).position(|bytes| bytes == value);
+            at.inspect(|at| content[*at..][..len].iter_mut().for_each(|byte| *byte ^= 1)).is_some()
+        };
+        let segments = FileKind::Segment.inodes(&self.durable_names);
+        let files = self.files.iter_mut().filter(|(inode, _)| segments.contains(inode));
+        files.fold(false, |is_hit, (_, file)| file.corrupt(corrupt) | is_hit)
+    }
+
     /// Makes the next read of a file of this kind return wrong data.
     pub const fn misread_next(&mut self, rot: Rot) {
         self.misread = Some(rot);

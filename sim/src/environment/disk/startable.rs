@@ -18,9 +18,14 @@ impl FileSystem {
     /// Whether enough is corrupt, or was misread by the last process, that a member may refuse to
     /// start.
     pub(crate) fn may_refuse_start(&self) -> bool {
+        self.has_lost_files || self.needs_corrupt_file()
+    }
+
+    /// The same, without regard to lost files.
+    pub(crate) fn needs_corrupt_file(&self) -> bool {
         let needed =
             [FileKind::Log, FileKind::Identity].map(|kind| kind.inodes(&self.names)).concat();
-        if self.has_lost_files || needed.into_iter().any(|inode| self.is_corrupt(inode)) {
+        if needed.into_iter().any(|inode| self.is_corrupt(inode)) {
             return true;
         }
         let log = FileKind::Log.inodes(&self.names).pop().and_then(|last| self.files.get(&last));

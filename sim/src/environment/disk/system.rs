@@ -290,6 +290,11 @@ impl FileSystem {
         Some(file.content().into())
     }
 
+    /// Reads a file for the scrubber.
+    pub(crate) fn read_uncached(&self, path: &str) -> Result<Bytes, DiskError> {
+        self.peek(path).ok_or_else(|| error(DiskErrorKind::NotFound, "no such file"))
+    }
+
     /// Creates a file and opens it.
     ///
     /// # Errors

@@ -33,7 +33,7 @@ pub(super) fn wipe(world: &mut impl Hosts, host: usize, down_us: u64) {
     } else {
         // The member may join again if the log lacks its start, and no peer has counted it. The
         // `bootstrap` oracle checks that join like a first one.
-        oracles.on_host_reset(host);
+        oracles.on_early_wipe(host);
     }
     stats.wiped += 1;
 }

@@ -237,13 +237,8 @@ impl HostStates {
                 count_refusal(cause, stats);
                 cause.is_some() && !refusal.message.is_empty() && !refusal.hints.is_empty()
             }
-            Exit::Fault(refusal) => {
-                let is_damaged =
-                    host_state.permanent_loss == Some(DataLoss::Corrupted) || files.misreads() > 0;
-                let mentions_damage = refusal.message.ends_with("is missing or damaged");
-                stats.damage_exits += u64::from(is_damaged && mentions_damage);
-                is_damaged && mentions_damage
-            }
+            // A running member repairs damage.
+            Exit::Fault(_) => false,
         };
         if explained {
             return Ok(ExitAction { removed, restart: host_state.should_restart(removed) });

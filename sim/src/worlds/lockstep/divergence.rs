@@ -90,7 +90,7 @@ impl World {
     }
 
     /// Whether an operator's membership change or stop may still take effect.
-    fn has_pending_change(&self) -> bool {
+    pub(super) fn has_pending_change(&self) -> bool {
         let mut running = self.hosts.iter().filter_map(|host| host.running.as_ref());
         running.any(|it| !it.member_changes.is_empty() || it.downtime_after_stop_us.is_some())
     }
@@ -154,6 +154,12 @@ impl World {
             self.schedule_start(host, 0);
         }
         self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);
+    }
+
+    /// Whether the driver follows a node's request for a restart. This phase first observes the
+    /// diverged member, and then cuts its power.
+    pub(super) fn follows_restart_requests(&self) -> bool {
+        self.divergence.as_ref().is_none_or(|phase| phase.stage == Stage::Restarted)
     }
 
     fn knows_mismatch(&self, host: usize) -> bool {

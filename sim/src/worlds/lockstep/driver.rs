@@ -4,9 +4,11 @@
 //! after a random delay, which wakes the node. Deadlines also wake it, slightly late.
 
 use quorate_core::Node;
+use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::Op;
 use quorate_core::base::id::ClientId;
 use quorate_core::base::note::Note;
+use quorate_core::base::repair::RepairEvent;
 use quorate_core::base::transfer::TransferDirection;
 use quorate_core::interface::{Input, Output, Response};
 use quorate_core::raft::Body;
@@ -18,6 +20,7 @@ use crate::environment::machine::Machine;
 use crate::environment::members::initial_id;
 use crate::oracles::{Oracles, Violation};
 use crate::report::record::{Actor, Traced, brief};
+use crate::report::stats::Stats;
 use crate::scenario::plan::Crash;
 use crate::workloads::{self, Outcome};
 use crate::worlds::hosts::{ChangeResult, Hosts as _, Injector as _};
@@ -224,7 +227,9 @@ impl World {
             Output::Http { call, request } => self.send_call(process, call, request),
             Output::Dns { call, query } => self.resolve(process, call, &query),
             Output::Compute { call, task } => {
-                let input = Box::new(Input::Computed { call, result: task.run() });
+                let files = self.hosts[process.host].disk.files();
+                let result = task.run_with_files(|path, _| files.read_uncached(path));
+                let input = Box::new(Input::Computed { call, result });
                 let max_delay = self.options.max_compute_time(self.healthy.is_some());
                 let delay = self.rngs.hosts.below(max_delay);
                 self.queue.push(self.time + delay, Event::Input(process, input));
@@ -273,6 +278,7 @@ impl World {
                 self.on_election(process);
             }
             Note::Formed => self.crash_first_member(process),
+            Note::CorruptionCheck(CheckEvent::Repair(event)) => self.handle_repair(process, event),
             Note::ClusterVersion { .. } => self.import_version(process),
             Note::SnapshotInstalled { .. } => self.oracles.v3().admission.on_snapshot(process.host),
             Note::Voted { .. } => self.on_election(process),
@@ -293,6 +299,19 @@ impl World {
                 self.check(verdict);
             }
             _ => {}
+        }
+    }
+
+    fn handle_repair(&mut self, process: Process, event: &RepairEvent) {
+        let Stats { rotten, files_lost, directories_lost, divergences, values_damaged, .. } =
+            self.stats;
+        let misreads = self.hosts[process.host].disk.files().misreads();
+        if rotten + files_lost + directories_lost + divergences + values_damaged + misreads == 0 {
+            let detail = format!("no file was damaged, but: {event:?}");
+            self.check(Err(Violation::safety("false_alarms", process.host, detail)));
+        } else if *event == RepairEvent::RestartNeeded && self.follows_restart_requests() {
+            self.kill_process(process.host, Crash::Kill);
+            self.schedule_start(process.host, 0);
         }
     }
 

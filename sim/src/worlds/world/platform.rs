@@ -18,6 +18,7 @@ use super::tcp::{SimIncoming, SimListener, SimStream};
 use super::{Process, World, WorldState, disk};
 use crate::environment::members::{DISCOVERY_HOST, host_address, host_number};
 use crate::rng::Traffic;
+use crate::worlds::hosts::Hosts as _;
 
 /// The machine, as one process sees it.
 #[derive(Clone)]
@@ -130,7 +131,9 @@ impl Platform for SimPlatform {
     async fn compute(&self, task: Task) -> TaskResult {
         let latency = self.world.lock().compute_time();
         Sleep::new(self.world.clone(), latency).await;
-        task.run()
+        task.run_with_files(|path, _| {
+            self.world.lock().files(self.process.host).read_uncached(path)
+        })
     }
 
     fn disk(&self, reports: DiskReporter) -> disk::DiskQueue {

@@ -51,12 +51,19 @@ fn check_member(
             HealthProblem::DataLost => condition.map_or("", |condition| &condition.lost_data),
             HealthProblem::DirectoryLost
             | HealthProblem::DiskStalled
+            | HealthProblem::DamagedFiles
             | HealthProblem::AlarmCorrupt
             | HealthProblem::NoLeader
             | HealthProblem::Starting => "",
         };
         let colon = if cause.is_empty() { "" } else { ": " };
         found.warn(format!("{name} {}{colon}{cause}", problem.description()), problem.remedy());
+    }
+    if let repairs @ 1.. = responses.vars.health.repairs {
+        found.advise(
+            format!("{name} has repaired damaged files since its start: {repairs}"),
+            "check its disk and its kernel log, because the disk may be failing",
+        );
     }
     let is_explained = !has_quorum || verdict.problems().any(HealthProblem::blocks_clients);
     if let Some(cause) = responses.health_failure.as_ref().filter(|_| !is_explained) {

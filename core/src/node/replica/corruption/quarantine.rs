@@ -45,6 +45,10 @@ impl Quarantine {
         !matches!(self.file, FileState::Unread | FileState::Reading)
     }
 
+    pub(super) fn is_durable(&self) -> bool {
+        self.file == FileState::Present
+    }
+
     pub(super) fn cause(&self) -> Option<&str> {
         self.cause.as_deref()
     }

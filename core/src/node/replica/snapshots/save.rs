@@ -24,6 +24,7 @@ use crate::node::replica::durable_log::DurableLog;
 use crate::raft::{Entry, Raft, Snapshot};
 use crate::state::v3::keyspace::DroppedRecord;
 use crate::state::v3::keyspace::segment::SegmentId;
+use crate::storage::checkpoint::StoredFile;
 use crate::storage::checkpoint::{
     Catalog, CheckpointLimits, CheckpointWriter, Completion, LoadedSnapshot, SegmentError,
     SegmentVerifier,
@@ -78,6 +79,8 @@ pub(super) struct SnapshotSchedule {
     retry_at: Option<Instant>,
     /// No entry is proposed before this time.
     propose_at: Option<Instant>,
+    /// No snapshot is written for a repair before this time. The disk may damage each new file.
+    repair_at: Option<Instant>,
 }
 
 /// A snapshot that is being saved.
@@ -102,12 +105,13 @@ impl SnapshotSchedule {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.retry_at.into_iter().chain(self.propose_at).min()
+        self.retry_at.into_iter().chain(self.propose_at).chain(self.repair_at).min()
     }
 
     pub(super) fn tick(&mut self, now: Instant) {
         self.retry_at.take_if(|at| now >= *at);
         self.propose_at.take_if(|at| now >= *at);
+        self.repair_at.take_if(|at| now >= *at);
     }
 
     /// Bytes of the entries since the last snapshot if a newer one has failed, otherwise 0.
@@ -298,7 +302,14 @@ impl Snapshots {
         {
             return true;
         }
-        if !self.can_free_space(cx) && !self.is_cleanup_due(cx) {
+        let repair = self
+            .repair_needs_entries(cx, log)
+            .filter(|_| schedule.repair_at.is_none() && index > 0);
+        if repair.is_some_and(|needs_entries| has_new_entries || !needs_entries) {
+            self.schedule.repair_at = Some(cx.now + RETRY_INTERVAL);
+            return true;
+        }
+        if repair.is_none() && !self.can_free_space(cx) && !self.is_cleanup_due(cx) {
             return false;
         }
         // A snapshot is named after its last entry, so an idle cluster needs a no-op entry first.
@@ -327,6 +338,7 @@ impl Snapshots {
         // A member that is not ready may hold the segments of a transfer that will resume. A
         // running sweep will produce more garbage.
         cx.ready
+            && cx.damage.suspects.is_empty()
             && self.catalog().is_some()
             && !cx.state.keys.as_image().needs_sweep()
             && (excess > threshold || obsolete > threshold.max(schedule.segment_bytes / 8))
@@ -374,7 +386,8 @@ impl Snapshots {
         let sizes = CheckpointLimits { segment: bounds.segment_bytes(), rewrite };
         let catalog = self.catalog().cloned().unwrap_or_default();
         let keys = cx.state.keys.image();
-        let writer = CheckpointWriter::begin(keys, catalog, self.dropped.clone(), sizes, fx);
+        let mut writer = CheckpointWriter::begin(keys, catalog, self.dropped.clone(), sizes, fx);
+        writer.damaged = cx.damage.segments();
         self.job = SnapshotJob::WritingSegments { writer: Box::new(writer), state, draft };
     }
 
@@ -396,7 +409,9 @@ impl Snapshots {
         // The longer a checkpoint takes, the more values wait on the heap for the next.
         let base = cx.config.bounds.segment_chunk().max(writer.written() / 64);
         let chunk = chunk_bytes(base, writer.written(), grown * 2, is_urgent);
-        match writer.handle(completion, chunk, &mut self.files, fx) {
+        let result = writer.handle(completion, chunk, &mut self.files, fx);
+        writer.newly_damaged.drain(..).for_each(|id| cx.damage.report(StoredFile::Segment(id)));
+        match result {
             Ok(false) => self.job = SnapshotJob::WritingSegments { writer, state, draft },
             Ok(true) => {
                 let (catalog, new_segments) = writer.finish();
@@ -409,8 +424,7 @@ impl Snapshots {
                 draft.new_segments = new_segments;
                 self.write_snapshot_file(cx, state, draft, fx);
             }
-            Err(SegmentError::Damaged(id)) => cx.exit_on_corruption(&id.path()),
-            Err(SegmentError::Disk(error)) => {
+            Err(error) => {
                 writer.abort(&mut self.files, fx.ops);
                 self.abort_save(cx, log, error, fx);
             }
@@ -556,6 +570,10 @@ impl Snapshots {
         self.schedule.applied_bytes = draft.applied_bytes;
         let dropped_bytes = self.schedule.dropped_bytes - draft.dropped_bytes;
         self.schedule.record_saved(draft.size, draft.saved.catalog.as_deref(), dropped_bytes);
+        let written = draft.new_segments.iter().copied().map(StoredFile::Segment);
+        for file in written.chain([StoredFile::Snapshot(last)]) {
+            cx.damage.files.remove(&file);
+        }
         self.newest = Some(draft.saved);
         self.unmapped = draft.new_segments;
         self.mark_snapshot(cx, log, SnapshotMark::Saved(last), fx);
@@ -574,7 +592,10 @@ impl Snapshots {
         match verifier.handle(completion, fx) {
             Ok(()) if !verifier.is_done() => return,
             Ok(()) => self.unmapped.clear(),
-            Err(SegmentError::Damaged(id)) => cx.exit_on_corruption(&id.path()),
+            Err(SegmentError::Damaged(id)) => {
+                self.unmapped.retain(|other| *other != id);
+                cx.damage.report(StoredFile::Segment(id));
+            }
             Err(SegmentError::Disk(error)) => self.abort_save(cx, log, error, fx),
         }
         self.job = SnapshotJob::Idle;

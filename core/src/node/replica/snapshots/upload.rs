@@ -28,6 +28,7 @@ use crate::peer::stream::MAX_FRAME_LEN;
 use crate::peer::transfer::{CheckpointOffer, STATUS_PATH, TransferReport};
 use crate::raft::{ReplicationMode, Snapshot};
 use crate::state::v3::keyspace::segment::SegmentId;
+use crate::storage::checkpoint::StoredFile;
 use crate::storage::checkpoint::{Catalog, CheckpointIo as _, Completion, ResultKind, TaskKind};
 use crate::storage::snap;
 
@@ -40,7 +41,7 @@ pub(super) struct Uploads {
     followers: BTreeMap<MemberId, UploadTarget>,
     checkpoint: Option<OfferedCheckpoint>,
     /// The offered file that is being verified, because a follower has received it corrupt.
-    verifying: Option<(CallId, String)>,
+    verifying: Option<(CallId, StoredFile)>,
 }
 
 #[derive(Clone, Debug)]
@@ -197,6 +198,7 @@ impl Snapshots {
     pub(super) fn lacks_checkpoint_to_offer(&self, cx: &Context) -> bool {
         let offered = self.uploads.checkpoint.iter().map(|checkpoint| &checkpoint.saved);
         self.uploads.needing_offer().next().is_some()
+            && cx.damage.suspects.is_empty()
             && !offered.chain(&self.newest).any(|saved| self.can_offer(cx, saved))
     }
 
@@ -223,11 +225,12 @@ impl Snapshots {
         }
     }
 
-    /// Whether the log continues a snapshot, and the followers that wait are members in it.
+    /// Whether the log continues an intact snapshot, and the followers that wait are members in it.
     fn can_offer(&self, cx: &Context, saved: &SavedSnapshot) -> bool {
         let is_member = |id| saved.conf.voters.contains(&id) || saved.conf.learners.contains(&id);
         saved.last.index >= cx.raft.log().base().index
             && self.uploads.needing_offer().all(is_member)
+            && !saved.is_damaged(cx)
     }
 
     /// Adds the followers that now need a large snapshot, and removes the finished and silent ones.
@@ -366,11 +369,12 @@ impl Snapshots {
         if planted!(OfferDamagedFileAgain) {
             return;
         }
-        uploads.verifying = Some((fx.compute(work), path(&checkpoint.saved, segment)));
+        uploads.verifying = Some((fx.compute(work), stored_file(&checkpoint.saved, segment)));
     }
 
     /// Starts to read the files of the last snapshot, if a follower waits and they are suitable.
-    fn read_checkpoint(&mut self, cx: &Context, fx: &mut Effects<'_>) {
+    fn read_checkpoint(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+        cx.view_dirty |= self.uploads.checkpoint.take_if(|it| it.saved.is_damaged(cx)).is_some();
         let uploads = &self.uploads;
         let is_loaded =
             uploads.checkpoint.as_ref().is_some_and(|old| self.can_offer(cx, &old.saved));
@@ -383,7 +387,7 @@ impl Snapshots {
         let segments = saved.catalog.as_deref().into_iter().flat_map(Catalog::files);
         let read = |segment| {
             let ticket = fx.ops.ticket();
-            fx.ops.push(Op::Read { path: path(saved, segment).into(), ticket });
+            fx.ops.push(Op::Read { path: stored_file(saved, segment).path().into(), ticket });
             (ticket, segment)
         };
         let reading = segments.map(|(id, _)| Some(id)).chain([None]).map(read).collect();
@@ -407,10 +411,10 @@ impl Snapshots {
             Completion::Disk(done) => self.handle_file_read(cx, done, fx),
             Completion::Work(call, outcome) => {
                 let verifying = &mut self.uploads.verifying;
-                if let Some((_, path)) = verifying.take_if(|(expected, _)| *expected == call)
+                if let Some((_, file)) = verifying.take_if(|(expected, _)| *expected == call)
                     && !matches!(outcome, ResultKind::Intact(true))
                 {
-                    cx.exit_on_corruption(&path);
+                    cx.damage.report(file);
                 }
             }
         }
@@ -434,8 +438,7 @@ impl Snapshots {
             Ok(_) | Err(_) => false,
         };
         if !is_usable {
-            let path = path(&checkpoint.saved, segment);
-            cx.exit_on_corruption(&path);
+            cx.damage.report(stored_file(&checkpoint.saved, segment));
         }
     }
 
@@ -489,8 +492,8 @@ impl OfferedCheckpoint {
 }
 
 /// The path of a segment, or of the snapshot file.
-fn path(saved: &SavedSnapshot, segment: Option<SegmentId>) -> String {
-    segment.map_or_else(|| snap::path(saved.last, "snap"), SegmentId::path)
+fn stored_file(saved: &SavedSnapshot, segment: Option<SegmentId>) -> StoredFile {
+    segment.map_or(StoredFile::Snapshot(saved.last), StoredFile::Segment)
 }
 
 /// Parses the report of member `id`. Returns `None` if its release has no such endpoint.

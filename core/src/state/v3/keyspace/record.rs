@@ -47,6 +47,13 @@ pub(crate) struct RecordId {
     pub(crate) sub: u32,
 }
 
+impl RecordId {
+    /// Returns the lowest ID after this one.
+    pub(crate) const fn next(self) -> Self {
+        Self { sub: self.sub.saturating_add(1), ..self }
+    }
+}
+
 /// The metadata of a record, named as in [`KeyValue`]. A tombstone has version and create revision
 /// 0.
 #[derive(Clone, Copy, Default)]
@@ -209,6 +216,11 @@ impl KeyRecord {
         }
     }
 
+    /// Like [`value`](Self::value), but returns `None` if the value is corrupt on disk.
+    pub(super) fn intact_value(&self) -> Option<Payload<'_>> {
+        self.long_value().map_or_else(|| Some(self.value()), |it| it.try_get().map(Payload::Shared))
+    }
+
     /// Returns the length of the value without reading it.
     pub(super) fn value_len(&self) -> usize {
         self.inline_parts().1.len() + self.long_value_len()
@@ -221,7 +233,7 @@ impl KeyRecord {
 
     /// Returns the part of [`bytes`](Self::bytes) that is currently on the heap.
     pub(super) fn heap_bytes(&self) -> u64 {
-        let stored = self.long_value().is_some_and(LongValue::is_in_segment);
+        let stored = self.long_value().and_then(LongValue::segment).is_some();
         self.bytes() - if stored { self.disk_bytes() } else { 0 }
     }
 
@@ -288,7 +300,7 @@ impl KeyRecord {
         self.0.header.header.extra.get()
     }
 
-    fn long_value(&self) -> Option<&LongValue> {
+    pub(super) fn long_value(&self) -> Option<&LongValue> {
         let value = &self.extra()?.value;
         (value.len() > 0).then_some(value)
     }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::record::KeyRecord;
+use super::record::RecordId;
 use super::{KeyChange, KeyspaceImage};
 use crate::proto::kv::KeyValue;
 use crate::state::span::KeySpan;
@@ -125,13 +126,33 @@ impl KeyspaceImage {
 
     /// Returns all records after `revision` that the image holds, whether compacted or not.
     pub(crate) fn rows_after(&self, revision: i64) -> KeyRows {
+        self.rows_until(revision, i64::MAX)
+    }
+
+    /// Returns those records from `first` to `last`.
+    pub(super) fn rows_between(
+        &self,
+        first: RecordId,
+        last: RecordId,
+    ) -> impl Iterator<Item = KeyRow> {
+        let rows = self.rows_until(first.revision.saturating_sub(1), last.revision);
+        rows.skip_while(move |it| it.record.id() < first)
+            .take_while(move |it| it.record.id() <= last)
+    }
+
+    /// Like [`rows_after`](Self::rows_after), but may omit records after the revision `last`.
+    fn rows_until(&self, revision: i64, last: i64) -> KeyRows {
         let state = self.state();
         let mut base: Vec<KeyRecord> = Vec::new();
         // Records outside the history exist only if it begins after `revision`.
         if state.history.first().is_none_or(|first| first.revision() > revision) {
             let mut keep = |record: &KeyRecord| {
                 let is_swept = state.history.get(record.position).is_none();
-                if is_swept && record.is_live() && record.mod_revision > revision {
+                if is_swept
+                    && record.is_live()
+                    && record.mod_revision > revision
+                    && record.mod_revision <= last
+                {
                     base.push(record.clone());
                 }
             };

@@ -15,6 +15,7 @@
 //!   loaded record keeps the CRC in memory, and checks it on every read.
 //! - The format version is stored in the snapshot file that lists the segment.
 
+pub(crate) mod rebuild;
 mod restore;
 #[cfg(test)]
 mod tests;
@@ -31,7 +32,8 @@ use siphasher::sip::SipHasher13;
 pub(crate) use super::value::{DIR, SegmentId};
 pub(crate) use restore::{Outline, SegmentLoader, salvage};
 
-use super::record::{RecordId, SEGMENT_OVERHEAD};
+use super::KeyspaceImage;
+use super::record::{KeyRecord, RecordId, SEGMENT_OVERHEAD};
 use super::rows::KeyRows;
 use super::value::{CRC_LEN, is_intact};
 
@@ -61,6 +63,17 @@ struct SegmentRecord<'a> {
 }
 
 impl<'a> SegmentRecord<'a> {
+    fn of(record: &'a KeyRecord) -> Self {
+        Self {
+            id: record.id(),
+            key: record.key(),
+            version: record.version,
+            create_revision: record.create_revision,
+            lease: record.lease(),
+            stored: b"",
+        }
+    }
+
     fn value(&self) -> &'a [u8] {
         &self.stored[..self.stored.len().saturating_sub(CRC_LEN)]
     }
@@ -83,15 +96,20 @@ pub(crate) fn encode(rows: &mut KeyRows, limit: usize) -> Option<EncodedSegment>
     }
     let mut writer = SegmentEncoder::new(bytes + records.len() * SEGMENT_OVERHEAD);
     for record in &records {
-        let item = SegmentRecord {
-            id: record.id(),
-            key: record.key(),
-            version: record.version,
-            create_revision: record.create_revision,
-            lease: record.lease(),
-            stored: b"",
-        };
-        writer.push(&item, &record.value());
+        writer.push(&SegmentRecord::of(record), &record.value());
+    }
+    writer.finish()
+}
+
+/// Encodes the records of a damaged segment again. Returns `None` if one of the values is damaged.
+pub(crate) fn encode_between(
+    keys: &KeyspaceImage,
+    first: RecordId,
+    last: RecordId,
+) -> Option<EncodedSegment> {
+    let mut writer = SegmentEncoder::new(0);
+    for row in keys.rows_between(first, last) {
+        writer.push(&SegmentRecord::of(&row.record), &row.record.intact_value()?);
     }
     writer.finish()
 }

@@ -12,6 +12,7 @@ use alloc::sync::Arc;
 use core::num::NonZeroU64;
 use core::ops::Range;
 use core::panic::RefUnwindSafe;
+use core::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -26,7 +27,8 @@ pub(super) const CRC_LEN: usize = 4;
 /// The prefix of the panic message when a value read from disk is corrupt.
 ///
 /// Segments are verified before use, but the OS may read a mapped page from disk again later.
-/// Neither a read nor an apply can continue without the value, so the process should exit.
+/// The panic leaves an image unchanged, so a driver may catch it, fail that read, and pass
+/// `Input::for_damaged_value` to the node. After a panic in the node itself, the node must restart.
 pub const DAMAGED_VALUE: &str = "a stored value has a wrong checksum";
 
 /// The ID of a [segment](super::segment), which is both its name and its checksum.
@@ -61,6 +63,8 @@ impl RefUnwindSafe for LongValue {}
 pub(super) struct MappedSegment {
     pub(super) id: SegmentId,
     pub(super) bytes: Bytes,
+    /// The length of the file if it was truncated. A read beyond that would raise SIGBUS.
+    pub(super) readable: AtomicU64,
 }
 
 #[derive(Clone)]
@@ -102,8 +106,11 @@ impl LongValue {
         }
     }
 
-    pub(super) fn is_in_segment(&self) -> bool {
-        matches!(*self.0.read(), ValueLocation::Segment { .. })
+    pub(super) fn segment(&self) -> Option<SegmentId> {
+        match &*self.0.read() {
+            ValueLocation::Segment { segment, .. } => Some(segment.id),
+            ValueLocation::Heap(_) | ValueLocation::File { .. } => None,
+        }
     }
 
     /// Returns the verified value. Do not store the result: the OS may read it from disk again.
@@ -111,17 +118,52 @@ impl LongValue {
     /// # Panics
     /// If the value is corrupt on disk: see [`DAMAGED_VALUE`].
     pub(super) fn get(&self) -> Bytes {
+        self.try_get().unwrap_or_else(|| panic!("{}", self.damage_message()))
+    }
+
+    /// Like [`get`](Self::get), but returns `None` if the value is corrupt.
+    pub(super) fn try_get(&self) -> Option<Bytes> {
         // A page fault can take long, so the lock is released first.
-        let (bytes, crc, segment) = match &*self.0.read() {
-            ValueLocation::Heap(bytes) => return bytes.clone(),
-            ValueLocation::File { bytes, crc } => (bytes.clone(), *crc, None),
+        let (bytes, crc) = match &*self.0.read() {
+            ValueLocation::Heap(bytes) => return Some(bytes.clone()),
+            ValueLocation::File { bytes, crc } => (bytes.clone(), *crc),
             ValueLocation::Segment { segment, range, crc } => {
-                (segment.bytes.slice(range.clone()), *crc, Some(segment.id))
+                if range.end as u64 > segment.readable.load(Ordering::Relaxed) {
+                    return None;
+                }
+                (segment.bytes.slice(range.clone()), *crc)
             }
         };
-        let file = || segment.map_or_else(|| "a snapshot file".into(), SegmentId::path);
-        assert!(crc32fast::hash(&bytes) == crc, "{DAMAGED_VALUE} in {}", file());
-        bytes
+        (crc32fast::hash(&bytes) == crc).then_some(bytes)
+    }
+
+    /// Records that the segment of this value has only `len` bytes left.
+    pub(super) fn truncate_segment(&self, len: u64) {
+        if let ValueLocation::Segment { segment, .. } = &*self.0.read() {
+            segment.readable.fetch_min(len, Ordering::Relaxed);
+        }
+    }
+
+    fn damage_message(&self) -> String {
+        let file = self.segment().map_or_else(|| "a snapshot file".into(), SegmentId::path);
+        format!("{DAMAGED_VALUE} in {file}")
+    }
+
+    /// Whether the value is mapped, and `copy` has its length and checksum.
+    pub(super) fn matches(&self, copy: &[u8]) -> bool {
+        match self.location() {
+            ValueLocation::Heap(_) => false,
+            ValueLocation::File { crc, .. } | ValueLocation::Segment { crc, .. } => {
+                copy.len() == self.len() && crc32fast::hash(copy) == crc
+            }
+        }
+    }
+
+    /// Points a value in a segment to the wrong bytes. Returns the panic message of a read.
+    pub(super) fn damage(&self) -> Option<String> {
+        let ValueLocation::Segment { segment, range, crc } = self.location() else { return None };
+        self.relocate(ValueLocation::Segment { segment, range: 0..range.len(), crc });
+        Some(self.damage_message())
     }
 
     pub(super) fn location(&self) -> ValueLocation {

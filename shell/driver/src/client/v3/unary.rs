@@ -1,6 +1,7 @@
 //! Executes unary v3 calls, by running the steps that the core chooses.
 
 use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::task::Poll;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcRespon
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Request, Response, View};
 use quorate_core::proto::watch::WatchCreateRequest;
+use quorate_core::state::v3::keyspace::DAMAGED_VALUE;
 
 use super::CallMetadata;
 use super::throttle::Throttle;
@@ -198,7 +200,18 @@ impl<P: Platform> ClientPort<P> {
     ) -> Result<T, Status> {
         let settings = &self.shared.options.v3;
         let CallMetadata { needs_leader, ref caller, lease_seed: chance, .. } = *metadata;
-        self.with_view(|view| f(CallContext { view, settings, needs_leader, chance, caller }))
+        let call = || {
+            self.with_view(|view| f(CallContext { view, settings, needs_leader, chance, caller }))
+        };
+        // A view is immutable, so the panic for a damaged value concerns only this call.
+        catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| {
+            if !panic.downcast_ref::<String>().is_some_and(|it| it.starts_with(DAMAGED_VALUE)) {
+                resume_unwind(panic);
+            }
+            let message =
+                "etcdserver: a value is damaged on this member; retry, or use another member";
+            Err(Status::new(GrpcCode::Unavailable, message))
+        })
     }
 
     /// Calls `f` with the latest published view.

@@ -52,6 +52,14 @@ struct Grant {
     remaining_ttl: i64,
 }
 
+impl Outline {
+    /// Where the history begins, even if it is empty.
+    pub(crate) fn history(&self) -> RecordId {
+        let revision = self.history_revision.min(self.revision.saturating_add(1));
+        RecordId { revision, sub: self.history_sub }
+    }
+}
+
 impl KeyspaceImage {
     /// Takes time linear in the number of leases.
     pub(crate) fn outline(&self) -> Outline {
@@ -115,7 +123,7 @@ fn visit_records(
 ) -> Result<(), &'static str> {
     let items = SegmentReader::new(bytes).ok_or(DAMAGED_SEGMENT)?;
     let index = items.index;
-    let segment = Arc::new(MappedSegment { id, bytes: bytes.clone() });
+    let segment = Arc::new(MappedSegment { id, bytes: bytes.clone(), readable: u64::MAX.into() });
     let mut hasher = SipHasher13::new();
     let mut offset = MAGIC.len();
     for item in items {
@@ -137,7 +145,11 @@ fn visit_records(
 
 impl KeyspaceState {
     /// Finds a record of `key`, unless it was swept.
-    fn find(&self, key: &[u8], id: RecordId) -> Option<&KeyRecord> {
+    pub(in crate::state::v3::keyspace) fn find(
+        &self,
+        key: &[u8],
+        id: RecordId,
+    ) -> Option<&KeyRecord> {
         let latest = self.keys.get(key)?;
         let next = self.history.first_after(latest, id.revision);
         let mut record = next.map_or(Some(latest), KeyChange::before)?;
@@ -168,10 +180,11 @@ impl SegmentLoader {
         segment: &Bytes,
         dropped: Vec<RecordId>,
     ) -> Result<(), &'static str> {
-        let history =
-            RecordId { revision: self.outline.history_revision, sub: self.outline.history_sub };
+        let history = self.outline.history();
         let mut dropped = dropped.into_iter().peekable();
         visit_records(id, segment, |item, location| {
+            // A rebuilt segment lacks the dropped records.
+            while dropped.next_if(|id| *id < item.id).is_some() {}
             if dropped.next_if_eq(&item.id).is_some() {
                 return Ok(());
             }

@@ -60,7 +60,9 @@ impl CheckedSegment {
     }
 }
 
-fn read_ignoring_magic(segment: &[u8]) -> Option<SegmentReader<'_>> {
+pub(in crate::state::v3::keyspace::segment) fn read_ignoring_magic(
+    segment: &[u8],
+) -> Option<SegmentReader<'_>> {
     let (content, index_offset) = segment.split_last_chunk()?;
     let index_offset = usize::try_from(u64::from_le_bytes(*index_offset)).ok()?;
     let (values, index) = content.split_at_checked(index_offset)?;

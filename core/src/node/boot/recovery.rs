@@ -1,0 +1,422 @@
+//! Loads a restarting member, and repairs the damage that prevents that.
+//!
+//! ```text
+//!   load ──fails──▶ take inventory ──▶ rebuild the damaged segments from peers ──▶ load
+//!                                        └─▶ no use: wait for a quorum ─▶ reset ─▶ load
+//! ```
+//!
+//! Rebuilt segments stay in memory until the member runs, so only a reset changes the directory.
+//! Meanwhile the member serves its intact records, so damaged members repair each other.
+
+mod inventory;
+mod reset;
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::members_response::ClusterInfo;
+use super::repair_calls::{QuorumPoll, REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch};
+use super::restore::{LoadResult, MemberLoader, RebuiltSegments};
+use super::{list_dir, optional_file, read_file};
+use crate::base::disk::{OpOutput, Ticket};
+use crate::base::error::Refusal;
+use crate::base::http::CallResponse;
+use crate::base::id::{CallId, LogOwner};
+use crate::base::member::Member;
+use crate::base::repair::{RepairEvent, StoredRecords};
+use crate::base::time::{Duration, Instant};
+use crate::config::{Config, RuntimeFlags};
+use crate::interface::Effects;
+use crate::state::cluster::identity::Identity;
+use crate::state::cluster::json;
+use crate::state::v3::keyspace::segment::rebuild::SegmentRebuilder;
+use crate::storage::checkpoint::Completion;
+use crate::storage::checkpoint::records::decode_page;
+use crate::storage::disk_state::{DIVERGED, OUT_OF_SERVICE, ROOT, find_file};
+use crate::storage::roster::{self, Roster};
+use inventory::Inventory;
+use reset::LogReset;
+
+/// How long a member waits without progress once all its peers have responded.
+const GIVE_UP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How long a diverged member waits for a quorum of the others. They may need its vote.
+const DIVERGED_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Rebuilt segments may take the memory divided by this. Beyond that, a snapshot is the repair.
+const MEMORY_DIVISOR: u64 = 4;
+
+/// The first reset keeps the newest intact snapshot. The second keeps nothing.
+const MAX_RESETS: u64 = 2;
+
+#[derive(Debug)]
+pub(super) struct Recovery {
+    config: Arc<Config>,
+    pub(super) identity: Identity,
+    is_marked_migrating: bool,
+    /// `None` if no peer can repair this member.
+    roster: Option<Roster>,
+    is_out_of_service: bool,
+    /// Whether the state differs from the majority's for the first time.
+    has_diverged: bool,
+    step: RecoveryStep,
+    /// Why the last load has failed.
+    cause: Refusal,
+    /// Whether another load may succeed. Even the first failure may have been a transient misread.
+    may_load: bool,
+    rebuilt: RebuiltSegments,
+    records: Option<Arc<StoredRecords>>,
+    resets: u64,
+}
+
+#[derive(Debug)]
+enum RecoveryStep {
+    Reading { root: Ticket, roster: Ticket },
+    Loading(Box<MemberLoader>),
+    TakingInventory(Box<Inventory>),
+    Waiting(Box<PeerRepair>),
+    Resetting(Box<LogReset>),
+}
+
+/// The wait for the records of the peers, or for their quorum.
+#[derive(Debug)]
+struct PeerRepair {
+    inventory: Inventory,
+    rebuilder: Option<SegmentRebuilder>,
+    fetch: Option<RecordFetch>,
+    /// The number of the peer that is asked, and how many fetches in a row have not been enough.
+    peer: usize,
+    failures: usize,
+    fetch_at: Instant,
+    poll: Option<QuorumPoll>,
+    progress_at: Instant,
+    report_at: Instant,
+}
+
+impl Recovery {
+    pub(super) fn begin(
+        config: &Arc<Config>,
+        identity: Identity,
+        is_marked_migrating: bool,
+        fx: &mut Effects<'_>,
+    ) -> Self {
+        let root = list_dir(ROOT, fx.ops).0;
+        Self {
+            config: config.clone(),
+            identity,
+            is_marked_migrating,
+            roster: None,
+            is_out_of_service: false,
+            has_diverged: false,
+            step: RecoveryStep::Reading { root, roster: read_file(roster::PATH.into(), fx.ops) },
+            cause: Refusal::new(format!(
+                "its state differs from the majority's, and is kept in {DIVERGED}"
+            )),
+            may_load: true,
+            rebuilt: RebuiltSegments::default(),
+            records: None,
+            resets: 0,
+        }
+    }
+
+    /// The records that this member serves to its peers.
+    pub(super) fn records(&self) -> Option<Arc<StoredRecords>> {
+        self.records.clone()
+    }
+
+    /// The IDs under which it serves them.
+    pub(super) fn local_ids(&self) -> Option<LogOwner> {
+        self.records.as_ref().and(self.roster.as_ref()).map(|roster| roster.owner)
+    }
+
+    /// The members to which it serves them.
+    pub(super) fn members(&self) -> Vec<Member> {
+        self.records.as_ref().and(self.roster.as_ref()).map(Roster::members).unwrap_or_default()
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let RecoveryStep::Waiting(repair) = &self.step else { return None };
+        repair.poll.as_ref().map(|poll| poll.due)
+    }
+
+    fn load(&mut self, fx: &mut Effects<'_>) {
+        let mut loader = MemberLoader::begin(&self.config, fx.ops);
+        loader.rebuilt = self.rebuilt.clone();
+        self.has_diverged = false;
+        self.step = RecoveryStep::Loading(Box::new(loader));
+    }
+
+    /// Handles the result of a disk operation or a background task. `is_forced` says whether the
+    /// start has a new `-force-new-cluster`.
+    ///
+    /// # Errors
+    /// A file cannot be used, and no repair can change that.
+    pub(super) fn handle(
+        &mut self,
+        now: Instant,
+        completion: Completion<'_>,
+        is_forced: bool,
+        fx: &mut Effects<'_>,
+    ) -> Result<Option<LoadResult>, Refusal> {
+        match (&mut self.step, completion) {
+            (RecoveryStep::Reading { root, .. }, Completion::Disk(done))
+                if *root == done.ticket =>
+            {
+                if let Ok(OpOutput::Entries(root)) = &done.result {
+                    self.is_out_of_service = find_file(root, OUT_OF_SERVICE).is_some()
+                        && RuntimeFlags::of(&self.config).corruption_checks.is_enabled();
+                    self.has_diverged =
+                        self.is_out_of_service && find_file(root, DIVERGED).is_none();
+                }
+            }
+            (RecoveryStep::Reading { roster, .. }, Completion::Disk(done))
+                if *roster == done.ticket =>
+            {
+                let file = optional_file(&self.config, done.result.clone())?;
+                self.roster = file.and_then(|file| Roster::decode(&file)).filter(|_| !is_forced);
+                if self.has_diverged && self.usable_roster().is_some() {
+                    self.step = RecoveryStep::TakingInventory(Inventory::begin(None, None, fx));
+                } else {
+                    self.load(fx);
+                }
+            }
+            (RecoveryStep::Loading(loader), _) => match loader.handle(completion, fx) {
+                Ok(Some(LoadResult::Member(mut loaded))) => {
+                    loaded.repairs.resets = self.resets;
+                    let roster = self.roster.as_ref();
+                    if let Some(roster) = roster.filter(|it| it.is_reset && self.identity.behind) {
+                        loaded.join_members = roster.members();
+                        loaded.repairs.is_restoring = true;
+                    }
+                    return Ok(Some(LoadResult::Member(loaded)));
+                }
+                Err(cause) if loader.is_damage(&cause) && self.resets < MAX_RESETS => {
+                    let incomplete = loader.incomplete;
+                    let owner = self.usable_roster().map(|roster| roster.owner);
+                    if incomplete.is_none() && owner.is_none() {
+                        return Err(cause);
+                    }
+                    self.cause = cause;
+                    self.step =
+                        RecoveryStep::TakingInventory(Inventory::begin(incomplete, owner, fx));
+                }
+                other => return other,
+            },
+            (RecoveryStep::TakingInventory(inventory), _) => {
+                if inventory.handle(&self.config, completion, fx)? {
+                    let inventory = core::mem::take(&mut **inventory);
+                    self.begin_wait(now, inventory);
+                }
+            }
+            (RecoveryStep::Resetting(reset), Completion::Disk(done)) => {
+                if reset.handle(&self.config, done, fx.ops)? {
+                    self.load(fx);
+                }
+            }
+            _ => {}
+        }
+        Ok(None)
+    }
+
+    /// The roster, unless the flags suggest that the directory or the log is another member's.
+    fn usable_roster(&self) -> Option<&Roster> {
+        self.roster.as_ref().filter(|roster| {
+            let is_local =
+                |it: &Member| it.id == roster.owner.member && it.name == self.config.name;
+            roster.wal_dir == self.config.storage.wal_dir && roster.members().iter().any(is_local)
+        })
+    }
+
+    fn begin_wait(&mut self, now: Instant, mut inventory: Inventory) {
+        if self.rebuilt.snapshot != inventory.snapshot {
+            self.rebuilt = RebuiltSegments { snapshot: inventory.snapshot, ..Default::default() };
+        }
+        inventory.damaged.retain(|id| !self.rebuilt.segments.contains_key(id));
+        let roster = self.usable_roster();
+        let poll = roster.map(|it| QuorumPoll::new(it.owner, it.nonce, &it.members(), now));
+        let may_serve = poll.is_some() && !self.is_out_of_service;
+        self.records = may_serve.then(|| Arc::new(inventory.records.clone()));
+        self.step = RecoveryStep::Waiting(Box::new(PeerRepair {
+            inventory,
+            rebuilder: None,
+            fetch: None,
+            peer: 0,
+            failures: 0,
+            fetch_at: now,
+            poll,
+            progress_at: now,
+            report_at: now + RETRY_INTERVAL,
+        }));
+    }
+
+    /// Does the work that is due at `now`.
+    ///
+    /// # Errors
+    /// The peers cannot repair this member.
+    pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
+        let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
+        let segments = (repair.inventory.damaged.len() + self.rebuilt.segments.len()) as u64;
+        let memory = RuntimeFlags::of(&self.config).memory.unwrap_or(u64::MAX);
+        let fits = segments * self.config.bounds.segment_bytes() <= memory / MEMORY_DIVISOR;
+        if fits && !self.has_diverged {
+            let sender = self.roster.as_ref().map(|roster| (roster.owner, self.identity));
+            self.may_load |= repair.rebuild(now, &mut self.rebuilt, sender, fx);
+        }
+        let waited = now.since(repair.progress_at);
+        let may_load = if self.has_diverged {
+            waited >= DIVERGED_TIMEOUT
+        } else {
+            repair.inventory.damaged.is_empty() && core::mem::take(&mut self.may_load)
+        };
+        if may_load {
+            self.load(fx);
+            return Ok(());
+        }
+        let keys = repair.rebuilder.as_ref().map(SegmentRebuilder::damaged_keys);
+        let is_hopeless = keys.is_none() && !self.roster.as_ref().is_some_and(has_other_quorum);
+        let keys = keys.filter(|keys| !keys.is_empty());
+        let is_over = |poll: &QuorumPoll| {
+            let is_silent = |peer| !poll.responded.contains(peer);
+            is_hopeless || waited >= GIVE_UP_TIMEOUT && !poll.peers.values().any(is_silent)
+        };
+        let Some(poll) = repair.poll.as_mut().filter(|it| self.has_diverged || !is_over(it)) else {
+            let mut refusal = self.cause.clone();
+            let hint = match keys {
+                Some(keys) => format!("no member has an intact value of {}", keys.join(", ")),
+                None if repair.poll.is_none() => return Err(refusal),
+                None => "the other members have no quorum, so they cannot repair it".into(),
+            };
+            refusal.hints.insert(0, hint);
+            return Err(refusal);
+        };
+        poll.advance(now, fx);
+        if now >= repair.report_at && !self.has_diverged {
+            repair.report_at = now + REPORT_INTERVAL;
+            fx.log_repair(RepairEvent::Waiting { cause: self.cause.message.clone() });
+            if let Some(keys) = keys.filter(|_| repair.failures > 0) {
+                fx.log_repair(RepairEvent::NoIntactCopy { keys });
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles the result of an HTTP call.
+    ///
+    /// # Errors
+    /// The cluster no longer has this member, or knows it by another directory.
+    pub(super) fn handle_response(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Refusal> {
+        let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
+        let (Some(info), Some(roster)) =
+            (repair.handle_response(now, call, result, fx), &mut self.roster)
+        else {
+            return Ok(());
+        };
+        let local = roster.owner.member;
+        if !info.members.iter().any(|member| member.id == local)
+            || info.incarnation_of(local).is_some_and(|it| it != self.identity.incarnation)
+        {
+            let hint = "the cluster has removed or replaced this member, so it does not repair it";
+            return if self.has_diverged { Ok(()) } else { Err(self.cause.clone().hint(hint)) };
+        }
+        let mut inventory = core::mem::take(&mut repair.inventory);
+        if self.has_diverged || self.resets > 0 || !inventory.damaged.is_empty() {
+            inventory.snapshot = None;
+        }
+        roster.members = json::encode_members(&info.members);
+        roster.is_reset = true;
+        self.identity.behind = !planted!(VoteAfterReset);
+        self.resets += 1;
+        fx.log_repair(RepairEvent::Reset { cause: self.cause.message.clone() });
+        let identity = (self.identity, self.is_marked_migrating);
+        let reset = LogReset::begin(inventory, roster.clone(), identity, self.has_diverged, fx.ops);
+        self.step = RecoveryStep::Resetting(Box::new(reset));
+        Ok(())
+    }
+}
+
+/// Whether the other members are enough for a quorum. A learner may have been promoted since.
+fn has_other_quorum(roster: &Roster) -> bool {
+    let members = roster.members();
+    members.len() > 2 || members.iter().any(|it| it.id == roster.owner.member && it.learner)
+}
+
+impl PeerRepair {
+    fn peer_count(&self) -> usize {
+        self.poll.as_ref().map_or(0, |poll| poll.peers.len())
+    }
+
+    /// Rebuilds one segment after the other, and asks the peers in turn. Returns whether any segment
+    /// has been completed.
+    fn rebuild(
+        &mut self,
+        now: Instant,
+        rebuilt: &mut RebuiltSegments,
+        sender: Option<(LogOwner, Identity)>,
+        fx: &mut Effects<'_>,
+    ) -> bool {
+        let mut advance = |fetch: &mut RecordFetch| {
+            sender.is_some_and(|(owner, identity)| fetch.advance(owner, identity.incarnation, fx))
+        };
+        if self.fetch.as_mut().is_some_and(&mut advance) || now < self.fetch_at {
+            return false;
+        }
+        let has_fetched = self.fetch.take().is_some();
+        let before = rebuilt.segments.len();
+        while let Some(&id) = self.inventory.damaged.last() {
+            self.rebuilder = self.rebuilder.take().or_else(|| self.inventory.records.rebuilder(id));
+            let Some(segment) = self.rebuilder.as_ref().and_then(|it| it.finish()) else { break };
+            rebuilt.segments.insert(id, segment);
+            self.inventory.damaged.pop();
+            (self.rebuilder, self.failures, self.progress_at) = (None, 0, now);
+        }
+        let has_progressed = rebuilt.segments.len() > before;
+        if has_fetched && !has_progressed {
+            self.failures += 1;
+            self.peer = (self.peer + 1) % self.peer_count();
+            if self.failures.is_multiple_of(self.peer_count()) {
+                // The poll wakes the node.
+                self.fetch_at = now + RETRY_INTERVAL / 2;
+                return false;
+            }
+        }
+        let url = self.poll.as_ref().and_then(|poll| poll.peers.keys().nth(self.peer));
+        if let (Some(url), Some(rebuilder)) = (url, &self.rebuilder) {
+            advance(self.fetch.insert(RecordFetch::new(url.clone(), [rebuilder.query()].into())));
+        }
+        has_progressed
+    }
+
+    /// Returns the response of a quorum, unless fetching may still succeed.
+    fn handle_response(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+        fx: &mut Effects<'_>,
+    ) -> Option<ClusterInfo> {
+        if let (Some(fetch), Some(rebuilder)) = (&mut self.fetch, &mut self.rebuilder)
+            && let Some(page) = fetch.handle_response(call, result, fx)
+        {
+            decode_page(&page).into_iter().for_each(|copy| rebuilder.add(copy, self.peer));
+        }
+        let may_fetch = self.rebuilder.is_some() && self.failures < 2 * self.peer_count();
+        let poll = self.poll.as_mut()?;
+        let responded = poll.responded.len();
+        let info = poll.handle_response(call, result);
+        if poll.responded.len() > responded {
+            // A peer that has just started may have the records.
+            (self.progress_at, self.failures) = (now, 0);
+            return info.filter(|_| self.rebuilder.is_none());
+        }
+        info.filter(|_| !may_fetch)
+    }
+}

@@ -1,0 +1,149 @@
+//! The two things that a damaged member asks its peers for: records, and proof of their quorum.
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::members_response::{ClusterInfo, ConfirmedBy};
+use crate::base::http::{Call, CallResponse};
+use crate::base::id::{CallId, LogOwner, MemberId};
+use crate::base::member::Member;
+use crate::base::repair::RepairEvent;
+use crate::base::time::{Duration, Instant};
+use crate::base::tls::TlsRole;
+use crate::interface::Effects;
+use crate::peer::members::{CONFIRM_QUERY, STATE_HEADER};
+use crate::peer::{records, transfer};
+use crate::state::cluster::identity::{Incarnation, Nonce};
+use crate::state::v3::keyspace::copies::RecordQuery;
+
+/// The pause between two rounds of calls.
+pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The pause between two log lines about a repair that makes no progress.
+pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Returns the URLs of the members other than `local`.
+pub(crate) fn peer_urls<'a>(
+    members: impl IntoIterator<Item = &'a Member>,
+    local: MemberId,
+) -> impl Iterator<Item = (String, MemberId)> {
+    let peers = members.into_iter().filter(move |member| member.id != local);
+    peers.flat_map(|peer| peer.peer_urls.iter().map(|url| (url.to_string(), peer.id)))
+}
+
+/// Fetches records from one peer, a page at a time.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RecordFetch {
+    url: String,
+    queries: VecDeque<RecordQuery>,
+    call: Option<CallId>,
+}
+
+impl RecordFetch {
+    pub(crate) fn new(url: String, queries: Vec<RecordQuery>) -> Self {
+        Self { url, queries: queries.into(), call: None }
+    }
+
+    /// Requests the next page, unless one is pending. Returns false once the fetch has ended.
+    pub(crate) fn advance(
+        &mut self,
+        owner: LogOwner,
+        incarnation: Incarnation,
+        fx: &mut Effects<'_>,
+    ) -> bool {
+        if let (None, Some(query)) = (self.call, self.queries.front()) {
+            let url = records::request_url(&self.url, *query);
+            self.call = Some(fx.http(transfer::download(url, owner, incarnation, CALL_TIMEOUT)));
+        }
+        self.call.is_some()
+    }
+
+    /// Returns the page in the result of a call. A failure ends the fetch.
+    pub(crate) fn handle_response(
+        &mut self,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+        fx: &mut Effects<'_>,
+    ) -> Option<Bytes> {
+        self.call.take_if(|pending| *pending == call)?;
+        let Ok(response @ CallResponse { status: 200, body, .. }) = result else {
+            self.queries.clear();
+            return None;
+        };
+        let query = self.queries.pop_front()?;
+        if let Some(first) = records::next_record(response).filter(|next| *next > query.first) {
+            self.queries.push_front(RecordQuery { first, ..query });
+        }
+        fx.log_repair(RepairEvent::Fetched { url: self.url.clone(), bytes: body.len() });
+        Some(body.clone())
+    }
+}
+
+/// Keeps asking the peers for a member list that a quorum has confirmed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct QuorumPoll {
+    owner: LogOwner,
+    nonce: Nonce,
+    pub(crate) peers: BTreeMap<String, MemberId>,
+    calls: BTreeMap<CallId, String>,
+    /// The peers that have been running, or waiting for their own repair.
+    pub(crate) responded: BTreeSet<MemberId>,
+    /// The URLs whose last response was confirmed.
+    confirmed: BTreeSet<String>,
+    pub(crate) due: Instant,
+}
+
+impl QuorumPoll {
+    pub(crate) fn new(owner: LogOwner, nonce: Nonce, members: &[Member], due: Instant) -> Self {
+        let peers = peer_urls(members, owner.member).collect();
+        let (calls, responded, confirmed) = Default::default();
+        Self { owner, nonce, peers, calls, responded, confirmed, due }
+    }
+
+    pub(crate) fn advance(&mut self, now: Instant, fx: &mut Effects<'_>) {
+        if now < self.due {
+            return;
+        }
+        self.due = now + RETRY_INTERVAL;
+        for peer in self.peers.keys() {
+            if !self.calls.values().any(|pending| pending == peer) {
+                let url = format!("{peer}/members?{CONFIRM_QUERY}");
+                let call = fx.http(Call::get(url, TlsRole::Peer, CALL_TIMEOUT));
+                self.calls.insert(call, peer.clone());
+            }
+        }
+    }
+
+    /// Returns the response to a call, if a quorum of this very cluster has confirmed it.
+    pub(crate) fn handle_response(
+        &mut self,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+    ) -> Option<ClusterInfo> {
+        let url = self.calls.remove(&call)?;
+        self.confirmed.remove(&url);
+        let response = result.as_ref().ok()?;
+        if response.status == 200 || response.header(STATE_HEADER) == Some(records::STATE_REPAIRING)
+        {
+            self.responded.extend(self.peers.get(&url));
+        }
+        let info = ClusterInfo::of(self.owner.cluster, result)?;
+        if info.nonce != Some(self.nonce) || info.confirmed_by != ConfirmedBy::Quorum {
+            return None;
+        }
+        self.confirmed.insert(url);
+        Some(info)
+    }
+
+    /// Whether the last response of a peer was confirmed.
+    pub(crate) fn has_confirmed(&self, peer: MemberId) -> bool {
+        self.confirmed.iter().any(|url| self.peers.get(url) == Some(&peer))
+    }
+}

@@ -1,0 +1,41 @@
+//! The files that a running member has found damaged, and has not replaced yet.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::state::v3::keyspace::segment::SegmentId;
+use crate::storage::checkpoint::StoredFile;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct DamagedFiles {
+    pub(crate) files: BTreeSet<StoredFile>,
+    /// The segments from which damaged values may still be mapped, and their lengths at most.
+    pub(crate) suspects: BTreeMap<SegmentId, u64>,
+    /// Whether the mapped values must be verified.
+    pub(crate) needs_scan: bool,
+}
+
+impl DamagedFiles {
+    pub(crate) fn report(&mut self, file: StoredFile) {
+        self.report_with_len(file, u64::MAX);
+    }
+
+    pub(crate) fn report_with_len(&mut self, file: StoredFile, len: u64) {
+        match file {
+            StoredFile::Segment(id) => self.needs_scan |= self.suspects.insert(id, len).is_none(),
+            StoredFile::Snapshot(_) => self.needs_scan = true,
+            StoredFile::Small(_) | StoredFile::Log(_) => {}
+        }
+        self.files.insert(file);
+    }
+
+    /// The damaged segments, and whether the memory has all values of each.
+    pub(crate) fn segments(&self) -> BTreeMap<SegmentId, bool> {
+        let segments = self.files.iter().filter_map(|file| match file {
+            StoredFile::Segment(id) => Some((*id, !self.suspects.contains_key(id))),
+            _ => None,
+        });
+        segments.collect()
+    }
+}

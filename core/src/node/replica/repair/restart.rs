@@ -1,0 +1,96 @@
+//! Asks the driver for a restart, if only a start can repair this member: its state has diverged, or
+//! its newest log file is gone.
+//!
+//! The memory may be the last copy of the data, and the others may need this member's vote. So a
+//! majority of the voters must first confirm that it runs.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::disk::{Op, OpOutput, OpResult, Ticket};
+use crate::base::http::CallResponse;
+use crate::base::id::CallId;
+use crate::base::repair::RepairEvent;
+use crate::base::time::{Duration, Instant};
+use crate::interface::Effects;
+use crate::node::boot::repair_calls::{QuorumPoll, RETRY_INTERVAL};
+use crate::node::replica::context::Context;
+use crate::storage::disk_state::{DIVERGED, IDENTITY, ROOT, find_file};
+use crate::storage::roster;
+
+/// The delay if the last start has not repaired the member.
+const REPEAT_DELAY: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct RestartCheck {
+    has_served: bool,
+    step: RestartStep,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+enum RestartStep {
+    #[default]
+    Unneeded,
+    Listing(Ticket),
+    Polling(QuorumPoll),
+    Done,
+}
+
+impl RestartCheck {
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
+        match &self.step {
+            RestartStep::Polling(poll) => Some(poll.due),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn advance(&mut self, cx: &Context, is_needed: bool, fx: &mut Effects<'_>) {
+        match &mut self.step {
+            _ if !is_needed => {
+                self.has_served |= cx.ready;
+                self.step = RestartStep::Unneeded;
+            }
+            RestartStep::Unneeded => {
+                let ticket = fx.ops.ticket();
+                fx.ops.push(Op::List { path: ROOT.into(), ticket });
+                self.step = RestartStep::Listing(ticket);
+            }
+            RestartStep::Polling(poll) => poll.advance(cx.now, fx),
+            RestartStep::Listing(_) | RestartStep::Done => {}
+        }
+    }
+
+    /// Continues if the directory has what a repair needs. Returns false for any other result.
+    pub(crate) fn handle_listing(&mut self, cx: &Context, done: &OpResult) -> bool {
+        if !matches!(self.step, RestartStep::Listing(ticket) if ticket == done.ticket) {
+            return false;
+        }
+        self.step = RestartStep::Done;
+        if let (Ok(OpOutput::Entries(root)), Some(nonce)) = (&done.result, cx.state.cluster.nonce)
+            && [IDENTITY, roster::PATH].iter().all(|path| find_file(root, path).is_some())
+            && (cx.activity.is_directory_lost || find_file(root, DIVERGED).is_none())
+        {
+            let members = Vec::from_iter(cx.members().iter().cloned());
+            let due = cx.now + if self.has_served { RETRY_INTERVAL } else { REPEAT_DELAY };
+            self.step = RestartStep::Polling(QuorumPoll::new(cx.owner, nonce, &members, due));
+        }
+        true
+    }
+
+    pub(crate) fn handle_response(
+        &mut self,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+        fx: &mut Effects<'_>,
+    ) {
+        if let RestartStep::Polling(poll) = &mut self.step
+            && let Some(info) = poll.handle_response(call, result)
+            && info.has_majority(|voter| poll.has_confirmed(voter))
+        {
+            self.step = RestartStep::Done;
+            fx.log_repair(RepairEvent::RestartNeeded);
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Replaces damaged values in memory by the copies of peers.
+//!
+//! A scan finds the values, one peer is asked for them, and the next scan shows what is left. So a
+//! value that is compacted meanwhile needs no copy.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::http::CallResponse;
+use crate::base::id::CallId;
+use crate::base::repair::RepairEvent;
+use crate::base::time::Instant;
+use crate::interface::Effects;
+use crate::node::boot::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch, peer_urls};
+use crate::node::replica::context::Context;
+use crate::state::cluster::identity::Incarnation;
+use crate::state::v3::keyspace::copies::{DamagedValues, RecordQuery};
+use crate::state::v3::keyspace::segment::SegmentId;
+use crate::storage::checkpoint::{CheckpointIo as _, TaskKind};
+
+/// No more values are fetched while this many segments wait for a checkpoint to free the heap.
+const MAX_UNSAVED_SEGMENTS: usize = 16;
+
+/// A scan that finds no copy is followed by a pause of at least this many times its duration.
+const PAUSE_FACTOR: u32 = 20;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct ValueRepair {
+    /// The segments of the scan in flight, and its start.
+    scan: Option<(BTreeSet<SegmentId>, Instant)>,
+    fetch: Option<RecordFetch>,
+    /// Whether a task is putting a fetched page in place.
+    pub(crate) is_restoring: bool,
+    /// What the last scan found, and how many peers in a row have changed nothing about that.
+    missing: Vec<RecordQuery>,
+    failures: usize,
+    retry_at: Instant,
+    report_at: Instant,
+}
+
+impl ValueRepair {
+    pub(super) fn advance(
+        &mut self,
+        cx: &mut Context,
+        incarnation: Incarnation,
+        fx: &mut Effects<'_>,
+    ) {
+        if self.scan.is_some()
+            || self.is_restoring
+            || self.fetch.as_mut().is_some_and(|it| it.advance(cx.owner, incarnation, fx))
+        {
+            return;
+        }
+        let damage = &mut cx.damage;
+        let is_wanted = damage.needs_scan || !self.missing.is_empty();
+        let unsaved = || damage.segments().into_values().filter(|is_whole| *is_whole).count();
+        if is_wanted && cx.now >= self.retry_at && unsaved() < MAX_UNSAVED_SEGMENTS {
+            damage.needs_scan = false;
+            let (keys, suspects) = (cx.state.keys.image(), damage.suspects.clone());
+            fx.compute(TaskKind::FindDamagedValues { keys, suspects: suspects.clone() });
+            self.scan = Some((suspects.into_keys().collect(), cx.now));
+        }
+    }
+
+    pub(crate) fn handle_scanned(
+        &mut self,
+        cx: &mut Context,
+        found: DamagedValues,
+        fx: &mut Effects<'_>,
+    ) {
+        let Some((scanned, since)) = self.scan.take() else { return };
+        cx.damage.suspects.retain(|id, _| !scanned.contains(id) || found.segments.contains(id));
+        self.failures = if self.missing == found.queries { self.failures + 1 } else { 0 };
+        self.missing = found.queries;
+        if self.missing.is_empty() {
+            return;
+        }
+        // Each round ends with a pause.
+        let mut peers: Vec<_> = peer_urls(cx.members().iter(), cx.owner.member).collect();
+        // The leader is known to be reachable.
+        peers.sort_by_key(|(_, id)| Some(*id) != cx.raft.leader());
+        if let Some((url, _)) = peers.get(self.failures % (peers.len() + 1)) {
+            self.fetch = Some(RecordFetch::new(url.clone(), self.missing.clone()));
+            return;
+        }
+        let pause = cx.now.since(since) * PAUSE_FACTOR;
+        self.retry_at = cx.now + pause.clamp(RETRY_INTERVAL, REPORT_INTERVAL);
+        if cx.now >= self.report_at {
+            self.report_at = cx.now + REPORT_INTERVAL;
+            fx.log_repair(RepairEvent::NoIntactCopy { keys: found.keys });
+        }
+    }
+
+    pub(crate) fn handle_response(
+        &mut self,
+        cx: &Context,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+        fx: &mut Effects<'_>,
+    ) {
+        if let Some(page) = self.fetch.as_mut().and_then(|it| it.handle_response(call, result, fx))
+        {
+            fx.compute(TaskKind::RestoreValues { keys: cx.state.keys.image(), page });
+            self.is_restoring = true;
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! The file that tells a member whom to ask for a repair, if its log and snapshots are unreadable.
+//!
+//! It exists only while the member has peers, and all of them run Quorate. It may be outdated.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
+use crate::base::id::LogOwner;
+use crate::base::member::Member;
+use crate::state::cluster::identity::Nonce;
+use crate::state::cluster::json;
+
+pub(crate) const PATH: &str = "quorate/roster";
+
+const FILE: SmallFile = SmallFile { path: PATH, magic: b"QUORRSTR", version: 1 };
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Roster {
+    pub(crate) owner: LogOwner,
+    pub(crate) nonce: Nonce,
+    /// The value of `-wal-dir`. A reset must not delete the log in another directory.
+    pub(crate) wal_dir: Option<String>,
+    /// Whether the log was discarded, and the leader has not restored it yet.
+    pub(crate) is_reset: bool,
+    /// The members, in the JSON of `GET /members`.
+    pub(crate) members: String,
+}
+
+impl Roster {
+    pub(crate) fn decode(file: &[u8]) -> Option<Self> {
+        serde_json::from_slice(FILE.decode(file).ok()?).ok()
+    }
+
+    pub(crate) fn members(&self) -> Vec<Member> {
+        json::decode_members(self.members.as_bytes()).unwrap_or_default()
+    }
+
+    pub(crate) fn write(&self, ops: &mut DiskOps) -> AtomicWrite {
+        FILE.write(&serde_json::to_vec(self).expect("a roster is always serializable"), ops)
+    }
+}

@@ -1,0 +1,120 @@
+//! The daemon's share of a repair: it reports damaged values to the node, and restarts in place.
+//!
+//! The event loop cannot wait in the middle of an entry, and no thread can resume after a page
+//! fault has failed. The process then executes itself again, and the start repairs the files. It
+//! keeps its process ID, so it needs no supervisor.
+
+use std::any::Any;
+use std::os::unix::process::CommandExt as _;
+use std::process::{self, Command};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, Thread};
+use std::{env, panic};
+
+use quorate_core::base::corruption::CheckEvent;
+use quorate_core::base::note::Note;
+use quorate_core::base::repair::RepairEvent;
+use quorate_core::interface::Output;
+use quorate_core::state::v3::keyspace::DAMAGED_VALUE;
+use quorate_shell::DamageReporter;
+
+use crate::EXIT_FAULT;
+
+pub(crate) const UNREADABLE_PAGE: &str =
+    "cannot read a mapped file: an I/O error, or the file was truncated";
+
+/// The only member of this process, and the thread that restarts it on behalf of a signal handler.
+static MEMBER: OnceLock<(DamageReporter, Thread)> = OnceLock::new();
+
+/// Whether that member has verified its files. An earlier restart would only repeat itself.
+static HAS_LOADED: AtomicBool = AtomicBool::new(false);
+
+static HAS_UNREADABLE_PAGE: AtomicBool = AtomicBool::new(false);
+
+/// Turns repairs on. Without that, as in the offline commands, damage ends the process.
+pub(crate) fn enable(reporter: DamageReporter) {
+    let restarter = thread::Builder::new().spawn(|| {
+        while !HAS_UNREADABLE_PAGE.load(Ordering::SeqCst) {
+            thread::park();
+        }
+        restart(UNREADABLE_PAGE)
+    });
+    if let Ok(restarter) = restarter {
+        let _ = MEMBER.set((reporter, restarter.thread().clone()));
+    }
+}
+
+fn running_member() -> Option<&'static (DamageReporter, Thread)> {
+    MEMBER.get().filter(|_| HAS_LOADED.load(Ordering::SeqCst))
+}
+
+/// Whether a member is about to verify the files that are read now.
+pub(crate) fn is_loading() -> bool {
+    MEMBER.get().is_some() && running_member().is_none()
+}
+
+/// Acts on the outputs of the node.
+pub(crate) fn observe(outputs: &[Output]) {
+    for output in outputs {
+        match output {
+            Output::Note(Note::BootDecided { .. }) => HAS_LOADED.store(true, Ordering::SeqCst),
+            Output::Note(Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::RestartNeeded)))
+                if running_member().is_some() =>
+            {
+                restart("the other members can restore this member's data")
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Makes each read of a damaged value start a repair, or else end the process with a message.
+pub(crate) fn install_panic_hook() {
+    let default_hook = panic::take_hook();
+    panic::set_hook(Box::new(move |panic| match (damage_in(panic.payload()), running_member()) {
+        (Some(message), Some((reporter, _))) => reporter.report(message),
+        (Some(message), None) => exit(message),
+        (None, _) => default_hook(panic),
+    }));
+}
+
+/// The message of a panic, if it is about a damaged value.
+pub(crate) fn damage_in(panic: &(dyn Any + Send)) -> Option<&str> {
+    panic.downcast_ref::<String>().map(String::as_str).filter(|it| it.starts_with(DAMAGED_VALUE))
+}
+
+/// Asks another thread to restart the process. Returns false if there is none. It takes no lock
+/// and does not allocate, so a signal handler may call it.
+pub(crate) fn request_restart() -> bool {
+    HAS_UNREADABLE_PAGE.store(true, Ordering::SeqCst);
+    running_member().map(|(_, restarter)| restarter.unpark()).is_some()
+}
+
+/// Replaces the process by a new one with the same arguments. For the files, that is like a kill.
+pub(crate) fn restart(cause: &str) -> ! {
+    tracing::error!("restarting for a repair: {}", for_any_layout(cause));
+    // An upgrade may have replaced the file. Its path is preferred, because it names the process.
+    let binary = env::current_exe().ok().filter(|path| path.exists());
+    let mut command = Command::new(binary.unwrap_or_else(|| "/proc/self/exe".into()));
+    let mut args = env::args_os();
+    let error = command.arg0(args.next().unwrap_or_default()).args(args).exec();
+    exit(&format!("{cause}, and the restart has failed: {error}"))
+}
+
+fn exit(cause: &str) -> ! {
+    print_fatal(&for_any_layout(cause));
+    process::exit(EXIT_FAULT.into())
+}
+
+fn for_any_layout(message: &str) -> String {
+    message.replace("quorate/segments/", "segments/")
+}
+
+/// Writes to standard error without a lock or an allocation.
+pub(crate) fn print_fatal(cause: &str) {
+    let hint = "\n  hint: check the disk, then start again: a start verifies every file\n";
+    for text in ["quorate: ", cause, hint] {
+        let _ = rustix::io::write(rustix::stdio::stderr(), text.as_bytes());
+    }
+}

@@ -1,0 +1,91 @@
+//! Random damage to the files of a cluster under load, each after the last was repaired.
+//!
+//! `QUORATE_REPAIR_MB` sets the size of the store, and `QUORATE_REPAIR_ROUNDS` the number of damages.
+
+use std::fs::{self, File};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::Path;
+use std::time::Duration;
+
+use crate::support::cluster::Cluster;
+use crate::support::corruption::{
+    assert_verified, await_repaired, files_in, overwrite, written_len,
+};
+use crate::support::dataset::{self, Dataset, PacedWriter};
+use crate::support::rng::{SplitMix64, env_number};
+use crate::support::wait::wait_within;
+
+/// A pass of the scrubber over a large store takes minutes.
+const SCRUB_TIMEOUT: Duration = Duration::from_secs(900);
+
+#[test]
+#[ignore = "soak: runs before a release"]
+fn random_damage_needs_no_operator_and_loses_no_write() {
+    let mut rng = SplitMix64::from_env("QUORATE_REPAIR_SEED");
+    let mut cluster = Cluster::new(3).with_flags(&["-corrupt-check-time", "1s"]).launch();
+    let mut data = Dataset::new("data", env_number("QUORATE_REPAIR_MB").unwrap_or(200) * 1_000_000);
+    data.write_all(&cluster.url(0, ""));
+    let writer = PacedWriter::start(cluster.client_urls(), 200_000);
+    assert_one_record_is_fetched(&mut cluster);
+    for round in 0..env_number("QUORATE_REPAIR_ROUNDS").unwrap_or(10) {
+        let (member, is_stopped) = (rng.below(3), rng.below(2) == 0);
+        if is_stopped {
+            cluster.kill(member);
+        }
+        let dir = ["segments", "snapshots", "wal"][rng.below(3)];
+        let files = files_in(&cluster, member, dir);
+        // Only the last two snapshots matter.
+        let age = rng.below(if dir == "snapshots" { files.len().min(2) } else { files.len() });
+        let path = &files[files.len() - 1 - age];
+        let file = File::options().read(true).write(true).open(path).expect("the file opens");
+        let action = damage(path, &file, &mut rng);
+        println!("round {round}: {action} {}; stopped: {is_stopped}", path.display());
+        if is_stopped {
+            cluster.start(member);
+            await_repaired(&cluster);
+        } else if dir == "segments" {
+            dataset::hash(&cluster.url(member, ""), 0);
+        }
+        // A start takes damage to the end of the log for a torn write, and keeps that file.
+        wait_within(SCRUB_TIMEOUT, "the file is replaced", || {
+            (is_stopped && dir == "wal" || file.metadata().ok()?.nlink() == 0).then_some(())
+        });
+        // The member must have listed its files since.
+        std::thread::sleep(Duration::from_millis(if action == "deleted" { 2500 } else { 0 }));
+        await_repaired(&cluster);
+    }
+    let written = writer.stop();
+    assert_verified(&mut cluster);
+    cluster.start_and_await_all();
+    data.assert_stored(&cluster.url(0, ""));
+    written.assert_stored(&cluster.url(0, ""));
+    dataset::assert_equal_hashes(&cluster);
+}
+
+fn damage(path: &Path, file: &File, rng: &mut SplitMix64) -> &'static str {
+    let at = rng.below(written_len(path)) as u64;
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, at).expect("the file is read");
+    let (action, result) = match rng.below(4) {
+        0 => ("flipped", file.write_all_at(&[byte[0] ^ 1], at)),
+        1 => ("zeroed", file.write_all_at(&[0; 4096], at / 4096 * 4096)),
+        2 => ("truncated", file.set_len(at)),
+        _ => ("deleted", fs::remove_file(path)),
+    };
+    result.expect("the file is damaged");
+    action
+}
+
+fn assert_one_record_is_fetched(cluster: &mut Cluster) {
+    await_repaired(cluster);
+    let segments = files_in(cluster, 0, "segments").into_iter();
+    let oldest = segments.min_by_key(|it| it.metadata().and_then(|it| it.modified()).ok());
+    overwrite(&oldest.expect("there are segments"), 100, b"damaged");
+    dataset::hash(&cluster.url(0, ""), 0);
+    cluster.await_log(0, "repaired member/segments");
+    let log = cluster.process(0).log();
+    let sizes = log.split("repair: fetched ").skip(1).filter_map(|it| it.split(' ').next());
+    let fetched: u64 = sizes.filter_map(|it| it.parse::<u64>().ok()).sum();
+    println!("the repair of one record fetched {fetched} bytes");
+    assert!((4096..16 << 20).contains(&fetched));
+}
