@@ -19,8 +19,9 @@ mod bootstrap {
     mod wiped;
 }
 
-/// `quorate ctl`.
+/// `quorate put` and the other client commands, and `quorate ctl`.
 mod client {
+    mod commands;
     mod v2;
     mod v3;
     mod v3_recording;

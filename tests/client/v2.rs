@@ -61,6 +61,9 @@ impl CtlOutcome {
             self.stdout = self.stdout.lines().next().unwrap_or_default().to_owned();
         }
         self.stdout = mask_expirations(&rename(&self.stdout));
+        if let Some(warning) = self.stderr.find("warning: this enabled auth for the v2 API") {
+            self.stderr.truncate(warning);
+        }
         let complaints = ["stty: ", "For more details, "];
         let lines = self.stderr.lines().filter(|line| {
             !line.is_empty() && !complaints.iter().any(|complaint| line.starts_with(complaint))

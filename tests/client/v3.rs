@@ -18,6 +18,7 @@ use crate::support::wait::wait_until;
 const PRELUDE: &str = r#"
     trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
     ctl() { "$QUORATE" ctl --timeout 20s --total-timeout 30s "$@"; }
+    quorate() { "$QUORATE" "$@"; }
     await_line() { until grep -qsx -- "$1" "$2"; do sleep 0.02; done; }
 "#;
 
@@ -31,7 +32,7 @@ fn command(program: &str, cluster: &Cluster) -> Command {
 }
 
 /// Runs a script that must succeed, and returns its output, including standard error.
-fn sh(cluster: &Cluster, script: &str) -> String {
+pub(super) fn sh(cluster: &Cluster, script: &str) -> String {
     let log = cluster.dir().join("script.log");
     let script = format!("exec >'{}' 2>&1\n{PRELUDE}{script}", log.display());
     let mut shell = command("timeout", cluster);
@@ -58,7 +59,7 @@ fn await_output(process: &mut Process, text: &str) {
 }
 
 /// Starts a cluster, and waits until it serves the v3 API.
-fn started(mut cluster: Cluster) -> Cluster {
+pub(super) fn started(mut cluster: Cluster) -> Cluster {
     cluster.start_and_await_all();
     sh(&cluster, "ctl -3 get ready");
     cluster
@@ -80,7 +81,7 @@ fn line_selects_the_api_and_its_output() {
         ("ctl get /none 2>&1 | grep -c hint || true", "0\n"),
         (
             "ctl get /a 2>&1 >/dev/null | tail -1; echo ${PIPESTATUS[0]}",
-            "hint: the v3 API has this key, and its keys are separate: use 'quorate ctl -3 get'\n4\n",
+            "hint: the v3 API has this key, and its keys are separate: use 'quorate get'\n4\n",
         ),
         ("ctl version | tail -1; ctl --version | tail -1", "API version: 3.5\nAPI version: 2\n"),
         ("ctl help | grep COMMANDS:", "V3 COMMANDS:\nV2 COMMANDS:\n"),

@@ -203,6 +203,12 @@ fn dev_runs_a_persistent_three_member_cluster() {
     for [endpoint, _] in DEV_ADDRS {
         assert!(printed.contains(&format!("  http://{endpoint}\n")), "{printed}");
     }
+    assert!(!printed.contains("INFO"), "routine lines bury the banner: {printed}");
+    assert!(printed.contains("Status page: http://127.0.0.1:2379/\n"), "{printed}");
+    let put = printed.lines().find(|line| line.contains(" put ")).expect("a command is shown");
+    let mut shell = clean_command("sh");
+    let output = shell.args(["-c", put]).env("ETCDCTL_COMMAND_TIMEOUT", "30s").output();
+    assert_eq!(output.expect("there is a shell").stdout, b"OK\n");
     let curl = printed.lines().find(|line| line.contains("curl ") && line.contains("-XPUT"));
     let args: Vec<&str> = curl.expect("a first command is shown").split_whitespace().collect();
     assert_eq!((args[0], args[2], args[3]), ("curl", "-XPUT", "-d"), "{curl:?}");

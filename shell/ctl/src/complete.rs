@@ -21,12 +21,21 @@ use crate::{Host, users, v3};
 /// Describes `quorate ctl` to clap, for the binary's completions and manual page.
 pub fn command() -> clap::Command {
     let root = clap::Command::new("ctl")
-        .about("Use the v3 or v2 API as etcdctl does: keys, leases, locks, members, users.")
+        .about("Use the v2 API as etcdctl does, or with -3 the v3 API. Export and import keys.")
         .disable_help_flag(true)
         .disable_help_subcommand(true)
         .after_help("Run 'quorate ctl help' for its flags and commands.")
         .args(args(&v3::GLOBAL_FLAGS, &GLOBAL_FLAGS));
     root.subcommands(subcommands(&v3::COMMANDS, &COMMANDS))
+}
+
+/// Describes `quorate put` and the other client commands of the binary to clap.
+pub fn binary_commands() -> impl Iterator<Item = clap::Command> {
+    v3::binary_commands().flat_map(|command| {
+        let (first, rest) = command.usage.split_at(1);
+        let about = format!("{}{rest}.", first.to_uppercase());
+        subcommands(std::slice::from_ref(command), &[]).pop().map(|it| it.about(about))
+    })
 }
 
 /// Merges the commands of both syntaxes, because clap needs unique names.
@@ -52,13 +61,15 @@ fn args(new: &'static [Flag], old: &'static [Flag]) -> impl Iterator<Item = clap
 }
 
 /// Returns the script that extends clap's static completions to call `quorate ctl complete`.
-pub fn script(shell: &str) -> &'static str {
-    match shell {
-        "bash" => include_str!("complete/bash.sh"),
-        "zsh" => include_str!("complete/zsh.sh"),
-        "fish" => include_str!("complete/fish.sh"),
-        _ => "",
-    }
+pub fn script(shell: &str) -> String {
+    let (script, separator) = match shell {
+        "bash" => (include_str!("complete/bash.sh"), "|"),
+        "zsh" => (include_str!("complete/zsh.sh"), "|"),
+        "fish" => (include_str!("complete/fish.sh"), " "),
+        _ => return String::new(),
+    };
+    let names: Vec<_> = v3::binary_commands().map(|command| command.name).chain(["ctl"]).collect();
+    script.replace("CLIENT_COMMANDS", &names.join(separator))
 }
 
 /// Prints the candidates for the last word of a line. Errors are silent, because the user is still
@@ -71,9 +82,12 @@ pub(crate) async fn print(
 ) {
     let mut words = split_words(line);
     let last = words.pop().unwrap_or_default();
-    let start = words.iter().position(|word| word == "ctl").map_or(0, |at| at + 1);
+    let (program, start) = match words.iter().position(|word| word == "ctl") {
+        Some(at) => (ProgramName::QuorateCtl, at + 1),
+        None => (ProgramName::Quorate, words.len().min(1)),
+    };
     let words = &words[start..];
-    let candidates = match Dialect::of(ProgramName::QuorateCtl, words, environment) {
+    let candidates = match Dialect::of(program, words, environment) {
         Dialect::V2 => v2_candidates(words, &last, environment, host).await,
         Dialect::V3 => v3_candidates(words, &last, environment, host).await,
     };

@@ -50,6 +50,11 @@ impl Console {
         self.eprint(format!("hint: {hint}\n"));
     }
 
+    /// Says on standard error that a command has probably not done what the user meant.
+    pub(crate) fn warn(self, warning: impl Display) {
+        self.eprint(format!("warning: {warning}\n"));
+    }
+
     /// Prints text to standard error, without a line feed.
     pub(crate) fn eprint(self, text: impl AsRef<[u8]>) {
         let text = text.as_ref();

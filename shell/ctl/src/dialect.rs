@@ -15,6 +15,8 @@ use crate::v3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ProgramName {
+    /// `quorate`, whose client commands always use v3.
+    Quorate,
     /// `quorate ctl`.
     QuorateCtl,
     /// `etcdctl`, a link to the binary. Like etcdctl, it uses v3 unless `ETCDCTL_API` is 2.
@@ -32,6 +34,9 @@ pub(crate) enum Dialect {
 
 impl Dialect {
     pub(crate) fn of(program: ProgramName, args: &[String], environment: &Environment) -> Self {
+        if program == ProgramName::Quorate {
+            return Self::V3;
+        }
         let Outline { words, api, has_dash_3, has_v3_flag } = Outline::of(args);
         let api = api.or_else(|| has_dash_3.then_some("3"));
         let api = api.or_else(|| environment.get("ETCDCTL_API"));
@@ -41,12 +46,27 @@ impl Dialect {
         let is_v2_command = lookup(&COMMANDS, &words).is_some();
         let is_v3 = match api {
             _ if has_v3_flag || program == ProgramName::Etcdctl => true,
+            // Like their flags, these variables select TLS for endpoints without a scheme.
+            None if words.first() == Some(&"status") => {
+                ["ETCDCTL_CACERT", "ETCDCTL_CERT"].iter().any(|it| environment.get(it).is_some())
+            }
             None => !is_v2_command && lookup(&v3::COMMANDS, &words).is_some(),
             // The v2 syntax has no form for the users of the v3 API.
             Some(_) => !is_v2_command || matches!(words[0], "user" | "role" | "auth"),
         };
         if is_v3 { Self::V3 } else { Self::V2 }
     }
+}
+
+/// Whether the client chooses the API, because neither the line nor a variable names one.
+pub(crate) fn is_api_implied(
+    program: ProgramName,
+    args: &[String],
+    environment: &Environment,
+) -> bool {
+    let Outline { api, has_dash_3, .. } = Outline::of(args);
+    let is_named = has_dash_3 || api.is_some() || environment.get("ETCDCTL_API").is_some();
+    program == ProgramName::QuorateCtl && !is_named
 }
 
 /// The parts of a command line that decide its dialect.

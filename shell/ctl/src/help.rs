@@ -10,13 +10,18 @@ pub(crate) const PROGRAM: &str = "quorate ctl";
 
 /// Returns the help of a command. `path` is its full name, such as `member list`.
 pub(crate) fn command(path: &str, command: &'static Command) -> String {
+    command_of(PROGRAM, path, command)
+}
+
+/// Like [`command`], for a path that follows `program`.
+pub(crate) fn command_of(program: &str, path: &str, command: &'static Command) -> String {
     if !command.commands.is_empty() {
-        return group(command);
+        return group(program, command);
     }
     let Command { usage, arguments, description, flags, .. } = command;
     let options_hint = if flags.is_empty() { "" } else { " [command options]" };
     let mut text = format!(
-        "NAME:\n   {PROGRAM} {path} - {usage}\n\nUSAGE:\n   {PROGRAM} {path}{options_hint} "
+        "NAME:\n   {program} {path} - {usage}\n\nUSAGE:\n   {program} {path}{options_hint} "
     );
     let _ = writeln!(text, "{arguments}");
     if !description.is_empty() {
@@ -28,21 +33,23 @@ pub(crate) fn command(path: &str, command: &'static Command) -> String {
     text
 }
 
-fn group(command: &'static Command) -> String {
+fn group(program: &str, command: &'static Command) -> String {
     let Command { name, usage, .. } = command;
     let mut text = format!(
-        "NAME:\n   {PROGRAM} {name} - {usage}\n\nUSAGE:\n   {PROGRAM} {name} command [command \
+        "NAME:\n   {program} {name} - {usage}\n\nUSAGE:\n   {program} {name} command [command \
          options] [arguments...]\n\nCOMMANDS:\n"
     );
-    push_commands(&mut text, command.commands);
+    push_commands(&mut text, visible(command.commands));
     push_options(&mut text, [&HELP].into_iter());
     text
 }
 
-pub(crate) fn push_commands(text: &mut String, commands: &'static [Command]) {
+pub(crate) fn push_commands(text: &mut String, commands: impl Iterator<Item = &'static Command>) {
+    let commands: Vec<_> = commands.collect();
     let names = |command: &Command| [&[command.name], command.aliases].concat().join(", ");
-    let width = visible(commands).map(|command| names(command).len()).max().unwrap_or_default();
-    for command in visible(commands) {
+    let width =
+        commands.iter().copied().map(|command| names(command).len()).max().unwrap_or_default();
+    for command in commands {
         let _ = writeln!(text, "   {:width$}  {}", names(command), command.usage);
     }
 }

@@ -1,7 +1,7 @@
-//! `quorate ctl`: a client with the commands, flags and output of `etcdctl`, for v3 and for v2.
+//! The client: it has the commands, flags and output of `etcdctl`, for v3 and for v2.
 //!
-//! Existing scripts run with only the binary's name changed. `dialect` decides which of the two a
-//! command line means. The module `v3` has everything for v3. For v2, there are the grammar (`args`,
+//! `quorate put` and the other commands of the binary always mean v3. For `quorate ctl`, `dialect`
+//! decides. The module `v3` has everything for v3. For v2, there are the grammar (`args`,
 //! `commands`), the output formats (`keys`) and the exit statuses (`failure`). `status` reports
 //! whether the cluster is healthy.
 //!
@@ -10,6 +10,7 @@
 mod args;
 mod commands;
 mod complete;
+mod connection;
 mod console;
 mod dialect;
 mod failure;
@@ -47,11 +48,14 @@ use help::PROGRAM;
 use run::CommandRun;
 use settings::{Environment, Format, Settings};
 
-pub use complete::{command, script};
+pub use complete::{binary_commands, command, script};
+pub use connection::Connection;
 pub use dialect::ProgramName;
-pub use overview::help;
+pub use overview::{command_help, help};
+pub use password::prompt_on_terminal;
 pub use settings::TlsFiles;
 pub use v3::migrate::{command as migrate_command, help as migrate_help, run as migrate};
+pub use v3::{command_position, is_binary_command};
 
 /// What the client needs from the binary.
 pub trait Host {
@@ -87,9 +91,10 @@ pub async fn run(
     let console = Console::new();
     let environment = Environment::new(environment);
     let texts: Vec<String> = args.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    let is_api_implied = dialect::is_api_implied(program, &texts, &environment);
     let result = match Dialect::of(program, &texts, &environment) {
-        Dialect::V2 => start_v2(&texts, &environment, host, console).await,
-        Dialect::V3 => start_v3(args, &environment, host, console).await,
+        Dialect::V2 => start_v2(&texts, is_api_implied, &environment, host, console).await,
+        Dialect::V3 => start_v3(program, args, is_api_implied, &environment, host, console).await,
     };
     match result {
         Ok(()) => 0,
@@ -111,20 +116,26 @@ enum Invocation<'a> {
 }
 
 async fn start_v3(
+    program: ProgramName,
     args: Vec<OsString>,
+    is_api_implied: bool,
     environment: &Environment,
     host: &impl Host,
     console: Console,
 ) -> Result<(), CliError> {
     let words: Vec<Bytes> = args.into_iter().map(|arg| arg.into_vec().into()).collect();
-    let line = v3::CommandLine::parse(&words)?;
+    let mut line = match program {
+        ProgramName::Quorate => v3::CommandLine::parse_of_binary(&words)?,
+        _ => v3::CommandLine::parse(&words)?,
+    };
+    line.is_api_implied = is_api_implied;
     let command = line.command().filter(|command| command.name != COMPLETE);
     let Some(command) = command else {
         console.print(if line.global.is_set("version") { v3::version() } else { overview::help() });
         return Ok(());
     };
     if line.global.is_set("help") || !command.commands.is_empty() {
-        console.print(help::command(&line.name(), command));
+        console.print(overview::help_of(&line, command));
         return Ok(());
     }
     let settings = v3::V3Settings::new(&line.global, environment)?;
@@ -142,6 +153,7 @@ async fn start_v3(
 
 async fn start_v2(
     args: &[String],
+    is_api_implied: bool,
     environment: &Environment,
     host: &impl Host,
     console: Console,
@@ -160,7 +172,19 @@ async fn start_v2(
         Invocation::Command(group, command, parsed) => (group, command, parsed),
     };
     let settings = Settings::new(&global, environment)?;
-    execute(&CommandRun { group, command, args: &parsed, settings: &settings, console }, host).await
+    execute(&CommandRun { group, command, args: &parsed, settings: &settings, console }, host)
+        .await?;
+    // etcdctl has these two names only for v3.
+    if let Some(name @ ("put" | "del")) = rest.first().map(String::as_str)
+        && is_api_implied
+    {
+        console.warn(format!(
+            "this changed a v2 key, which v3 clients do not see. For v3, use 'quorate {name}'; \
+             for v2, 'quorate ctl {}'",
+            command.name
+        ));
+    }
+    Ok(())
 }
 
 /// Runs a command of the v2 syntax.

@@ -1,23 +1,25 @@
-//! The top-level help, which lists the commands and flags of both syntaxes.
+//! The help pages that list global flags: that of `quorate ctl`, and those of the v3 commands.
 
 use std::fmt::Write as _;
 
-use crate::commands::{COMMANDS, GLOBAL_FLAGS};
-use crate::help::{PROGRAM, option_lines, push_commands};
+use crate::args::Command;
+use crate::commands::{COMMANDS, GLOBAL_FLAGS, visible};
+use crate::help::{PROGRAM, command_of, option_lines, push_commands};
 use crate::v3;
 
 /// How a command line selects an API.
 const DESCRIPTION: &str = "\
    The v3 and v2 APIs have separate keys and users. Use v3 unless your data is in v2:
 
-   $ quorate ctl -3 put greeting hello
-   $ quorate ctl -3 get greeting
-   $ quorate ctl -3 help get
+   $ quorate put greeting hello
+   $ quorate get greeting
+   $ quorate help get
 
+   Those commands always use v3. 'quorate ctl' chooses the API from the command line.
    -3 selects the commands and output of etcdctl for v3. So does a command or flag that only v3
    has, and calling the binary through a link named etcdctl. Other lines are those of etcdctl for
    v2; with --api 3 or ETCDCTL_API=3 they use the v3 keys. Each global option of v3 has a variable,
-   such as ETCDCTL_ENDPOINTS. 'quorate ctl status' diagnoses the cluster.";
+   such as ETCDCTL_ENDPOINTS.";
 
 /// Returns the top-level help of `quorate ctl`.
 pub fn help() -> String {
@@ -27,15 +29,39 @@ pub fn help() -> String {
          {}\n\nDESCRIPTION:\n   {DESCRIPTION}\n",
         env!("CARGO_PKG_VERSION")
     );
+    let is_status = |command: &&Command| command.name == "status";
+    text.push_str("\nFOR BOTH APIS:\n");
+    push_commands(&mut text, visible(&COMMANDS).filter(is_status));
     for (prefix, commands, flags) in
         [("V3", &v3::COMMANDS[..], &v3::GLOBAL_FLAGS[..]), ("V2", &COMMANDS, &GLOBAL_FLAGS)]
     {
         let _ = writeln!(text, "\n{prefix} COMMANDS:");
-        push_commands(&mut text, commands);
+        push_commands(&mut text, visible(commands).filter(|it| !is_status(it)));
         let _ = writeln!(text, "\n{prefix} GLOBAL OPTIONS:");
         for line in option_lines(flags.iter()) {
             let _ = writeln!(text, "   {line}");
         }
     }
     text
+}
+
+/// Returns the help of a client command of the binary, such as `["lease", "grant"]`.
+pub fn command_help(path: &[String]) -> Option<String> {
+    let words: Vec<_> = path.iter().map(|word| word.clone().into()).collect();
+    let line = v3::CommandLine::parse_of_binary(&words).ok()?;
+    Some(help_of(&line, line.command()?))
+}
+
+/// Returns the help of `command`, which `line` names.
+pub(crate) fn help_of(line: &v3::CommandLine, command: &'static Command) -> String {
+    let text = command_of(line.program(), &line.name(), command);
+    if line.program() == PROGRAM || !command.commands.is_empty() {
+        return text;
+    }
+    let flags = v3::GLOBAL_FLAGS.iter().filter(|flag| !matches!(flag.names[0], "3" | "api"));
+    format!(
+        "{}\n\nGLOBAL OPTIONS (each has a variable, such as ETCDCTL_ENDPOINTS):\n   {}\n",
+        text.trim_end(),
+        option_lines(flags).join("\n   ")
+    )
 }

@@ -1,8 +1,10 @@
 //! Prompts for passwords on standard input.
 
-use std::io::{IsTerminal as _, stdin};
+use std::io::{BufRead as _, IsTerminal as _, stdin};
 
-use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
+use rustix::termios::{
+    LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
+};
 use tokio::signal::ctrl_c;
 use tokio::task::spawn_blocking;
 
@@ -35,6 +37,25 @@ pub(crate) async fn prompt(console: Console, prompt: &str) -> Result<String, Cli
         Some(Ok(Err(error))) => Err(CliError::new(format!("Error reading password: {error}\n"))),
         Some(Err(error)) => Err(CliError::new(format!("Error reading password: {error}\n"))),
     }
+}
+
+/// Asks for a password. Returns `None` without a terminal, and after Ctrl-C.
+///
+/// It installs no signal handler, which would keep Ctrl-C from ending the process later.
+pub fn prompt_on_terminal() -> Option<String> {
+    let original = tcgetattr(stdin()).ok()?;
+    let mut hidden = original.clone();
+    hidden.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
+    hidden.special_codes[SpecialCodeIndex::VEOL] = original.special_codes[SpecialCodeIndex::VINTR];
+    tcsetattr(stdin(), OptionalActions::Flush, &hidden).ok()?;
+    let console = Console::new();
+    console.eprint("Password: ");
+    let mut input = stdin().lock();
+    let line = input.fill_buf().unwrap_or_default().to_vec();
+    input.consume(line.len());
+    let _ = tcsetattr(stdin(), OptionalActions::Flush, &original);
+    console.eprint("\n");
+    Some(String::from_utf8_lossy(line.strip_suffix(b"\n")?).into_owned())
 }
 
 /// Disables terminal echo, and returns the previous terminal settings.

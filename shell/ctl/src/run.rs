@@ -17,6 +17,12 @@ use crate::settings::{Api, Format, Settings};
 use crate::store::KeysClient;
 use crate::{health, members, password, users, v3};
 
+const V3_STAYS_OPEN: &str = "\
+this enabled auth for the v2 API. The v3 keys stay open without a password. To protect them, run:
+  quorate user add root --endpoints URL
+  quorate auth enable --endpoints URL
+URL is a client URL with the password of the v2 root, such as http://root:PASSWORD@127.0.0.1:2379";
+
 /// A command with its arguments.
 pub(crate) struct CommandRun<'a> {
     /// The command's group, or its own name if it has none.
@@ -94,7 +100,13 @@ impl CommandRun<'_> {
             ("member", "add") => members::add(&cluster, console, first, second).await,
             ("member", "remove") => members::remove(&cluster, console, first).await,
             ("member", _) => members::update(&cluster, console, first, second).await,
-            ("auth", name) => users::auth(&cluster, console, name).await,
+            ("auth", name) => {
+                users::auth(&cluster, console, name).await?;
+                if name == "enable" && self.count_v3_key(&cluster, "/").await.is_some() {
+                    console.warn(V3_STAYS_OPEN);
+                }
+                Ok(())
+            }
             (kind @ ("user" | "role"), "list") => users::print(&cluster, console, kind).await,
             ("user", name) => {
                 let needs_password = name == "passwd" || name == "add" && !first.contains(':');
@@ -144,11 +156,19 @@ impl CommandRun<'_> {
         if !is_v2_get || !error.text.starts_with("Error:  100: ") {
             return error;
         }
-        let settings = Settings { endpoints: cluster.urls(), ..self.settings.clone() };
-        if !v3::has_key(cluster.platform().clone(), settings, key).await {
+        if self.count_v3_key(cluster, key).await.unwrap_or(0) == 0 {
             return error;
         }
-        error.hint("the v3 API has this key, and its keys are separate: use 'quorate ctl -3 get'")
+        error.hint("the v3 API has this key, and its keys are separate: use 'quorate get'")
+    }
+
+    async fn count_v3_key<P: Platform>(
+        &self,
+        cluster: &ClusterClient<P>,
+        key: &str,
+    ) -> Option<i64> {
+        let settings = Settings { endpoints: cluster.urls(), ..self.settings.clone() };
+        v3::count_anonymously(cluster.platform().clone(), settings, key).await
     }
 
     /// Returns the user name and password, prompting for the password if it was not given.

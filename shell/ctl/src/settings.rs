@@ -90,10 +90,13 @@ impl Settings {
                 return Err(CliError::new(format!("unsupported API version {other}\n")));
             }
         };
-        // etcdctl uses different variable names for the v3 API.
+        // etcdctl uses different variable names for the v3 API. Both APIs share a port, and so the
+        // TLS files, but not the users.
+        let has_pair =
+            ["ETCDCTL_CERT", "ETCDCTL_KEY"].iter().all(|it| environment.get(it).is_some());
         let with_v3_env = |name: &str, variable: &str, v3_variable: &str| {
-            let other =
-                || environment.get(v3_variable).filter(|_| api == Api::V3).map(str::to_owned);
+            let applies = api == Api::V3 || name == "ca-file" || has_pair && name != "username";
+            let other = || environment.get(v3_variable).filter(|_| applies).map(str::to_owned);
             flag_or_env(name, variable).or_else(other).unwrap_or_default()
         };
         let tls = TlsFiles {
@@ -213,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn v3_variables_apply_only_to_the_v3_api() {
+    fn v3_user_applies_only_to_the_v3_api() {
         let variables = [("ETCDCTL_USER", "u:p:q"), ("ETCDCTL_CACERT", "ca.pem")];
         assert_eq!(settings(&[], &variables).unwrap().user, None);
         let v3 = settings(&["--api=3"], &variables).unwrap();

@@ -29,8 +29,10 @@ use rustix::fs::{Access, access};
 use tokio::signal::ctrl_c;
 
 pub(crate) use args::CommandLine;
-pub(crate) use commands::{COMMANDS, GLOBAL_FLAGS};
-pub(crate) use lookup::{candidates, has_key};
+pub use args::is_binary_command;
+pub(crate) use commands::{COMMANDS, GLOBAL_FLAGS, binary_commands};
+pub(crate) use lookup::{candidates, count_anonymously};
+pub use settings::command_position;
 pub(crate) use settings::{V3Settings, is_format_shorthand};
 
 use crate::Host;

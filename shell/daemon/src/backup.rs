@@ -28,8 +28,8 @@ use directory::BackupDir;
 /// The default client URL of a member on this machine.
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379";
 
-/// Holds `USER:PASSWORD`. It has no flag, because other users can read a command line.
-const USER_VARIABLE: &str = "QUORATE_BACKUP_USER";
+/// Holds `USER:PASSWORD`. Unlike `--user`, it is hidden from other users.
+pub(crate) const USER_VARIABLE: &str = "QUORATE_BACKUP_USER";
 
 /// Where the backup goes.
 enum Target<'a> {
@@ -61,6 +61,9 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let target = Target::of(cli)?;
     let endpoints = cli.subcommand_flag("endpoints").unwrap_or(DEFAULT_ENDPOINTS);
     let mut sources = BackupSources::parse(endpoints, cli.is_subcommand_flag_set("local"))?;
+    if let Some(user) = cli.subcommand_flag("user") {
+        sources = sources.with_user("--user", user)?;
+    }
     if let Some(user) = env::var_os(USER_VARIABLE).filter(|user| !user.is_empty()) {
         sources = sources.with_user(USER_VARIABLE, &user.to_string_lossy())?;
     }

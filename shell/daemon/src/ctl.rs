@@ -1,4 +1,4 @@
-//! `quorate ctl`: runs the client of the `quorate_ctl` crate on real connections.
+//! Runs the client of the `quorate_ctl` crate on real connections.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -9,11 +9,12 @@ use std::process::ExitCode;
 use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
+use quorate_core::base::tls::TlsRole;
 use quorate_core::config::Settings;
 use quorate_ctl::{Host, ProgramName, TlsFiles};
 use tokio::runtime::Runtime;
 
-use crate::platform::TokioPlatform;
+use crate::platform::{EndpointTls, TokioPlatform};
 use crate::serve::runtime;
 use crate::{flags, mmap, restore};
 
@@ -25,7 +26,7 @@ pub(crate) fn is_called_as_etcdctl() -> bool {
 
 /// Runs the client with the arguments of this process. Keys and values need not be UTF-8.
 pub(crate) fn run(program: ProgramName) -> Result<ExitCode, Refusal> {
-    let skipped = if program == ProgramName::Etcdctl { 1 } else { 2 };
+    let skipped = if program == ProgramName::QuorateCtl { 2 } else { 1 };
     run_client(skipped, async |args, variables, host| {
         quorate_ctl::run(program, args, variables, host).await
     })
@@ -42,7 +43,11 @@ fn run_client(
     client: impl AsyncFnOnce(Vec<OsString>, Vec<(String, String)>, &Binary) -> u8,
 ) -> Result<ExitCode, Refusal> {
     let host = Binary { runtime: runtime()? };
-    let args = std::env::args_os().skip(skipped);
+    let mut args: Vec<_> = std::env::args_os().collect();
+    if skipped > 1 {
+        flags::move_command_first(&mut args[1..]);
+    }
+    let args = args.into_iter().skip(skipped);
     let variables = std::env::vars_os().map(|(name, value)| {
         (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
     });
@@ -74,7 +79,7 @@ impl Host for Binary {
 }
 
 /// Creates a platform that connects and verifies certificates exactly as a member does.
-fn platform(runtime: &Runtime, files: &TlsFiles) -> Result<TokioPlatform, String> {
+pub(crate) fn platform(runtime: &Runtime, files: &TlsFiles) -> Result<TokioPlatform, String> {
     let mut settings = Settings::new();
     for (flag, file) in [
         ("cert-file", &files.certificate),
@@ -87,9 +92,8 @@ fn platform(runtime: &Runtime, files: &TlsFiles) -> Result<TokioPlatform, String
     }
     let config =
         Config::validate(settings, TokioPlatform::random()).map_err(|refusal| refusal.message)?;
-    let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
-    if files.skip_verification {
-        platform.accept_any_server();
-    }
-    Ok(platform)
+    // The platform reads the files of its settings only once, so they may be pipes.
+    let files = TlsFiles { skip_verification: files.skip_verification, ..TlsFiles::default() };
+    EndpointTls { role: TlsRole::Client, files, server_name: None }.install();
+    Ok(TokioPlatform::new(runtime.handle().clone(), &config, None))
 }

@@ -34,7 +34,15 @@ const CLUSTER_TOKEN: &str = "quorate-dev";
 const DEFAULT_DIR: &str = "quorate-dev";
 
 /// Runs the cluster until it is stopped or a member fails.
-pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
+pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
+    // The routine lines of three members would bury the banner.
+    let is_log_configured = ["log-level", "log-outputs", "log-output", "log-format"]
+        .iter()
+        .any(|flag| cli.settings.given(flag).is_some());
+    if !is_log_configured {
+        cli.settings = cli.settings.flag("log-level", "warn");
+    }
+    let cli = &cli;
     let dir = Path::new(cli.subcommand_flag("dir").unwrap_or(DEFAULT_DIR));
     let runtime = Arc::new(runtime()?);
     let mut configs = Vec::new();
@@ -109,11 +117,16 @@ fn print_welcome(dir: &Path) {
         console::line(format_args!("  {}  http://127.0.0.1:{}", spec.name, spec.client_port));
     }
     let [first, second] = [0, 1].map(|member| format!("127.0.0.1:{}", MEMBERS[member].client_port));
-    console::line("Try the v3 API, with this client or with etcdctl:");
-    console::line("  quorate ctl -3 put hello world");
-    console::line(format_args!("  quorate ctl -3 --endpoints {second} get hello"));
+    console::line(format_args!("Status page: http://{first}/"));
+    // After `cargo run`, the binary is not on the path.
+    let binary = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    let binary = binary.display();
+    console::line("Try this in another terminal; etcdctl works too:");
+    console::line(format_args!("  {binary} put greeting hello"));
+    console::line(format_args!("  {binary} get greeting --endpoints {second}"));
     console::line("Or the v2 API:");
     console::line(format_args!("  curl http://{first}/v2/keys/hello -XPUT -d value=world"));
     console::line(format_args!("  curl http://{second}/v2/keys/hello"));
+    console::line("For the members' full log, start it with -log-level info.");
     console::line("Press Ctrl-C to stop it. The next start continues with the same data.");
 }

@@ -5,6 +5,7 @@
 //! completions and the manual page (`command`).
 
 mod command;
+mod connection;
 mod hints;
 mod print_config;
 #[cfg(test)]
@@ -23,9 +24,13 @@ use quorate_core::config::{
 use quorate_core::state::cluster::version::ETCD_RELEASE;
 
 pub(crate) use command::DEFAULT_SALVAGE_FILE;
+pub(crate) use connection::connection_flags;
 pub(crate) use print_config::{ConfigFormat, command_line, print_config};
 
 use command::{Subcommand, serve};
+
+/// The output of `quorate -h`. A test checks that it names every command, and fits on one screen.
+const SHORT_HELP: &str = include_str!("flags/short_help.txt");
 
 /// A parsed command line.
 #[derive(Debug)]
@@ -48,7 +53,9 @@ pub(crate) enum Command {
     Serve,
     /// Print the effective settings.
     PrintConfig(ConfigFormat),
-    /// Run the client, which parses its own arguments.
+    /// Run a v3 command of the client, which parses its own arguments.
+    Client,
+    /// Run `quorate ctl`, which does so too.
     Ctl,
     /// Check or finish a migration from etcd. The client parses the arguments.
     Migrate,
@@ -92,6 +99,12 @@ impl CommandLine {
             .map(|(_, value)| value.as_str())
     }
 
+    /// Replaces or removes the value of a flag that belongs to the subcommand.
+    pub(crate) fn set_subcommand_flag(&mut self, flag: &'static str, value: Option<String>) {
+        self.subcommand_flags.retain(|(name, _)| *name != flag);
+        self.subcommand_flags.extend(value.map(|value| (flag, value)));
+    }
+
     const fn new(command: Command) -> Self {
         Self {
             command,
@@ -115,6 +128,19 @@ fn version() -> String {
     format!("quorate {}\netcd Version: {ETCD_RELEASE}\n", env!("CARGO_PKG_VERSION"))
 }
 
+/// Moves the command before any connection flags, which `etcdctl` also takes first.
+pub(crate) fn move_command_first(args: &mut [OsString]) {
+    let words: Vec<String> = args.iter().cloned().map(lossy_string).collect();
+    let Some(at @ 1..) = quorate_ctl::command_position(&words) else { return };
+    // A member has some of these flags too, and in `-debug false` the last word is no command.
+    let may_be_member = arguments::read(&words[..at], flags::all()).is_ok();
+    match words[at].as_str() {
+        "help" => args.rotate_left(at),
+        _ if may_be_member && !command::names().contains(&words[at]) => {}
+        _ => args[..=at].rotate_right(1),
+    }
+}
+
 /// Parses the arguments, without the binary's name, and the environment.
 ///
 /// # Errors
@@ -123,6 +149,8 @@ pub(crate) fn parse(
     args: impl IntoIterator<Item = OsString>,
     environment: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<CommandLine, Refusal> {
+    let mut args: Vec<OsString> = args.into_iter().collect();
+    move_command_first(&mut args);
     let args: Vec<String> = args.into_iter().map(lossy_string).collect();
     if hints::is_version_request(&args) {
         return Ok(CommandLine::print(version()));
@@ -130,6 +158,7 @@ pub(crate) fn parse(
     let Some((first, rest)) = args.split_first() else { return parse_serve(&args, environment) };
     let (subcommand, command) = match (first.as_str(), rest) {
         ("help", _) => return help(rest),
+        ("-h", []) => return help(&[]),
         // The remaining commands handle `-help` with their flags.
         ("ctl" | "migrate" | "man" | "completions" | "version", [arg])
             if hints::is_help_flag(arg) =>
@@ -138,6 +167,9 @@ pub(crate) fn parse(
         }
         ("ctl", _) => return Ok(CommandLine::new(Command::Ctl)),
         ("migrate", _) => return Ok(CommandLine::new(Command::Migrate)),
+        ("version", [flag, ..]) if flag.starts_with('-') => {
+            return Ok(CommandLine::print(version()));
+        }
         ("completions", _) => return completions(rest),
         ("man", []) => return Ok(CommandLine::print(command::man())),
         ("gateway", _) => return parse_gateway(rest, environment),
@@ -153,6 +185,9 @@ pub(crate) fn parse(
         ("discovery", _) => (&command::DISCOVERY, Command::Discovery),
         ("explain", _) => (&command::EXPLAIN, Command::Explain),
         ("join", _) => (&command::JOIN, Command::Join),
+        (name, _) if quorate_ctl::is_binary_command(name) => {
+            return Ok(CommandLine::new(Command::Client));
+        }
         _ => return parse_serve(&args, environment),
     };
     let parsed = read_subcommand(subcommand, command, rest)?;
@@ -162,15 +197,17 @@ pub(crate) fn parse(
 /// Parses `quorate help [COMMAND]`.
 fn help(args: &[String]) -> Result<CommandLine, Refusal> {
     let text = match args {
-        [] => Some(serve().render_long_help().to_string()),
+        [] => Some(SHORT_HELP.to_owned()),
         [arg, ..] if hints::is_help_flag(arg) => command::help("help"),
+        [flag, ..] if flag.starts_with('-') => Some(SHORT_HELP.to_owned()),
+        [name, ..] if quorate_ctl::is_binary_command(name) => quorate_ctl::command_help(args),
         [name, ..] if name == "ctl" => Some(quorate_ctl::help()),
         [name, ..] if name == "migrate" => Some(quorate_ctl::migrate_help()),
         [name, ..] => command::help(name),
     };
     let unknown = || {
         let refusal = syntax_error(format!("there is no command '{}'", redact(&args.join(" "))));
-        hints::add_command_hint(refusal, args).hint("'quorate help' lists the commands and flags")
+        hints::add_command_hint(refusal, args).hint("'quorate help' lists the commands")
     };
     text.map(CommandLine::print).ok_or_else(unknown)
 }
@@ -180,7 +217,7 @@ fn parse_serve(
     args: &[String],
     environment: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<CommandLine, Refusal> {
-    let add_hint = |refusal| hints::add_command_hint(refusal, args);
+    let add_hint = |refusal| hints::unknown_command(refusal, args);
     let Arguments::Flags(args) = arguments::read(args, flags::all()).map_err(add_hint)? else {
         return Ok(CommandLine::print(serve().render_long_help().to_string()));
     };
@@ -270,7 +307,7 @@ fn read_subcommand(
     };
     let mut parsed = CommandLine::new(command);
     read_flags(parser, args, subcommand.flags(), |flag, value| {
-        if subcommand.own_flags.iter().any(|own_flag| own_flag.name == flag.name) {
+        if subcommand.non_member_flags().any(|own_flag| own_flag.name == flag.name) {
             parsed.subcommand_flags.push((flag.name, sanitize_value(flag, &value)));
         } else {
             parsed.settings.set(flag.name, GivenValue { text: value, source: ValueSource::Flag });

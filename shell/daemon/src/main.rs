@@ -4,6 +4,7 @@
 //! disk. `quorate-core` decides what the server does.
 
 mod backup;
+mod connection;
 mod console;
 mod ctl;
 mod dev;
@@ -54,14 +55,16 @@ fn run() -> Result<ExitCode, Refusal> {
     if ctl::is_called_as_etcdctl() {
         return ctl::run(ProgramName::Etcdctl);
     }
-    let cli = flags::parse(std::env::args_os().skip(1), std::env::vars_os())?;
+    let mut cli = flags::parse(std::env::args_os().skip(1), std::env::vars_os())?;
+    connection::resolve(&mut cli)?;
     match &cli.command {
         Command::Print(text) => Ok(console::text(text)),
         Command::PrintConfig(format) => serve::print_config(&cli, *format),
         Command::Serve | Command::Join => serve::run(cli),
+        Command::Client => ctl::run(ProgramName::Quorate),
         Command::Ctl => ctl::run(ProgramName::QuorateCtl),
         Command::Migrate => ctl::migrate(),
-        Command::Dev => dev::run(&cli),
+        Command::Dev => dev::run(cli),
         Command::Import => run_command(&cli, import::run),
         Command::Backup => run_command(&cli, backup::run),
         Command::Restore => run_command(&cli, restore::run),

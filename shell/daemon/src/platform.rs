@@ -16,7 +16,7 @@ mod tls;
 pub(crate) use files::{
     DataDir, layout_of, parent_dir, resolve_wal_dir, separate_wal_dir, sync_dir,
 };
-pub(crate) use tls::{read_private_key, read_public_key};
+pub(crate) use tls::{EndpointTls, read_private_key, read_public_key};
 
 use std::borrow::Cow;
 use std::future::Future;
@@ -98,11 +98,6 @@ impl TokioPlatform {
     /// Makes the platform only check whether it could bind ports and lock directories.
     pub(crate) fn dry_run(self) -> Self {
         Self { listeners: ListenerSet::dry_run(), is_dry_run: true, ..self }
-    }
-
-    /// Stops verifying the certificates of client URLs. Call it before the first connection.
-    pub(crate) fn accept_any_server(&self) {
-        self.tls.accept_any_server();
     }
 
     /// Describes the certificate of the member at a peer URL. Returns `None` if the member has none

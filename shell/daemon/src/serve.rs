@@ -9,6 +9,7 @@ use std::thread;
 use quorate_core::Node;
 use quorate_core::api::discovery_service::ServiceConfig;
 use quorate_core::base::error::Refusal;
+use quorate_core::base::note::Readiness;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
 use quorate_core::config::{Config, RecordingConfig, Settings};
 use quorate_core::interface::Exit;
@@ -25,7 +26,7 @@ use crate::flags::{self, Command, CommandLine, ConfigFormat};
 use crate::jwt_keys::JwtKeys;
 use crate::new_dir::nearest_dir;
 use crate::notify::ServiceManager;
-use crate::platform::{DataDir, TokioPlatform, layout_of, resolve_wal_dir};
+use crate::platform::{DataDir, EndpointTls, TokioPlatform, layout_of, resolve_wal_dir};
 use crate::recording::{RecordedNode, RecordingToggle};
 use crate::{console, fd_limit, memory, mmap, signals, start_log};
 
@@ -49,6 +50,18 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     let recording = cli.settings.recording();
     let mut member = MemberRunner::new(&runtime, &config, command_line, &recording, None)?;
     let manager = member.attach_service_manager();
+    if cli.command == Command::Join {
+        let notify = manager.as_ref().map(ServiceManager::listener);
+        member.on_readiness(Box::new(move |readiness, text| {
+            if readiness == Readiness::Serves {
+                // The status page must not query other members with the operator's certificate.
+                EndpointTls::uninstall();
+            }
+            if let Some(notify) = &notify {
+                notify(readiness, text);
+            }
+        }));
+    }
     let recorders = vec![member.recording_toggle()];
     signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
     Ok(print_exit(&member.run(&runtime)))

@@ -1,6 +1,6 @@
 
 _quorate_with_ctl() {
-    if [[ ${COMP_WORDS[1]} != ctl || $COMP_CWORD -lt 2 ]]; then
+    if [[ ! ${COMP_WORDS[1]} =~ ^(CLIENT_COMMANDS)$ || $COMP_CWORD -lt 2 ]]; then
         _quorate "$@"
         return
     fi

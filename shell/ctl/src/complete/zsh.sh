@@ -1,6 +1,6 @@
 
 _quorate_with_ctl() {
-    if [[ ${words[2]} != ctl || $CURRENT -lt 3 ]]; then
+    if [[ ${words[2]} != (CLIENT_COMMANDS) || $CURRENT -lt 3 ]]; then
         _quorate "$@"
         return
     fi

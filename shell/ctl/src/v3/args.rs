@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::commands::{COMMANDS, GLOBAL_FLAGS, UNSUPPORTED};
+use super::commands::{COMMANDS, GLOBAL_FLAGS, UNSUPPORTED, binary_commands};
 use super::error::{BAD_ARGUMENTS, FAILED, bad_arguments, error};
 use crate::args::{self, Command, Flag, FlagKind, ParsedArgs, ValueError, looks_like_flag};
 use crate::commands::{self as v2, find};
@@ -21,6 +21,8 @@ pub(crate) struct CommandLine {
     pub(crate) is_v2_command: bool,
     /// Whether the path follows `quorate`, and not `quorate ctl`.
     is_of_binary: bool,
+    /// Whether `quorate ctl` has chosen v3 only because of a command or flag.
+    pub(crate) is_api_implied: bool,
     pub(crate) global: ParsedArgs,
     pub(crate) flags: ParsedArgs,
     pub(crate) arguments: Vec<Bytes>,
@@ -32,6 +34,16 @@ impl CommandLine {
     /// Parses the words after the client's name.
     pub(crate) fn parse(words: &[Bytes]) -> Result<Self, CliError> {
         Self::default().parse_rest(words)
+    }
+
+    /// Parses the words after `quorate`.
+    pub(crate) fn parse_of_binary(words: &[Bytes]) -> Result<Self, CliError> {
+        let line = Self { is_of_binary: true, ..Self::default() }.parse_rest(words)?;
+        if line.global.value("api").is_some_and(|api| api != "3") {
+            return Err(error(FAILED, format!("quorate {} always uses the v3 API", line.name()))
+                .hint("for the v2 API, use 'quorate ctl'"));
+        }
+        Ok(line)
     }
 
     /// Parses the words after a command of the binary, which `group` describes.
@@ -88,17 +100,18 @@ impl CommandLine {
         let commands = self.command().map_or(&COMMANDS[..], |group| group.commands);
         let exact = find(commands, name);
         let of_v2 = find(&v2::COMMANDS, name).filter(|_| is_top && exact.is_none());
+        let of_binary = binary_commands().find(|it| is_top && self.is_of_binary && it.name == name);
         let prefixed: Vec<_> = commands.iter().filter(|it| it.name.starts_with(name)).collect();
         let unique = prefixed.first().copied().filter(|_| prefixed.len() == 1);
-        if let Some(command) = exact.or(of_v2).or(unique) {
+        if let Some(command) = of_binary.or(exact).or(of_v2).or(unique) {
             self.is_v2_command = of_v2.is_some();
             self.path.push(command);
             return Ok(());
         }
+        let program = self.program();
         if let Some((_, remedy)) = UNSUPPORTED.iter().find(|(known, _)| is_top && *known == name) {
-            return Err(error(FAILED, format!("{PROGRAM} does not support {name}")).hint(remedy));
+            return Err(error(FAILED, format!("{program} does not support {name}")).hint(remedy));
         }
-        let program = if self.is_of_binary { "quorate" } else { PROGRAM };
         let parent = format!("{program} {}", self.name());
         let unknown =
             error(FAILED, format!("unknown command {name:?} for {:?}", parent.trim_end()));
@@ -155,6 +168,11 @@ impl CommandLine {
         format!("see '{}'", format!("{PROGRAM} -3 help {}", self.name()).trim_end())
     }
 
+    /// Returns the words before the command.
+    pub(crate) const fn program(&self) -> &'static str {
+        if self.is_of_binary { "quorate" } else { PROGRAM }
+    }
+
     /// Returns the command, or the group if the line ends there.
     pub(crate) fn command(&self) -> Option<&'static Command> {
         self.path.last().copied()
@@ -180,6 +198,12 @@ impl CommandLine {
     }
 }
 
+/// Whether the client handles `quorate NAME`, if only to say what replaces that command of `etcdctl`.
+pub fn is_binary_command(name: &str) -> bool {
+    binary_commands().any(|command| command.name == name || command.aliases.contains(&name))
+        || UNSUPPORTED.iter().any(|(known, _)| *known == name)
+}
+
 /// Converts an argument that must be text, such as a name.
 pub(super) fn text(argument: &Bytes) -> Result<String, CliError> {
     String::from_utf8(argument.to_vec()).map_err(|_| {
@@ -188,7 +212,7 @@ pub(super) fn text(argument: &Bytes) -> Result<String, CliError> {
 }
 
 /// Looks up a global flag. Those of the v2 syntax work too, so one set of flags fits all commands.
-fn global_flag(word: &str) -> Option<&'static Flag> {
+pub(super) fn global_flag(word: &str) -> Option<&'static Flag> {
     let found = args::find(&GLOBAL_FLAGS, word).or_else(|| args::find(&v2::GLOBAL_FLAGS, word));
     // After the command, `-3` is more likely a negative value.
     found.map(|(flag, _)| flag).filter(|flag| flag.names[0] != "3")

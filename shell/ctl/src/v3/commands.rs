@@ -10,7 +10,10 @@ use crate::commands::{command, group};
 
 /// Commands of `etcdctl` that this client lacks, and what to use instead.
 pub(super) const UNSUPPORTED: [(&str, &str); 3] = [
-    ("make-mirror", "use etcdctl, which works with Quorate, or 'export' and 'import' for one copy"),
+    (
+        "make-mirror",
+        "use etcdctl, which works with Quorate, or 'quorate ctl -3 export' and 'import' for one copy",
+    ),
     ("check", "use etcdctl, which works with Quorate"),
     ("completion", "use 'quorate completions SHELL'"),
 ];
@@ -107,6 +110,20 @@ pub(crate) static COMMANDS: [Command; 20] = [
     ),
     command("version", "print the version of this client", " ", &[], &[]),
 ];
+
+/// Unlike in `quorate ctl status`, `-w` selects the format, as it does for the other commands.
+static STATUS: Command = command(
+    "status",
+    "tell whether the cluster is healthy, and if not, why",
+    " ",
+    &[],
+    &flags::STATUS,
+);
+
+/// The commands that follow `quorate` directly. The binary has a `version` of its own.
+pub(crate) fn binary_commands() -> impl Iterator<Item = &'static Command> {
+    COMMANDS.iter().filter(|command| command.name != "version").chain([&STATUS])
+}
 
 const LEASE: [Command; 5] = [
     command("grant", "create a lease", "<ttl in seconds>", &[Text], &[]),

@@ -116,7 +116,7 @@ async fn query<P: Platform, R: Message + Default>(
 /// Defragments one endpoint at a time, because an etcd member serves no request meanwhile.
 pub(super) async fn defragment<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
     if context.line.flags.value("data-dir").is_some_and(|dir| !dir.is_empty()) {
-        return Err(error(FAILED, "quorate ctl does not support defrag --data-dir").hint(
+        return Err(error(FAILED, "quorate does not support defrag --data-dir").hint(
             "Quorate reclaims space by itself; for a directory of etcd, use 'etcdutl defrag'",
         ));
     }

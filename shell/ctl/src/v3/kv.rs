@@ -13,7 +13,7 @@ use super::error::{FAILED, UNSUPPORTED, bad_arguments, error};
 use super::key_range::{open_range, prefix_range};
 use super::report::Report;
 use super::settings::Format;
-use super::{CommandLine, Context, go, process};
+use super::{CommandLine, Context, go, lookup, process};
 use crate::args::ParsedArgs;
 use crate::failure::CliError;
 
@@ -76,6 +76,16 @@ pub(super) async fn get<P: Platform>(context: &Context<'_, P>) -> Result<(), Cli
         return Err(bad_arguments("print-value-only is only for `--write-out=simple`"));
     }
     let response = read_range(&context.client, request).await?;
+    if context.line.is_api_implied
+        && response.count == 0
+        && let Some(key) = context.line.arguments.first()
+        && lookup::has_v2_key(context.client.platform().clone(), &context.settings.common, key)
+            .await
+    {
+        context.printer.console.warn(
+            "a flag selected the v3 API, but only the v2 API has this key: use 'quorate ctl --api 2 get'",
+        );
+    }
     context.printer.print(&Report::Range { response: &response, values_only })
 }
 

@@ -12,8 +12,10 @@ use super::client::{Client, Limits};
 use super::key_range::{prefix_end, prefix_range};
 use crate::args::ArgKind;
 use crate::console::Console;
-use crate::net::discovery;
+use crate::keys::KeyAction;
+use crate::net::{ClusterClient, discovery};
 use crate::settings::Settings;
+use crate::store::KeysClient;
 
 /// The keys that one query of a completion reads.
 const PAGE_KEYS: i64 = 200;
@@ -25,13 +27,30 @@ fn client<P: Platform>(platform: P, settings: Settings) -> Client<P> {
     Client::new(platform, settings, Limits::default(), Console::new())
 }
 
-/// Whether the v3 API shows this key to a client without a login.
-pub(crate) async fn has_key<P: Platform>(platform: P, settings: Settings, key: &str) -> bool {
+/// Counts a v3 key without a login. Returns `None` if the cluster refuses that.
+pub(crate) async fn count_anonymously<P: Platform>(
+    platform: P,
+    settings: Settings,
+    key: &str,
+) -> Option<i64> {
     let key = key.to_owned().into();
     let request = RangeRequest { key, serializable: true, count_only: true, ..Default::default() };
     let client = client(platform, Settings { user: None, ..settings });
     let response = client.try_call::<RangeResponse>(RpcRequest::Range(request)).await;
-    response.is_some_and(|response| response.count > 0)
+    response.map(|response| response.count)
+}
+
+/// Whether the v2 API shows this key or directory to a client without a login.
+pub(super) async fn has_v2_key<P: Platform>(platform: P, settings: &Settings, key: &[u8]) -> bool {
+    let settings = Settings { total_timeout: settings.timeout, debug: false, ..settings.clone() };
+    let Ok(cluster) = ClusterClient::new(platform, &settings, None, Console::new()).await else {
+        return false;
+    };
+    let key = String::from_utf8_lossy(key).into_owned();
+    let get = KeyAction::Get { key, sorted: false, quorum: false };
+    let response = KeysClient::V2(&cluster).execute(&get).await;
+    // The root directory always exists.
+    response.is_ok_and(|it| !it.node.dir || it.node.nodes.is_some_and(|nodes| !nodes.is_empty()))
 }
 
 /// Returns the candidates for an argument that begins with `prefix`.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::args::check_value;
+use super::args::{check_value, global_flag};
 use super::client::Limits;
 use super::commands::GLOBAL_FLAGS;
 use super::error::{BAD_ARGUMENTS, UNSUPPORTED, bad_arguments, error};
-use crate::args::ParsedArgs;
+use crate::args::{FlagKind, ParsedArgs, looks_like_flag};
 use crate::failure::CliError;
 use crate::settings::{self, Api, Environment, Settings, TlsFiles, split_endpoints};
 
@@ -55,6 +55,21 @@ impl Format {
 /// Whether a word is `-w` joined with a format, such as `-wjson`.
 pub(crate) fn is_format_shorthand(word: &str) -> bool {
     word.strip_prefix("-w").and_then(Format::parse).is_some()
+}
+
+/// Returns the index of the first word that is no flag, if only global flags of the client precede it.
+pub fn command_position(words: &[String]) -> Option<usize> {
+    let mut at = 0;
+    while looks_like_flag(words.get(at)?) {
+        let word = &words[at];
+        let takes_next = match global_flag(word) {
+            Some(flag) => flag.kind != FlagKind::Switch && !word.contains('='),
+            None if is_format_shorthand(word) => false,
+            None => return None,
+        };
+        at += 1 + usize::from(takes_next);
+    }
+    Some(at)
 }
 
 /// The settings of one run.

@@ -7,6 +7,8 @@ use quorate_core::config::flags::{self, FLAGS};
 use quorate_core::config::grammar::Grammar;
 use quorate_core::config::{Flag, Scope};
 
+use super::connection::connection_flags;
+
 /// The member flags that `quorate dev` accepts.
 const DEV_MEMBER_FLAGS: [&str; 7] =
     ["log-level", "debug", "log-outputs", "log-output", "log-format", "logger", "help"];
@@ -270,7 +272,7 @@ const JOIN_EXCLUDED_FLAGS: [&str; 17] = [
     "print-config",
 ];
 
-static JOIN_FLAGS: [Flag; 3] = [
+static JOIN_FLAGS: [Flag; 2] = [
     Flag::new(
         "endpoints",
         "URLS",
@@ -278,13 +280,6 @@ static JOIN_FLAGS: [Flag; 3] = [
         "",
         "List of client URLs of members of the cluster, http://[USER:PASSWORD@]HOST:PORT, separated \
          by commas. One that answers is enough.",
-    ),
-    Flag::new(
-        "user",
-        "NAME:PASSWORD",
-        Grammar::Text,
-        "",
-        "User with the role root, if the cluster has auth enabled.",
     ),
     Flag::new(
         "replace",
@@ -332,15 +327,19 @@ pub(super) struct Subcommand {
     pub(super) name: &'static str,
     about: &'static str,
     /// The flags that only this subcommand has.
-    pub(super) own_flags: &'static [Flag],
+    own_flags: &'static [Flag],
     /// Whether it also accepts the member flag with this name.
     pub(super) accepts: fn(&str) -> bool,
 }
 
 impl Subcommand {
-    /// Returns the subcommand's own flags, followed by the accepted member flags.
+    /// Returns the subcommand's own flags and connection flags, followed by the accepted member flags.
     pub(super) fn flags(&self) -> impl Iterator<Item = &'static Flag> {
-        self.own_flags.iter().chain(flags::all().filter(|flag| (self.accepts)(flag.name)))
+        self.non_member_flags().chain(flags::all().filter(|flag| (self.accepts)(flag.name)))
+    }
+
+    pub(super) fn non_member_flags(&self) -> impl Iterator<Item = &'static Flag> {
+        self.own_flags.iter().chain(connection_flags(self.name))
     }
 
     /// Builds the clap command, with the flags that `includes` selects.
@@ -483,7 +482,7 @@ fn root_command(includes: impl Fn(&Flag) -> bool) -> Command {
     let mut command = base("quorate")
         .about(
             "A clustered key-value store that serves etcd's v3 and v2 APIs. Try 'quorate dev', and \
-             then 'quorate ctl -3 put greeting hello'.",
+             then 'quorate put greeting hello'.",
         )
         .after_help(HELP_FOOTER);
     for (group, flags) in FLAGS {
@@ -494,25 +493,20 @@ fn root_command(includes: impl Fn(&Flag) -> bool) -> Command {
     let shells = EnumValueParser::<Shell>::new();
     let shell = Arg::new("shell").value_name("SHELL").required(true).value_parser(shells);
     command
+        .subcommands(quorate_ctl::binary_commands())
         .subcommand(quorate_ctl::command())
         .subcommand(quorate_ctl::migrate_command())
         .subcommands(SUBCOMMANDS.map(|subcommand| subcommand.to_clap(&includes)))
         .subcommand(base("completions").about("Print the completions for a shell.").arg(shell))
         .subcommand(base("man").about("Print the manual page."))
         .subcommand(base("version").about("Print the version, like -version, or -v alone."))
-        .subcommand(base("help").about("Print this help, or the help of a command."))
+        .subcommand(base("help").about("Print a list of the commands, or the help of a command."))
         .subcommand_negates_reqs(true)
 }
 
 /// Returns the names of all subcommands.
-pub(super) fn names() -> impl Iterator<Item = &'static str> {
-    let with_flags = SUBCOMMANDS.map(|subcommand| subcommand.name);
-    ["ctl", "migrate"].into_iter().chain(with_flags).chain([
-        "completions",
-        "man",
-        "version",
-        "help",
-    ])
+pub(super) fn names() -> Vec<String> {
+    root_command(|_| false).get_subcommands().map(|it| it.get_name().to_owned()).collect()
 }
 
 /// Renders the help of a subcommand, or returns `None` if the name is unknown.
@@ -528,7 +522,7 @@ pub(super) fn completions(shell: Shell) -> String {
     // fish rejects flag names with a dot, and would then complete nothing.
     let mut root = root_command(|flag| shell != Shell::Fish || !flag.name.contains('.'));
     clap_complete::generate(shell, &mut root, "quorate", &mut text);
-    String::from_utf8_lossy(&text).into_owned() + quorate_ctl::script(&shell.to_string())
+    String::from_utf8_lossy(&text).into_owned() + &quorate_ctl::script(&shell.to_string())
 }
 
 /// Renders the manual page in roff.

@@ -1,6 +1,7 @@
 //! Hints for words on the command line that are not flags.
 
 use quorate_core::base::error::Refusal;
+use quorate_core::base::secret::redact;
 use quorate_core::config::closest;
 
 use super::command;
@@ -8,41 +9,6 @@ use super::command;
 const GRPC_PROXY_HINT: &str = "quorate has no 'grpc-proxy': 'quorate gateway start -endpoints \
     HOST:PORT' relays connections to a cluster, and 'quorate -proxy on' forwards requests, also \
     gRPC. Neither has a cache or a namespace";
-
-/// Commands of `quorate ctl`, most of which are those of `etcdctl`.
-const CTL_COMMANDS: [&str; 31] = [
-    "alarm",
-    "compaction",
-    "defrag",
-    "elect",
-    "endpoint",
-    "lease",
-    "lock",
-    "move-leader",
-    "txn",
-    "auth",
-    "cluster-health",
-    "exec-watch",
-    "get",
-    "ls",
-    "member",
-    "mk",
-    "mkdir",
-    "rm",
-    "rmdir",
-    "role",
-    "set",
-    "setdir",
-    "status",
-    "health",
-    "export",
-    "update",
-    "updatedir",
-    "user",
-    "watch",
-    "del",
-    "put",
-];
 
 /// The flags of `etcdctl backup`, which copies an etcd member's files.
 const ETCDCTL_BACKUP_FLAGS: [&str; 5] =
@@ -64,20 +30,44 @@ pub(super) fn is_help_flag(arg: &str) -> bool {
 
 /// Adds a hint about the intended command, if the first word is neither a flag nor a command.
 pub(super) fn add_command_hint(mut refusal: Refusal, args: &[String]) -> Refusal {
-    let Some(word) = args.first().filter(|word| !word.starts_with('-')) else { return refusal };
-    let hint = if word == "grpc-proxy" {
-        GRPC_PROXY_HINT.to_owned()
-    } else if word == "snapshot" {
-        BACKUP_HINT.to_owned()
-    } else if CTL_COMMANDS.contains(&word.as_str()) {
-        format!("'{word}' is a command of the client: quorate ctl {word}")
-    } else if let Some(suggestion) = closest(word, command::names()) {
-        format!("did you mean 'quorate {suggestion}'?")
-    } else {
+    if let Some(hint) = args.first().and_then(|word| command_hint(word)) {
+        refusal.hints.insert(0, hint);
+    }
+    refusal
+}
+
+/// Rewords the refusal of a member's command line, if its first word may be meant as a command.
+pub(super) fn unknown_command(refusal: Refusal, args: &[String]) -> Refusal {
+    let Some(word) = args.first().filter(|word| word.starts_with(char::is_alphabetic)) else {
         return refusal;
     };
-    refusal.hints.insert(0, hint);
-    refusal
+    let unknown = |hint| Refusal::new(format!("unknown command '{}'", redact(word))).hint(hint);
+    // Any other word gets etcd's message.
+    command_hint(word).map_or(refusal, unknown).hint("'quorate help' lists the commands")
+}
+
+fn command_hint(word: &str) -> Option<String> {
+    let intended = match word {
+        _ if word.starts_with('-') => return None,
+        "grpc-proxy" => return Some(GRPC_PROXY_HINT.to_owned()),
+        "set" => "put",
+        "rm" | "delete" => "del",
+        "ls" | "list" => "get --prefix --keys-only PREFIX",
+        "health" | "cluster-health" => "status",
+        "export" => "ctl -3 export",
+        "mk" | "mkdir" | "rmdir" | "setdir" | "update" | "updatedir" | "exec-watch" => {
+            return Some(format!("only the v2 API has this command: quorate ctl {word}"));
+        }
+        _ => &closest_command(word)?,
+    };
+    Some(format!("did you mean 'quorate {intended}'?"))
+}
+
+fn closest_command(word: &str) -> Option<String> {
+    // `closest` allows one typo in four letters, and `put`, `get` and `del` have three.
+    let padded = |name: &str| format!("-{name}");
+    let names: Vec<_> = command::names().iter().map(|name| padded(name)).collect();
+    closest(&padded(word), names.iter().map(String::as_str)).map(|name| name[1..].to_owned())
 }
 
 /// Adds a hint about `quorate backup`, if the arguments were written for `etcdctl backup`.

@@ -8,6 +8,7 @@ mod accept;
 mod certificate;
 mod context;
 mod crl;
+mod endpoint;
 mod explain;
 mod files;
 mod key;
@@ -27,7 +28,7 @@ mod trust_store;
 mod verifier;
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use arc_swap::ArcSwapOption;
@@ -41,6 +42,7 @@ use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
 pub(crate) use accept::{IncomingConnection, PortTls};
+pub(crate) use endpoint::EndpointTls;
 pub(crate) use files::{read_private_key, read_public_key};
 pub(crate) use stream::MaybeTlsStream;
 
@@ -67,8 +69,6 @@ pub(crate) struct TlsManager {
     public: TlsContext,
     /// With v3 discovery, these settings replace those of `public`.
     discovery: Option<DiscoveryTls>,
-    /// Set by `quorate ctl --insecure-skip-tls-verify`, and never in a member.
-    accepts_any_server: AtomicBool,
 }
 
 /// The contexts built from the most recently loaded files.
@@ -99,12 +99,7 @@ impl TlsManager {
             generation: AtomicU64::new(0),
             init_lock: Mutex::new(()),
             discovery: config.discovery_tls(),
-            accepts_any_server: AtomicBool::new(false),
         }
-    }
-
-    pub(super) fn accept_any_server(&self) {
-        self.accepts_any_server.store(true, Ordering::Relaxed);
     }
 
     /// Loads the files on the first call, and starts a task that reloads them when they change.
@@ -129,9 +124,8 @@ impl TlsManager {
             let tls = self.security.of(role);
             TlsContext::load(role, &tls, client_files, &self.self_signed, &self.shared)
         };
-        let mut loaded =
+        let loaded =
             RoleContexts { peer: context(TlsRole::Peer)?, client: context(TlsRole::Client)? };
-        loaded.client.verifies_server &= !self.accepts_any_server.load(Ordering::Relaxed);
         self.loaded.store(Some(Arc::new(loaded)));
         self.generation.fetch_add(1, Ordering::Release);
         Ok(())
@@ -188,9 +182,12 @@ impl TlsManager {
         let revocation = RevocationCheck::new(self, role);
         let discovery = self.discovery.as_ref().filter(|_| role == TlsRole::Public);
         let host = discovery.and_then(|tls| tls.server_name.as_deref()).unwrap_or(host);
-        let config = match discovery {
-            Some(tls) => Some(self.public.discovery_config(tls)),
-            None => self.with_context(role, TlsContext::client_config),
+        let endpoint = EndpointTls::current().filter(|tls| tls.role == role);
+        let host = endpoint.as_ref().and_then(|tls| tls.server_name.as_deref()).unwrap_or(host);
+        let config = match (discovery, &endpoint) {
+            (Some(tls), _) => Some(self.public.discovery_config(tls)),
+            (None, Some(tls)) => self.with_context(role, |it| it.endpoint_config(&tls.files)),
+            (None, None) => self.with_context(role, TlsContext::client_config),
         };
         let config = config.unwrap_or_else(|| Err("the TLS files were not read".to_owned()));
         let config = config.map_err(io::Error::other)?;

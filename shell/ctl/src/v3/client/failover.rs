@@ -1,6 +1,7 @@
 //! Connects to the endpoints, and decides after a failure whether the next one gets the request.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -121,7 +122,7 @@ impl<P: Platform> Client<P> {
         options.confirms = true;
         let server = self.server(endpoint)?;
         let channel = GrpcChannel::connect(&self.platform, &server.endpoint, &options).await;
-        let channel = channel.map_err(|cause| GrpcError::Unsent(cause.to_string()))?;
+        let channel = channel.map_err(|cause| GrpcError::Unsent(describe_connect_error(&cause)))?;
         if self.current.get() == endpoint {
             self.channel.replace(Some(channel.clone()));
         }
@@ -162,4 +163,13 @@ impl<P: Platform> Client<P> {
         let first = stream.next().await?;
         Ok((first.ok_or_else(|| GrpcError::Broken("the response is empty".into()))?, stream))
     }
+}
+
+fn describe_connect_error(error: &io::Error) -> String {
+    let cause = error.to_string();
+    // That is how HTTP/2 reads the first bytes of a TLS alert or of an HTTP/1 response.
+    if !cause.contains("frame with invalid size") {
+        return cause;
+    }
+    "it does not respond with gRPC: this is a TLS port (use https:// and --cacert), or not a client port".to_owned()
 }

@@ -96,6 +96,11 @@ pub(super) const DEL: [Flag; 4] = [
     flag(&["prev-kv"], Switch, "print the deleted keys and values"),
 ];
 
+pub(super) const STATUS: [Flag; 2] = [
+    flag(&["watch"], Switch, "show it again every 2 seconds until CTRL+C"),
+    flag(&["json"], Switch, "print all facts as JSON, like -w json"),
+];
+
 pub(super) const TXN: [Flag; 1] = [flag(&["interactive", "i"], Switch, "prompt for each section")];
 
 pub(super) const WATCH: [Flag; 5] = [

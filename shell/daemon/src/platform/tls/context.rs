@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use quorate_core::base::tls::{AllowedCerts, CipherSuites, TlsRole, TlsVersion};
 use quorate_core::config::DiscoveryTls;
 use quorate_core::config::security::{CertSource, TlsConfig};
+use quorate_ctl::TlsFiles;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
@@ -60,7 +61,7 @@ impl SharedTlsConfig {
 }
 
 /// The TLS configurations of one role.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct TlsContext {
     shared: Arc<SharedTlsConfig>,
     identity: Option<Arc<CertifiedKey>>,
@@ -70,13 +71,13 @@ pub(super) struct TlsContext {
     revoked: Arc<RevocationSet>,
     /// Which servers are accepted.
     allowed: AllowedCerts,
-    pub(super) verifies_server: bool,
+    verifies_server: bool,
     server_config: Option<Arc<ServerConfig>>,
     client_config: OnceLock<Arc<ClientConfig>>,
 }
 
 /// Where the trusted CAs come from.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum TrustSource {
     /// The system's trust store.
     System,
@@ -222,6 +223,25 @@ impl TlsContext {
             context.identity = Some(files::load_identity(certificate, key, &self.shared.provider)?);
         }
         context.client_config()
+    }
+
+    /// Returns the configuration for outgoing connections, with the connection flags that are given.
+    pub(super) fn endpoint_config(&self, given: &TlsFiles) -> Result<Arc<ClientConfig>, String> {
+        if *given == TlsFiles::default() {
+            return self.client_config();
+        }
+        let mut context = self.clone();
+        if !given.ca.is_empty() {
+            context.trust = TrustSource::Lazy(given.ca.clone());
+            context.verifies_server = true;
+        }
+        if !given.certificate.is_empty() {
+            let identity =
+                files::load_identity(&given.certificate, &given.key, &self.shared.provider)?;
+            context.client_identity = Some(identity);
+        }
+        context.verifies_server &= !given.skip_verification;
+        context.build_client_config().map(Arc::new)
     }
 
     fn build_client_config(&self) -> Result<ClientConfig, String> {

@@ -7,6 +7,8 @@ use quorate_core::base::tls::HandshakeError;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
+use super::endpoint::EndpointTls;
+
 /// Replaces the message of a TLS error with a helpful one. Other errors are returned unchanged.
 pub(super) fn describe(error: io::Error) -> io::Error {
     match failure(&error) {
@@ -86,6 +88,9 @@ fn describe_alert(alert: AlertDescription) -> String {
             "it does not allow the certificate sent to it: its log has the reason; see its \
              -client-cert-allowed-hostname, -peer-cert-allowed-cn and -peer-cert-allowed-hostname \
              (remote error: tls: bad certificate)"
+        }
+        AlertDescription::CertificateRequired if EndpointTls::current().is_some() => {
+            "it requires a certificate, and none was sent to it: set --cert and --key"
         }
         AlertDescription::CertificateRequired => {
             "it requires a certificate, and none was sent to it: see -peer-cert-file and \

@@ -10,6 +10,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{CertificateError, Error};
 
 use super::certificate::CertInfo;
+use super::endpoint::EndpointTls;
 use super::explain::format_time;
 use super::key::KeyDefect;
 use super::key_usage::KeyPurpose;
@@ -257,7 +258,10 @@ const fn is_unsupported_signature(error: &webpki::Error) -> bool {
 
 fn unknown_issuer(leaf: Option<&CertInfo>, issuer: &str, intermediates: &[CertInfo]) -> String {
     let cause = "it is not signed by an authority that is trusted here";
-    let flags = "-trusted-ca-file, -peer-trusted-ca-file or -discovery-ca-file";
+    let flags = match EndpointTls::current() {
+        Some(_) => "--cacert",
+        None => "-trusted-ca-file, -peer-trusted-ca-file or -discovery-ca-file",
+    };
     if leaf.is_some_and(|leaf| leaf.subject == leaf.issuer) {
         return format!("{cause}, but by itself: to trust it, add it to the file of {flags}");
     }

@@ -1,0 +1,129 @@
+//! Gives `backup`, `join` and `discovery` the connection flags and variables of the client.
+//!
+//! A connection flag overrides a command's own spelling, such as `-trusted-ca-file`. That spelling
+//! overrides the `ETCDCTL_*` variable, which may have been exported for another cluster.
+
+use std::env;
+use std::io::{IsTerminal as _, stdin};
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_core::base::error::Refusal;
+use quorate_core::base::tls::TlsRole;
+use quorate_ctl::{Connection, TlsFiles, prompt_on_terminal};
+
+use crate::flags::{Command, CommandLine, connection_flags};
+use crate::platform::EndpointTls;
+use crate::{backup, ctl, serve};
+
+/// Installs the TLS settings, and rewrites two flags for the command: `endpoints` has whole URLs,
+/// and `user` is `NAME:PASSWORD`.
+pub(crate) fn resolve(cli: &mut CommandLine) -> Result<(), Refusal> {
+    let (role, variables) = match cli.command {
+        Command::Backup => (TlsRole::Client, variables("backup")),
+        Command::Join => (TlsRole::Client, variables("join")),
+        // A stray variable must not move the service's tokens to another store.
+        Command::Discovery => (TlsRole::Public, Vec::new()),
+        _ => return Ok(()),
+    };
+    let is_given = |flag: &str| {
+        cli.subcommand_flag(flag).is_some() || variables.iter().any(|it| it.0 == variable(flag))
+    };
+    let (has_endpoints, has_domain) = (is_given("endpoints"), is_given("discovery-srv"));
+    let given = |flag: &str| cli.subcommand_flag(flag).filter(|value| !value.is_empty());
+    let connection = Connection::new(given, variables)?;
+    let mut endpoints = match cli.subcommand_flag("endpoints") {
+        // A password may contain a comma, and only the command's own parser redacts that.
+        Some(text)
+            if text.is_empty() || text.contains('@') || cli.command == Command::Discovery =>
+        {
+            text.to_owned()
+        }
+        _ if has_endpoints || cli.command == Command::Backup => connection.endpoints().join(","),
+        _ => return Ok(()),
+    };
+    if has_domain {
+        let runtime = serve::runtime()?;
+        let platform = ctl::platform(&runtime, &TlsFiles::default()).map_err(Refusal::new)?;
+        let found = runtime.block_on(connection.discover(&platform))?;
+        if !found.is_empty() {
+            endpoints = found.join(",");
+        }
+    }
+    match login(cli, &connection, &endpoints)? {
+        Some(login) if cli.command == Command::Discovery && !endpoints.contains('@') => {
+            let [name, password] =
+                login.each_ref().map(|it| utf8_percent_encode(it, NON_ALPHANUMERIC));
+            endpoints = endpoints.replace("://", &format!("://{name}:{password}@"));
+        }
+        login => cli.set_subcommand_flag("user", login.map(|login| login.join(":"))),
+    }
+    cli.set_subcommand_flag("endpoints", Some(endpoints));
+    for flag in ["dial-timeout", "command-timeout"] {
+        if cli.subcommand_flag(flag).is_some() {
+            cli.notices.push(format!("--{flag} has no effect: this command has its own timeouts"));
+        }
+    }
+    let files = tls_files(cli, connection.tls().clone());
+    // Otherwise, the hints in a server's log keep naming the server's flags.
+    if cli.command == Command::Backup || files != TlsFiles::default() {
+        EndpointTls { role, files, server_name: connection.server_name() }.install();
+    }
+    Ok(())
+}
+
+fn variable(flag: &str) -> String {
+    format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
+}
+
+/// Reads the variables of a command's connection flags.
+fn variables(command: &str) -> Vec<(String, String)> {
+    let flags = connection_flags(command).map(|flag| flag.name).chain(["endpoints"]);
+    let read = |name| env::var(&name).ok().filter(|it| !it.is_empty()).map(|value| (name, value));
+    flags.map(variable).filter_map(read).collect()
+}
+
+/// Returns the name and password that the connection flags or their variables ask for.
+fn login(
+    cli: &CommandLine,
+    connection: &Connection,
+    endpoints: &str,
+) -> Result<Option<[String; 2]>, Refusal> {
+    let flag = cli.subcommand_flag("user");
+    // `join` cannot log in at a Unix socket.
+    let ignores_variable = endpoints.contains('@')
+        || cli.command == Command::Join && endpoints.starts_with("unix")
+        || cli.command == Command::Backup
+            && env::var_os(backup::USER_VARIABLE).is_some_and(|user| !user.is_empty());
+    let Some((name, password)) = connection.user().filter(|_| flag.is_some() || !ignores_variable)
+    else {
+        return Ok(None);
+    };
+    // A variable that is meant for interactive use must not stop a service or a timer.
+    if flag.is_none() && password.is_none() && !stdin().is_terminal() {
+        return Ok(None);
+    }
+    let password = password.or_else(prompt_on_terminal).ok_or_else(|| {
+        Refusal::new("the user of --user or ETCDCTL_USER has no password")
+            .hint("give it as NAME:PASSWORD")
+    })?;
+    Ok(Some([name, password]))
+}
+
+/// Drops the values of variables that one of the command's own spellings overrides.
+fn tls_files(cli: &CommandLine, mut files: TlsFiles) -> TlsFiles {
+    let is_overridden = |flag: &str, own: &str| {
+        cli.subcommand_flag(flag).is_none() && cli.settings.given(own).is_some()
+    };
+    if is_overridden("cacert", "trusted-ca-file") {
+        files.ca.clear();
+    }
+    if is_overridden(
+        "cert",
+        if cli.command == Command::Join { "client-cert-file" } else { "cert-file" },
+    ) {
+        files.certificate.clear();
+        files.key.clear();
+    }
+    files.skip_verification &= !is_overridden("insecure-skip-tls-verify", "trusted-ca-file");
+    files
+}
