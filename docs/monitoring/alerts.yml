@@ -28,7 +28,7 @@ groups:
           severity: critical
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} has no leader. It accepts no writes."
-          description: "A majority is down, or this member cannot reach it. Run quorate ctl status."
+          description: "A majority is down, or this member cannot reach it. Run quorate status."
 
       - alert: QuorateTwoLeaders
         expr: sum by (job) (etcd_server_is_leader{job=~".*quorate.*"}) > 1
@@ -37,7 +37,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} leaders."
-          description: "The cluster has split, and each side accepts its own writes. quorate ctl status names the leaders and the remedy."
+          description: "The cluster has split, and each side accepts its own writes. quorate status names the leaders and the remedy."
 
       - alert: QuorateManyElections
         expr: increase(etcd_server_leader_changes_seen_total{job=~".*quorate.*"}[15m]) > 4
@@ -71,7 +71,7 @@ groups:
           severity: critical
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} has lost its data directory, or a file in it."
-          description: "Do not restart it yet: it may hold the last copy. Run quorate backup -local, and then quorate ctl status."
+          description: "Do not restart it yet: it may hold the last copy. Run quorate backup -local, and then quorate status."
 
       - alert: QuorateClockSkew
         expr: max by (job) (quorate_health_problem{job=~".*quorate.*", problem="clock_skew"}) == 1
@@ -80,7 +80,7 @@ groups:
           severity: warning
         annotations:
           summary: "The clocks of {{ $labels.job }} differ by more than a second."
-          description: "Synchronize them with NTP. quorate ctl status names the member that differs."
+          description: "Synchronize them with NTP. quorate status names the member that differs."
 
       - alert: QuorateCertificateExpiring
         expr: quorate_health_problem{job=~".*quorate.*", problem="certificate_expiring"} == 1
@@ -88,7 +88,7 @@ groups:
           severity: warning
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} has a certificate that expires within a week."
-          description: "Replace the file, which quorate ctl status names. The member reloads it automatically."
+          description: "Replace the file, which quorate status names. The member reloads it automatically."
 
       - alert: QuorateStoreFilling
         expr: etcd_mvcc_db_total_size_in_bytes{job=~".*quorate.*"} / (etcd_server_quota_backend_bytes{job=~".*quorate.*"} > 0) > 0.8
@@ -113,7 +113,7 @@ groups:
           severity: critical
         annotations:
           summary: "The members of {{ $labels.job }} have different data."
-          description: "Run quorate ctl status, which names the member that differs. docs/corruption.md has the remedy."
+          description: "Run quorate status, which names the member that differs. docs/corruption.md has the remedy."
 
       - alert: QuorateMigrationUnconfirmed
         # Members compare at least hourly. The timestamp is 0 until the first match after a start.
@@ -133,7 +133,7 @@ groups:
           severity: warning
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} cannot finish fetching the leader's snapshot."
-          description: "It cannot catch up until then. quorate ctl status shows the progress, and the cause of a failure."
+          description: "It cannot catch up until then. quorate status shows the progress, and the cause of a failure."
 
       - alert: QuorateBackupStale
         # A restart resets the gauge. The second half spares a cluster that is younger than the limit.
@@ -169,7 +169,7 @@ groups:
           severity: warning
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} lacks {{ $value | humanize }} entries of the log."
-          description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate ctl status."
+          description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate status."
 
       - alert: QuorateLearnerStays
         expr: etcd_server_is_learner{job=~".*quorate.*"} == 1

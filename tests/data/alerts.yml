@@ -44,7 +44,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate, instance: infra0}
             exp_annotations:
               summary: "Member infra0 of quorate has no leader. It accepts no writes."
-              description: "A majority is down, or this member cannot reach it. Run quorate ctl status."
+              description: "A majority is down, or this member cannot reach it. Run quorate status."
       - {alertname: QuorateMemberBehind, eval_time: 10m}
       - alertname: QuorateMemberBehind
         eval_time: 40m
@@ -52,7 +52,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate, instance: infra1}
             exp_annotations:
               summary: "Member infra1 of quorate lacks 60k entries of the log."
-              description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate ctl status."
+              description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate status."
       - {alertname: QuorateSnapshotsFail, eval_time: 15m}
       - {alertname: QuorateSnapshotsFail, eval_time: 100m}
       - alertname: QuorateSnapshotsFail
@@ -78,7 +78,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate, instance: b, pod: b}
             exp_annotations:
               summary: "Member b of quorate lacks 20k entries of the log."
-              description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate ctl status."
+              description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate status."
   # The store of a fills up. b has no quota.
   - interval: 1m
     input_series:
@@ -252,7 +252,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate, instance: a, problem: directory_lost}
             exp_annotations:
               summary: "Member a of quorate has lost its data directory, or a file in it."
-              description: "Do not restart it yet: it may hold the last copy. Run quorate backup -local, and then quorate ctl status."
+              description: "Do not restart it yet: it may hold the last copy. Run quorate backup -local, and then quorate status."
   - interval: 1m
     input_series:
       - {series: 'quorate_health_problem{job="quorate", instance="a", problem="clock_skew"}', values: 0x20 1x20}
@@ -264,7 +264,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate}
             exp_annotations:
               summary: "The clocks of quorate differ by more than a second."
-              description: "Synchronize them with NTP. quorate ctl status names the member that differs."
+              description: "Synchronize them with NTP. quorate status names the member that differs."
   - interval: 1m
     input_series:
       - {series: 'quorate_health_problem{job="quorate", instance="a", problem="certificate_expiring"}', values: 0x20 1x20}
@@ -276,7 +276,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate, instance: a, problem: certificate_expiring}
             exp_annotations:
               summary: "Member a of quorate has a certificate that expires within a week."
-              description: "Replace the file, which quorate ctl status names. The member reloads it automatically."
+              description: "Replace the file, which quorate status names. The member reloads it automatically."
   # Scrapes before and after an election see two leaders once.
   - interval: 1m
     input_series:
@@ -290,4 +290,4 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "quorate has 2 leaders."
-              description: "The cluster has split, and each side accepts its own writes. quorate ctl status names the leaders and the remedy."
+              description: "The cluster has split, and each side accepts its own writes. quorate status names the leaders and the remedy."
