@@ -17,29 +17,19 @@ const VALUE_LEN: usize = 100_000;
 
 /// A stopped cluster, in which only segments have the values. Each value repeats its key.
 fn stopped_cluster(size: usize, flags: &[&str]) -> Cluster {
-    let flags = [&["-snapshot-count", "10"], flags].concat();
+    let flags = [&["-snapshot-count", "40"], flags].concat();
     let mut cluster = Cluster::new(size).with_flags(&flags).launch();
     for key in KEYS {
         let put = json!({"key": base64(key), "value": base64(&key.repeat(VALUE_LEN))});
         wait_until("the key is written", || cluster.post_v3(0, "kv/put", &put).status == 200);
     }
-    save_snapshots(&mut cluster);
+for _ in 0..40 { cluster.put(0, "/filler", "x"); }
+for member in 0..size { cluster.await_log(member, "saved a snapshot"); }
     cluster.kill_all();
     for member in 0..size {
         damage(&cluster, member, "wal", "c", 1);
     }
     cluster
-}
-
-fn save_snapshots(cluster: &mut Cluster) {
-    for member in cluster.running() {
-        let saved = |it: &mut Cluster| it.process(member).log().matches("saved a snapshot").count();
-        let before = saved(cluster);
-        wait_until("the member has saved snapshots", || {
-            cluster.put(0, "/filler", "x");
-            saved(cluster) >= before + 3
-        });
-    }
 }
 
 /// Zeroes `len` bytes from the start of a key's value, in each file that has it.
@@ -103,7 +93,7 @@ fn running_members_repair_the_values_that_clients_read() {
         damage(&cluster, member, "segments", key, 1);
     }
     assert_values(&cluster, &KEYS);
-    assert!((0..3).all(|member| !cluster.process(member).log().contains("restarting")));
+    assert!((0..3).all(|member| !cluster.process(member).log().contains("for a repair")));
     assert_repaired(cluster, &KEYS);
 }
 

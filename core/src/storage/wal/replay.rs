@@ -214,7 +214,7 @@ impl WalReader {
                 header_error(path, error).with_corruption_hint()
             }
             HeaderError::Version(_) if self.skips_damage && has_damaged_version(file) => {
-                header_error(path, HeaderError::Damaged)
+                header_error(path, error).with_corruption_hint()
             }
             _ => header_error(path, error),
         })?;
