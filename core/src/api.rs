@@ -7,6 +7,7 @@
 //! same path through [`v2::members::change`]. [`v3`] has the gRPC API and its JSON gateway, and
 //! [`peer`] the HTTP resources of the peer port.
 
+pub mod audit;
 pub mod budget;
 pub mod capacity;
 pub mod diagnosis;

@@ -3,6 +3,7 @@
 use alloc::sync::Arc;
 
 use super::activity::Activity;
+use super::applied::AppliedEntries;
 use super::corruption::CorruptionStatus;
 use super::migration::MigrationStatus;
 use super::transfer::Transfers;
@@ -10,6 +11,7 @@ use super::transfer::Transfers;
 /// What a member reports about itself. `View` has an accessor for each field.
 #[derive(Clone, Default)]
 pub(crate) struct MemberStatus {
+    pub(crate) applied: AppliedEntries,
     pub(crate) extended_quota: Option<u64>,
     pub(crate) nearer_limit: Option<u64>,
     pub(crate) transfers: Transfers,

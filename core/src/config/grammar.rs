@@ -151,7 +151,7 @@ const fn is_decimal(c: char) -> bool {
 }
 
 /// Parses a Go duration, or a bare number of nanoseconds. A negative duration counts as zero.
-pub(super) fn duration(value: &str) -> Result<Duration, String> {
+pub(crate) fn duration(value: &str) -> Result<Duration, String> {
     let malformed = || "parse error".to_owned();
     let positive = value.strip_prefix('-').unwrap_or(value);
     let bare = value.chars().all(is_decimal).then(|| Vec::from([(value, 1)]));

@@ -66,7 +66,9 @@ impl Settings {
             let notice = || format!("{location} has no effect without -{ENABLE_FLAG}");
             return Vec::from_iter((!is_default).then(notice));
         }
-        if !self.logging().outputs.iter().any(|output| matches!(output, LogOutput::File(_))) {
+        if self.non_empty("audit-log").is_none()
+            && !self.logging().outputs.iter().any(|output| matches!(output, LogOutput::File(_)))
+        {
             let location = self.location(ENABLE_FLAG);
             return [format!("{location} has no effect: -log-outputs names no file")].into();
         }

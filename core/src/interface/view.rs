@@ -10,6 +10,7 @@ use alloc::sync::Arc;
 use super::IndexStamp;
 use super::v3::ApplyCounters;
 use crate::base::activity::Activity;
+use crate::base::applied::AppliedEntries;
 use crate::base::corruption::CorruptionStatus;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
@@ -117,6 +118,11 @@ impl View {
     #[cfg(test)]
     pub(crate) fn status_mut(&mut self) -> &mut MemberStatus {
         Arc::make_mut(self.keys.view_status.get_or_insert_default())
+    }
+
+    /// The entries that were applied since the previous view.
+    pub(crate) fn applied_entries(&self) -> Option<&AppliedEntries> {
+        self.status().map(|status| &status.applied)
     }
 
     /// The checkpoint transfers from and to this member.

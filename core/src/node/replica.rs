@@ -18,6 +18,7 @@ mod durable_log;
 mod etcd_ttls;
 mod expiry;
 mod inputs;
+mod journal;
 mod leases;
 mod lifecycle;
 mod migration;
@@ -38,6 +39,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::base::applied::AppliedEntries;
 use crate::base::note::Note;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::status::MemberStatus;
@@ -94,6 +96,9 @@ pub(crate) struct Replica {
     /// The cluster version, and the upgrades that depend on the versions of the members.
     versions: Versions,
     clients: Clients,
+    /// The entries that were applied since the last view.
+    #[serde(skip)]
+    journal: AppliedEntries,
     leases: Leases,
     /// The clock by which v2 keys expire.
     expiry: KeyExpiry,
@@ -157,6 +162,7 @@ impl Replica {
             corruption: CorruptionDetector::new(&cx, start, now.mono),
             versions: Versions::new(now.mono),
             clients: Clients::default(),
+            journal: AppliedEntries::default(),
             leases: Leases::new(&config.bounds),
             expiry: KeyExpiry::new(now),
             sessions: SessionExpiry::default(),
@@ -380,6 +386,7 @@ impl Replica {
         let users = cx.state.users.image().with_timers(timers);
         self.space.observe(cx, self.snapshots.unsaved_bytes());
         let status = MemberStatus {
+            applied: core::mem::take(&mut self.journal),
             nearer_limit: self.space.nearer_limit(cx),
             extended_quota: self.space.extended_quota,
             transfers: self.snapshots.take_transfers().unwrap_or_default(),

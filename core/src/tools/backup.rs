@@ -11,6 +11,7 @@
 //! ```
 
 mod bump;
+pub mod continuous;
 mod etcd;
 pub mod fetch;
 mod file;

@@ -33,9 +33,12 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io;
 use std::os::unix::ffi::OsStringExt as _;
+use std::path::PathBuf;
 
 use bytes::Bytes;
 use quorate_core::base::error::Refusal;
+use quorate_core::state::v3::keyspace::KeyspaceImage;
+use quorate_core::tools::backup::continuous::RestorePoint;
 use quorate_shell::Platform;
 use tokio::signal::ctrl_c;
 
@@ -73,6 +76,19 @@ pub trait Host {
     /// # Errors
     /// The file cannot be mapped.
     fn map(&self, file: &File) -> io::Result<Bytes>;
+
+    /// Returns a description of a backup, and its v3 keys with a history that includes `point`.
+    ///
+    /// # Errors
+    /// The backup cannot be read, or cannot be restored to that point.
+    fn read_backup(
+        &self,
+        path: &str,
+        point: RestorePoint,
+    ) -> Result<(String, KeyspaceImage), Refusal>;
+
+    /// Returns the directory for large temporary files.
+    fn temp_dir(&self) -> PathBuf;
 
     /// Runs `quorate restore` with these flags, and returns the lines to print.
     ///

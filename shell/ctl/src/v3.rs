@@ -7,6 +7,7 @@ mod args;
 mod auth;
 mod client;
 mod commands;
+mod confirm;
 mod endpoints;
 mod error;
 mod go;
@@ -22,6 +23,7 @@ mod report;
 mod settings;
 mod snapshot;
 mod txn;
+mod undo;
 mod watch;
 
 use quorate_shell::Platform;
@@ -86,7 +88,7 @@ pub(crate) async fn run(
     let needs_handler = has_prompted && !matches!(&*name, "lock" | "elect" | "snapshot save");
     tokio::select! {
         biased;
-        result = execute(&context, &name) => result,
+        result = execute(&context, &name, host) => result,
         _ = ctrl_c(), if needs_handler => Err(silent(INTERRUPTED)),
     }
 }
@@ -127,7 +129,11 @@ fn check_readable(tls: &TlsFiles) -> Result<(), CliError> {
     Ok(())
 }
 
-async fn execute<P: Platform>(context: &Context<'_, P>, name: &str) -> Result<(), CliError> {
+async fn execute<P: Platform>(
+    context: &Context<'_, P>,
+    name: &str,
+    host: &impl Host,
+) -> Result<(), CliError> {
     match name.split_once(' ').unwrap_or((name, "")) {
         ("put", _) => kv::put(context).await,
         ("get", _) => kv::get(context).await,
@@ -135,6 +141,8 @@ async fn execute<P: Platform>(context: &Context<'_, P>, name: &str) -> Result<()
         ("compaction", _) => kv::compact(context).await,
         ("txn", _) => txn::run(context).await,
         ("watch", _) => watch::run(context).await,
+        ("history", _) => undo::history::run(context).await,
+        ("revert", _) => undo::revert::run(context, host).await,
         ("lease", command) => lease::run(context, command).await,
         ("lock", _) => lock::lock(context).await,
         ("elect", _) => lock::elect(context).await,

@@ -4,24 +4,28 @@
 //! the file.
 
 mod directory;
+mod follow;
 
 use std::env;
 use std::fs::File;
-use std::io::{self, Error, ErrorKind, Read as _, Seek as _, Write as _};
+use std::io::{self, Error, ErrorKind, Seek as _, Write as _};
 use std::path::Path;
+use std::time::Duration;
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::{Call, CallResponse};
+use quorate_core::tools::backup::continuous::BackupFollower;
 use quorate_core::tools::backup::fetch::BackupSources;
 use quorate_core::tools::backup::{self, BackupError, BackupHeader, BackupReader, BackupWriter};
 use quorate_shell::{FetchResult, fetch};
 use rustix::fs::{Advice, fadvise};
 use tempfile::NamedTempFile;
 
-use crate::flags::CommandLine;
+use crate::flags::{CommandLine, DEFAULT_KEEP_FOR};
 use crate::new_dir::progress_bar;
 use crate::platform::{TokioPlatform, parent_dir, sync_dir};
+use crate::restore::verify;
 use crate::serve::runtime;
 use directory::BackupDir;
 
@@ -36,12 +40,23 @@ enum Target<'a> {
     File(&'a str),
     /// A directory, and how many backups it keeps.
     Dir(&'a str, usize),
+    /// The directory of a continuous backup, and how far back it can restore.
+    Follow(&'a str, Duration),
 }
 
 impl<'a> Target<'a> {
     fn of(cli: &'a CommandLine) -> Result<Self, Refusal> {
         let flag = |name| cli.subcommand_flag(name).filter(|value| !value.is_empty());
+        let [follows, is_local] = ["follow", "local"].map(|it| cli.is_subcommand_flag_set(it));
         let refusal = match (flag("to"), flag("to-dir"), flag("keep")) {
+            (None, Some(dir), None) if follows && !is_local => {
+                let keep_for = flag("keep-for").unwrap_or(DEFAULT_KEEP_FOR);
+                return Ok(Self::Follow(dir, BackupFollower::parse_keep_for(keep_for)?));
+            }
+            _ if follows || flag("keep-for").is_some() => Refusal::new(
+                "a continuous backup needs -follow and -to-dir, without -to, -keep and -local",
+            )
+            .hint("use -to-dir DIR -follow -keep-for 3d to keep the last three days"),
             (Some(file), None, None) => return Ok(Self::File(file)),
             (None, Some(dir), keep) => match keep.unwrap_or("0").parse() {
                 Ok(keep) => return Ok(Self::Dir(dir, keep)),
@@ -74,6 +89,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
             let header = file.download_from_any(sources, &config)?;
             file.persist(&header, Path::new(to))
         }
+        Target::Follow(to, keep_for) => match follow::run(to, keep_for, sources, &config)? {},
         Target::Dir(to, keep) => {
             let dir = BackupDir::open(to, keep)?;
             let mut file = BackupFile::new(to, dir.create_partial())?;
@@ -215,12 +231,5 @@ fn sync_and_verify(mut file: &File) -> io::Result<()> {
     let _ = fadvise(file, 0, None, Advice::DontNeed);
     file.rewind()?;
     let damaged = |damage| Error::other(format!("the file is damaged when read back: {damage}"));
-    let mut reader = BackupReader::checking();
-    let mut chunk = vec![0; backup::CHUNK_BYTES];
-    loop {
-        match file.read(&mut chunk)? {
-            0 => return reader.finish().map(drop).map_err(damaged),
-            len => reader.push(&chunk[..len]).map_err(damaged)?,
-        }
-    }
+    verify(file)?.map_err(damaged)
 }

@@ -3,7 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use bytes::Bytes;
@@ -11,6 +11,8 @@ use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::config::Settings;
+use quorate_core::state::v3::keyspace::KeyspaceImage;
+use quorate_core::tools::backup::continuous::RestorePoint;
 use quorate_ctl::{Host, ProgramName, TlsFiles};
 use tokio::runtime::Runtime;
 
@@ -70,6 +72,18 @@ impl Host for Binary {
 
     fn map(&self, file: &File) -> io::Result<Bytes> {
         mmap::map(file)
+    }
+
+    fn read_backup(
+        &self,
+        path: &str,
+        point: RestorePoint,
+    ) -> Result<(String, KeyspaceImage), Refusal> {
+        restore::read_keys(path, point)
+    }
+
+    fn temp_dir(&self) -> PathBuf {
+        restore::temp_dir()
     }
 
     fn restore(&self, args: Vec<OsString>) -> Result<Vec<String>, Refusal> {

@@ -23,7 +23,7 @@ use quorate_core::config::{
 };
 use quorate_core::state::cluster::version::ETCD_RELEASE;
 
-pub(crate) use command::DEFAULT_SALVAGE_FILE;
+pub(crate) use command::{DEFAULT_KEEP_FOR, DEFAULT_SALVAGE_FILE};
 pub(crate) use connection::connection_flags;
 pub(crate) use print_config::{ConfigFormat, command_line, print_config};
 

@@ -1,5 +1,6 @@
 //! Sets up logging with `tracing`: format, level and outputs.
 
+mod audit;
 mod outputs;
 mod rotation;
 mod zap;
@@ -20,6 +21,7 @@ use tracing_subscriber::reload::{self, Handle};
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, fmt};
 
+pub(crate) use audit::AuditWriter;
 use outputs::LogSinks;
 use zap::ZapFormat;
 

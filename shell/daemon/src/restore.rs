@@ -2,6 +2,8 @@
 //!
 //! `quorate_core::tools::backup` decides the directory's contents. This module does the I/O.
 
+pub(crate) mod archive;
+
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -9,8 +11,10 @@ use std::path::{Path, PathBuf};
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::proto::bbolt::read::Database;
+use quorate_core::state::v3::keyspace::KeyspaceImage;
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::storage::provenance::Provenance;
+use quorate_core::tools::backup::continuous::RestorePoint;
 use quorate_core::tools::backup::{
     self, BackupError, BackupHeader, BackupReader, RestoredMember, RevisionBump,
 };
@@ -39,12 +43,18 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let revisions = cli.subcommand_flag("bump-revision").unwrap_or("0");
     let bump = RevisionBump::parse(revisions, cli.is_subcommand_flag_set("mark-compacted"))?;
     let skips_hash = cli.is_subcommand_flag_set("skip-hash-check");
+    let point = RestorePoint::parse(cli.subcommand_flag("rev"), cli.subcommand_flag("time"))?;
+    let is_dir = Path::new(from).is_dir();
     if cli.is_subcommand_flag_set("check") {
-        let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
-        let dir = dir.map_or_else(|| DEFAULT_TMPDIR.into(), PathBuf::from);
-        let (header, _) = read(from, skips_hash, SpoolFile::new(&dir, "TMPDIR"))?;
+        let dir = temp_dir();
+        let spool = SpoolFile::new(&dir, "TMPDIR");
+        if is_dir && point == RestorePoint::Latest {
+            return archive::check(from, &spool);
+        }
+        let (header, _) = read_at(from, point, skips_hash, spool)?;
         let verdict = match skips_hash && is_etcd_snapshot(from) {
             true => "it is readable; its checksum was not verified",
+            false if is_dir => "that state can be restored",
             false => "it is intact",
         };
         return Ok(vec![format!("{from} is {header}"), verdict.to_owned()]);
@@ -54,7 +64,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let dir =
         DataDirBuilder::new(&config.data_dir, config.storage.wal_dir.as_deref(), "restoring")?;
     let spool = SpoolFile::new(dir.nearest_existing_dir(), "-data-dir");
-    let (header, state) = read(from, skips_hash, spool)?;
+    let (header, state) = read_at(from, point, skips_hash, spool)?;
     let bump = bump.unwrap_or_else(|| RevisionBump::default_for(&header));
     let (restored, state) = backup::restore_bumped(&header, state, &config, bump)?;
     let RestoredMember { content, store_index } = restored;
@@ -71,9 +81,67 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         ),
     ];
     lines.extend(revision);
-    let next = "restore the other members of the list from the same file, then start them all";
-    lines.push(next.to_owned());
+    let source = if is_dir { "files and point, so that they get this cluster ID" } else { "file" };
+    lines.push(format!(
+        "restore the other members of the list from the same {source}, then start them all"
+    ));
     Ok(lines)
+}
+
+/// Verifies the checksums of a backup.
+pub(crate) fn verify(mut file: &File) -> io::Result<Result<(), BackupError>> {
+    let mut reader = BackupReader::checking();
+    let mut chunk = vec![0; backup::CHUNK_BYTES];
+    loop {
+        match file.read(&mut chunk)? {
+            0 => return Ok(reader.finish().map(drop)),
+            len => {
+                if let Err(damage) = reader.push(&chunk[..len]) {
+                    return Ok(Err(damage));
+                }
+            }
+        }
+    }
+}
+
+/// The directory for large temporary files.
+pub(crate) fn temp_dir() -> PathBuf {
+    let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
+    dir.map_or_else(|| DEFAULT_TMPDIR.into(), PathBuf::from)
+}
+
+/// Reads the v3 keys of a backup for `quorate revert`, and describes them.
+pub(crate) fn read_keys(
+    from: &str,
+    point: RestorePoint,
+) -> Result<(String, KeyspaceImage), Refusal> {
+    let point = match point {
+        // The caller finds the revision in the file's own history.
+        RestorePoint::Revision(_) if !Path::new(from).is_dir() => RestorePoint::Latest,
+        point => point,
+    };
+    let (header, state) = read_at(from, point, false, SpoolFile::new(&temp_dir(), "TMPDIR"))?;
+    let v3 = state.v3.ok_or_else(|| {
+        Refusal::new(format!("{from} has no v3 keys")).hint("'quorate restore' recovers v2 keys")
+    })?;
+    Ok((format!("{from} is {header}, revision {}", v3.keys.revision()), v3.keys))
+}
+
+/// Reads a file, or one state of a continuous backup.
+fn read_at(
+    path: &str,
+    point: RestorePoint,
+    skips_hash: bool,
+    spool: SpoolFile<'_>,
+) -> Result<(BackupHeader, StateSnapshot), Refusal> {
+    match std::fs::metadata(path) {
+        Ok(found) if found.is_dir() => archive::load(path, point, &spool),
+        Ok(_) if point != RestorePoint::Latest => {
+            Err(Refusal::new(format!("{path} is one backup, so it cannot be restored to {point}"))
+                .hint("omit that flag, or name a directory of 'quorate backup -follow'"))
+        }
+        _ => read(path, skips_hash, spool),
+    }
 }
 
 /// Reads a backup or an etcd snapshot. If it is large, its long values stay in a mapped file.

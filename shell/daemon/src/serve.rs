@@ -24,6 +24,7 @@ use tracing::{Instrument as _, Span, info};
 use crate::exit::print_exit;
 use crate::flags::{self, Command, CommandLine, ConfigFormat};
 use crate::jwt_keys::JwtKeys;
+use crate::logging::AuditWriter;
 use crate::new_dir::nearest_dir;
 use crate::notify::ServiceManager;
 use crate::platform::{DataDir, EndpointTls, TokioPlatform, layout_of, resolve_wal_dir};
@@ -49,6 +50,10 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     let command_line = flags::command_line(&cli.settings);
     let recording = cli.settings.recording();
     let mut member = MemberRunner::new(&runtime, &config, command_line, &recording, None)?;
+    let audit = AuditWriter::start(&cli.settings)?;
+    if let Some(audit) = &audit {
+        member.driver.audit_to(Arc::clone(&audit.queue));
+    }
     let manager = member.attach_service_manager();
     if cli.command == Command::Join {
         let notify = manager.as_ref().map(ServiceManager::listener);

@@ -27,6 +27,7 @@ use std::task::Poll;
 use bytes::Bytes;
 use hyper::Response;
 use hyper::body::Body as _;
+use quorate_core::api::audit::{AuditOutcome, AuditedRequest};
 use quorate_core::api::budget::BudgetExhausted;
 use quorate_core::api::limits::{head_bytes, too_many_connections};
 use quorate_core::api::migration::is_finish_request;
@@ -41,8 +42,10 @@ use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::{Instant, WallTime};
 use quorate_core::config::{ClientLimits, Resources};
 use quorate_core::interface::{self, Request, Task, TaskResult, View};
+use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 
+use crate::audit::AuditGuard;
 use crate::http::{
     ConnectionState, Http2Request, Incoming, PortLimits, ResponseBody, ServerRequest,
     ServerResponse, Service,
@@ -140,7 +143,22 @@ impl<P: Platform> Service for ClientPort<P> {
         };
         let mut response = match self.shared.published.routes() {
             Some(routes) => Box::pin(self.forward_http(&routes, request, caller)).await,
-            None => self.route(head, caller, body).await?,
+            None => {
+                let head = &*head;
+                let mut audit =
+                    AuditGuard::start(self.shared.audit.as_deref(), &self.platform, || {
+                        let name = auth::common_name(caller);
+                        self.shared.published.with_view(|view| {
+                            AuditedRequest::http(head, view, name, caller.address)
+                        })?
+                    });
+                let response = self.route(head, caller, body).await?;
+                if let Some(audit) = &mut audit {
+                    let index = response.v2_keys.as_ref().map(|(headers, _)| headers.index);
+                    audit.finish(&AuditOutcome::Reply(&response.reply, index));
+                }
+                response
+            }
         };
         response.reply.headers.extend(cors.headers());
         Some(response)
@@ -239,7 +257,10 @@ impl<P: Platform> ClientPort<P> {
             Route::Reply(_) if is_finish_request(head) => {
                 Box::pin(self.handle_finish(head, caller, body))
             }
-            Route::Reply(reply) => return Some(reply.into()),
+            Route::Reply(reply) => match ChangesRequest::parse(head) {
+                Some(request) => Box::pin(self.handle_changes(request, head, caller)),
+                None => return Some(reply.into()),
+            },
         };
         let (Ok(reply) | Err(reply)) = responding.await;
         Some(reply.into())

@@ -11,6 +11,7 @@
 //! [`platform`], [`disk`] and [`run`]. The other public modules serve the daemon, the client and
 //! the simulator. They stay compatible, but may gain items.
 
+mod audit;
 mod bind;
 pub mod client;
 #[doc(hidden)]
@@ -47,6 +48,7 @@ mod watch_channel;
 
 #[doc(hidden)]
 pub use crate::compat::root::*;
+pub use audit::AuditQueue;
 pub use control::{LivenessProbe, Stopper};
 pub use dialer::Dialer;
 pub use discovery_service::DiscoveryFrontend;

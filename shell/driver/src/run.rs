@@ -11,7 +11,7 @@ mod replies;
 mod tests;
 
 use std::future::poll_fn;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 
 use quorate_core::Config;
@@ -21,7 +21,9 @@ use quorate_core::base::timer::Timer;
 use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
 use quorate_core::interface::{Exit, Input, Output};
 use quorate_core::node::Node;
+use quorate_core::tools::backup::continuous::ChangeFeed;
 
+use crate::audit::AuditQueue;
 use crate::control::LivenessProbe;
 use crate::mailbox::Mailbox;
 use crate::metrics::NodeMetrics;
@@ -70,6 +72,7 @@ pub struct Driver<P: Platform, M> {
     mailbox: Mailbox,
     probe: LivenessProbe,
     listener: Option<ReadinessListener>,
+    audit: Option<Arc<AuditQueue>>,
 }
 
 impl<P: Platform, M: StateMachine> Driver<P, M> {
@@ -111,6 +114,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
             mailbox,
             probe,
             listener,
+            audit: None,
         }
     }
 
@@ -137,6 +141,11 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
     #[must_use]
     pub fn with_monitoring(self, monitoring: Monitoring) -> Self {
         Self { monitoring, ..self }
+    }
+
+    /// Adds the lines of the audit log to `queue`. By default, there is no audit log.
+    pub fn audit_to(&mut self, queue: Arc<AuditQueue>) {
+        self.audit = Some(queue);
     }
 
     /// Reports the readiness of the node to `listener`.
@@ -168,6 +177,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
             mailbox,
             probe,
             listener,
+            audit,
         } = self;
         let (tasks, mut shutdown) = TaskGroup::new();
         let disk = platform.disk(DiskReporter(mailbox.control.clone()));
@@ -195,6 +205,8 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
             node,
             published,
             metrics,
+            changes: Arc::new(Mutex::new(ChangeFeed::new(resources.memory_bytes))),
+            audit,
         };
         let mut effects = Effects::new(platform.clone(), tasks, shared, disk, listener);
         let exit = run_loop(&platform, &mut machine, &mut inbox, &mut effects, &probe).await;

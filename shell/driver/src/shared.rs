@@ -1,7 +1,7 @@
 //! The driver's options, and the state that the event loop shares with its tasks.
 
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::Config;
@@ -12,7 +12,9 @@ use quorate_core::base::http::gate::OriginPolicy;
 use quorate_core::base::url::Url;
 use quorate_core::config::{ClientLimits, Exposure, PeerLinkConfig, Resources};
 use quorate_core::state::v3::auth::jwt::JwtOptions;
+use quorate_core::tools::backup::continuous::ChangeFeed;
 
+use crate::audit::AuditQueue;
 use crate::mailbox::Mailbox;
 use crate::metrics::NodeMetrics;
 use crate::node_client::NodeClient;
@@ -34,6 +36,8 @@ pub(crate) struct Shared {
     pub(crate) node: NodeClient,
     pub(crate) published: Arc<PublishedView>,
     pub(crate) metrics: Arc<NodeMetrics>,
+    pub(crate) changes: Arc<Mutex<ChangeFeed>>,
+    pub(crate) audit: Option<Arc<AuditQueue>>,
 }
 
 /// The capacities of the driver's queues.

@@ -54,6 +54,14 @@ macro_rules! responses {
                 Some(header.get_or_insert_default())
             }
 
+            /// Returns the revision in the header of a unary response.
+            pub(crate) fn revision(&self) -> Option<i64> {
+                match self {
+                    $(Self::$name(message) => message.header.map(|header| header.revision),)*
+                    $(Self::$other(_) => None,)*
+                }
+            }
+
             /// Appends the message as a gRPC frame.
             ///
             /// # Errors

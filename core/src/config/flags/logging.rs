@@ -30,7 +30,16 @@ pub const LOGGING: &[Flag] = &[
         "Log format: 'text', or one of etcd's: 'json' with one object per line, or 'console' with \
          tab-separated columns.",
     ),
-    Flag::switch("enable-log-rotation", "Rotate the files of -log-outputs when they are full."),
+    Flag::text(
+        "audit-log",
+        "FILE",
+        "Append a JSON line to this file for each write, change of users or members, and refused \
+         login that this member receives. It has keys, but no values or secrets.",
+    ),
+    Flag::switch(
+        "enable-log-rotation",
+        "Rotate the files of -log-outputs and -audit-log when they are full.",
+    ),
     Flag::new(
         "log-rotation-config-json",
         "JSON",

@@ -53,7 +53,8 @@ impl Replica {
                 self.clients.proposals.contains(id)
                     && (fits(SMALL_RESPONSE_BYTES) || fits(flags.connection_bytes))
             };
-            match state.apply(entry, wants_response) {
+            self.journal.begin(&entry, state);
+            match state.apply(entry, wants_response).inspect(|it| self.journal.finish(it, state)) {
                 Ok(applied) => self.handle_applied(applied, fx),
                 Err(error) => self.cx.exit = Some(cannot_apply(&self.cx.state, index, &error)),
             }

@@ -68,11 +68,28 @@ impl BackupSources {
     /// # Errors
     /// All members have failed; the refusal says why.
     pub fn next_call(&self) -> Result<Call, Refusal> {
+        let query = if self.local { "?local=true" } else { "" };
+        self.call(&[BACKUP_PATH, query].concat(), IDLE_TIMEOUT)
+    }
+
+    pub(super) const fn count(&self) -> usize {
+        self.addresses.len()
+    }
+
+    /// Moves the first member to the end, and returns its URL.
+    pub(super) fn rotate(&mut self) -> String {
+        let Some(first) = self.addresses.first().map(|it| format!("{it}")) else {
+            return String::new();
+        };
+        self.addresses.rotate_left(1);
+        first
+    }
+
+    pub(super) fn call(&self, path: &str, timeout: Duration) -> Result<Call, Refusal> {
         let Some(address) = self.addresses.get(self.causes.len()) else {
             return Err(refusals::all_members_failed(self.causes.iter().cloned()));
         };
-        let query = if self.local { "?local=true" } else { "" };
-        let mut call = Call::get(address.join(BACKUP_PATH) + query, TlsRole::Client, IDLE_TIMEOUT);
+        let mut call = Call::get(address.join(path), TlsRole::Client, timeout);
         let credentials = address.credentials.iter();
         call.headers.extend(credentials.map(|value| ("Authorization".into(), value.clone())));
         Ok(call)
@@ -80,15 +97,7 @@ impl BackupSources {
 
     /// Records that the current member responded with something other than a backup.
     pub fn refused(&mut self, response: &CallResponse) {
-        let cause = match response.status {
-            401 => "auth is on, so only root may take a backup: \
-                    set QUORATE_BACKUP_USER=root:PASSWORD. If both APIs have auth on, the user \
-                    must be root in both"
-                .into(),
-            404 => format!("it does not serve {BACKUP_PATH}, so it is not a Quorate member"),
-            _ => response.summary(),
-        };
-        self.failed(&cause);
+        self.failed(&refusal_cause(response));
     }
 
     /// Records that the current member sent a corrupt backup.
@@ -101,5 +110,16 @@ impl BackupSources {
         if let Some(address) = self.addresses.get(self.causes.len()) {
             self.causes.push(format!("{address}: {cause}"));
         }
+    }
+}
+
+pub(super) fn refusal_cause(response: &CallResponse) -> String {
+    match response.status {
+        401 => "auth is on, so only root may take a backup: \
+                set QUORATE_BACKUP_USER=root:PASSWORD. If both APIs have auth on, the user \
+                must be root in both"
+            .into(),
+        404 => format!("it does not serve {BACKUP_PATH}, so it is not a Quorate member"),
+        _ => response.summary(),
     }
 }

@@ -1,6 +1,7 @@
 //! The table of the commands of `etcdctl` for v3.
 
 mod flags;
+mod undo;
 
 pub(crate) use flags::GLOBAL_FLAGS;
 
@@ -122,7 +123,11 @@ static STATUS: Command = command(
 
 /// The commands that follow `quorate` directly. The binary has a `version` of its own.
 pub(crate) fn binary_commands() -> impl Iterator<Item = &'static Command> {
-    COMMANDS.iter().filter(|command| command.name != "version").chain([&STATUS])
+    COMMANDS
+        .iter()
+        .filter(|command| command.name != "version")
+        .chain([&STATUS])
+        .chain(&undo::COMMANDS)
 }
 
 const LEASE: [Command; 5] = [

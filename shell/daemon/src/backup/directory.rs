@@ -105,7 +105,7 @@ fn read_cluster(path: &Path) -> Option<ClusterId> {
     Some(reader.header()?.cluster)
 }
 
-fn remove(path: &Path) -> io::Result<()> {
+pub(super) fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         result => result,

@@ -57,7 +57,10 @@ static IMPORT_FLAGS: [Flag; 5] = [
 /// The member flags that `quorate backup` accepts.
 const BACKUP_MEMBER_FLAGS: [&str; 4] = ["cert-file", "key-file", "trusted-ca-file", "help"];
 
-static BACKUP_FLAGS: [Flag; 5] = [
+/// A deletion on Friday can still be undone on Monday.
+pub(crate) const DEFAULT_KEEP_FOR: &str = "3d";
+
+static BACKUP_FLAGS: [Flag; 7] = [
     Flag::new(
         "endpoints",
         "URLS",
@@ -90,6 +93,20 @@ static BACKUP_FLAGS: [Flag; 5] = [
          -to-dir. 0 keeps all.",
     ),
     Flag::new(
+        "follow",
+        "",
+        Grammar::Bool,
+        "false",
+        "Keep running, and store each change in -to-dir, so that any revision can be restored.",
+    ),
+    Flag::new(
+        "keep-for",
+        "TIME",
+        Grammar::Text,
+        DEFAULT_KEEP_FOR,
+        "With -follow, delete the files that no state of this age needs, such as 12h. 0 keeps all.",
+    ),
+    Flag::new(
         "local",
         "",
         Grammar::Bool,
@@ -110,14 +127,28 @@ const RESTORE_MEMBER_FLAGS: [&str; 7] = [
     "help",
 ];
 
-static RESTORE_FLAGS: [Flag; 5] = [
+static RESTORE_FLAGS: [Flag; 7] = [
     Flag::new(
         "from",
         "FILE",
         Grammar::Text,
         "",
         "File written by 'quorate backup', or by 'etcdctl snapshot save' from Quorate or from etcd \
-         up to 3.7.",
+         up to 3.7. Or the directory of 'quorate backup -follow'.",
+    ),
+    Flag::new(
+        "rev",
+        "N",
+        Grammar::Text,
+        "",
+        "Revision to restore from a directory (default: the latest).",
+    ),
+    Flag::new(
+        "time",
+        "TIME",
+        Grammar::Text,
+        "",
+        "Time to restore from a directory, such as 2026-01-31T12:00:00Z.",
     ),
     Flag::new(
         "skip-hash-check",
@@ -146,7 +177,7 @@ static RESTORE_FLAGS: [Flag; 5] = [
         "",
         Grammar::Bool,
         "false",
-        "Only verify and describe the file, and write nothing.",
+        "Only verify and describe the file or the spans of the directory, and write nothing.",
     ),
 ];
 
@@ -375,7 +406,7 @@ pub(super) static IMPORT: Subcommand = Subcommand {
 
 pub(super) static BACKUP: Subcommand = Subcommand {
     name: "backup",
-    about: "Save a backup of a running cluster to a file, or into a directory of dated files.",
+    about: "Save a backup of a running cluster to a file, into a directory, or continuously.",
     own_flags: &BACKUP_FLAGS,
     accepts: |name| BACKUP_MEMBER_FLAGS.contains(&name),
 };

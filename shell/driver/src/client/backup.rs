@@ -1,16 +1,19 @@
-//! Streams a backup of this member's state to a client.
+//! Streams a backup of this member's state to a client, and serves the changes after one.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::api::budget::Account;
 use quorate_core::api::v2::read::admit;
 use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::base::http::{Reply, RequestHead};
+use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{self, Request, View};
 use quorate_core::state::cluster::record::MEMBERS_DIR;
 use quorate_core::state::v2::store::{Command, Verb};
+use quorate_core::tools::backup::continuous::ChangesRequest;
 use quorate_core::tools::backup::{self, BackupHeader, BackupWriter};
 use tokio::sync::OwnedSemaphorePermit;
 use tracing::info;
@@ -21,6 +24,11 @@ use crate::http::{BodyError, BodyStream, ServerResponse};
 use crate::metrics::NodeMetrics;
 use crate::platform::{ConnectInfo, Platform};
 use crate::read_ahead::ReadAhead;
+use crate::sync::lock;
+use crate::timer::with_timeout;
+
+/// A member that cannot confirm its state within this time sends the changes that it has.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum number of concurrent backups. Each pins the version of the keys that it started with.
 pub(super) const MAX_BACKUPS: usize = 1;
@@ -47,6 +55,42 @@ impl<P: Platform> BodyStream for BackupBody<P> {
 }
 
 impl<P: Platform> ClientPort<P> {
+    /// Handles `/quorate/backup/changes`.
+    pub(super) async fn handle_changes(
+        &self,
+        request: ChangesRequest,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+    ) -> Result<Reply, Reply> {
+        self.require_root(head, caller, admit).await?;
+        let started = self.platform.wall();
+        let is_confirmed = self.confirm_state().await;
+        let view = self.wait_for_view(admit).await?;
+        if !self.is_v3_root(head, caller, &view).await? {
+            return Err(backup::both_roots_response());
+        }
+        if let Some(stored) = request.stored {
+            self.shared.metrics.registry.continuous_backup.set(stored);
+        }
+        let (confirmed, now) = (is_confirmed.then_some(started), self.platform.mono());
+        let batch = lock(&self.shared.changes).read(request, &view, confirmed, now);
+        let body = self.platform.run_blocking(move || batch.encode()).await;
+        Ok(Reply { status: 200, headers: backup::headers(), body })
+    }
+
+    /// Whether the view now has every write that was acknowledged before this call.
+    async fn confirm_state(&self) -> bool {
+        // A quorum read of v2 takes an entry in the log.
+        let read = match self.shared.published.with_view(|view| view.has_v3) {
+            Some(true) => Request::V3(Box::new(NodeRequest::Latest)),
+            _ => Request::Keys(Command::new(Verb::Get, MEMBERS_DIR)),
+        };
+        matches!(
+            with_timeout(&self.platform, CONFIRM_TIMEOUT, self.node.request(None, read)).await,
+            Some(interface::Response::V3(NodeResponse::Latest) | interface::Response::Keys { .. })
+        )
+    }
+
     /// Handles `/quorate/backup`. The backup holds this member's applied state. Unless the request
     /// has `local=true`, that includes every write acknowledged before the request.
     pub(super) async fn handle_backup(

@@ -46,6 +46,9 @@ impl<P: Platform> ClientPort<P> {
 
     /// Renders the metrics in the Prometheus text format.
     pub(crate) fn metrics_text(&self, view: &View) -> String {
+        if let Some(audit) = &self.shared.audit {
+            self.shared.metrics.registry.record_audit_drops(audit.dropped());
+        }
         let certificates = &self.platform.presented_certificates();
         self.shared.metrics.encode(&ScrapeInput {
             view,

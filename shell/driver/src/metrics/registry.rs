@@ -57,6 +57,8 @@ pub(crate) struct MetricsRegistry {
     elections: IntCounter,
     snapshots: IntCounterVec,
     last_backup: IntGauge,
+    pub(crate) continuous_backup: IntGauge,
+    audit_dropped: IntCounter,
     refused_peers: IntCounter,
     refused_peer_requests: IntCounter,
     /// The metrics that are sampled at scrape time. The lock serializes scrapes.
@@ -173,6 +175,15 @@ impl MetricsRegistry {
                 "Unix time at which this member last served a whole backup or snapshot; 0 if it \
                  has served none since its start.",
             ),
+            continuous_backup: factory.gauge(
+                "quorate_continuous_backup_timestamp_seconds",
+                "Unix time up to which a continuous backup can be restored, as it last told this \
+                 member; 0 if none has since its start.",
+            ),
+            audit_dropped: factory.counter(
+                "quorate_audit_lines_dropped_total",
+                "Lines that the audit log lacks, because its file was too slow or not writable.",
+            ),
             refused_peers: factory.counter(
                 "quorate_peers_refused_total",
                 "Causes for refusing peers, each counted once, when it is logged.",
@@ -200,6 +211,11 @@ impl MetricsRegistry {
     /// Records that the last chunk of a backup, or of a snapshot for etcd, was sent at `now`.
     pub(crate) fn record_backup(&self, now: WallTime) {
         self.last_backup.set(now.unix_nanos() / 1_000_000_000);
+    }
+
+    pub(crate) fn record_audit_drops(&self, total: u64) {
+        let _serialized = lock(&self.scraped);
+        set_counter(&self.audit_dropped, total);
     }
 
     fn record_snapshot(&self, outcome: &str) {

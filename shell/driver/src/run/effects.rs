@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_core::api::audit::lease_lines;
 use quorate_core::api::budget::Budget;
 use quorate_core::base::disk::Op;
 use quorate_core::base::dns::DnsQuery;
@@ -164,6 +165,10 @@ impl<P: Platform> Effects<P> {
                 self.shared.published.with_view(|before| log::view_changes(before, &view));
                 for snapshot in view.etcd_snapshots() {
                     self.links.send_to_etcd(snapshot);
+                }
+                lock(&self.shared.changes).record(&view, now);
+                if let Some(queue) = &self.shared.audit {
+                    lease_lines(&view, now.wall).for_each(|line| queue.push(&line));
                 }
                 self.shared.published.publish(view);
             }

@@ -47,7 +47,7 @@ pub(crate) static GLOBAL_FLAGS: [Flag; 23] = [
     crate::commands::HELP,
 ];
 
-const PREFIX: Flag = flag(&["prefix"], Switch, "all keys that begin with <key>");
+pub(super) const PREFIX: Flag = flag(&["prefix"], Switch, "all keys that begin with <key>");
 const FROM_KEY: Flag = flag(&["from-key"], Switch, "all keys from <key> on, in byte order");
 
 pub(super) const CONSISTENCY: Flag =

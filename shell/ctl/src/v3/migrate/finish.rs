@@ -1,7 +1,5 @@
 //! `quorate migrate finish`: asks a member to close the way back to etcd.
 
-use std::io::{IsTerminal as _, stdin};
-
 use quorate_core::api::migration::{FINISH_PATH, MigrationReport, Software};
 use quorate_core::api::v3::RpcRequest;
 use quorate_core::base::http::CallResponse;
@@ -12,13 +10,13 @@ use quorate_shell::join::join_all;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
-use tokio::task::spawn_blocking;
 
 use super::observe::http_client;
 use super::{BLOCKED, FAILED, print_json};
 use crate::failure::CliError;
 use crate::net::{Request, basic_auth};
 use crate::v3::Context;
+use crate::v3::confirm::confirm;
 use crate::v3::error::error;
 use crate::v3::settings::Format;
 
@@ -71,7 +69,8 @@ pub(super) async fn run<P: Platform>(context: &Context<'_, P>) -> Result<(), Cli
         if !names.is_empty() {
             return Err(still_etcd(&names.join(", ")));
         }
-        confirm(context).await?;
+        context.printer.console.eprint(CONSEQUENCES);
+        confirm(context, "Close the way back?").await?;
     }
     let user = context.settings.common.user.as_ref();
     let token = user.map(|(name, password)| basic_auth(name, password.as_deref().unwrap_or("")));
@@ -105,22 +104,6 @@ fn unreachable(urls: &[String], responses: &[Result<CallResponse, String>]) -> C
     };
     let hints = urls.iter().zip(responses).map(describe);
     hints.fold(error(FAILED, "no Quorate member responds"), CliError::hint)
-}
-
-async fn confirm<P>(context: &Context<'_, P>) -> Result<(), CliError> {
-    let console = context.printer.console;
-    console.eprint(CONSEQUENCES);
-    if context.line.flags.is_set("yes") {
-        return Ok(());
-    }
-    let declined = || error(FAILED, "not confirmed; nothing was changed");
-    if !stdin().is_terminal() {
-        return Err(declined().hint("without a terminal, confirm with --yes"));
-    }
-    console.eprint("Close the way back? [y/N] ");
-    let line = spawn_blocking(|| stdin().lines().next()?.ok()).await.ok().flatten();
-    let answer = line.unwrap_or_default().trim().to_lowercase();
-    if matches!(answer.as_str(), "y" | "yes") { Ok(()) } else { Err(declined()) }
 }
 
 fn check(response: &CallResponse) -> Result<(), CliError> {

@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::task::Poll;
 
 use bytes::Bytes;
+use quorate_core::api::audit::{AuditOutcome, AuditedRequest};
 use quorate_core::api::budget::Reservation;
 use quorate_core::api::usage::RequestRecord;
 use quorate_core::api::v3::admission::{
@@ -18,6 +19,7 @@ use quorate_core::proto::watch::WatchCreateRequest;
 
 use super::CallMetadata;
 use super::throttle::Throttle;
+use crate::audit::AuditGuard;
 use crate::client::ClientPort;
 use crate::client::trace::RequestTrace;
 use crate::platform::Platform;
@@ -62,7 +64,17 @@ impl<P: Platform> ClientPort<P> {
     ) -> Result<UnaryResponse, Status> {
         trace.update(|record| record.set_request(&request));
         let method = request.method();
+        let audit = AuditGuard::start(self.shared.audit.as_deref(), &self.platform, || {
+            AuditedRequest::v3(&request, metadata.caller.name(), metadata.address)
+        });
         let outcome = self.execute_call(request, metadata, trace).await;
+        match (audit, &outcome) {
+            (Some(mut audit), Ok(UnaryResponse::Complete(response))) => {
+                audit.finish(&AuditOutcome::Response(response))
+            }
+            (Some(mut audit), Err(status)) => audit.finish(&AuditOutcome::Failure(status)),
+            _ => {}
+        }
         let metrics = &self.shared.metrics.registry;
         match &outcome {
             Ok(UnaryResponse::Complete(response)) => {

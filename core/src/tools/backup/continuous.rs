@@ -1,0 +1,20 @@
+//! Continuous backups: a base, which is an ordinary backup, and the log entries after it.
+//!
+//! ```text
+//!   View ─▶ ChangeFeed ─▶ ChangeBatch ─▶ BackupFollower ─▶ files ─▶ Archive ─▶ ChangeReplay
+//! ```
+//!
+//! A restore applies the entries as a member does. So it has all of the replicated state, with the
+//! same revisions.
+
+mod archive;
+mod batch;
+mod feed;
+mod follower;
+mod replay;
+
+pub use archive::{Archive, POSITION_FILE, RestorePoint};
+pub use batch::ChangeBatch;
+pub use feed::{ChangeFeed, ChangesRequest};
+pub use follower::{BackupFollower, FollowerStep};
+pub use replay::ChangeReplay;

@@ -1,0 +1,386 @@
+//! The files of a continuous backup: what they can restore, what is wrong, and what has expired.
+//!
+//! Files of changes may overlap, because a copy of the directory may keep the parts of merged files.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::batch::{BatchHeader, Lineage};
+use crate::base::error::Refusal;
+use crate::base::escape::escape;
+use crate::base::time::rfc3339::{self, Rfc3339};
+use crate::tools::backup::{BackupError, BackupHeader, BackupReader};
+
+/// An empty batch at the end of the backup. It is the only file that is ever replaced. It shows up
+/// to when an idle cluster was followed, and reveals the loss of the newest files.
+pub const POSITION_FILE: &str = "position";
+
+/// A new base is due once the changes after the last one exceed both this and its size.
+const MIN_REBASE_BYTES: u64 = 256 << 20;
+
+/// The state to restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RestorePoint {
+    /// The end of the backup.
+    Latest,
+    /// The last state with this v3 revision.
+    Revision(i64),
+    /// The state at this time, in Unix nanoseconds.
+    Time(i64),
+}
+
+impl RestorePoint {
+    /// Parses the values of `--rev` and `--time`.
+    ///
+    /// # Errors
+    /// One is malformed, or both are given.
+    pub fn parse(revision: Option<&str>, time: Option<&str>) -> Result<Self, Refusal> {
+        let clean = |text: &str| text.trim().trim_matches(['"', '\'']).to_uppercase();
+        let parsed = match (revision.map(clean), time.map(clean)) {
+            (None, None) => Ok(Self::Latest),
+            (Some(text), None) => match text.parse() {
+                Ok(revision @ 1..) => Ok(Self::Revision(revision)),
+                _ => Err(Refusal::new(format!("invalid value {text:?} for --rev"))
+                    .hint("give a revision of 1 or more; 'quorate history' lists them")),
+            },
+            (None, Some(text)) => {
+                let strict = text.replace(" UTC", "Z").replacen(' ', "T", 1).replace(' ', "");
+                rfc3339::parse(&strict.replace(',', ".")).map(Self::Time).ok_or_else(|| {
+                    Refusal::new(format!("invalid value {text:?} for --time")).hint(
+                        "give a time with its zone, such as 2026-01-31T12:00:00Z or \
+                         '2026-01-31 13:00:00+01:00'",
+                    )
+                })
+            }
+            (Some(_), Some(_)) => Err(Refusal::new("set only one of --rev and --time")),
+        };
+        parsed.map_err(Refusal::into_syntax_error)
+    }
+
+    /// Whether a state with this revision and time is not later than the point.
+    pub(super) const fn includes(self, revision: i64, time: i64) -> bool {
+        match self {
+            Self::Latest => true,
+            Self::Revision(wanted) => revision <= wanted,
+            Self::Time(wanted) => time <= wanted,
+        }
+    }
+}
+
+impl fmt::Display for RestorePoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Latest => f.write_str("its latest state"),
+            Self::Revision(revision) => write!(f, "revision {revision}"),
+            Self::Time(time) => Rfc3339(time).fmt(f),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Base {
+    pub(super) name: String,
+    pub(super) header: BackupHeader,
+    pub(super) revision: i64,
+}
+
+#[derive(Debug)]
+struct ChangesFile {
+    header: BatchHeader,
+    bytes: u64,
+}
+
+/// A base, and the end of the unbroken changes after it.
+#[derive(Clone, Copy)]
+pub(super) struct Span<'a> {
+    pub(super) base: &'a Base,
+    pub(super) index: u64,
+    revision: i64,
+    until: i64,
+}
+
+/// The catalog of a directory that `quorate backup -follow` writes.
+#[derive(Debug, Default)]
+pub struct Archive {
+    /// By the index of their last entry.
+    bases: BTreeMap<u64, Base>,
+    /// By the indexes before their first entry, and of their last.
+    changes: BTreeMap<(u64, u64), ChangesFile>,
+    position: Option<BatchHeader>,
+    damaged: BTreeMap<String, String>,
+    ignored: Vec<String>,
+}
+
+impl Archive {
+    /// How many bytes of each file [`add`](Self::add) needs.
+    pub const HEADER_BYTES: u64 = 128;
+
+    /// Adds a file. `read` returns its first bytes and its length, if its name is of interest.
+    pub fn add(&mut self, name: &str, read: impl FnOnce() -> Result<(Vec<u8>, u64), String>) {
+        if name.starts_with('.') || name == "lost+found" {
+            return;
+        }
+        let base = parse_base_name(name);
+        if base.is_none() && name != POSITION_FILE && !name.ends_with(".changes") {
+            return self.ignored.push(escape(name.as_bytes()));
+        }
+        let added = read().and_then(|(start, len)| {
+            let added = match base {
+                Some(base) => self.add_base(name, base, &start),
+                None => self.add_changes(name, &start, len),
+            };
+            let is_added = added.map_err(|error| error.to_string())?;
+            is_added.then_some(()).ok_or_else(|| "its name does not match its content".into())
+        });
+        if let Err(cause) = added {
+            self.damaged.insert(escape(name.as_bytes()), cause);
+        }
+    }
+
+    fn add_base(
+        &mut self,
+        name: &str,
+        (index, revision): (u64, i64),
+        start: &[u8],
+    ) -> Result<bool, BackupError> {
+        let mut reader = BackupReader::checking();
+        reader.push(start)?;
+        let header = reader.header().copied();
+        let header = header.map_or_else(|| reader.finish().map(|(header, _)| header), Ok)?;
+        if header.last.index != index || self.bases.contains_key(&index) {
+            return Ok(false);
+        }
+        self.bases.insert(index, Base { name: name.into(), header, revision });
+        Ok(true)
+    }
+
+    fn add_changes(&mut self, name: &str, start: &[u8], bytes: u64) -> Result<bool, BackupError> {
+        let (header, _) = BatchHeader::decode(start, bytes)?;
+        if name == POSITION_FILE && header.is_empty() {
+            self.position = Some(header);
+        } else if name == header.file_name() {
+            let indexes = (header.after.index, header.last.index);
+            self.changes.insert(indexes, ChangesFile { header, bytes });
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// Removes a file whose content has turned out to be unusable.
+    pub fn reject(&mut self, name: &str, cause: String) {
+        self.bases.retain(|_, base| base.name != name);
+        self.changes.retain(|_, file| file.header.file_name() != name);
+        self.damaged.insert(name.into(), cause);
+    }
+
+    /// The names of the bases, oldest first.
+    pub fn base_names(&self) -> Vec<String> {
+        self.bases.values().map(|base| base.name.clone()).collect()
+    }
+
+    /// The names and sizes of the files of changes, oldest first.
+    pub fn change_files(&self) -> Vec<(String, u64)> {
+        self.changes.values().map(|file| (file.header.file_name(), file.bytes)).collect()
+    }
+
+    /// The name of a file that knows the position at `index`.
+    pub fn file_at(&self, index: u64) -> Option<String> {
+        self.find(index, index)
+    }
+
+    /// The name of a file with all entries after `after`, up to `last`.
+    pub(super) fn find(&self, after: u64, last: u64) -> Option<String> {
+        let mut earlier = self.changes.range(..=(after, u64::MAX)).rev();
+        earlier.find(|((_, end), _)| *end >= last).map(|(_, file)| file.header.file_name())
+    }
+
+    fn headers(&self) -> impl Iterator<Item = &BatchHeader> {
+        self.changes.values().map(|file| &file.header)
+    }
+
+    pub(super) fn base(&self, name: &str) -> Option<&Base> {
+        self.bases.values().find(|base| base.name == name)
+    }
+
+    pub(super) fn last_changes(&self) -> Option<BatchHeader> {
+        self.headers().max_by_key(|header| header.last.index).copied()
+    }
+
+    fn lineages(&self) -> impl Iterator<Item = (String, Lineage)> {
+        let of_base =
+            |it: &Base| (it.name.clone(), Lineage { cluster: it.header.cluster, nonce: 0 });
+        let changes = self.headers().map(|header| (header.file_name(), header.lineage));
+        let position = self.position.map(|header| (POSITION_FILE.into(), header.lineage));
+        self.bases.values().map(of_base).chain(changes).chain(position)
+    }
+
+    /// The cluster that most files belong to.
+    pub(super) fn lineage(&self) -> Option<Lineage> {
+        let mut counts = BTreeMap::<Lineage, usize>::new();
+        self.lineages().for_each(|(_, lineage)| *counts.entry(lineage).or_default() += 1);
+        counts.into_iter().max_by_key(|(it, count)| (it.nonce != 0, *count)).map(|(it, _)| it)
+    }
+
+    /// Checks that all files belong to one cluster.
+    ///
+    /// # Errors
+    /// They do not, so it is unknown which one the operator means.
+    pub fn check_lineage(&self, dir: &str) -> Result<(), Refusal> {
+        let own = self.lineage().unwrap_or_default();
+        let describe = |(name, it): (String, Lineage)| {
+            Some(format!("{name} belongs to {}", it.mismatch(own)?))
+        };
+        let refusal = Refusal::new(format!("{dir} has files of more than one cluster"));
+        let refusal = self.lineages().filter_map(describe).fold(refusal, Refusal::hint);
+        if refusal.hints.is_empty() {
+            return Ok(());
+        }
+        Err(refusal.hint("move those files to another directory"))
+    }
+
+    fn span<'a>(&self, base: &'a Base) -> Span<'a> {
+        let (index, until) = (base.header.last.index, base.header.taken.unix_nanos());
+        let mut span = Span { base, index, revision: base.revision, until };
+        for BatchHeader { after, last, until, .. } in self.headers().chain(&self.position) {
+            if (after.index..=last.index).contains(&span.index) {
+                let until = span.until.max(*until);
+                span = Span { base, index: last.index, revision: last.revision, until };
+            }
+        }
+        span
+    }
+
+    /// The span of the newest base, unless any file shows that the backup went further.
+    fn latest_span(&self) -> Option<Span<'_>> {
+        let span = self.span(self.bases.values().next_back()?);
+        let known = self.headers().chain(&self.position).map(|header| header.last.index);
+        let damaged = self
+            .damaged
+            .keys()
+            .filter_map(|name| name.strip_suffix(".changes")?.split_once('-')?.1.parse().ok());
+        known.chain(damaged).all(|index| index <= span.index).then_some(span)
+    }
+
+    /// Describes each span that can be restored.
+    pub fn spans(&self) -> Vec<String> {
+        let mut spans: Vec<Span<'_>> = self.bases.values().map(|base| self.span(base)).collect();
+        spans.dedup_by_key(|span| span.index);
+        let describe = |Span { base, revision, until, .. }: Span<'_>| {
+            let (first, since) = (base.revision, Rfc3339(base.header.taken.unix_nanos()));
+            format!(
+                "revisions {first} to {revision} can be restored, from {since} to {}",
+                Rfc3339(until)
+            )
+        };
+        spans.into_iter().map(describe).collect()
+    }
+
+    /// Names the files that are no part of the backup.
+    pub fn notices(&self) -> impl Iterator<Item = String> {
+        self.ignored
+            .iter()
+            .map(|name| format!("{name} is ignored: it is no part of a continuous backup"))
+    }
+
+    /// Names the files that are damaged or missing.
+    pub fn problems(&self) -> Vec<String> {
+        let damaged =
+            self.damaged.iter().map(|(name, cause)| format!("{name} is damaged: {cause}"));
+        let mut problems: Vec<String> = damaged.collect();
+        let firsts = self.bases.keys().copied().chain(self.changes.keys().map(|it| it.0));
+        let Some(mut covered) = firsts.min() else { return problems };
+        let mut start = covered;
+        let files = self.headers().map(|header| (header, header.is_empty()));
+        for (header, is_start) in files.chain(self.position.iter().map(|header| (header, false))) {
+            let after = header.after.index;
+            let name = format!("{covered:012}-{after:012}.changes");
+            if after > covered && is_start {
+                start = after;
+            } else if after > covered && !self.damaged.contains_key(&name) {
+                problems.push(format!("{name} is missing, or several files between these numbers"));
+            }
+            covered = covered.max(header.last.index);
+        }
+        if self.bases.range(start..).next().is_none() {
+            problems.push(format!(
+                "the base (NUMBER-revision-N.backup) for the changes from {start:012} on is missing, \
+                 or is still being taken"
+            ));
+        }
+        if self.position.is_none() && !self.damaged.contains_key(POSITION_FILE) {
+            problems.push(format!("{POSITION_FILE} is missing, so newer files may be missing too"));
+        }
+        problems
+    }
+
+    /// The span with the newest base from which `point` can be reached.
+    pub(super) fn span_for(&self, point: RestorePoint) -> Option<Span<'_>> {
+        let is_earlier = |it: &&Base| point.includes(it.revision, it.header.taken.unix_nanos());
+        let span = self.span(self.bases.values().rfind(is_earlier)?);
+        match point {
+            RestorePoint::Latest => self.latest_span(),
+            RestorePoint::Revision(revision) => (revision <= span.revision).then_some(span),
+            RestorePoint::Time(time) => (time <= span.until).then_some(span),
+        }
+    }
+
+    /// The name of the base from which to restore `point`.
+    ///
+    /// # Errors
+    /// The directory cannot restore that point.
+    pub fn base_for(&self, dir: &str, point: RestorePoint) -> Result<String, Refusal> {
+        self.check_lineage(dir)?;
+        let base = self.span_for(point).map(|span| span.base.name.clone());
+        base.ok_or_else(|| self.refusal(format!("{dir} cannot be restored to {point}")))
+    }
+
+    /// Adds the problems, the spans and the remedy to `message`.
+    pub fn refusal(&self, message: String) -> Refusal {
+        let (problems, spans) = (self.problems(), self.spans());
+        let remedy = match (problems.is_empty(), spans.is_empty()) {
+            (true, true) => "name a backup file, or a directory of 'quorate backup -follow'",
+            (true, false) => "choose one of those with --rev or --time",
+            (false, true) => "get these files from another copy of the directory",
+            (false, false) => {
+                "get these files from another copy, or choose a point that can be restored with \
+                 --rev or --time"
+            }
+        };
+        problems.into_iter().chain(spans).fold(Refusal::new(message), Refusal::hint).hint(remedy)
+    }
+
+    /// The newest base, if the stored changes lead from it to their end.
+    pub(super) fn current_base(&self) -> Option<&Base> {
+        let base = self.bases.values().next_back()?;
+        (self.span(base).index == self.last_changes()?.last.index).then_some(base)
+    }
+
+    /// Whether a restore from the current base would take too long, or it keeps changes from expiring.
+    pub(super) fn is_base_due(&self, expiry: i64) -> bool {
+        let Some(Base { header, .. }) = self.current_base() else { return true };
+        let later = self.changes.values().filter(|file| file.header.last.index > header.last.index);
+        let bytes: u64 = later.map(|file| file.bytes).sum();
+        bytes > header.len.max(MIN_REBASE_BYTES) || bytes > 0 && header.taken.unix_nanos() < expiry
+    }
+
+    /// The files that no state after `expiry` needs. Bases come first, so that an interrupted
+    /// deletion leaves no hole.
+    pub(super) fn expired(&self, expiry: i64) -> Vec<String> {
+        let old = self.bases.iter().take_while(|(_, it)| it.header.taken.unix_nanos() <= expiry);
+        let Some((&first, _)) = old.last() else { return Vec::new() };
+        let bases = self.bases.range(..first).map(|(_, base)| base.name.clone());
+        let changes = self.headers().filter(|header| header.last.index < first);
+        bases.chain(changes.map(BatchHeader::file_name)).collect()
+    }
+}
+
+/// Returns the index and the revision.
+fn parse_base_name(name: &str) -> Option<(u64, i64)> {
+    let (index, revision) = name.strip_suffix(".backup")?.split_once("-revision-")?;
+    Some((index.parse().ok()?, revision.parse().ok()?))
+}

@@ -1,0 +1,279 @@
+//! Decides what `quorate backup -follow` requests, writes and deletes.
+//!
+//! Changes are fetched independently of bases, and begin before the first one. So a base may take
+//! any time, and the members need not keep the entries meanwhile.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::archive::{Archive, POSITION_FILE};
+use super::batch::{BatchHeader, ChangeBatch, Lineage};
+use super::feed::{BATCH_BYTES, CHANGES_PATH};
+use crate::base::error::Refusal;
+use crate::base::http::{Call, CallResponse};
+use crate::base::time::{Duration, WallTime};
+use crate::config::grammar;
+use crate::tools::backup::BackupHeader;
+use crate::tools::backup::fetch::{BackupSources, refusal_cause};
+
+/// How long a member may send nothing, before the next one is asked.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
+/// This many files are merged into one, if it would be small.
+const MERGED_FILES: usize = 60;
+const MAX_REVIEW_INTERVAL: Duration = Duration::from_secs(300);
+
+/// What to do after a response, in the order of the fields.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct FollowerStep {
+    /// The files to write. Each must be durable before the next.
+    pub write: Vec<(String, Bytes)>,
+    /// The files to delete.
+    pub delete: Vec<String>,
+    /// The lines to print.
+    pub notices: Vec<String>,
+    /// Whether to [review](BackupFollower::review) the directory now.
+    pub needs_review: bool,
+    /// Whether to send the next request without a pause.
+    pub is_urgent: bool,
+}
+
+/// The responses since the last one that continued the backup.
+#[derive(Debug, Default)]
+struct Round {
+    causes: Vec<String>,
+    /// The position of a member that no longer has the next entry.
+    restart: Option<BatchHeader>,
+    has_other_cluster: bool,
+    is_unauthorized: bool,
+}
+
+/// The state of `quorate backup -follow`.
+#[derive(Debug)]
+pub struct BackupFollower {
+    sources: BackupSources,
+    keep_for: Duration,
+    lineage: Option<Lineage>,
+    /// The last stored batch.
+    end: Option<BatchHeader>,
+    has_base: bool,
+    /// The last files, which may yet be merged.
+    recent: Vec<ChangeBatch>,
+    round: Round,
+    is_interrupted: bool,
+}
+
+impl BackupFollower {
+    /// Parses the value of `-keep-for`: a Go duration, or days such as `7d`.
+    ///
+    /// # Errors
+    /// It is malformed.
+    pub fn parse_keep_for(text: &str) -> Result<Duration, Refusal> {
+        let text = text.trim().to_lowercase();
+        let parsed = match text.strip_suffix('d') {
+            Some(days) => days.parse::<u32>().ok().map(|days| Duration::from_secs(86_400) * days),
+            None if text == "0" => return Ok(Duration::MAX),
+            None => grammar::duration(&text).ok(),
+        };
+        parsed.filter(|time| time.as_secs() > 0).ok_or_else(|| {
+            Refusal::new(format!("invalid value {text:?} for flag -keep-for"))
+                .hint("give a time with its unit, such as 12h or 7d, or 0 to keep everything")
+                .into_syntax_error()
+        })
+    }
+
+    /// Continues the backup in `archive`, which may be empty.
+    pub fn new(sources: BackupSources, keep_for: Duration, archive: &Archive) -> Self {
+        Self {
+            sources,
+            keep_for,
+            lineage: archive.lineage(),
+            end: archive.last_changes(),
+            has_base: archive.current_base().is_some(),
+            recent: Vec::new(),
+            round: Round::default(),
+            is_interrupted: false,
+        }
+    }
+
+    /// The request for the next changes.
+    ///
+    /// # Errors
+    /// There are no endpoints.
+    pub fn next_call(&self) -> Result<Call, Refusal> {
+        let mut path = CHANGES_PATH.to_string();
+        if let Some(end) = &self.end {
+            path += &format!("?after={}", end.last.index);
+            if self.has_base && end.is_confirmed {
+                path += &format!("&stored={}", end.until / 1_000_000_000);
+            }
+        }
+        self.sources.call(&path, IDLE_TIMEOUT)
+    }
+
+    /// Handles a response with a status other than 200.
+    ///
+    /// # Errors
+    /// As for [`handle_failure`](Self::handle_failure).
+    pub fn handle_refusal(&mut self, response: &CallResponse) -> Result<FollowerStep, Refusal> {
+        self.round.is_unauthorized |= response.status == 401;
+        match response.status {
+            404 => self.handle_failure("it runs etcd, or a release of Quorate before 0.3.0"),
+            _ => self.handle_failure(&refusal_cause(response)),
+        }
+    }
+
+    /// Handles the body of a response.
+    ///
+    /// # Errors
+    /// As for [`handle_failure`](Self::handle_failure).
+    pub fn handle_body(&mut self, body: &Bytes) -> Result<FollowerStep, Refusal> {
+        let batch = match ChangeBatch::decode(body) {
+            Ok(batch) => batch,
+            Err(damage) => return self.handle_failure(&format!("it sent damaged data: {damage}")),
+        };
+        let header = batch.header;
+        if let Some(other) = self.lineage.and_then(|own| header.lineage.mismatch(own)) {
+            self.round.has_other_cluster = true;
+            return self.handle_failure(&format!("it is a member of {other}"));
+        }
+        let after = header.after;
+        match self.end.map(|end| end.last) {
+            Some(end) if end == after && (header.is_confirmed || !header.is_empty()) => {
+                Ok(self.store(batch, body))
+            }
+            _ if !header.is_confirmed => self.handle_failure("it cannot reach a quorum"),
+            None => Ok(self.restart(header)),
+            Some(end) if after.index > end.index && after.revision >= end.revision => {
+                self.round.restart = Some(header);
+                self.handle_failure("it no longer has the next changes")
+            }
+            Some(end) => {
+                self.round.has_other_cluster = true;
+                self.handle_failure(&format!(
+                    "its history differs: it has revision {} at entry {} of term {}, and the backup \
+                     has revision {} at entry {} of term {}",
+                    after.revision, after.index, after.term, end.revision, end.index, end.term
+                ))
+            }
+        }
+    }
+
+    /// Moves on to the next member.
+    ///
+    /// # Errors
+    /// All members have failed, and only the operator can change that.
+    pub fn handle_failure(&mut self, cause: &str) -> Result<FollowerStep, Refusal> {
+        self.round.causes.push(format!("{}: {cause}", self.sources.rotate()));
+        if self.round.causes.len() < self.sources.count() {
+            return Ok(FollowerStep { is_urgent: true, ..FollowerStep::default() });
+        }
+        let round = core::mem::take(&mut self.round);
+        if let Some(header) = round.restart {
+            return Ok(self.restart(header));
+        }
+        let refusal = |text| round.causes.iter().cloned().fold(Refusal::new(text), Refusal::hint);
+        if round.has_other_cluster {
+            return Err(refusal("the directory has the backup of another cluster").hint(
+                "check -endpoints. If the cluster was restored, forced or formed again, use another \
+                 -to-dir",
+            ));
+        }
+        if round.is_unauthorized {
+            return Err(refusal("no member gave a backup"));
+        }
+        let mut step = FollowerStep::default();
+        if !core::mem::replace(&mut self.is_interrupted, true) {
+            step.notices
+                .push(format!("no member sends changes; retrying. {}", round.causes.join("; ")));
+        }
+        Ok(step)
+    }
+
+    /// Begins a new span at the end of `header`.
+    fn restart(&mut self, header: BatchHeader) -> FollowerStep {
+        let header = BatchHeader { after: header.last, ..header };
+        let mut step = FollowerStep { needs_review: true, ..FollowerStep::default() };
+        step.notices.extend(self.end.map(|end| {
+            format!(
+                "the backup has a gap after revision {}: no member still has the entries {} to {}, \
+                 so it needs a new base",
+                end.last.revision,
+                end.last.index + 1,
+                header.last.index
+            )
+        }));
+        self.has_base = false;
+        self.recent.clear();
+        step.write.push((header.file_name(), ChangeBatch { header, chunks: Vec::new() }.encode()));
+        self.advance(header, step)
+    }
+
+    fn store(&mut self, batch: ChangeBatch, encoded: &Bytes) -> FollowerStep {
+        let header = batch.header;
+        let mut step = FollowerStep { is_urgent: header.has_more, ..FollowerStep::default() };
+        if !header.is_confirmed {
+            self.sources.rotate();
+        }
+        if header.is_empty() {
+            return self.advance(header, step);
+        }
+        if self.recent.iter().map(ChangeBatch::encoded_len).sum::<usize>() > BATCH_BYTES {
+            self.recent.clear();
+        }
+        if self.recent.len() < MERGED_FILES {
+            step.write.push((header.file_name(), encoded.clone()));
+            self.recent.push(batch);
+        } else {
+            let header = BatchHeader { after: self.recent[0].header.after, ..header };
+            step.delete = self.recent.iter().map(|part| part.header.file_name()).collect();
+            let chunks =
+                self.recent.drain(..).chain([batch]).flat_map(|part| part.chunks).collect();
+            step.write.push((header.file_name(), ChangeBatch { header, chunks }.encode()));
+        }
+        self.advance(header, step)
+    }
+
+    fn advance(&mut self, header: BatchHeader, mut step: FollowerStep) -> FollowerStep {
+        (self.end, self.lineage, self.round) =
+            (Some(header), Some(header.lineage), Round::default());
+        if core::mem::take(&mut self.is_interrupted) {
+            step.notices.push(format!("the backup continues at revision {}", header.last.revision));
+        }
+        let header = BatchHeader { after: header.last, ..header };
+        step.write
+            .push((POSITION_FILE.into(), ChangeBatch { header, chunks: Vec::new() }.encode()));
+        step
+    }
+
+    /// Whether the stored changes have caught up with a base, or never will.
+    pub fn has_reached(&self, base: &BackupHeader) -> bool {
+        !self.is_own(base) || self.end.is_some_and(|end| end.last.index >= base.last.index)
+    }
+
+    /// Whether a base is of the cluster that is followed.
+    pub fn is_own(&self, base: &BackupHeader) -> bool {
+        self.lineage.is_some_and(|lineage| lineage.cluster == base.cluster)
+    }
+
+    /// The time between two regular reviews.
+    pub fn review_interval(&self) -> Duration {
+        MAX_REVIEW_INTERVAL.min(self.keep_for / 4)
+    }
+
+    /// Returns the files that have expired. If a new base is due, also the members to ask for it.
+    pub fn review(
+        &mut self,
+        archive: &Archive,
+        now: WallTime,
+    ) -> (Vec<String>, Option<BackupSources>) {
+        self.has_base = archive.current_base().is_some();
+        let keep_for = i64::try_from(self.keep_for.as_nanos()).unwrap_or(i64::MAX);
+        let expiry = now.unix_nanos().saturating_sub(keep_for);
+        let is_due = self.end.is_some() && archive.is_base_due(expiry);
+        (archive.expired(expiry), is_due.then(|| self.sources.clone()))
+    }
+}

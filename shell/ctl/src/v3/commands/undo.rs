@@ -1,0 +1,45 @@
+//! The commands `history` and `revert`, which `etcdctl` lacks.
+
+use super::flags::PREFIX;
+use crate::args::ArgKind::Key;
+use crate::args::FlagKind::{Integer, Switch, Text};
+use crate::args::{Command, Flag};
+use crate::commands::{command, flag};
+
+const HISTORY_FLAGS: [Flag; 2] = [PREFIX, flag(&["rev"], Integer(""), "begin at this revision")];
+const REVERT_FLAGS: [Flag; 8] = [
+    PREFIX,
+    flag(&["rev"], Integer(""), "the revision to return to"),
+    flag(&["from"], Text(""), "read the keys from this backup, snapshot or backup directory"),
+    flag(&["time"], Text(""), "the time to return to, such as 2026-01-31T12:00:00Z; needs --from"),
+    flag(&["deleted-only"], Switch, "only create missing keys; change and delete none"),
+    flag(&["drop-leases"], Switch, "write a key whose lease is gone without one; it never expires"),
+    flag(&["dry-run"], Switch, "list every change, and write nothing"),
+    flag(&["yes", "y"], Switch, "do not ask; needed without a terminal"),
+];
+
+pub(super) static COMMANDS: [Command; 2] = [
+    Command {
+        description: "Each line has a revision, PUT or DELETE, the key, and the start of its value.\n   \
+                      -w json prints whole values.",
+        ..command(
+            "history",
+            "list the changes of keys since the last compaction",
+            "<key>",
+            &[Key],
+            &HISTORY_FLAGS,
+        )
+    },
+    Command {
+        description: "It shows the changes, and asks before it writes. It never overwrites a \
+                      concurrent write,\n   and an interrupted run can be repeated. The exit status \
+                      is 3 if it has skipped keys.",
+        ..command(
+            "revert",
+            "return keys to an earlier revision, or to a backup",
+            "<key>",
+            &[Key],
+            &REVERT_FLAGS,
+        )
+    },
+];
