@@ -150,6 +150,14 @@ mod storage {
     mod swapped_directories;
 }
 
+/// History, revert, continuous backups and the audit log.
+mod undo {
+    mod audit;
+    mod follow;
+    mod large;
+    mod revert;
+}
+
 /// The v2 API.
 mod v2 {
     mod clients;

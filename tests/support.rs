@@ -49,6 +49,7 @@ pub(crate) mod template;
 pub(crate) mod token;
 pub(crate) mod transcript;
 pub(crate) mod tunnel;
+pub(crate) mod undo;
 pub(crate) mod v3_client;
 pub(crate) mod v3_writer;
 pub(crate) mod wait;

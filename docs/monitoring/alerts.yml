@@ -137,12 +137,22 @@ groups:
 
       - alert: QuorateBackupStale
         # A restart resets the gauge. The second half spares a cluster that is younger than the limit.
-        expr: time() - max by (job) (max_over_time(quorate_last_backup_timestamp_seconds{job=~".*quorate.*"}[26h])) > 26 * 3600 and count by (job) (quorate_last_backup_timestamp_seconds{job=~".*quorate.*"} offset 26h)
+        expr: time() - max by (job) (max_over_time(quorate_last_backup_timestamp_seconds{job=~".*quorate.*"}[26h])) > 26 * 3600 and count by (job) (quorate_last_backup_timestamp_seconds{job=~".*quorate.*"} offset 26h) unless time() - max by (job) (quorate_continuous_backup_timestamp_seconds{job=~".*quorate.*"}) < 3600
         labels:
           severity: warning
         annotations:
           summary: "No member of {{ $labels.job }} has served a backup for 26 hours."
           description: "Read the log of the job that takes the backups. docs/backups.md shows how to schedule one."
+
+      - alert: QuorateBackupLagging
+        # The gauge is 0 without a continuous backup, and after a restart.
+        expr: time() - max by (job) (max_over_time(quorate_continuous_backup_timestamp_seconds{job=~".*quorate.*"}[26h]) > 0) > 120
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The continuous backup of {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
+          description: "Read the output of quorate backup -follow. If it was stopped for good, the alert ends a day after the members restart."
 
       - alert: QuorateSlowDisk
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*quorate.*"}[5m])) > 0.5

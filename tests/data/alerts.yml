@@ -187,6 +187,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateBackupStale"}', value: 1}
       - {expr: *firing, eval_time: 61h}
+  # A continuous backup runs from minute 20 to minute 40. Then its member restarts.
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_continuous_backup_timestamp_seconds{job="quorate", instance="a", pod="a"}', values: 0x19 1200+60x20 0x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 15m}
+      - {expr: *firing, eval_time: 40m}
+      - expr: *firing
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="QuorateBackupLagging"}', value: 1}
   # Each remaining alert fires for a, and not for the healthy b.
   - interval: 1m
     input_series:

@@ -59,6 +59,8 @@ page_tests! {
     security_page_commands_work: "docs/security.md", "needs root";
     authentication_page_commands_work: "docs/authentication.md", "needs root";
     backups_page_commands_work: "docs/backups.md", "needs root";
+    undo_page_commands_work: "docs/undo.md", "needs root";
+    continuous_backups_page_commands_work: "docs/continuous-backups.md", "needs root";
     salvage_page_commands_work: "docs/salvage.md", "needs root";
     membership_page_commands_work: "docs/membership.md", "needs root";
     storage_page_commands_work: "docs/storage.md", "needs root";
@@ -169,7 +171,8 @@ fn matches_output(pattern: &str, printed: &str) -> bool {
 }
 
 fn is_server(command: &str) -> bool {
-    SERVER_COMMANDS.iter().any(|server| command.starts_with(server))
+    (SERVER_COMMANDS.iter().any(|server| command.starts_with(server))
+        || command.contains(" -follow"))
         && !PRINT_FLAGS.iter().any(|flag| command.contains(flag))
 }
 

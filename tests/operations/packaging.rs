@@ -96,7 +96,13 @@ fn cargo_does_not_configure_the_allocator() {
 fn systemd_accepts_the_unit() {
     require::program("systemd-analyze");
     let dir = tempfile::tempdir().expect("a directory for the test");
-    let paths = ["quorate.service", "quorate-backup.service", "quorate-backup.timer"].map(|name| {
+    let names = [
+        "quorate.service",
+        "quorate-backup.service",
+        "quorate-backup.timer",
+        "quorate-backup-follow.service",
+    ];
+    let paths = names.map(|name| {
         let path = dir.path().join(name);
         let text = read(packaged("debian").join(name));
         let text = text.replace("=/usr/bin/quorate ", &format!("={QUORATE} "));
@@ -205,6 +211,10 @@ fn packaged_backup_unit_logs_in_without_a_password_in_its_arguments() {
         assert!(printed.contains(&format!("saved to {BACKUP_DIR}/quorate-")), "{printed}");
         assert_eq!(printed.contains("was deleted"), is_second, "{printed}");
     }
+    let follow = SystemdUnit::read(&packaged("debian/quorate-backup-follow.service"));
+    let mut follower = Process::start(follow.command(program), &dir.path().join("follower.log"));
+    follower.await_log(&format!("the base was saved to {BACKUP_DIR}/continuous/"));
+    assert!(back_up(&settings).status.success(), "both kinds of backup run together");
 }
 
 /// Uncomments one block of the settings file, as its instructions say. Each machine gets its own
@@ -387,6 +397,7 @@ fn package_keeps_data_until_it_is_purged() {
     let is_enabled = |link: &str| Path::new("/etc/systemd/system").join(link).is_symlink();
     assert!(is_enabled("multi-user.target.wants/quorate.service"));
     assert!(!is_enabled("timers.target.wants/quorate-backup.timer"));
+    assert!(!is_enabled("multi-user.target.wants/quorate-backup-follow.service"));
     assert_eq!(fs::metadata(BACKUP_SETTINGS).expect("it is installed").mode() & 0o777, 0o600);
     with_member(&|| {
         await_write(&client, "localhost");

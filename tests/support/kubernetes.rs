@@ -99,6 +99,11 @@ impl ApiServer {
         Self { process, objects, created, seen, writer, watcher }
     }
 
+    /// The client of an administrator, and the URL of the config maps in another namespace.
+    pub(crate) fn config_maps(&self, namespace: &str) -> (&Client, String) {
+        (&self.objects.client, self.objects.url.replace("default", namespace))
+    }
+
     /// Waits until some more objects have been created, and the watcher has seen them.
     pub(crate) fn await_progress(&self) {
         let goal = self.created.load(Ordering::Relaxed) + 10;
