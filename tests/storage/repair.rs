@@ -23,8 +23,12 @@ fn stopped_cluster(size: usize, flags: &[&str]) -> Cluster {
         let put = json!({"key": base64(key), "value": base64(&key.repeat(VALUE_LEN))});
         wait_until("the key is written", || cluster.post_v3(0, "kv/put", &put).status == 200);
     }
-for _ in 0..40 { cluster.put(0, "/filler", "x"); }
-for member in 0..size { cluster.await_log(member, "saved a snapshot"); }
+    for _ in 0..40 {
+        cluster.put(0, "/filler", "x");
+    }
+    for member in 0..size {
+        cluster.await_log(member, "saved a snapshot");
+    }
     cluster.kill_all();
     for member in 0..size {
         damage(&cluster, member, "wal", "c", 1);

@@ -11,6 +11,7 @@
 //! [`platform`], [`disk`] and [`run`]. The other public modules serve the daemon, the client and
 //! the simulator. They stay compatible, but may gain items.
 
+mod audit;
 mod bind;
 pub mod client;
 #[doc(hidden)]
@@ -46,6 +47,7 @@ pub mod timer;
 mod watch_channel;
 
 pub use crate::compat::root::*;
+pub use audit::AuditQueue;
 #[doc(hidden)]
 pub use control::DamageReporter;
 pub use control::{LivenessProbe, Stopper};
