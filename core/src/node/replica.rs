@@ -181,6 +181,9 @@ impl Replica {
         if planted!(ReadTooEarly) {
             replica.cx.ready = true;
         }
+        if booted.repairs.is_adopted {
+            replica.corruption.origin.record_snapshot(last.index, fx.ops);
+        }
         replica.replay_log(clock_updates, now, fx);
         let cx = &mut replica.cx;
         replica.origin.load(cx, booted.origin);

@@ -3,6 +3,10 @@
 //! `GET /quorate/checkpoint/records?first=R.S&last=R.S&history=R.S` returns a page of the peer's
 //! intact records, by revision and sub-revision. A header says where the next page begins. etcd and
 //! earlier releases respond with 404.
+//!
+//! The peers may have compacted the records, and have no quorum that could send a snapshot. Then
+//! `?state` returns a snapshot file of the peer's applied state. Its segments do not exist, so the
+//! member rebuilds them from the peer's records.
 
 use alloc::format;
 use alloc::string::String;
@@ -23,6 +27,11 @@ pub(crate) const NEXT_RECORD_HEADER: &str = "x-quorate-next-record";
 
 /// The value of `X-Quorate-State` while a member waits for its repair.
 pub(crate) const STATE_REPAIRING: &str = "repairing";
+
+pub(crate) const STATE_QUERY: &str = "state";
+
+/// The size of the segments in that state.
+pub(crate) const STATE_SEGMENT_BYTES: usize = 8 << 20;
 
 const PAGE_BYTES: usize = 4 << 20;
 

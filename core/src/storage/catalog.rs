@@ -3,6 +3,7 @@
 //! it as a protobuf [`Manifest`].
 
 use alloc::vec::Vec;
+use core::num::NonZeroU64;
 use core::ops::Range;
 
 use bytes::Bytes;
@@ -71,6 +72,20 @@ impl ManifestEntry {
 }
 
 impl Catalog {
+    /// Lists the records of `keys` in numbered segments of about `bytes`, for a peer to rebuild.
+    pub(crate) fn unwritten(keys: &KeyspaceImage, bytes: usize) -> Self {
+        let segment = |((last, live_records), number)| SegmentInfo {
+            id: SegmentId(NonZeroU64::MIN.saturating_add(number)),
+            len: 0,
+            last,
+            live_records,
+            dropped: Bytes::new(),
+            garbage: 0,
+        };
+        let segments = keys.record_runs(bytes).into_iter().zip(0..).map(segment).collect();
+        Self { segments, revision: keys.revision() }
+    }
+
     /// Encodes the manifest of `keys`, whose records are in these segments.
     pub(super) fn encode_manifest(&self, keys: &KeyspaceImage) -> Vec<u8> {
         assert_eq!(self.revision, keys.revision(), "the segments end where the keyspace does");

@@ -4,9 +4,13 @@ use alloc::string::ToString as _;
 use alloc::vec;
 
 use crate::base::http::{Reply, RequestHead, reply};
+use crate::base::id::{LogId, LogOwner};
 use crate::interface::View;
 use crate::peer::records;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, TransferReport, requested_range};
+use crate::raft::ConfState;
+use crate::storage::checkpoint::Catalog;
+use crate::storage::snap::SnapshotEncoder;
 
 /// Reports this member's progress in fetching a checkpoint.
 pub(super) fn status(view: &View) -> Reply {
@@ -18,12 +22,35 @@ pub(super) fn status(view: &View) -> Reply {
     reply::json(200, serde_json::to_vec(&report).unwrap_or_default().into())
 }
 
+/// Describes the applied state. That is of use only without a leader, while it does not change.
+fn state(view: &View) -> Option<Reply> {
+    if view.leader.is_some()
+        || !view.has_v3
+        || view.keys.needs_sweep()
+        || view.activity().has_lost_data
+    {
+        return None;
+    }
+    let owner = LogOwner { member: view.member?, cluster: view.cluster_id? };
+    let last = LogId { term: view.stamp.raft_term, index: view.applied };
+    let ids = |learner| view.cluster.iter().filter(move |it| it.learner == learner).map(|it| it.id);
+    let conf = ConfState { voters: ids(false).collect(), learners: ids(true).collect() };
+    let catalog = Catalog::unwritten(&view.keys, records::STATE_SEGMENT_BYTES);
+    let encoder =
+        SnapshotEncoder::new(owner, last, conf, view.state_snapshot(), Some(catalog.into()));
+    let headers = vec![("Content-Type", "application/octet-stream".into())];
+    Some(Reply { status: 200, headers, body: encoder.into_file() })
+}
+
 /// Serves a chunk of the file `name`, but only to a follower to which the file was offered.
 /// Any member gets single [records].
 pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply, Reply> {
     let not_offered = || reply::text(404, "this file is not offered\n");
     let from = view.local_member().ok_or_else(not_offered)?.check_download(head)?;
     if head.path == records::RECORDS_PATH && !view.is_out_of_service() {
+        if head.query == records::STATE_QUERY {
+            return state(view).ok_or_else(not_offered);
+        }
         let query = records::parse_query(&head.query);
         let query = query.ok_or_else(|| reply::text(400, "the range of records is malformed\n"))?;
         return Ok(match view.stored_records() {

@@ -50,6 +50,8 @@ pub(crate) struct BootRepairs {
     pub(crate) damaged: Vec<checkpoint::StoredFile>,
     /// How often this start has discarded the log.
     pub(crate) resets: u64,
+    /// Whether the state is a copy of a peer's.
+    pub(crate) is_adopted: bool,
     /// Whether the log was discarded, so that only `join_members` has the current members.
     pub(crate) is_restoring: bool,
 }

@@ -9,6 +9,7 @@
 //! Meanwhile the member serves its intact records, so damaged members repair each other.
 
 mod inventory;
+mod peers;
 mod reset;
 
 use alloc::boxed::Box;
@@ -17,14 +18,13 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::members_response::ClusterInfo;
-use super::repair_calls::{QuorumPoll, REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch};
+use super::repair_calls::{QuorumPoll, REPORT_INTERVAL};
 use super::restore::{LoadResult, MemberLoader, RebuiltSegments};
 use super::{list_dir, optional_file, read_file};
 use crate::base::disk::{OpOutput, Ticket};
 use crate::base::error::Refusal;
 use crate::base::http::CallResponse;
-use crate::base::id::{CallId, LogOwner};
+use crate::base::id::{CallId, LogId, LogOwner};
 use crate::base::member::Member;
 use crate::base::repair::{RepairEvent, StoredRecords};
 use crate::base::time::{Duration, Instant};
@@ -33,11 +33,11 @@ use crate::interface::Effects;
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::json;
 use crate::state::v3::keyspace::segment::rebuild::SegmentRebuilder;
-use crate::storage::checkpoint::Completion;
-use crate::storage::checkpoint::records::decode_page;
+use crate::storage::checkpoint::{self, Completion};
 use crate::storage::disk_state::{DIVERGED, OUT_OF_SERVICE, ROOT, find_file};
 use crate::storage::roster::{self, Roster};
 use inventory::Inventory;
+use peers::PeerRepair;
 use reset::LogReset;
 
 /// How long a member waits without progress once all its peers have responded.
@@ -67,6 +67,8 @@ pub(super) struct Recovery {
     cause: Refusal,
     /// Whether another load may succeed. Even the first failure may have been a transient misread.
     may_load: bool,
+    /// The entries at which the log can continue the state of a peer.
+    unsaved: Vec<LogId>,
     rebuilt: RebuiltSegments,
     records: Option<Arc<StoredRecords>>,
     resets: u64,
@@ -79,21 +81,6 @@ enum RecoveryStep {
     TakingInventory(Box<Inventory>),
     Waiting(Box<PeerRepair>),
     Resetting(Box<LogReset>),
-}
-
-/// The wait for the records of the peers, or for their quorum.
-#[derive(Debug)]
-struct PeerRepair {
-    inventory: Inventory,
-    rebuilder: Option<SegmentRebuilder>,
-    fetch: Option<RecordFetch>,
-    /// The number of the peer that is asked, and how many fetches in a row have not been enough.
-    peer: usize,
-    failures: usize,
-    fetch_at: Instant,
-    poll: Option<QuorumPoll>,
-    progress_at: Instant,
-    report_at: Instant,
 }
 
 impl Recovery {
@@ -116,6 +103,7 @@ impl Recovery {
                 "its state differs from the majority's, and is kept in {DIVERGED}"
             )),
             may_load: true,
+            unsaved: Vec::new(),
             rebuilt: RebuiltSegments::default(),
             records: None,
             resets: 0,
@@ -194,7 +182,13 @@ impl Recovery {
                     return Ok(Some(LoadResult::Member(loaded)));
                 }
                 Err(cause) if loader.is_damage(&cause) && self.resets < MAX_RESETS => {
-                    let incomplete = loader.incomplete;
+                    let own = self.rebuilt.snapshot.filter(|_| self.rebuilt.adopted.is_none());
+let incomplete = loader.incomplete.or(own);
+                    self.unsaved = core::mem::take(&mut loader.unsaved);
+                    // A state that could not be loaded is not adopted again.
+                    if self.rebuilt.adopted.is_some() {
+                        self.unsaved.clear();
+                    }
                     let owner = self.usable_roster().map(|roster| roster.owner);
                     if incomplete.is_none() && owner.is_none() {
                         return Err(cause);
@@ -239,17 +233,7 @@ impl Recovery {
         let poll = roster.map(|it| QuorumPoll::new(it.owner, it.nonce, &it.members(), now));
         let may_serve = poll.is_some() && !self.is_out_of_service;
         self.records = may_serve.then(|| Arc::new(inventory.records.clone()));
-        self.step = RecoveryStep::Waiting(Box::new(PeerRepair {
-            inventory,
-            rebuilder: None,
-            fetch: None,
-            peer: 0,
-            failures: 0,
-            fetch_at: now,
-            poll,
-            progress_at: now,
-            report_at: now + RETRY_INTERVAL,
-        }));
+        self.step = RecoveryStep::Waiting(Box::new(PeerRepair::new(now, inventory, poll)));
     }
 
     /// Does the work that is due at `now`.
@@ -258,10 +242,8 @@ impl Recovery {
     /// The peers cannot repair this member.
     pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
         let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
-        let segments = (repair.inventory.damaged.len() + self.rebuilt.segments.len()) as u64;
-        let memory = RuntimeFlags::of(&self.config).memory.unwrap_or(u64::MAX);
-        let fits = segments * self.config.bounds.segment_bytes() <= memory / MEMORY_DIVISOR;
-        if fits && !self.has_diverged {
+        let segments = repair.inventory.damaged.len() + self.rebuilt.segments.len();
+        if fits(&self.config, segments) && !self.has_diverged {
             let sender = self.roster.as_ref().map(|roster| (roster.owner, self.identity));
             self.may_load |= repair.rebuild(now, &mut self.rebuilt, sender, fx);
         }
@@ -315,6 +297,19 @@ impl Recovery {
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
         let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
+        if let Some((peer, state)) = repair.take_state(call, result)
+            && self.unsaved.contains(&state.last)
+            && self.rebuilt.snapshot.is_none_or(|current| current.index < state.last.index)
+            && fits(&self.config, checkpoint::listed_segments(&state.data).len())
+        {
+            repair.adopt(now, peer, &state);
+            self.may_load = true;
+            self.rebuilt = RebuiltSegments {
+                snapshot: Some(state.last),
+                adopted: Some(state),
+                ..Default::default()
+            };
+        }
         let (Some(info), Some(roster)) =
             (repair.handle_response(now, call, result, fx), &mut self.roster)
         else {
@@ -328,7 +323,12 @@ impl Recovery {
             return if self.has_diverged { Ok(()) } else { Err(self.cause.clone().hint(hint)) };
         }
         let mut inventory = core::mem::take(&mut repair.inventory);
-        if self.has_diverged || self.resets > 0 || !inventory.damaged.is_empty() {
+        if self.has_diverged
+            || self.resets > 0
+            || !inventory.damaged.is_empty()
+            || self.rebuilt.adopted.is_some()
+        {
+            self.rebuilt = RebuiltSegments::default();
             inventory.snapshot = None;
         }
         roster.members = json::encode_members(&info.members);
@@ -343,80 +343,14 @@ impl Recovery {
     }
 }
 
+/// Whether the memory can hold this many rebuilt segments.
+fn fits(config: &Config, segments: usize) -> bool {
+    let memory = RuntimeFlags::of(config).memory.unwrap_or(u64::MAX);
+    segments as u64 * config.bounds.segment_bytes() <= memory / MEMORY_DIVISOR
+}
+
 /// Whether the other members are enough for a quorum. A learner may have been promoted since.
 fn has_other_quorum(roster: &Roster) -> bool {
     let members = roster.members();
     members.len() > 2 || members.iter().any(|it| it.id == roster.owner.member && it.learner)
-}
-
-impl PeerRepair {
-    fn peer_count(&self) -> usize {
-        self.poll.as_ref().map_or(0, |poll| poll.peers.len())
-    }
-
-    /// Rebuilds one segment after the other, and asks the peers in turn. Returns whether any segment
-    /// has been completed.
-    fn rebuild(
-        &mut self,
-        now: Instant,
-        rebuilt: &mut RebuiltSegments,
-        sender: Option<(LogOwner, Identity)>,
-        fx: &mut Effects<'_>,
-    ) -> bool {
-        let mut advance = |fetch: &mut RecordFetch| {
-            sender.is_some_and(|(owner, identity)| fetch.advance(owner, identity.incarnation, fx))
-        };
-        if self.fetch.as_mut().is_some_and(&mut advance) || now < self.fetch_at {
-            return false;
-        }
-        let has_fetched = self.fetch.take().is_some();
-        let before = rebuilt.segments.len();
-        while let Some(&id) = self.inventory.damaged.last() {
-            self.rebuilder = self.rebuilder.take().or_else(|| self.inventory.records.rebuilder(id));
-            let Some(segment) = self.rebuilder.as_ref().and_then(|it| it.finish()) else { break };
-            rebuilt.segments.insert(id, segment);
-            self.inventory.damaged.pop();
-            (self.rebuilder, self.failures, self.progress_at) = (None, 0, now);
-        }
-        let has_progressed = rebuilt.segments.len() > before;
-        if has_fetched && !has_progressed {
-            self.failures += 1;
-            self.peer = (self.peer + 1) % self.peer_count();
-            if self.failures.is_multiple_of(self.peer_count()) {
-                // The poll wakes the node.
-                self.fetch_at = now + RETRY_INTERVAL / 2;
-                return false;
-            }
-        }
-        let url = self.poll.as_ref().and_then(|poll| poll.peers.keys().nth(self.peer));
-        if let (Some(url), Some(rebuilder)) = (url, &self.rebuilder) {
-            advance(self.fetch.insert(RecordFetch::new(url.clone(), [rebuilder.query()].into())));
-        }
-        has_progressed
-    }
-
-    /// Returns the response of a quorum, unless fetching may still succeed.
-    fn handle_response(
-        &mut self,
-        now: Instant,
-        call: CallId,
-        result: &Result<CallResponse, String>,
-        fx: &mut Effects<'_>,
-    ) -> Option<ClusterInfo> {
-        if let (Some(fetch), Some(rebuilder)) = (&mut self.fetch, &mut self.rebuilder)
-            && let Some(page) = fetch.handle_response(call, result, fx)
-        {
-            decode_page(&page).into_iter().for_each(|copy| rebuilder.add(copy, self.peer));
-        }
-        let may_fetch = self.rebuilder.is_some() && self.failures < 2 * self.peer_count();
-        let poll = self.poll.as_mut()?;
-        let responded = poll.responded.len();
-        let info = poll.handle_response(call, result);
-        if poll.responded.len() > responded {
-            // A peer that has just started may have the records.
-            (self.progress_at, self.failures) = (now, 0);
-            return info.filter(|_| self.rebuilder.is_none());
-        }
-        info.filter(|_| !may_fetch)
-    }
 }

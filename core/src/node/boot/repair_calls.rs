@@ -38,6 +38,12 @@ pub(crate) fn peer_urls<'a>(
     peers.flat_map(|peer| peer.peer_urls.iter().map(|url| (url.to_string(), peer.id)))
 }
 
+/// Requests the applied state of a peer.
+pub(super) fn state_request(peer: &str, owner: LogOwner, incarnation: Incarnation) -> Call {
+    let url = format!("{peer}{}?{}", records::RECORDS_PATH, records::STATE_QUERY);
+    transfer::download(url, owner, incarnation, CALL_TIMEOUT)
+}
+
 /// Fetches records from one peer, a page at a time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RecordFetch {

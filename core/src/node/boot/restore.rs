@@ -44,6 +44,8 @@ pub(super) struct MemberLoader {
     pub(super) rebuilt: RebuiltSegments,
     /// The newest intact snapshot file that lists a damaged segment.
     pub(super) incomplete: Option<LogId>,
+    /// The entries of the log after its newest snapshot.
+    pub(super) unsaved: Vec<LogId>,
     /// Whether a read has failed for a reason that says nothing about the file.
     has_read_error: bool,
 }
@@ -53,6 +55,8 @@ pub(super) struct MemberLoader {
 pub(super) struct RebuiltSegments {
     pub(super) snapshot: Option<LogId>,
     pub(super) segments: BTreeMap<SegmentId, EncodedSegment>,
+    /// That snapshot, if it is a peer's state and has no file here.
+    pub(super) adopted: Option<Snapshot>,
 }
 
 impl RebuiltSegments {
@@ -152,6 +156,7 @@ impl MemberLoader {
             step: None,
             rebuilt: RebuiltSegments::default(),
             incomplete: None,
+            unsaved: Vec::new(),
             has_read_error: false,
         }
     }
@@ -305,18 +310,24 @@ impl MemberLoader {
         let candidates = snap::candidates(snapshots).into_iter().filter(is_marked).collect();
         let (segments, damaged, incomplete) = Default::default();
         let fallback = Some(Vec::new());
-        self.read_snapshot(
-            RecoveryState {
-                recovered,
-                candidates,
-                readable: None,
-                segments,
-                damaged,
-                incomplete,
-                fallback,
-            },
-            ops,
-        )
+        let saved = recovered.marks.iter().map(|mark| mark.index).max().unwrap_or_default();
+        self.unsaved =
+            recovered.entries.iter().map(Entry::id).filter(|id| id.index > saved).collect();
+        let readable = self.rebuilt.adopted.clone().filter(|it| self.unsaved.contains(&it.last));
+        let found = RecoveryState {
+            recovered,
+            candidates,
+            readable,
+            segments,
+            damaged,
+            incomplete,
+            fallback,
+        };
+        if found.readable.is_some() {
+            self.finish(found, ops).map(Some)
+        } else {
+            self.read_snapshot(found, ops)
+        }
     }
 
     /// Continues with `snapshot` once its segments are verified.
@@ -369,12 +380,11 @@ impl MemberLoader {
             let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
             return Ok(LoadResult::Blank(log_files.iter().map(path).collect()));
         }
-        let choice = snap::choose_among(
-            recovered.base,
-            &recovered.marks,
-            Vec::from_iter(readable),
-            &incomplete,
-        );
+        let adopted =
+            readable.as_ref().map(|it| it.last).filter(|id| !recovered.marks.contains(id));
+        let usable = Vec::from_iter(recovered.marks.iter().copied().chain(adopted));
+        let choice =
+            snap::choose_among(recovered.base, &usable, Vec::from_iter(readable), &incomplete);
         lost_files::check_end(&self.config, root, recovered.end(), choice.is_ok())?;
         let choice = choice.map_err(|refusal| match recovered.damage().last() {
             Some((_, cause)) if damaged.is_empty() => cause.clone(),
@@ -385,9 +395,12 @@ impl MemberLoader {
         let mut notes: Vec<Note> = causes.chain(skipped).collect();
         let base = choice.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
         let rebuilt = self.rebuilt.segments.iter().filter(|_| self.rebuilt.snapshot == Some(base));
-        let rebuilt = rebuilt.flat_map(|(old, new)| [*old, new.id]);
+        let rebuilt =
+            rebuilt.flat_map(|(old, new)| [if adopted.is_some() { new.id } else { *old }, new.id]);
         let logs = recovered.damage().iter().map(|(path, _)| StoredFile::Log((**path).into()));
-        let unreadable = choice.skipped.iter().filter(|id| !incomplete.contains(id));
+        // An adopted state replaces all snapshots, and must be saved itself.
+        let unreadable = if adopted.is_some() { &usable } else { &choice.skipped };
+        let unreadable = unreadable.iter().filter(|id| !incomplete.contains(id));
         let damaged: Vec<_> = (damaged.into_iter().chain(rebuilt).map(StoredFile::Segment))
             .chain(unreadable.copied().map(StoredFile::Snapshot))
             .chain(logs)
@@ -440,7 +453,11 @@ impl MemberLoader {
             join_members,
             join_version: self.join_file.1.as_deref().and_then(join_members::version),
             notes,
-            repairs: BootRepairs { damaged, ..BootRepairs::default() },
+            repairs: BootRepairs {
+                damaged,
+                is_adopted: adopted.is_some(),
+                ..BootRepairs::default()
+            },
         };
         Ok(LoadResult::Member(Box::new(loaded)))
     }

@@ -278,7 +278,14 @@ impl DurableLog {
                 // Forwarded proposals have no index yet.
                 let last = cx.raft.log().last().index;
                 let extends_log = entries.last().is_some_and(|entry| entry.index > last);
-                if let Some(shortage) = self.shortage().filter(|_| !fits && extends_log) {
+                // The WAL forgets its error during a retry, which can be slow.
+                let before = if self.wal_lacks_space {
+                    DiskErrorKind::NoSpace
+                } else {
+                    DiskErrorKind::NoFiles
+                };
+                if !fits && extends_log {
+                    let shortage = self.shortage().unwrap_or(before);
                     self.stall(cx, shortage);
                 }
                 fits

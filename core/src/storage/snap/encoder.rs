@@ -88,6 +88,21 @@ impl SnapshotEncoder {
         })
     }
 
+    /// Encodes the whole file in memory.
+    pub(crate) fn into_file(self) -> Bytes {
+        let mut file = Vec::new();
+        let mut rest = Some(self);
+        while let Some(chunk) = rest.map(|rest| rest.encode(1 << 20)) {
+            for FileWrite { at, bytes } in chunk.writes {
+                let range = at as usize..at as usize + bytes.len();
+                file.resize(file.len().max(range.end), 0);
+                file[range].copy_from_slice(&bytes);
+            }
+            rest = chunk.rest;
+        }
+        file.into()
+    }
+
     /// Encodes the next chunk. It ends with the key that reaches `limit` bytes, or with a section.
     ///
     /// # Panics

@@ -157,7 +157,10 @@ fn check_forced(world: &mut impl Hosts, host: usize, output: &Output) -> Result<
         Output::Http { .. } if watch.has_seen_quorum => {
             return Err("-force-new-cluster continues, although a peer has reported a quorum");
         }
-        Output::Http { .. } if !watch.has_decided && !watch.is_asking => {
+        // A repair asks only for confirmed lists.
+        Output::Http { request, .. }
+            if request.url.ends_with("/members") && !watch.has_decided && !watch.is_asking =>
+        {
             watch.is_asking = true;
             if is_flag_left(world.files(host)) {
                 return Err("a -force-new-cluster that was left in place takes effect again");

@@ -83,6 +83,21 @@ impl KeyspaceImage {
         })
     }
 
+    /// Splits all records into runs of about `bytes`. Returns the last ID and the length of each.
+    pub(crate) fn record_runs(&self, bytes: usize) -> Vec<(RecordId, u64)> {
+        let mut runs: Vec<(RecordId, u64)> = Vec::new();
+        let mut total = 0;
+        for record in self.rows_after(0).map(|row| row.record) {
+            let is_full = total >= runs.len() * bytes;
+            match runs.last_mut() {
+                Some(run) if !is_full => *run = (record.id(), run.1 + 1),
+                _ => runs.push((record.id(), 1)),
+            }
+            total += record.segment_bytes();
+        }
+        runs
+    }
+
     /// Verifies the values that are mapped from a snapshot file, or from the `suspects`. Each of
     /// those comes with the length that its file has at most.
     pub(crate) fn damaged_values(&self, suspects: &BTreeMap<SegmentId, u64>) -> DamagedValues {

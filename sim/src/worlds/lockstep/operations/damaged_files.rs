@@ -50,14 +50,14 @@ impl Operator<'_> {
         if self.voters().len() < self.hosts.len().max(2) || !self.view(self.hosts[0])?.has_v3 {
             return Ok(());
         }
-        // The oracles assume that they know all v3 clients, and which members have lost data.
-        self.world.oracles_ended = true;
         self.sleep(LISTING_TIME)?;
-        let expected = self.write_values()?;
-        self.await_repair(None)?;
         if self.was_disturbed() || self.world.has_pending_change() {
             return Err(Failure::Inconclusive);
         }
+        // The oracles assume that they know all v3 clients, and which members have lost data.
+        self.world.oracles_ended = true;
+        let expected = self.write_values()?;
+        self.await_repair(None)?;
         self.expects_restarts = true;
         self.world.stats.all_damaged = 1;
         self.damage_mapped_values(&expected)?;
@@ -209,6 +209,9 @@ impl Operator<'_> {
         let deadline = self.world.time + REPAIR_TIMEOUT;
         loop {
             self.sleep(5 * TICK)?;
+            if self.was_disturbed() {
+                return Err(Failure::Inconclusive);
+            }
             let mut unhealthy = Vec::new();
             for host in self.hosts.clone() {
                 let view = self.view(host).ok().filter(|view| view.ready);
