@@ -45,6 +45,7 @@ mod manual {
 
 /// Adding, promoting and removing members.
 mod membership {
+    mod auto_join;
     mod concurrent;
     pub(crate) mod join;
     mod joining;
@@ -77,6 +78,7 @@ mod network {
     mod client_port;
     mod fd_limits;
     mod gateway;
+    mod grpc_proxy;
     mod listeners;
     mod malformed_requests;
     mod proxy;

@@ -4,6 +4,7 @@
 //! refuses invalid settings, so that all later code can rely on a [`Config`].
 
 pub mod arguments;
+mod auto_join;
 mod bounds;
 mod corruption;
 mod discovery_v3;
@@ -20,6 +21,7 @@ pub mod flags;
 mod gate_settings;
 pub mod gateway;
 pub mod grammar;
+pub mod grpc_proxy;
 mod limits;
 mod log_rotation;
 pub mod logging;
@@ -41,6 +43,7 @@ mod v3;
 mod validate;
 
 pub use crate::compat::config::*;
+pub(crate) use auto_join::RejoinCause;
 pub use bounds::{Bounds, BoundsReached};
 pub(crate) use corruption::CorruptionChecks;
 pub use discovery_v3::DiscoveryTls;

@@ -16,6 +16,7 @@ mod copy;
 mod early_requests;
 mod inspect;
 pub mod proxy;
+mod rejoin;
 pub mod replica;
 
 use alloc::boxed::Box;
@@ -213,6 +214,8 @@ fn handle_booting(
             early.publish(boot, fx);
             Transition::Stay
         }
+        Err(_) if boot.is_removed() => stay_out(early, fx),
+        Ok(Some(BootResult::StayOut)) => stay_out(early, fx),
         Err(refusal) => {
             early.reject_all(fx);
             Transition::Exit(Exit::Refused(boot::lost_files::with_remedies(config, refusal)))
@@ -236,6 +239,12 @@ fn handle_booting(
             Transition::Enter(NodePhase::Running(Box::new(replica)))
         }
     }
+}
+
+/// Halts the [successor](Node::successor) of a removed member.
+fn stay_out(early: &mut EarlyRequests, fx: &mut Effects<'_>) -> Transition {
+    early.reject_all(fx);
+    Transition::Exit(Exit::Stopped { lines: Vec::new() })
 }
 
 fn handle_running(

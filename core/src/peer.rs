@@ -8,6 +8,7 @@ pub mod etcd_transfer;
 pub mod hash;
 pub mod headers;
 pub mod intro;
+pub mod join;
 pub mod leases;
 pub mod members;
 pub mod message;

@@ -6,6 +6,7 @@ mod discovery;
 mod lockstep;
 mod migration;
 mod model;
+mod orchestrator;
 mod recordings;
 mod regressions;
 mod world;

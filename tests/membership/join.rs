@@ -55,7 +55,9 @@ fn check_join(cluster: Cluster) {
     // One command replaces the lost member, but never a running one.
     let replace_command = |member: usize| {
         let mut command = join_command(&cluster, member, &cluster.url(0, ""));
-        command.arg("-replace");
+        // The member's usual flags may stay.
+        command.args(["-replace", "-initial-cluster", &cluster.initial_cluster()]);
+        command.args(["-initial-cluster-state=new", "-initial-cluster-token=etcd-cluster"]);
         command
     };
     let mut second = replace_command(1);
@@ -119,7 +121,7 @@ fn refused_join_reports_the_cause() {
     let members = cluster.get(0, "/v2/members").ok();
     assert_eq!(members.at("/members").as_array().map(Vec::len), Some(1), "no member was added");
     let mut listed = join_command(&cluster, 1, &cluster.url(0, ""));
-    listed.args(["-initial-cluster", &cluster.initial_cluster()]);
+    listed.args(["-discovery", &cluster.url(0, "/v2/keys/token")]);
     assert_eq!(run(listed).status, Some(2), "join discovers the member list itself");
     assert!(is_absent(&cluster.data_dir(1)));
 }

@@ -2,6 +2,7 @@
 //! member's published state (its view).
 
 mod hash;
+pub mod join;
 pub mod leases;
 pub mod promotion;
 mod releases;

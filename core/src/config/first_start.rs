@@ -118,6 +118,7 @@ impl Config {
             check_value(&self.first_start, known, given)?;
         }
         check_single_source(settings)?;
+        super::auto_join::check(settings)?;
         check_conflict(settings, "initial-advertise-peer-urls", "peer-addr")?;
         let state = match settings.value("initial-cluster-state").as_str() {
             "existing" => ClusterState::Existing,
@@ -168,7 +169,10 @@ impl Config {
         if self.endpoints.is_empty() {
             return Err(flag_error("-endpoints is missing").hint(remedy));
         }
-        self.first_start = self.first_start.flag("initial-cluster-state", "existing");
+        // A member's usual flags may list the founders, but only the cluster knows its members.
+        let kept =
+            self.first_start.only(|it| !["initial-cluster", "initial-cluster-form"].contains(&it));
+        self.first_start = kept.flag("initial-cluster-state", "existing");
         self.replaces = replaces;
         Ok(self)
     }
@@ -198,7 +202,8 @@ impl Config {
         let first_start = |flag: &str| {
             let flag = flags::find(flag).filter(|flag| flag.scope == Scope::FirstStart)?;
             let ignored = flag.is_ignored_with_data() || self.resolver.is_none();
-            ignored.then_some(flag.name)
+            // `-auto-join` needs the token at every start, and the founders after a failure.
+            (ignored && self.auto_join_token().is_none()).then_some(flag.name)
         };
         let proxy = (self.proxying.mode != ProxyMode::Off).then_some("proxy");
         self.first_start.iter().filter_map(move |(flag, _)| first_start(flag)).chain(proxy)

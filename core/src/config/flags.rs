@@ -58,7 +58,7 @@ pub(super) fn get(name: &str) -> &'static Flag {
 
 /// The flags that `Config::first_start` keeps besides the bootstrap flags.
 const KEPT_FLAGS: &str = "\
-    name peer-addr peer-cert-file max-learners migrate-from-etcd feature-gates \
+    name auto-join peer-addr peer-cert-file max-learners migrate-from-etcd feature-gates \
     corrupt-check corrupt-check-time compact-hash-check-time \
     ca-file client-cert-auth enable-grpc-gateway enable-v2 v2-deprecation \
     trace-requests warning-unary-request-duration warning-apply-duration \

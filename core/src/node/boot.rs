@@ -14,6 +14,7 @@
 //! The member registers after its identity is written. The registrations then form the member list.
 //! A directory of etcd is read first, and taken over after the lock. The member then restarts from it.
 
+mod auto_join;
 mod discovering;
 mod enroll;
 mod first_log;
@@ -28,6 +29,7 @@ mod outcome;
 mod probe;
 pub(crate) mod refusals;
 mod restore;
+mod set_aside;
 pub(crate) mod srv;
 mod stage;
 mod steps;
@@ -54,12 +56,13 @@ use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::base::url::Url;
-use crate::config::{Config, MemberSource};
+use crate::config::{Config, MemberSource, RejoinCause};
 use crate::interface::{Effects, ListenError, Output, TaskResult};
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::Completion;
 use crate::storage::origin::{self, MemberFlags, Origin, OriginKind};
+use auto_join::PlaceSearch;
 use discovering::DiscoveryDecision;
 use first_log::InitialWal;
 use force::ForceNewCluster;
@@ -83,6 +86,10 @@ pub(crate) struct Boot {
     identity: Option<Identity>,
     /// Set if the member list comes from DNS.
     srv_refresh: Option<Box<SrvRefresh>>,
+    /// Set with `-auto-join`, and for a removed member.
+    search: Option<Box<PlaceSearch>>,
+    /// Why the files in the data directory are useless, until they are set aside.
+    rejoin: Option<RejoinCause>,
     /// Empty WAL segments left by an earlier start. They are removed only once this start writes
     /// something, because a refused start must change nothing.
     blank_segments: Vec<Arc<str>>,
@@ -105,6 +112,8 @@ impl Boot {
             is_bound_and_locked: false,
             identity: None,
             srv_refresh: None,
+            search: None,
+            rejoin: None,
             blank_segments: Vec::new(),
             join_version: None,
             is_marked_migrating: false,
@@ -126,10 +135,15 @@ impl Boot {
 
     /// Does the work that is due at `now`.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
-        match &mut self.stage {
-            BootStage::Idle => {
-                self.stage = BootStage::Probing(DirProbe::begin(&self.config, fx.ops));
+        let has_found_cluster = self.has_found_cluster();
+        if let Some(search) = self.search.as_mut().filter(|_| self.stage.allows_search()) {
+            search.wake(now, fx);
+            if has_found_cluster || matches!(self.stage, BootStage::AwaitingPlace) {
+                fx.log_all(search.report(now));
             }
+        }
+        match &mut self.stage {
+            BootStage::Idle => self.begin(now, fx)?,
             // A list of one gets no response that could trigger the decision.
             BootStage::Forming(cluster, forming)
                 if cluster.list.len() == 1 && forming.decision(now) == FormDecision::Form =>
@@ -147,7 +161,7 @@ impl Boot {
                 for (call, request) in forming.due_requests(now, || fx.next_call()) {
                     fx.out.push(Output::Http { call, request });
                 }
-                fx.log_all(forming.report(now));
+                fx.log_all(forming.report(now).filter(|_| !has_found_cluster));
             }
             BootStage::RequestingMemberAdd(enroll) => enroll.wake(now, fx),
             BootStage::Joining(join) if join.must_announce() => {
@@ -171,7 +185,18 @@ impl Boot {
             (BootStage::Forming(..), Some(srv_refresh)) => srv_refresh.deadline(),
             _ => None,
         };
-        self.stage.deadline().into_iter().chain(srv_refresh).min()
+        let search = self.search.as_ref().filter(|_| self.stage.allows_search());
+        let search = search.and_then(|search| search.deadline());
+        self.stage.deadline().into_iter().chain(srv_refresh).chain(search).min()
+    }
+
+    fn has_found_cluster(&self) -> bool {
+        self.search.as_ref().is_some_and(|search| search.has_found_cluster())
+    }
+
+    /// Whether this member was removed, and has not found a new place.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.rejoin == Some(RejoinCause::Removed)
     }
 
     /// The member ID and cluster ID, once this member publishes them to its peers.
@@ -192,7 +217,12 @@ impl Boot {
     /// Records that a member with the same cluster ID has contacted this member.
     pub(crate) fn record_contact(&mut self, now: Instant, from: MemberId, urls: Vec<Url>) {
         if let BootStage::Forming(_, forming) = &mut self.stage {
-            forming.record_contact_at(now, from, urls);
+            let known = forming.unlisted().len();
+            forming.record_contact_at(now, from, urls.clone());
+            if let Some(search) = self.search.as_mut().filter(|_| forming.unlisted().len() > known)
+            {
+                search.add_peers(now, &urls);
+            }
         }
     }
 
@@ -257,6 +287,12 @@ impl Boot {
             BootStage::Discovering(discovering) => {
                 let discovering = discovering.handle_disk(&self.config, now, done, fx)?;
                 self.stage = BootStage::Discovering(discovering);
+            }
+            BootStage::SettingAside(mut files) => {
+                self.stage = match files.handle_disk(&self.config, done, fx.ops)? {
+                    true => BootStage::Probing(DirProbe::begin(&self.config, fx.ops)),
+                    false => BootStage::SettingAside(files),
+                };
             }
             BootStage::ReadingEtcd(reader) => {
                 match reader.handle_disk(&self.config, done, fx.ops)? {
@@ -352,6 +388,10 @@ impl Boot {
         self.stage = match stage {
             BootStage::Locking(lock, path) if lock == ticket => {
                 self.is_bound_and_locked = true;
+                if self.rejoin.is_some() {
+                    // The probe would only find the useless files again.
+                    return self.advance(now, path, fx);
+                }
                 BootStage::Reprobing(DirProbe::begin(&self.config, fx.ops), path)
             }
             BootStage::WritingIdentity(mut file, identity, path) => {
@@ -403,6 +443,7 @@ impl Boot {
                     BootPlan::First(_),
                     BootPath::Form(_)
                     | BootPath::Join(_)
+                    | BootPath::AwaitPlace
                     | BootPath::Announce(_)
                     | BootPath::Discover(_),
                 )
@@ -440,6 +481,11 @@ impl Boot {
                 if let Some(listed) = srv.handle_dns(now, call, answer, fx)? {
                     let params = params.clone();
                     self.use_srv_list(now, listed, params, fx)?;
+                } else if let (Some(search), Some((own, peers))) =
+                    (&mut self.search, srv.take_partial_list())
+                {
+                    search.set_own_urls(now, &own);
+                    search.add_peers(now, &peers);
                 }
             }
             BootStage::Forming(cluster, _) => {
@@ -463,6 +509,10 @@ impl Boot {
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
+            BootStage::Listening(BootPath::Proxy(members)) if self.config.is_fixed_proxy() => {
+                result?;
+                self.result = Some(BootResult::Proxy(members));
+            }
             BootStage::Listening(path) => {
                 result?;
                 let ticket = fx.ops.ticket();
@@ -516,6 +566,13 @@ impl Boot {
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
+        if let Some(search) = &mut self.search {
+            if !self.stage.allows_search() {
+                search.discard_response(now, call);
+            } else if let Some(found) = search.handle_response(now, call, &result, fx) {
+                return self.finish_search(now, found, fx);
+            }
+        }
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::Forming(cluster, mut forming) => {
                 let decision = forming.handle_response(now, call, result);

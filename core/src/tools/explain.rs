@@ -33,6 +33,7 @@ use crate::base::time::{Duration, Instant, Now};
 use crate::config::Config;
 use crate::interface::View;
 use crate::node::{Exit, Input, Node, Output, Timer};
+use crate::peer::join::JOIN_PATH;
 use crate::proto::call::GrpcCall;
 use crate::state::cluster::Cluster;
 use crate::storage::{disk_state, etcd_files};
@@ -50,6 +51,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Explainer {
     node: Node,
     findings: Findings,
+    config: Config,
     /// When the decision becomes "wait".
     wait_until: Instant,
     /// The reads, tasks and port checks in flight. While there are any, the node is slow rather
@@ -77,7 +79,8 @@ impl Explainer {
     pub fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
         let findings = Findings::empty(config.name.clone(), config.data_dir.clone());
         Self {
-            node: Node::new(config, seed, now),
+            node: Node::new(config.clone(), seed, now),
+            config,
             findings,
             wait_until: now.mono + WAIT_TIMEOUT,
             in_flight: 0,
@@ -171,7 +174,11 @@ impl Explainer {
         match output {
             Output::Disk(op) => return self.intercept_op(op, out),
             Output::Http { ref request, .. } if is_write(request) => {
-                self.findings.mark_registering();
+                if request.url.contains(JOIN_PATH) {
+                    self.findings.mark_applying();
+                } else {
+                    self.findings.mark_registering();
+                }
             }
             Output::Dns { call, ref query } => {
                 self.lookups.insert(call, query.clone());
@@ -192,6 +199,11 @@ impl Explainer {
                     self.restored = Some((owner, members.iter().cloned().collect()));
                 }
                 out.push(Output::Note(note));
+            }
+            Output::Halt(ref exit @ Exit::Refused(ref refusal))
+                if Node::successor(&self.config, exit, [0; 32]).is_some() =>
+            {
+                self.findings.mark_damaged(refusal)
             }
             Output::Halt(Exit::Refused(refusal) | Exit::Fault(refusal)) => {
                 self.findings.refuse(refusal);

@@ -17,10 +17,10 @@ use crate::platform::TokioPlatform;
 use crate::serve::runtime;
 use crate::{flags, mmap, restore};
 
-/// Whether the binary was called through a link named `etcdctl`.
+/// Whether the binary was called through a link named `etcdctl` or `etcdutl`.
 pub(crate) fn is_called_as_etcdctl() -> bool {
     let program = std::env::args_os().next().unwrap_or_default();
-    Path::new(&program).file_name() == Some(OsStr::new("etcdctl"))
+    matches!(Path::new(&program).file_name().and_then(OsStr::to_str), Some("etcdctl" | "etcdutl"))
 }
 
 /// Runs the client with the arguments of this process. Keys and values need not be UTF-8.

@@ -70,6 +70,8 @@ pub(crate) enum Command {
     Discovery,
     /// Relay TCP connections to a cluster.
     Gateway,
+    /// Forward requests to fixed endpoints.
+    GrpcProxy,
     /// Report what a member would do at startup.
     Explain,
     /// Replay the recordings in these directories.
@@ -140,7 +142,12 @@ pub(crate) fn parse(
         ("migrate", _) => return Ok(CommandLine::new(Command::Migrate)),
         ("completions", _) => return completions(rest),
         ("man", []) => return Ok(CommandLine::print(command::man())),
-        ("gateway", _) => return parse_gateway(rest, environment),
+        ("gateway", _) => {
+            return parse_start(&command::GATEWAY, Command::Gateway, rest, environment);
+        }
+        ("grpc-proxy", _) => {
+            return parse_start(&command::GRPC_PROXY, Command::GrpcProxy, rest, environment);
+        }
         ("replay", _) => return parse_replay(rest),
         ("verify", _) => return parse_with_dir(&command::VERIFY, Command::Verify, rest),
         ("salvage", _) => return parse_with_dir(&command::SALVAGE, Command::Salvage, rest),
@@ -198,28 +205,32 @@ fn parse_serve(
     merge_settings(parsed, environment, |_| true)
 }
 
-/// Parses `quorate gateway start [FLAGS]`.
-fn parse_gateway(
+/// Parses `quorate COMMAND start [FLAGS]`.
+fn parse_start(
+    subcommand: &'static Subcommand,
+    command: Command,
     args: &[String],
     environment: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<CommandLine, Refusal> {
+    let name = subcommand.name;
     let args = match args.split_first() {
         Some((first, rest)) if first == "start" => rest,
         Some((first, _)) if !hints::is_help_flag(first) => {
-            return Err(syntax_error("quorate gateway needs the command start".to_owned())
-                .hint("name it before the flags: quorate gateway start -endpoints HOST:PORT"));
+            return Err(syntax_error(format!("quorate {name} needs the command start")).hint(
+                format!("name it before the flags: quorate {name} start -endpoints HOST:PORT"),
+            ));
         }
-        _ => return help(&["gateway".to_owned()]),
+        _ => return help(&[name.to_owned()]),
     };
-    let mut parsed = read_subcommand(&command::GATEWAY, Command::Gateway, args)?;
+    let mut parsed = read_subcommand(subcommand, command, args)?;
     // As in etcd, this flag adds to its earlier values.
-    if let Arguments::Flags(given) = arguments::read(args, command::GATEWAY.flags())?
+    if let Arguments::Flags(given) = arguments::read(args, subcommand.flags())?
         && let Some((_, all)) = parsed.subcommand_flags.iter_mut().find(|it| it.0 == "endpoints")
     {
         let earlier = given.iter().rev().filter(|(name, _)| *name == "endpoints").skip(1);
         earlier.for_each(|(_, list)| *all = format!("{list},{all}"));
     }
-    merge_settings(parsed, environment, command::GATEWAY.accepts)
+    merge_settings(parsed, environment, subcommand.accepts)
 }
 
 /// Parses `quorate replay DIR... [FLAGS]`.

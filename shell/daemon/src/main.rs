@@ -8,6 +8,7 @@ mod console;
 mod ctl;
 mod dev;
 mod discovery;
+mod entrypoint;
 mod exit;
 mod explain;
 mod fd_limit;
@@ -51,6 +52,7 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result<ExitCode, Refusal> {
+    entrypoint::exec_named_binary()?;
     if ctl::is_called_as_etcdctl() {
         return ctl::run(ProgramName::Etcdctl);
     }
@@ -70,6 +72,7 @@ fn run() -> Result<ExitCode, Refusal> {
         Command::ResetRoot => run_command(&cli, reset_root::run),
         Command::Discovery => discovery::run(&cli),
         Command::Gateway => gateway::run(&cli),
+        Command::GrpcProxy => serve::run(cli),
         Command::Explain => Ok(explain::run(cli)),
         Command::Replay(dirs) => replay::run(&cli, dirs),
     }

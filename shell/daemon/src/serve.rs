@@ -10,7 +10,7 @@ use quorate_core::Node;
 use quorate_core::api::discovery_service::ServiceConfig;
 use quorate_core::base::error::Refusal;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
-use quorate_core::config::{Config, RecordingConfig, Settings};
+use quorate_core::config::{Config, RecordingConfig, Settings, grpc_proxy};
 use quorate_core::interface::Exit;
 use quorate_core::storage::provenance::Provenance;
 use quorate_shell::{
@@ -18,7 +18,7 @@ use quorate_shell::{
 };
 use rustix::fs::statvfs;
 use tokio::runtime::{Builder, Runtime};
-use tracing::{Instrument as _, Span, info};
+use tracing::{Instrument as _, Span, info, warn};
 
 use crate::exit::print_exit;
 use crate::flags::{self, Command, CommandLine, ConfigFormat};
@@ -51,7 +51,41 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     let manager = member.attach_service_manager();
     let recorders = vec![member.recording_toggle()];
     signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
-    Ok(print_exit(&member.run(&runtime)))
+    let exit = member.run(&runtime);
+    Ok(print_exit(&run_successors(&runtime, &config, &cli.settings, exit)?))
+}
+
+/// Lets a removed or damaged member ask for a new place in its cluster. Returns the last exit.
+fn run_successors(
+    runtime: &Runtime,
+    config: &Config,
+    settings: &Settings,
+    mut exit: Exit,
+) -> Result<Exit, Refusal> {
+    while let Some(config) = Node::successor(config, &exit, TokioPlatform::random()) {
+        if let Exit::Refused(damage) = &exit {
+            warn!(
+                "{}; -auto-join replaces this member once a quorum runs without it",
+                damage.message
+            );
+        }
+        let command_line = flags::command_line(settings);
+        let mut member =
+            MemberRunner::new(runtime, &config, command_line, &settings.recording(), None)?;
+        let manager = member.attach_service_manager();
+        let recorders = vec![member.recording_toggle()];
+        signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
+        if signals::is_stopping() {
+            break;
+        }
+        match member.run(runtime) {
+            Exit::Stopped { lines } if lines.is_empty() && !signals::is_stopping() => break,
+            // A disk that damages the new files too needs an operator.
+            refused @ Exit::Refused(_) => return Ok(refused),
+            next => exit = next,
+        }
+    }
+    Ok(exit)
 }
 
 /// Validates the settings of a member.
@@ -59,6 +93,10 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
 /// # Errors
 /// A setting is malformed, or contradicts another.
 pub(crate) fn config(cli: &CommandLine) -> Result<Config, Refusal> {
+    if cli.command == Command::GrpcProxy {
+        let given = |flag: &str| cli.subcommand_flag(flag);
+        return grpc_proxy::config(cli.settings.clone(), given, TokioPlatform::random());
+    }
     let mut config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     resolve_wal_dir(&mut config);
     config.environment_proxy = environment_proxy();

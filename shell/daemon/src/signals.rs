@@ -2,6 +2,7 @@
 //! manager; the second exits at once. SIGUSR1 toggles recording.
 
 use std::process::exit;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_core::base::error::Refusal;
 use quorate_shell::Stopper;
@@ -13,6 +14,13 @@ use crate::notify::ServiceManager;
 
 /// 128 plus the number of SIGINT, as shells report a process that the signal killed.
 const EXIT_INTERRUPTED: i32 = 130;
+
+static IS_STOPPING: AtomicBool = AtomicBool::new(false);
+
+/// Whether a signal has asked this process to stop.
+pub(crate) fn is_stopping() -> bool {
+    IS_STOPPING.load(Ordering::SeqCst)
+}
 
 /// Installs the handlers: SIGINT and SIGTERM stop the `nodes`, and SIGUSR1 calls the `recorders`.
 pub(crate) fn install(
@@ -39,6 +47,7 @@ pub(crate) fn install(
             _ = interrupt.recv() => info!("received SIGINT, stopping; a second one exits at once"),
             _ = terminate.recv() => info!("received SIGTERM, stopping; a second one exits at once"),
         }
+        IS_STOPPING.store(true, Ordering::SeqCst);
         if let Some(manager) = manager {
             manager.stopping();
         }

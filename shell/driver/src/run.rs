@@ -16,6 +16,7 @@ use std::task::Poll;
 
 use quorate_core::Config;
 use quorate_core::api::budget::Budget;
+use quorate_core::api::peer::join::JoinPolicy;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
@@ -66,6 +67,7 @@ pub struct Driver<P: Platform, M> {
     resources: Resources,
     peer_links: PeerLinkConfig,
     monitoring: Monitoring,
+    join_policy: Arc<JoinPolicy>,
     inbox: Inbox,
     mailbox: Mailbox,
     probe: LivenessProbe,
@@ -82,7 +84,8 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         config: &Config,
         customize: impl FnOnce(DriverOptions) -> DriverOptions,
     ) -> Self {
-        Self::new(platform, machine, customize(DriverOptions::of(config)))
+        let join_policy = Arc::new(JoinPolicy::of(config));
+        Self { join_policy, ..Self::new(platform, machine, customize(DriverOptions::of(config))) }
             .with_exposure(config.exposure())
             .with_resources(Resources::of(config))
             .with_peer_links(PeerLinkConfig::of(config))
@@ -107,6 +110,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
             resources,
             peer_links,
             monitoring,
+            join_policy: Arc::default(),
             inbox,
             mailbox,
             probe,
@@ -164,6 +168,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
             resources,
             peer_links,
             monitoring,
+            join_policy,
             mut inbox,
             mailbox,
             probe,
@@ -190,6 +195,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
             exposure,
             resources,
             peer_links,
+            join_policy,
             budget,
             mailbox,
             node,

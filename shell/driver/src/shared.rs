@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_core::Config;
 use quorate_core::api::budget::Budget;
 use quorate_core::api::discovery_service::ServiceConfig;
+use quorate_core::api::peer::join::JoinPolicy;
 use quorate_core::api::v3;
 use quorate_core::base::http::gate::OriginPolicy;
 use quorate_core::base::url::Url;
@@ -28,6 +29,7 @@ pub(crate) struct Shared {
     pub(crate) exposure: Arc<Exposure>,
     pub(crate) resources: Resources,
     pub(crate) peer_links: PeerLinkConfig,
+    pub(crate) join_policy: Arc<JoinPolicy>,
     /// The memory budget of all clients.
     pub(crate) budget: Budget,
     pub(crate) mailbox: Mailbox,

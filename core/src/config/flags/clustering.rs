@@ -49,6 +49,11 @@ pub const CLUSTERING: &[Flag] = &[
          without waiting for them.",
     )
     .with_scope(Scope::FirstStart),
+    Flag::switch(
+        "auto-join",
+        "Without usable data, join the running cluster as a learner, in place of this member's old \
+         ID. Admit others that do so with the same -initial-cluster-token.",
+    ),
     Flag::new(
         "advertise-client-urls",
         "URLS",

@@ -61,6 +61,8 @@ pub struct ClusterFormation {
     listen_until: Instant,
     /// Members with this cluster ID that have contacted this member, but are not on the list.
     unlisted: BTreeSet<MemberId>,
+    /// Whether a running cluster is a reason to wait for a place in it, and not to refuse.
+    auto_joins: bool,
     report_due: Instant,
     reported: Option<Note>,
 }
@@ -177,6 +179,7 @@ impl ClusterFormation {
             listen_until: now + MIN_LISTEN_TIME,
             unlisted: BTreeSet::new(),
             report_due: now + RETRY_INTERVAL * 5,
+            auto_joins: false,
             reported: None,
         }
     }
@@ -185,6 +188,11 @@ impl ClusterFormation {
     #[must_use]
     pub const fn with_may_join(mut self, may_join: bool) -> Self {
         self.local.may_join = may_join;
+        self
+    }
+
+    pub(super) const fn with_auto_join(mut self, auto_joins: bool) -> Self {
+        self.auto_joins = auto_joins;
         self
     }
 
@@ -304,6 +312,14 @@ impl ClusterFormation {
                 self.local.evaluate_from(id, &response).unwrap_or_else(missing),
                 Introduction::read(|name| response.header(name)).incarnation,
             ),
+        };
+        let outcome = match outcome {
+            ResponseOutcome::Final(FormDecision::Refuse(_) | FormDecision::Join(_))
+                if self.auto_joins =>
+            {
+                missing("it runs in a cluster, which must admit this member".into())
+            }
+            outcome => outcome,
         };
         match outcome {
             _ if planted!(IgnoreContactedPeers) && peer.unlisted_cause.is_some() => {

@@ -32,7 +32,7 @@ use crate::state::cluster::list::InitialCluster;
 pub(super) use earlier::earlier_list;
 use own_record::RecordMatch;
 pub(super) use refresh::SrvRefresh;
-use round::{SrvRecords, SrvRound};
+use round::{ResolvedRecords, SrvRecords, SrvRound};
 
 /// The delay after the first round. It doubles up to [`MAX_BACKOFF`].
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
@@ -60,6 +60,8 @@ pub(crate) struct SrvSearch {
     backoff: Duration,
     give_up_at: Instant,
     reported: Vec<String>,
+    /// The records of the last round, if they gave no complete list.
+    partial: Option<ResolvedRecords>,
 }
 
 #[derive(Debug)]
@@ -88,6 +90,7 @@ impl SrvSearch {
             step: SrvStep::Querying(round),
             backoff: INITIAL_BACKOFF,
             reported: Vec::new(),
+            partial: None,
         }
     }
 
@@ -111,7 +114,10 @@ impl SrvSearch {
                     return Ok(Some(SrvList { list, local_name, state: self.config.state }));
                 }
                 RecordMatch::Conflict(refusal) => return Err(refusal),
-                RecordMatch::Incomplete(table) => table,
+                RecordMatch::Incomplete(table) => {
+                    self.partial = Some(services);
+                    table
+                }
             },
         };
         if now >= self.give_up_at {
@@ -125,6 +131,12 @@ impl SrvSearch {
         self.backoff = self.backoff.saturating_mul(2).min(MAX_BACKOFF);
         self.step = SrvStep::Backoff(due);
         Ok(None)
+    }
+
+    /// The peer URLs of this member and of all records. They suffice to join a cluster, although
+    /// not to form one.
+    pub(super) fn take_partial_list(&mut self) -> Option<(Vec<Url>, Vec<Url>)> {
+        self.partial.take()?.partial_list(&self.urls)
     }
 
     /// Starts the next round, if it is due.

@@ -13,6 +13,7 @@ use super::list_check::ListCheck;
 use super::new_cluster::{ClusterParams, NewCluster};
 use super::probe::DirProbe;
 use super::restore::MemberLoader;
+use super::set_aside::SetAside;
 use super::srv::SrvSearch;
 use super::takeover::{SourceReader, Takeover, TakeoverPlan};
 use crate::base::disk::{AtomicWrite, Ticket};
@@ -41,6 +42,9 @@ pub(super) enum BootStage {
     Joining(Box<ClusterJoin>),
     /// Gets the member list from a discovery service.
     Discovering(Box<DiscoveryBoot>),
+    /// Waits for the result of the search for a place, because this member may not form a cluster.
+    AwaitingPlace,
+    SettingAside(SetAside),
     Listening(BootPath),
     Locking(Ticket, BootPath),
     Reprobing(DirProbe, BootPath),
@@ -75,6 +79,10 @@ pub(super) enum BootPath {
     Form(NewCluster),
     /// Join a running cluster.
     Join(JoinInfo),
+    /// Listen until a running cluster has a place for this member.
+    AwaitPlace,
+    /// Set the files of a removed or damaged member aside, then start as an empty one.
+    SetAside,
     /// Tell the peers that this voter has no data, and continue to wait for their responses.
     Announce(Box<ClusterJoin>),
     /// Become a proxy of these members or, if the list is empty, of the cluster in the flags.
@@ -91,6 +99,11 @@ impl BootPath {
 }
 
 impl BootStage {
+    /// Whether a search for a place may run, and end this stage. No disk operation is in flight.
+    pub(super) const fn allows_search(&self) -> bool {
+        matches!(self, Self::SearchingSrv(..) | Self::Forming(..) | Self::AwaitingPlace)
+    }
+
     /// When the next wake is due.
     pub(super) fn deadline(&self) -> Option<Instant> {
         match self {

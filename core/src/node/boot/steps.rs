@@ -2,9 +2,11 @@
 //! functions here choose the next stage.
 
 use alloc::boxed::Box;
+use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::auto_join::{PlaceSearch, SearchResult};
 use super::discovering::DiscoveryBoot;
 use super::enroll::Enrollment;
 use super::first_log::InitialWal;
@@ -12,8 +14,9 @@ use super::forming::{ClusterFormation, FormDecision};
 use super::join::ClusterJoin;
 use super::list_check::ListCheck;
 use super::new_cluster::{ClusterParams, NewCluster};
-use super::probe::ProbeResult;
+use super::probe::{DirProbe, ProbeResult};
 use super::restore::LoadedMember;
+use super::set_aside::{SET_ASIDE, SetAside};
 use super::srv::{SrvList, SrvRefresh, SrvSearch};
 use super::stage::{BootPath, BootStage};
 use super::table::{self, BootPlan};
@@ -25,7 +28,7 @@ use crate::base::id::LogOwner;
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::rng::{Rng, RngStream};
-use crate::base::time::Instant;
+use crate::base::time::{Duration, Instant};
 use crate::base::url::{Scheme, Url};
 use crate::config::{Bootstrap, ClusterState, Config, FormPolicy, MemberSource};
 use crate::interface::{Effects, Output};
@@ -36,6 +39,18 @@ use crate::storage::peers::write_initial;
 use crate::storage::{join_members, origin};
 
 impl Boot {
+    pub(super) fn begin(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
+        self.rejoin = self.config.rejoin_cause();
+        if self.rejoin.is_some() {
+            return self.begin_bootstrap(now, self.config.bootstrap()?, fx);
+        }
+        if self.config.is_fixed_proxy() {
+            return self.listen(BootPath::Proxy(InitialCluster::default()), fx);
+        }
+        self.stage = BootStage::Probing(DirProbe::begin(&self.config, fx.ops));
+        Ok(())
+    }
+
     /// Decides how to start from the contents of the data directory.
     pub(super) fn decide(
         &mut self,
@@ -67,6 +82,31 @@ impl Boot {
     ) -> Result<(), Refusal> {
         let config = &*self.config;
         let name = &config.name;
+        let is_automatic = config.auto_join_token().is_some() && config.endpoints.is_empty();
+        self.search = (is_automatic || self.rejoin.is_some())
+            .then(|| Box::new(PlaceSearch::new(config, self.rejoin, now)));
+        if let Some(search) = &mut self.search
+            && let MemberSource::New(list) | MemberSource::Auto(list) | MemberSource::Existing(list) =
+                &bootstrap.members
+        {
+            let list = InitialCluster::parse(list)?;
+            let listed = list.urls(name);
+            if listed.is_none()
+                && (list.is_empty()
+                    || config.first_start.text("initial-advertise-peer-urls").is_none())
+            {
+                // The default URL would add a member that no other machine can reach.
+                list.require(name).map_err(|refusal| {
+                    refusal.hint("to join without being listed, set -initial-advertise-peer-urls")
+                })?;
+            }
+            search.set_own_urls(now, listed.unwrap_or(&bootstrap.advertise_peer_urls));
+            search.add_peers(now, list.iter().flat_map(|(_, urls)| urls));
+            let is_existing = matches!(bootstrap.members, MemberSource::Existing(_));
+            if listed.is_none() || is_existing || self.rejoin.is_some() {
+                return self.await_place(now, fx);
+            }
+        }
         self.stage = match bootstrap.members {
             MemberSource::New(_) | MemberSource::Auto(_) => {
                 let check = ListCheck::begin(bootstrap, name, fx)?;
@@ -90,7 +130,11 @@ impl Boot {
                 let discovering = DiscoveryBoot::begin(local, bootstrap.form, discovery, rng, fx);
                 BootStage::Discovering(Box::new(discovering))
             }
-            MemberSource::Srv(options) => {
+            MemberSource::Srv(mut options) => {
+                if self.is_removed() && !is_automatic {
+                    // The record of a removed member is usually gone for good.
+                    options.patience = Duration::ZERO;
+                }
                 let urls = bootstrap.advertise_peer_urls;
                 self.srv_refresh = Some(Box::new(SrvRefresh::new(&options, name, &urls)));
                 let srv = SrvSearch::begin(name, options, urls, now, fx);
@@ -99,6 +143,35 @@ impl Boot {
             }
         };
         Ok(())
+    }
+
+    fn await_place(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
+        if self.config.auto_join_token().is_some() {
+            // The wait may be long, and a liveness probe must pass meanwhile.
+            return self.advance(now, BootPath::AwaitPlace, fx);
+        }
+        self.stage = BootStage::AwaitingPlace;
+        if self.deadline().is_none() {
+            self.result = Some(BootResult::StayOut);
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish_search(
+        &mut self,
+        now: Instant,
+        found: SearchResult,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Refusal> {
+        self.search = None;
+        match found {
+            SearchResult::Join(joined) => self.advance(now, BootPath::Join(joined), fx),
+            SearchResult::SetAside => self.advance(now, BootPath::SetAside, fx),
+            SearchResult::StayOut => {
+                self.result = Some(BootResult::StayOut);
+                Ok(())
+            }
+        }
     }
 
     /// Forms or joins the cluster of a member list from DNS.
@@ -110,6 +183,13 @@ impl Boot {
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
         let SrvList { list, local_name, state } = listed;
+        if let Some(search) = &mut self.search {
+            search.set_own_urls(now, list.require(&local_name)?);
+            search.add_peers(now, list.iter().flat_map(|(_, urls)| urls));
+            if state == ClusterState::Existing || self.rejoin.is_some() {
+                return self.await_place(now, fx);
+            }
+        }
         if state == ClusterState::Existing {
             self.stage = self.join(list, &local_name, fx)?;
             return Ok(());
@@ -147,6 +227,15 @@ impl Boot {
             }
             (BootPath::TakeOver(plan), _) => {
                 BootStage::TakingOver(Takeover::begin(&self.config, plan, fx))
+            }
+            (BootPath::AwaitPlace, _) => BootStage::AwaitingPlace,
+            (BootPath::SetAside, _) => {
+                self.rejoin = None;
+                let cause = format!("its old files move to {}", self.config.real_path(SET_ASIDE));
+                fx.log(Note::WaitingToJoin {
+                    missing: Vec::from([(self.config.name.clone(), cause)]),
+                });
+                BootStage::SettingAside(SetAside::begin(&self.config, fx.ops))
             }
             (path, None) => {
                 BootStage::ReadingIdentity(read_file(disk_state::IDENTITY.into(), fx.ops), path)
@@ -223,6 +312,7 @@ impl Boot {
         let directory = (self.config.data_dir.clone(), identity.incarnation);
         let forming = ClusterFormation::new(local.clone(), members, owner.cluster, directory, now)
             .with_may_join(*may_join)
+            .with_auto_join(self.search.is_some())
             .with_srv_token(self.srv_refresh.is_some().then(|| params.token.clone()));
         if params.form == FormPolicy::Majority && !may_join && new_cluster.list.len() > 1 {
             let mut initial_wal = InitialWal::begin(&self.config, &new_cluster, identity, fx.ops);
@@ -259,6 +349,12 @@ impl Boot {
             (FormDecision::Earlier(list), Some(identity)) => {
                 let earlier = NewCluster::new(list, new_cluster.params, &new_cluster.local.name)?;
                 self.form(now, earlier, identity, fx)
+            }
+            (FormDecision::Form, _) if self.has_found_cluster() => {
+                BootStage::Forming(new_cluster, forming)
+            }
+            (FormDecision::Late, _) if self.search.as_ref().is_some_and(|it| it.has_applied()) => {
+                BootStage::Forming(new_cluster, forming)
             }
             (FormDecision::Form | FormDecision::Late, Some(_)) => {
                 BootStage::WritingPeerIncarnations(

@@ -73,7 +73,6 @@ impl Proxy {
         members: &InitialCluster,
         fx: &mut Effects<'_>,
     ) -> Self {
-        let ticket = read_file(PROXY.into(), fx.ops);
         let mut proxying = config.proxying;
         if proxying.mode == ProxyMode::Off {
             proxying.mode = ProxyMode::On;
@@ -81,9 +80,9 @@ impl Proxy {
         let why = reasons::SEARCHING.into();
         let routes = Routes { proxying, available: Vec::new(), down: Vec::new(), why };
         fx.out.push(Output::Route(Arc::new(routes.clone())));
-        Self {
+        let mut proxy = Self {
             rng: Rng::new(seed, RngStream::Proxy),
-            proxy_file: ProxyFile::Reading(ticket, peer_urls(members)),
+            proxy_file: ProxyFile::Absent,
             source: PeerSource::Unusable,
             poller: None,
             endpoints: ProxyEndpoints::default(),
@@ -94,7 +93,18 @@ impl Proxy {
             exit: None,
             config,
             seed,
+        };
+        if proxy.config.is_fixed_proxy() {
+            let found = proxy.config.endpoints.clone();
+            proxy.endpoints.set(found.clone(), &mut proxy.rng);
+            proxy.why.clear();
+            proxy.publish(fx);
+            fx.log(Note::ProxyEndpoints { found });
+        } else {
+            proxy.proxy_file =
+                ProxyFile::Reading(read_file(PROXY.into(), fx.ops), peer_urls(members));
         }
+        proxy
     }
 
     /// Does the work that is due at `now`.

@@ -210,6 +210,10 @@ impl Findings {
                      {kept_as}"
                 );
             }
+            Note::WaitingToJoin { missing } => {
+                self.hints =
+                    missing.iter().map(|(peer, cause)| format!("{peer}: {cause}")).collect();
+            }
             Note::Formed => self.observed.formed = true,
             Note::Joined => self.observed.joined = true,
             Note::Forced { .. } => self.observed.forced = true,
@@ -260,6 +264,9 @@ impl Findings {
             let reason = "its data directory holds it. The flags for a first start do not count";
             (StartDecision::Restart, reason.into())
         };
+        if decision != StartDecision::Wait {
+            self.hints.clear();
+        }
         self.decision = Some(decision);
         self.reason = reason;
     }
@@ -271,8 +278,26 @@ impl Findings {
                 "the cluster has removed this member, so it would stop by itself".into(),
                 "to use the machine again, remove the data directory, and add it as a new member"
                     .into(),
+                "with -auto-join or -initial-cluster-state existing, adding it again is enough"
+                    .into(),
             ]);
         }
+    }
+
+    /// Records that the node would ask the leader to admit it.
+    pub(super) fn mark_applying(&mut self) {
+        self.decision = Some(StartDecision::Join);
+        self.reason =
+            "its data directory holds no member, and -auto-join has found a quorum".into();
+    }
+
+    /// Records that `-auto-join` would replace this member.
+    pub(super) fn mark_damaged(&mut self, damage: &Refusal) {
+        self.decision = Some(StartDecision::Wait);
+        self.reason = format!(
+            "{}. Once a quorum runs without it, -auto-join sets its files aside, and replaces it",
+            damage.message
+        );
     }
 
     /// Records that the node would register with a discovery service.

@@ -241,6 +241,21 @@ pub(super) async fn switch<P: Platform>(
             printer.line("Authentication Disabled")
         }
         _ => {
+            if line.flags.is_set("create-root") {
+                let password = match &context.settings.common.user {
+                    Some((name, Some(it))) if name == ROOT && !it.is_empty() => it.clone(),
+                    _ => {
+                        return Err(bad_arguments(
+                            "--create-root needs --user root and a password",
+                        ));
+                    }
+                };
+                let root = UserAddRequest { name: ROOT.into(), password, ..Default::default() };
+                match change(RpcRequest::UserAdd(root)).await {
+                    Err(error) if !error.is(RpcError::UserExists) => return Err(error.into()),
+                    _ => {}
+                }
+            }
             let enable = || change(RpcRequest::AuthEnable(EmptyRequest {}));
             match enable().await {
                 Err(error) if error.is(RpcError::RootWithoutRole) => {

@@ -100,7 +100,7 @@ pub(crate) static COMMANDS: [Command; 20] = [
         "auth",
         "enable and disable authentication",
         &[
-            command("enable", "enable authentication", " ", &[], &[]),
+            command("enable", "enable authentication", " ", &[], &[flags::CREATE_ROOT]),
             command("disable", "disable authentication", " ", &[], &[]),
             command("status", "show whether authentication is enabled", " ", &[], &[]),
         ],
@@ -116,12 +116,13 @@ const LEASE: [Command; 5] = [
     command("keep-alive", "renew a lease until CTRL+C", "<leaseID>", &[Lease], &flags::KEEP_ALIVE),
 ];
 
-const MEMBER: [Command; 5] = [
+const MEMBER: [Command; 6] = [
     command("list", "list all members", " ", &[], &[flags::CONSISTENCY]),
     command("add", "add a member", "<name>", &[Text], &[flags::PEER_URLS, flags::LEARNER]),
     command("promote", "promote a learner to a voter", "<memberID>", &[Member], &[]),
     command("update", "change a member's peer URLs", "<memberID>", &[Member], &[flags::PEER_URLS]),
-    command("remove", "remove a member", "<memberID>", &[Member], &[]),
+    command("remove", "remove a member", "<memberID or name>", &[Member], &[]),
+    command("sync", "add or remove members, to leave exactly these", "<peerURL>...", &[Text], &[]),
 ];
 
 const ENDPOINT: [Command; 3] = [

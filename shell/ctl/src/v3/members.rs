@@ -1,9 +1,10 @@
 //! `member`, `move-leader` and `downgrade`: changes of the cluster as a whole.
 
 use quorate_core::api::v3::RpcRequest;
+use quorate_core::base::url::Url;
 use quorate_core::proto::ResponseHeader;
 use quorate_core::proto::cluster::{
-    MemberAddRequest, MemberAddResponse, MemberListRequest, MemberPromoteRequest,
+    Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberPromoteRequest,
     MemberRemoveRequest, MemberUpdateRequest, MembersResponse,
 };
 use quorate_core::proto::maintenance::{
@@ -34,10 +35,11 @@ pub(super) async fn run<P: Platform>(
     if command == "add" {
         return add(context).await;
     }
+    if command == "sync" {
+        return sync(context).await;
+    }
     let [id] = line.texts("member ID is not provided")?;
-    let id = go::parse_hex_u64(&id).map_err(|cause| {
-        bad_arguments(format!("bad member ID arg ({cause}), expecting ID in Hex"))
-    })?;
+    let id = find_member(context, &id).await?;
     let (request, change) = match command {
         "remove" => (RpcRequest::MemberRemove(MemberRemoveRequest { id }), "removed from"),
         "promote" => (RpcRequest::MemberPromote(MemberPromoteRequest { id }), "promoted in"),
@@ -49,6 +51,79 @@ pub(super) async fn run<P: Platform>(
     let response: MembersResponse = client.call(request).await?;
     let summary = summary(id, change, response.header);
     printer.print(&Report::MemberChange { response: &response, summary })
+}
+
+async fn list<P: Platform>(
+    context: &Context<'_, P>,
+    linearizable: bool,
+) -> Result<Vec<Member>, CliError> {
+    let request = RpcRequest::MemberList(MemberListRequest { linearizable });
+    Ok(context.client.call::<MembersResponse>(request).await?.members)
+}
+
+/// Resolves an ID or a name. A name such as `db1` is also a number, so a listed ID wins.
+async fn find_member<P: Platform>(context: &Context<'_, P>, text: &str) -> Result<u64, CliError> {
+    let id = go::parse_hex_u64(text);
+    // A full ID needs no list.
+    let members =
+        if id.is_ok() && text.len() > 12 { Vec::new() } else { list(context, false).await? };
+    let named = members.iter().filter(|member| member.name == text && !text.is_empty());
+    match (id, &named.collect::<Vec<_>>()[..]) {
+        (Ok(id), named) if named.is_empty() || members.iter().any(|it| it.id == id) => Ok(id),
+        (Err(cause), []) => {
+            Err(bad_arguments(format!("bad member ID arg ({cause}), expecting ID in Hex"))
+                .hint("no member has this name either; 'member list' shows names and IDs"))
+        }
+        (_, [member]) => Ok(member.id),
+        _ => Err(bad_arguments(format!("several members have the name {text}"))
+            .hint("give an ID from 'member list'")),
+    }
+}
+
+/// Grows or shrinks the cluster to the members with the given peer URLs. It can be repeated.
+async fn sync<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
+    let Context { line, client, printer, .. } = context;
+    let mut wanted = Vec::new();
+    for argument in &line.arguments {
+        wanted
+            .push(Url::parse(&args::text(argument)?).map_err(|it| bad_arguments(it.to_string()))?);
+    }
+    if wanted.is_empty() {
+        return Err(bad_arguments("member peer urls not provided"));
+    }
+    let has_url = |member: &Member, url: &Url| {
+        let mut urls = member.peer_ur_ls.iter().filter_map(|it| Url::parse(it).ok());
+        urls.any(|it| it.canonical() == url.canonical())
+    };
+    let members = list(context, true).await?;
+    let extra: Vec<_> =
+        members.iter().filter(|it| !wanted.iter().any(|url| has_url(it, url))).collect();
+    wanted.retain(|url| !members.iter().any(|member| has_url(member, url)));
+    // A misspelt URL must not remove its member.
+    if let (Some(url), Some(member)) = (wanted.first(), extra.first()) {
+        return Err(bad_arguments(format!(
+            "this would both add {url} and remove member {:x}",
+            member.id
+        ))
+        .hint("nothing was changed; compare the URLs with 'member list'"));
+    }
+    for url in wanted {
+        let request = MemberAddRequest { peer_ur_ls: vec![url.as_str().into()], is_learner: false };
+        let added: MemberAddResponse = client.call(RpcRequest::MemberAdd(request)).await?;
+        printer.line(summary(added.member.map_or(0, |it| it.id), "added to", added.header))?;
+    }
+    // The cluster may refuse to remove a healthy member before a dead one.
+    let mut result = Ok(());
+    for &Member { id, .. } in extra {
+        match client
+            .call::<MembersResponse>(RpcRequest::MemberRemove(MemberRemoveRequest { id }))
+            .await
+        {
+            Ok(response) => printer.line(summary(id, "removed from", response.header))?,
+            Err(error) => result = Err(error.into()),
+        }
+    }
+    result
 }
 
 fn summary(id: u64, change: &str, header: Option<ResponseHeader>) -> String {

@@ -250,11 +250,7 @@ static DISCOVERY_FLAGS: [Flag; 5] = [
 
 /// The member flags that `quorate join` rejects, mostly because it learns the bootstrap settings
 /// from the cluster.
-const JOIN_EXCLUDED_FLAGS: [&str; 17] = [
-    "initial-cluster",
-    "initial-cluster-state",
-    "initial-cluster-token",
-    "initial-cluster-form",
+const JOIN_EXCLUDED_FLAGS: [&str; 13] = [
     "discovery",
     "discovery-srv",
     "discovery-srv-name",
@@ -347,8 +343,8 @@ impl Subcommand {
     pub(super) fn to_clap(&self, includes: impl Fn(&Flag) -> bool) -> Command {
         let command = base(self.name).about(self.about);
         let command = command.args(self.flags().filter(|flag| includes(flag)).map(arg));
-        if self.name == GATEWAY.name {
-            return command.override_usage("quorate gateway start [OPTIONS]");
+        if [GATEWAY.name, GRPC_PROXY.name].contains(&self.name) {
+            return command.override_usage(format!("quorate {} start [OPTIONS]", self.name));
         }
         if self.name == REPLAY.name {
             return command.override_usage("quorate replay DIR... [OPTIONS]");
@@ -430,6 +426,13 @@ pub(super) static GATEWAY: Subcommand = Subcommand {
     },
 };
 
+pub(super) static GRPC_PROXY: Subcommand = Subcommand {
+    name: "grpc-proxy",
+    about: "Forward requests to these members, with the flags of 'etcd grpc-proxy start'.",
+    own_flags: &quorate_core::config::grpc_proxy::FLAGS,
+    accepts: |name| quorate_core::config::grpc_proxy::MEMBER_FLAGS.contains(&name),
+};
+
 pub(super) static EXPLAIN: Subcommand = Subcommand {
     name: "explain",
     about: "Say what a member with these flags would do if it was started now, and why. Takes the \
@@ -458,7 +461,7 @@ pub(super) static JOIN: Subcommand = Subcommand {
 };
 
 /// All subcommands with flags, in the order of the help.
-static SUBCOMMANDS: [&Subcommand; 12] = [
+static SUBCOMMANDS: [&Subcommand; 13] = [
     &DEV,
     &IMPORT,
     &BACKUP,
@@ -468,6 +471,7 @@ static SUBCOMMANDS: [&Subcommand; 12] = [
     &RESET_ROOT,
     &DISCOVERY,
     &GATEWAY,
+    &GRPC_PROXY,
     &EXPLAIN,
     &REPLAY,
     &JOIN,

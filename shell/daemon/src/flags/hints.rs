@@ -5,10 +5,6 @@ use quorate_core::config::closest;
 
 use super::command;
 
-const GRPC_PROXY_HINT: &str = "quorate has no 'grpc-proxy': 'quorate gateway start -endpoints \
-    HOST:PORT' relays connections to a cluster, and 'quorate -proxy on' forwards requests, also \
-    gRPC. Neither has a cache or a namespace";
-
 /// Commands of `quorate ctl`, most of which are those of `etcdctl`.
 const CTL_COMMANDS: [&str; 31] = [
     "alarm",
@@ -65,9 +61,7 @@ pub(super) fn is_help_flag(arg: &str) -> bool {
 /// Adds a hint about the intended command, if the first word is neither a flag nor a command.
 pub(super) fn add_command_hint(mut refusal: Refusal, args: &[String]) -> Refusal {
     let Some(word) = args.first().filter(|word| !word.starts_with('-')) else { return refusal };
-    let hint = if word == "grpc-proxy" {
-        GRPC_PROXY_HINT.to_owned()
-    } else if word == "snapshot" {
+    let hint = if word == "snapshot" {
         BACKUP_HINT.to_owned()
     } else if CTL_COMMANDS.contains(&word.as_str()) {
         format!("'{word}' is a command of the client: quorate ctl {word}")

@@ -303,7 +303,6 @@ fn typos_and_etcd_commands_get_a_hint() {
         (&["--data_dir=x"], "did you mean -data-dir?"),
         (&["discvery"], "did you mean 'quorate discovery'?"),
         (&["reset-rot"], "did you mean 'quorate reset-root'?"),
-        (&["grpc-proxy", "start"], "'quorate gateway start"),
         (&["gateway", "-endpoints=a:1"], "quorate gateway start"),
         (&["member", "list"], "quorate ctl member"),
         (&["snapshot", "save", "x"], "quorate backup -endpoints"),
@@ -362,7 +361,7 @@ fn variables_tolerate_export_bom_quotes_and_spaces() {
 fn config_file_overrides_flags_and_variables() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("etcd.yml").display().to_string();
-    fs::write(&path, "name: of-file\ninitial-cluster-state: existing\n").unwrap();
+    fs::write(&path, "name: of-file\nforce-new-cluster: true\n").unwrap();
     let environment = [("ETCD_CONFIG_FILE", path.as_str()), ("ETCD_DATA_DIR", "x")];
     for parsed in [
         parse_with(&["-config-file", &path, "-data-dir=x"], &[]).unwrap(),
@@ -379,7 +378,7 @@ fn config_file_overrides_flags_and_variables() {
     }
     let join = parse_with(&["join", "-endpoints=http://h:1"], &environment).unwrap();
     assert_eq!(
-        (join.settings.text("name"), join.settings.text("initial-cluster-state")),
+        (join.settings.text("name"), join.settings.text("force-new-cluster")),
         (Some("of-file"), None)
     );
     let refusal = parse_args(&["-config-file", "/no/such/file"]).unwrap_err();

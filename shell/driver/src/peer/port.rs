@@ -13,6 +13,7 @@ use quorate_core::interface::{self, Input, View};
 use quorate_core::peer::headers::{
     LocalMember, PIPELINE_PATH, SNAPSHOT_PATH, STREAM_PREFIX, sender_intro, sender_peer_urls,
 };
+use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::peer::leases::RENEWAL_BATCH_PATH;
 use quorate_core::peer::members::PROMOTE_PREFIX;
 use quorate_core::peer::transfer::FILE_PREFIX;
@@ -58,6 +59,7 @@ impl<P: Platform> Service for PeerPort<P> {
                 return self.handle_stream(head, body, caller).await;
             }
             api::peer::HASH_PATH => Box::pin(self.handle_hash(head, body)).await,
+            JOIN_PATH => Box::pin(self.handle_join(head, caller)).await,
             RENEWAL_BATCH_PATH => Box::pin(self.handle_renewals(head, body)).await,
             path if is_lease_path(path) => Box::pin(self.handle_lease(head, body)).await,
             path if path.starts_with(PROMOTE_PREFIX) => {
@@ -80,6 +82,17 @@ impl<P: Platform> PeerPort<P> {
         }
         let response = node.request(None, interface::Request::Confirm).await;
         Some(api::peer::quorum_check_reply(&*published.view()?, &response))
+    }
+
+    /// Admits a process with `-auto-join`.
+    async fn handle_join(&self, head: &RequestHead, caller: &ConnectInfo) -> Result<Reply, Reply> {
+        let Shared { published, node, join_policy, .. } = &self.context.shared;
+        let view = || published.view().ok_or_else(not_found);
+        let mut step = join_policy.begin(head, caller.certificate.as_ref(), &*view()?)?;
+        loop {
+            let response = node.request(None, step.request).await;
+            step = step.admission.resume(&response, &*view()?)?;
+        }
     }
 
     /// Serves a chunk of a checkpoint to the follower that it was offered to.

@@ -66,6 +66,20 @@ impl ResolvedRecords {
         self.complete(&rows, row.to_string())
     }
 
+    /// The URLs of the member that advertises `urls`, and those of all records. `None` while a name
+    /// that does not resolve may hide this member's record.
+    pub(super) fn partial_list(&self, urls: &[Url]) -> Option<(Vec<Url>, Vec<Url>)> {
+        let rows = || self.targets.iter().map(|(host, port)| self.row(host, *port, urls));
+        let url =
+            |row: RecordRow<'_>| Url::parse(&format!("{}://{row}", self.scheme.as_str())).ok();
+        let own = match rows().find(|row| !row.local_urls.is_empty()) {
+            Some(row) => Vec::from([url(row)?]),
+            None if self.hosts.values().all(Result::is_ok) => urls.to_vec(),
+            None => return None,
+        };
+        Some((own, rows().filter_map(url).collect()))
+    }
+
     fn complete(&self, rows: &[RecordRow<'_>], local_name: String) -> RecordMatch {
         let pairs: Vec<String> = rows
             .iter()

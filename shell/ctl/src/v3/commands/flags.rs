@@ -57,6 +57,11 @@ pub(super) const CLUSTER: Flag =
 pub(super) const PEER_URLS: Flag =
     flag(&["peer-urls"], Text(""), "the member's peer URLs, separated by commas");
 pub(super) const LEARNER: Flag = flag(&["learner"], Switch, "add it as a learner, without a vote");
+pub(super) const CREATE_ROOT: Flag = flag(
+    &["create-root"],
+    Switch,
+    "first add the user root if it is missing, with the password of --user",
+);
 pub(super) const ASK_PASSWORD: Flag = flag(
     &["interactive"],
     Switch,

@@ -1,0 +1,219 @@
+//! Admits a process with `-auto-join` as a learner, in place of any member that it was before.
+//!
+//! The driver calls [`JoinPolicy::begin`], and follows each [`JoinStep`] until it has a reply.
+//!
+//! Only the leader admits, because it alone knows whether the old member still runs at an address
+//! that its URL no longer leads to. Every admission creates a new member ID, and only its sender is
+//! told to use it. So two processes with the same flags never share an ID.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use crate::base::http::{Method, Reply, RequestHead, reply};
+use crate::base::member::Member;
+use crate::base::tls::Certificate;
+use crate::config::{Config, PeerLinkConfig};
+use crate::interface::progress::Progress;
+use crate::interface::{MembersRequest, Request, Response, View};
+use crate::peer::join::{JoinRequest, STATUS_OWN_REQUEST, process_id};
+use crate::peer::members::CONFIRMED_BY_QUORUM;
+use crate::state::cluster::learner::needs_manual_promotion;
+
+const NO_LEADER: &str = "it has data, but no leader. Start the other members that have data. If a \
+    majority has lost its data for good, restart the member with the newest data once with \
+    -force-new-cluster, which gives up the writes that it lacks";
+
+/// The settings that decide which processes a member admits. By default, it admits none.
+#[derive(Clone, Debug, Default)]
+pub struct JoinPolicy {
+    token: Option<String>,
+    process: String,
+    requires_certificate: bool,
+    checks_certificate_hosts: bool,
+}
+
+/// The next action for a request to [`JOIN_PATH`](crate::peer::join::JOIN_PATH).
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct JoinStep {
+    /// The request for the node.
+    pub request: Request,
+    /// Handles the node's response.
+    pub admission: JoinAdmission,
+}
+
+/// An authorized request that waits for the node.
+#[derive(Debug)]
+pub struct JoinAdmission {
+    request: JoinRequest,
+    is_dry_run: bool,
+    /// Whether the replaced member was a learner that only a client may promote.
+    stays_learner: bool,
+}
+
+impl JoinPolicy {
+    /// The policy of a member with this configuration.
+    pub fn of(config: &Config) -> Self {
+        Self {
+            token: config.auto_join_token(),
+            process: process_id(&config.entropy),
+            requires_certificate: config.security.client.demand || config.security.peer.demand,
+            checks_certificate_hosts: PeerLinkConfig::of(config).checks_certificate_hosts,
+        }
+    }
+
+    /// Authorizes a request. `certificate` is the caller's, if the handshake has verified one.
+    ///
+    /// # Errors
+    /// The reply, if the node need not be asked.
+    pub fn begin(
+        &self,
+        head: &RequestHead,
+        certificate: Option<&Certificate>,
+        view: &View,
+    ) -> Result<JoinStep, Reply> {
+        let error = |status, message: &str| reply::text_error(status, format!("{message}\n"));
+        if !matches!(head.method, Method::Get | Method::Post) {
+            return Err(reply::method_not_allowed(&[Method::Get, Method::Post]));
+        }
+        let request = self.token.as_ref().map(|token| JoinRequest::decode(&head.query, token));
+        let request = match request {
+            Some(Some(request)) if request.process == self.process => {
+                return Err(error(STATUS_OWN_REQUEST, "this URL leads to the sender"));
+            }
+            _ if !view.formed => return Err(error(503, "it is starting, or has no data")),
+            None => {
+                return Err(error(403, "it runs without -auto-join: restart it with that flag"));
+            }
+            Some(None) => return Err(error(403, "it has another -initial-cluster-token")),
+            Some(Some(request)) => request,
+        };
+        match certificate {
+            None if self.requires_certificate || view.auth.enabled || view.users.enabled() => {
+                return Err(error(
+                    403,
+                    "with auth or client certificates, -auto-join needs a peer certificate: set \
+                     -peer-client-cert-auth on all members, or use 'quorate join'",
+                ));
+            }
+            Some(certificate)
+                if self.checks_certificate_hosts
+                    && !request.urls.iter().all(|url| certificate.is_valid_for(url)) =>
+            {
+                return Err(error(
+                    403,
+                    "the peer certificate is not valid for the advertised URLs",
+                ));
+            }
+            _ => {}
+        }
+        let cause = match view.leader {
+            None => NO_LEADER,
+            // Until then, the view may not show that auth is on.
+            _ if !view.ready => "it is catching up",
+            _ if view.migration().is_some() => "it is migrating from etcd: use 'quorate join'",
+            _ => {
+                let is_dry_run = head.method == Method::Get;
+                let admission = JoinAdmission { request, is_dry_run, stays_learner: false };
+                return Ok(JoinStep { request: Request::Progress, admission });
+            }
+        };
+        Err(members_reply(view, cause))
+    }
+}
+
+impl JoinAdmission {
+    /// Continues with the node's response. `view` must be read after the node has responded.
+    ///
+    /// # Errors
+    /// The final reply, also after a success.
+    pub fn resume(mut self, response: &Response, view: &View) -> Result<JoinStep, Reply> {
+        let reply = |status: &str| members_reply(view, status);
+        let request = match response {
+            Response::Progress(None) => return Err(reply("it is not the leader")),
+            Response::Progress(Some(progress)) => {
+                match self.find_predecessor(progress, view).map_err(|cause| reply(&cause))? {
+                    _ if self.is_dry_run => Request::Confirm,
+                    None => self.addition(view)?,
+                    Some(old) if Some(old.id) == self.request.replaces => {
+                        self.stays_learner = needs_manual_promotion(&view.store, old.id);
+                        Request::Members(MembersRequest::Remove { id: old.id })
+                    }
+                    Some(_) => return Err(reply("the members have changed")),
+                }
+            }
+            Response::Members(Ok(None)) => self.addition(view)?,
+            Response::Members(Ok(Some(added))) if view.cluster.members.contains_key(&added.id) => {
+                return Err(reply(CONFIRMED_BY_QUORUM));
+            }
+            Response::Members(Ok(Some(_))) => return Err(reply("the members have changed")),
+            Response::Members(Err(failure)) => return Err(reply(&failure.to_string())),
+            _ => return Err(super::quorum_check_reply(view, response)),
+        };
+        Ok(JoinStep { request, admission: self })
+    }
+
+    /// Returns the member that the sender replaces, if any, or why the sender must wait. Causes go
+    /// into a header, so they name members by their IDs.
+    fn find_predecessor<'a>(
+        &self,
+        progress: &Progress,
+        view: &'a View,
+    ) -> Result<Option<&'a Member>, String> {
+        let request = &self.request;
+        if request.urls.iter().any(|url| url.is_unspecified()) {
+            return Err("peers cannot reach a wildcard address: correct \
+                        -initial-advertise-peer-urls"
+                .into());
+        }
+        let is_related = |it: &&Member| it.name == request.name || request.shares_url_with(it);
+        let related: Vec<&Member> = view.cluster.iter().filter(is_related).collect();
+        let is_same = |member: &Member| {
+            // A member has a provisional name, or none, until it publishes its client URLs.
+            (member.name == request.name || member.client_urls.is_empty())
+                && member.peer_urls.len() == request.urls.len()
+                && member.peer_urls.iter().all(|url| request.has_url(url))
+        };
+        if let Some(other) = related.iter().find(|member| !is_same(member)) {
+            return Err(format!(
+                "member {} has this name or these peer URLs, but not both: correct -name or \
+                 -initial-advertise-peer-urls, or remove that member",
+                other.id
+            ));
+        }
+        let Some(&old) = related.first() else { return Ok(None) };
+        let is_running = |member: &Member| {
+            let mut all = progress.members.iter();
+            all.any(|it| it.id == member.id && it.followed.as_ref().is_some_and(|it| it.heard))
+        };
+        if is_running(old) {
+            return Err(format!("member {} has this name, and still responds", old.id));
+        }
+        let is_catching_up = |member: &&Member| {
+            member.learner && is_running(member) && !needs_manual_promotion(&view.store, member.id)
+        };
+        match view.cluster.iter().find(is_catching_up) {
+            Some(other) if !old.learner => Err(format!("member {} must catch up first", other.id)),
+            _ => Ok(Some(old)),
+        }
+    }
+
+    fn addition(&self, view: &View) -> Result<Request, Reply> {
+        // A mixed cluster would add a voter.
+        if !view.mode().is_pure() {
+            return Err(members_reply(view, "not all members are known to run Quorate"));
+        }
+        let peer_urls = self.request.urls.clone();
+        Ok(Request::Members(match self.stays_learner {
+            true => MembersRequest::AddLearner { peer_urls },
+            false => MembersRequest::Add { peer_urls },
+        }))
+    }
+}
+
+fn members_reply(view: &View, status: &str) -> Reply {
+    let mut reply = super::members(view);
+    reply.headers.push(("X-Quorate-Confirmed", status.into()));
+    reply
+}

@@ -1,0 +1,215 @@
+//! Tests `-auto-join`, and the return of a member that was removed and added again.
+
+use std::fs;
+use std::process::{Command, Output};
+
+use serde_json::json;
+
+use crate::support::binary;
+use crate::support::certificates::TestCa;
+use crate::support::cluster::{Cluster, clean_command, dir_contents};
+use crate::support::dns::MockDnsServer;
+use crate::support::membership::{add, id_of, join, list_members, remove};
+use crate::support::refusal::{run, run_explain};
+use crate::support::wait::wait_until;
+
+/// Starts three founders with one key. A fourth member is left to the test.
+fn form(cluster: Cluster) -> Cluster {
+    let mut cluster = cluster.with_initial(&[0, 1, 2]).with_flags(&["-auto-join"]);
+    (0..3).for_each(|member| cluster.start(member));
+    cluster.await_ready();
+    cluster.put(0, "/key", "kept");
+    cluster
+}
+
+fn command(cluster: &Cluster, member: usize, flags: &[&str]) -> Command {
+    let mut command = cluster.command(member);
+    command.args(["-initial-cluster", &cluster.initial_cluster()]).args(flags);
+    command
+}
+
+fn wipe(cluster: &mut Cluster, member: usize) {
+    cluster.kill(member);
+    fs::remove_dir_all(cluster.data_dir(member)).expect("the directory is removed");
+}
+
+fn await_voter(cluster: &mut Cluster, member: usize) {
+    cluster.await_member(member);
+    wait_until("the member votes", || {
+        cluster.metric(member, "etcd_server_is_learner") == Some(0.0)
+    });
+    assert_eq!(cluster.get_quorum(member, "/key").at("/node/value"), "kept");
+}
+
+fn await_removal(cluster: &mut Cluster, member: usize) {
+    assert!(cluster.process(member).wait().success());
+    assert_eq!(cluster.process(member).log().matches("permanently removed").count(), 1);
+    cluster.mark_exited(member);
+}
+
+fn member_command(cluster: &Cluster, args: &[&str]) -> Output {
+    let mut command = clean_command(binary());
+    command.args(["ctl", "-3", "--command-timeout=60s", "--endpoints", &cluster.url(0, "")]);
+    command.arg("member").args(args).output().expect("the client runs")
+}
+
+#[test]
+fn one_command_line_forms_grows_and_heals() {
+    let mut cluster = form(Cluster::new(4));
+    wait_until("explain predicts the join", || {
+        run_explain(&command(&cluster, 3, &[])).is_some_and(|it| it["decision"] == "join")
+    });
+    assert_eq!(list_members(&cluster, 0).len(), 3);
+    cluster.start(3);
+    await_voter(&mut cluster, 3);
+
+    let old = id_of(&cluster, 0, 0);
+    wipe(&mut cluster, 0);
+    cluster.start(0);
+    await_voter(&mut cluster, 0);
+    assert_ne!(id_of(&cluster, 0, 0), old);
+    assert_eq!(list_members(&cluster, 0).len(), 4);
+}
+
+#[test]
+fn damaged_member_is_replaced_and_keeps_one_copy() {
+    let mut cluster = form(Cluster::new(4));
+    let wal_dir = cluster.dir().join("wal");
+    let flag = format!("-wal-dir={}", wal_dir.display());
+    cluster.start_with(3, command(&cluster, 3, &[&flag]));
+    await_voter(&mut cluster, 3);
+    for garbage in ["first", "second"] {
+        cluster.kill(3);
+        fs::write(cluster.member_file(3, "identity"), garbage).unwrap();
+        let explanation = run_explain(&command(&cluster, 3, &[&flag])).unwrap();
+        assert!(explanation["reason"].to_string().contains("aside"), "{explanation}");
+        cluster.start_with(3, command(&cluster, 3, &[&flag]));
+        await_voter(&mut cluster, 3);
+        let copy = cluster.data_dir(3).join("set-aside/identity");
+        assert_eq!(fs::read_to_string(copy).unwrap(), garbage);
+        let files = wal_dir.read_dir().unwrap().map(|file| file.unwrap().path());
+        assert_eq!(
+            files.filter(|it| it.extension().is_some_and(|it| it == "set-aside")).count(),
+            1
+        );
+    }
+    cluster.kill(3);
+    cluster.start_with(3, command(&cluster, 3, &[&flag]));
+    await_voter(&mut cluster, 3);
+    assert!(!cluster.process(3).log().contains("set-aside"));
+}
+
+#[test]
+fn member_that_is_removed_by_name_stays_out_until_it_is_added() {
+    let mut cluster = form(Cluster::new(4));
+    wait_until("the member is removed", || {
+        member_command(&cluster, &["remove", "infra2"]);
+        list_members(&cluster, 0).len() == 2
+    });
+    await_removal(&mut cluster, 2);
+    cluster.start(2);
+    await_removal(&mut cluster, 2);
+    assert!(dir_contents(&cluster.data_dir(2).join("set-aside")).is_empty());
+
+    let [a, b, c, stranger] = [0, 1, 2, 3].map(|member| cluster.peer_url(member));
+    assert!(!member_command(&cluster, &["sync", &stranger]).status.success());
+    assert!(!member_command(&cluster, &["sync", &a, "infra1"]).status.success());
+    assert!(!member_command(&cluster, &["sync", &a, &stranger]).status.success());
+    assert_eq!(list_members(&cluster, 0).len(), 2);
+    wait_until("it is added", || member_command(&cluster, &["sync", &a, &b, &c]).status.success());
+    cluster.start(2);
+    await_voter(&mut cluster, 2);
+}
+
+#[test]
+fn member_that_was_added_again_returns_with_state_existing() {
+    let mut cluster = Cluster::started(3);
+    cluster.put(0, "/key", "kept");
+    cluster.terminate(2);
+    remove(&cluster, 0, &id_of(&cluster, 0, 2));
+    join(&mut cluster, 2, &[0, 1, 2]);
+    await_removal(&mut cluster, 2);
+    let id = add(&cluster, 0, 2);
+    join(&mut cluster, 2, &[0, 1, 2]);
+    await_voter(&mut cluster, 2);
+    assert_eq!(id_of(&cluster, 2, 2), id);
+    assert!(cluster.data_dir(2).join("set-aside/identity").exists());
+}
+
+#[test]
+fn empty_majority_waits_and_names_the_remedy() {
+    let mut cluster = form(Cluster::new(3));
+    [1, 2].into_iter().for_each(|member| wipe(&mut cluster, member));
+    cluster.start_all();
+    cluster.await_log(1, "-force-new-cluster");
+    cluster.kill(0);
+    cluster.start_with(0, command(&cluster, 0, &["-force-new-cluster"]));
+    (0..3).for_each(|member| await_voter(&mut cluster, member));
+}
+
+#[test]
+fn wrong_token_name_or_certificate_neither_joins_nor_replaces() {
+    let ca = TestCa::new("cluster");
+    let mut cluster = form(Cluster::new(4).with_tls_by(&ca, "infra"));
+    ca.issue(&["elsewhere.test"]).write(cluster.dir(), "other");
+    let [cert, key] = [("cert", "pem"), ("key", "key")].map(|(flag, ext)| {
+        format!("-peer-client-{flag}-file={}/other.{ext}", cluster.dir().display())
+    });
+    let before = list_members(&cluster, 0);
+    wipe(&mut cluster, 2);
+    for (flags, cause) in [
+        (&["-initial-cluster-token=other"][..], "another -initial-cluster-token"),
+        (&[&cert, &key], "not valid for the advertised URLs"),
+    ] {
+        for member in [2, 3] {
+            cluster.start_with(member, command(&cluster, member, flags));
+        }
+        for member in [2, 3] {
+            cluster.await_log(member, cause);
+            cluster.kill(member);
+        }
+    }
+    cluster.start_with(2, command(&cluster, 2, &["-name=other"]));
+    cluster.await_log(2, "but not both");
+    cluster.kill(2);
+    assert_eq!(list_members(&cluster, 0), before);
+    cluster.start(2);
+    await_voter(&mut cluster, 2);
+}
+
+#[test]
+fn running_member_needs_the_flag_and_with_auth_a_peer_certificate() {
+    let mut cluster = Cluster::new(2).with_initial(&[0]);
+    cluster.start(0);
+    cluster.await_ready();
+    let root = json!({"name": "root", "password": "root", "user": "root", "role": "root"});
+    for path in ["user/add", "role/add", "user/grant", "enable"] {
+        cluster.post_v3(0, &format!("auth/{path}"), &root).ok();
+    }
+    cluster.start_with(1, command(&cluster, 1, &["-auto-join"]));
+    cluster.await_log(1, "runs without -auto-join");
+    cluster.kill(0);
+    cluster.start_with(0, command(&cluster, 0, &["-auto-join"]));
+    cluster.await_log(1, "needs a peer certificate");
+    assert_eq!(list_members(&cluster, 0).len(), 1);
+}
+
+#[test]
+fn member_without_a_srv_record_joins() {
+    let (dns, mut cluster) = (MockDnsServer::start(), Cluster::new(2));
+    dns.set_srv("_etcd-server._tcp.example.test", &[("infra0.example.test", 2380)]);
+    dns.set_host("infra0.example.test", &[cluster.host()]);
+    let flags =
+        ["-auto-join", "-discovery-srv=example.test", "-discovery-srv-resolver", &dns.address()];
+    (0..2).for_each(|member| cluster.start_with_args(member, &flags));
+    cluster.put(0, "/key", "kept");
+    await_voter(&mut cluster, 1);
+}
+
+#[test]
+fn forming_by_majority_is_refused() {
+    run(command(&Cluster::new(2), 0, &["-auto-join", "-initial-cluster-form=majority"])).assert_refused(
+        1,
+        "error verifying flags, -auto-join cannot be combined with -initial-cluster-form majority",
+    );
+}
