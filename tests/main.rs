@@ -87,6 +87,7 @@ mod network {
 
 /// Packages, installers, logs, metrics and status.
 mod operations {
+    mod containers;
     mod health;
     mod installers;
     mod kubeadm;

@@ -30,6 +30,7 @@ pub(crate) mod link;
 pub(crate) mod membership;
 pub(crate) mod mixed;
 pub(crate) mod partition;
+pub(crate) mod podman;
 pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod proxy;
