@@ -36,7 +36,11 @@ impl Orchestrator {
     fn run(seed: u64) -> BTreeSet<&'static str> {
         let mut run = Self { world: World::new(seed), pods: Vec::new(), retained: BTreeMap::new() };
         run.create_pods();
-        let victims = run.minority();
+        let mut victims = run.minority();
+        if run.world.founders == Founders::FirstThree {
+            // At first, only the founders vote.
+            victims.truncate(1);
+        }
         run.disturb(&victims);
         for _ in 0..ROUNDS {
             run.await_full_strength();
@@ -252,7 +256,7 @@ impl Orchestrator {
 fn run_swarm(seeds: Range<u64>) -> BTreeMap<&'static str, u64> {
     let (mut counts, mut failed) = (BTreeMap::new(), Vec::new());
     for seed in seeds {
-        match catch_unwind(|| Orchestrator::run(seed)) {
+        match catch_unwind(|| Orchestrator::run(seed)).inspect_err(|_| eprintln!("seed {seed}")) {
             Ok(seen) => seen.into_iter().for_each(|kind| *counts.entry(kind).or_default() += 1),
             Err(_) => failed.push(seed),
         }
