@@ -46,6 +46,7 @@ mod manual {
 
 /// Adding, promoting and removing members.
 mod membership {
+    mod auto_join;
     mod concurrent;
     pub(crate) mod join;
     mod joining;
@@ -78,6 +79,7 @@ mod network {
     mod client_port;
     mod fd_limits;
     mod gateway;
+    mod grpc_proxy;
     mod listeners;
     mod malformed_requests;
     mod proxy;
@@ -86,6 +88,7 @@ mod network {
 
 /// Packages, installers, logs, metrics and status.
 mod operations {
+    mod containers;
     mod health;
     mod installers;
     mod kubeadm;

@@ -9,6 +9,7 @@ mod console;
 mod ctl;
 mod dev;
 mod discovery;
+mod entrypoint;
 mod exit;
 mod explain;
 mod fd_limit;
@@ -54,6 +55,7 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result<ExitCode, Refusal> {
+    entrypoint::exec_named_binary()?;
     if ctl::is_called_as_etcdctl() {
         return ctl::run(ProgramName::Etcdctl);
     }
@@ -75,6 +77,7 @@ fn run() -> Result<ExitCode, Refusal> {
         Command::ResetRoot => run_command(&cli, reset_root::run),
         Command::Discovery => discovery::run(&cli),
         Command::Gateway => gateway::run(&cli),
+        Command::GrpcProxy => serve::run(cli),
         Command::Explain => Ok(explain::run(cli)),
         Command::Replay(dirs) => replay::run(&cli, dirs),
     }

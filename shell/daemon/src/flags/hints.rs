@@ -6,10 +6,6 @@ use quorate_core::config::closest;
 
 use super::command;
 
-const GRPC_PROXY_HINT: &str = "quorate has no 'grpc-proxy': 'quorate gateway start -endpoints \
-    HOST:PORT' relays connections to a cluster, and 'quorate -proxy on' forwards requests, also \
-    gRPC. Neither has a cache or a namespace";
-
 /// The flags of `etcdctl backup`, which copies an etcd member's files.
 const ETCDCTL_BACKUP_FLAGS: [&str; 5] =
     ["data-dir", "backup-dir", "wal-dir", "backup-wal-dir", "keep-cluster-id"];
@@ -49,7 +45,6 @@ pub(super) fn unknown_command(refusal: Refusal, args: &[String]) -> Refusal {
 fn command_hint(word: &str) -> Option<String> {
     let intended = match word {
         _ if word.starts_with('-') => return None,
-        "grpc-proxy" => return Some(GRPC_PROXY_HINT.to_owned()),
         "set" => "put",
         "rm" | "delete" => "del",
         "ls" | "list" => "get --prefix --keys-only PREFIX",
