@@ -26,6 +26,8 @@ pub(crate) struct KeyspaceModel {
     /// The versions of each key. A tombstone has version 0.
     versions: BTreeMap<Bytes, Vec<KeyValue>>,
     now: Moment,
+    /// Whether the deletions of the compacted revision may have lost their `prev_kv`.
+    pub(crate) may_purge: bool,
 }
 
 /// A state of the model. It stays readable after later writes.
@@ -61,7 +63,7 @@ pub(crate) fn revision_of(event: &Event) -> i64 {
 impl KeyspaceModel {
     pub(crate) fn new() -> Self {
         let now = Moment { revision: 1, compacted: -1, leases: Arc::default() };
-        Self { events: Vec::new(), versions: BTreeMap::new(), now }
+        Self { events: Vec::new(), versions: BTreeMap::new(), now, may_purge: false }
     }
 
     pub(crate) const fn now(&self) -> &Moment {
@@ -333,6 +335,13 @@ impl KeyspaceModel {
                 RangeRequest { key: all.clone(), range_end: all, revision, ..Default::default() };
             image.range(&all) == self.range(at, &all)
         };
+        let purge = |mut event: Event| {
+            let is_purgeable = |kv: &KeyValue| kv.version == 0 && kv.mod_revision == at.compacted;
+            if self.may_purge && event.kv.as_ref().is_some_and(is_purgeable) {
+                event.prev_kv = None;
+            }
+            event
+        };
         let history = image.changes(at.compacted).map(|change| change.event(true));
         let leases = image.leases().map(|lease| {
             (
@@ -353,7 +362,12 @@ impl KeyspaceModel {
             Some("the current keys")
         } else if !has_same_keys(at.compacted.max(1)) {
             Some("the oldest readable keys")
-        } else if !history.eq(self.events(at.compacted, at.revision).iter().cloned()) {
+        } else if !history.map(purge).eq(self
+            .events(at.compacted, at.revision)
+            .iter()
+            .cloned()
+            .map(purge))
+        {
             Some("the history")
         } else if !leases.eq(at.leases.iter().map(|(id, ttls)| (*id, *ttls))) {
             Some("the leases")

@@ -51,6 +51,7 @@ impl V3Oracles {
         self.admission = admission::Admission::new(options);
         self.compaction = auto_compaction::AutoCompaction::new(options);
         self.changes.may_purge = options.log_bytes + options.mixed_limits > 0;
+        self.model.model.may_purge = self.changes.may_purge;
     }
 
     /// Sets how far monotonic clocks may drift, in parts per million.

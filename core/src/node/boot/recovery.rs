@@ -183,7 +183,7 @@ impl Recovery {
                 }
                 Err(cause) if loader.is_damage(&cause) && self.resets < MAX_RESETS => {
                     let own = self.rebuilt.snapshot.filter(|_| self.rebuilt.adopted.is_none());
-let incomplete = loader.incomplete.or(own);
+                    let incomplete = loader.incomplete.or(own);
                     self.unsaved = core::mem::take(&mut loader.unsaved);
                     // A state that could not be loaded is not adopted again.
                     if self.rebuilt.adopted.is_some() {

@@ -217,7 +217,7 @@ impl Findings {
             )) => {
                 self.decision = Some(StartDecision::Restart);
                 self.reason = format!("its peers would first have to repair it: {cause}");
-}
+            }
             Note::WaitingToJoin { missing } => {
                 self.hints =
                     missing.iter().map(|(peer, cause)| format!("{peer}: {cause}")).collect();
