@@ -61,6 +61,7 @@ mod migration {
     mod import_v3;
     mod kubernetes;
     mod migrate_command;
+    mod mistakes;
     pub(crate) mod restores;
     mod rollback;
     mod rolling;

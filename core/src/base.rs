@@ -4,6 +4,7 @@
 pub use crate::compat::base::*;
 
 pub mod activity;
+pub(crate) mod command_line;
 pub mod corruption;
 pub mod digest;
 pub mod disk;

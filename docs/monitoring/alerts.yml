@@ -125,6 +125,15 @@ groups:
           summary: "No etcd member has confirmed the data of {{ $labels.instance }} of {{ $labels.job }} for a long time."
           description: "Move no further member. Its log says why it cannot compare hashes, and quorate migrate check compares them now."
 
+      - alert: QuorateStoreOutgrowsEtcd
+        expr: etcd_mvcc_db_total_size_in_bytes{job=~".*quorate.*"} / (quorate_migration_etcd_quota_bytes{job=~".*quorate.*"} > 0) > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The store of {{ $labels.instance }} of {{ $labels.job }} is outgrowing etcd's default quota."
+          description: "A returning etcd would raise NOSPACE. Compact the history, or set --quota-backend-bytes on all members."
+
       - alert: QuorateTransferStuck
         # The second half catches a transfer that starts over again and again.
         expr: (quorate_transfer_pending{job=~".*quorate.*"} == 1 and changes(quorate_transfer_received_bytes{job=~".*quorate.*"}[5m]) == 0) or (min_over_time(quorate_transfer_pending{job=~".*quorate.*"}[1h]) == 1 and quorate_transfer_pending{job=~".*quorate.*"} offset 1h == 1)

@@ -386,7 +386,8 @@ fn default_data_dir_is_refused_next_to_etcd_data() {
         "-data-dir is not set: the default infra0.quorate is empty, but there is etcd data in \
          infra0.etcd",
     );
-    assert!(exit.hints()[0].contains("-data-dir infra0.quorate"), "{exit:?}");
+    assert!(exit.hints()[0].ends_with("-migrate-from-etcd -data-dir infra0.etcd"), "{exit:?}");
+    assert!(exit.hints()[2].contains("-data-dir infra0.quorate"), "{exit:?}");
     assert!(dir_contents(&cwd) == before, "a refused start changed the files");
     let _chosen = start(Some(Path::new("infra0.quorate")));
     crate::support::wait::wait_until("the member responds", || {

@@ -149,6 +149,19 @@ tests:
         eval_time: 8h
         exp_samples:
           - {labels: '{alertname="QuorateMigrationUnconfirmed", pod="a"}', value: 1}
+  # Both stores are large, but only a keeps the way back open.
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="quorate", instance="a", pod="a"}', values: 70x20 90x20}
+      - {series: 'quorate_migration_etcd_quota_bytes{job="quorate", instance="a", pod="a"}', values: 100x40}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="quorate", instance="b", pod="b"}', values: 90x40}
+      - {series: 'quorate_migration_etcd_quota_bytes{job="quorate", instance="b", pod="b"}', values: 0x40}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 20m}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="QuorateStoreOutgrowsEtcd", pod="a"}', value: 1}
   # The transfer to a is slow but finishes. That to b stalls, and that to c keeps starting over.
   - interval: 1m
     input_series:

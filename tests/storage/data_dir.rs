@@ -10,6 +10,7 @@ use crate::support::QUORATE;
 use crate::support::client::TestResponse;
 use crate::support::cluster::{Cluster, clear_etcd_env};
 use crate::support::layout::member_dir;
+use crate::support::refusal::{printed, shell_command};
 use crate::support::sandbox;
 use crate::support::wait::wait_until;
 
@@ -92,8 +93,8 @@ fn wal_dir_can_be_separate_and_moved() {
     move_log(&separate, &default);
     assert_starts_with(&mut cluster, None, "yes");
     let output = start_refused(&mut cluster, 0, Some(&separate), "there is no log in -wal-dir");
-    assert!(output.contains("to move it: mkdir -p"), "{output}");
-    move_log(&default, &separate);
+    let moved = shell_command(printed(&output, "to move it: mkdir -p")).status();
+    assert!(moved.is_ok_and(|status| status.success()), "{output}");
     assert_starts_with(&mut cluster, Some(&separate), "yes");
 
     let copy = Command::new("cp").arg("-a").arg(&separate).arg(&default).status();

@@ -158,13 +158,17 @@ impl MixedCluster {
         self.call(via, "auth/enable", &json!({}));
     }
 
+    /// The command line of a member, for a program of this kind.
+    pub(crate) fn command(&self, slot: usize, kind: Kind) -> Command {
+        let program = if kind == Kind::Etcd { self.etcd.clone() } else { binary() };
+        let mut command = self.cluster.command_for(&program, slot);
+        command.args(&self.members[&slot].flags);
+        command
+    }
+
     /// Starts a member that is not running, without waiting for it.
     pub(crate) fn restart(&mut self, slot: usize) {
-        let member = &self.members[&slot];
-        let program = if member.kind == Kind::Etcd { self.etcd.clone() } else { binary() };
-        let mut command = self.cluster.command_for(&program, slot);
-        command.args(&member.flags);
-        self.cluster.start_with(slot, command);
+        self.cluster.start_with(slot, self.command(slot, self.kind(slot)));
     }
 
     /// Stops etcd unless it is down, and starts Quorate on its directory, without waiting for it.

@@ -29,6 +29,8 @@ pub(crate) fn run(mut command: Command) -> ProcessExit {
     let mut process = Process::start(command, &dir.path().join("output"));
     let status = process.wait().code();
     let exit = ProcessExit { status, output: process.log() };
+    // A dry run assumes that etcd will be stopped.
+    let explanation = explanation.filter(|_| !exit.output.contains("etcd is still running"));
     // A decision to wait predicts nothing, because peers may respond later. A malformed command
     // line has no explanation.
     if let Some(explanation) =
@@ -93,6 +95,21 @@ impl ProcessExit {
     pub(crate) fn hints(&self) -> Vec<&str> {
         self.output.lines().filter_map(|line| line.strip_prefix("  hint: ")).collect()
     }
+}
+
+/// The command or the flags that end the hint with this text.
+pub(crate) fn printed<'a>(output: &'a str, hint: &str) -> &'a str {
+    let line = output.lines().find(|line| line.contains("hint: ") && line.contains(hint));
+    line.and_then(|line| line.rsplit(": ").next()).unwrap_or_else(|| panic!("{hint}: {output}"))
+}
+
+/// A shell that runs a printed command, with the binary under test in its `PATH`.
+pub(crate) fn shell_command(line: &str) -> Command {
+    let path = std::env::var("PATH").unwrap_or_default();
+    let mut command = clean_command("sh");
+    command.env("PATH", format!("{}:{path}", binary().with_file_name("").display()));
+    command.args(["-c", line]);
+    command
 }
 
 /// Whether `path` does not exist.

@@ -31,6 +31,8 @@ pub struct MigrationReport {
     pub members: Vec<KnownMember>,
     /// The last match of the reporting member's hash.
     pub hash_match: Option<ReportedMatch>,
+    /// The quota that etcd would have with the member's settings, if that is etcd's default.
+    pub etcd_quota: Option<u64>,
 }
 
 /// A member, as the reporting member knows it.
@@ -66,7 +68,11 @@ impl MigrationReport {
             revision: last.revision,
             peer: last.member.to_string(),
         });
-        Some(Self { members: status.members.iter().map(describe).collect(), hash_match })
+        Some(Self {
+            members: status.members.iter().map(describe).collect(),
+            hash_match,
+            etcd_quota: status.etcd_quota,
+        })
     }
 
     /// What the member with this ID runs, and its version, according to its peers.

@@ -26,6 +26,9 @@ const SECTIONS: [(&str, &str); 3] = [
     ("socket-options", "socket-"),
 ];
 
+/// The one setting that counts beside a file, so that etcd's file can stay as it is.
+const TAKEOVER_FLAG: &str = "migrate-from-etcd";
+
 /// The keys that etcd spells differently from their flags.
 const OTHER_SPELLINGS: [(&str, &str); 1] =
     [("experimental-snapshot-catch-up-entries", "experimental-snapshot-catchup-entries")];
@@ -83,10 +86,11 @@ impl Settings {
             read_error(path, "it is neither UTF-8 nor UTF-16").hint("save it as UTF-8")
         })?;
         let read = entries(&text).and_then(|entries| ConfigFile::from_entries(&entries));
-        let contents = read.map_err(|error| error.into_refusal(path, &text))?;
+        let mut contents = read.map_err(|error| error.into_refusal(path, &text))?;
         let mut notices = Vec::new();
         let is_setting = |name| flags::find(name).is_some_and(|flag| flag.scope != Scope::Program);
-        let ignored = self.iter().filter(|(name, _)| *name != "config-file" && is_setting(name));
+        let is_used = |name| ["config-file", TAKEOVER_FLAG].contains(&name);
+        let ignored = self.iter().filter(|(name, _)| !is_used(*name) && is_setting(name));
         let ignored: Vec<String> =
             ignored.map(|(name, given)| display_name(name, given.source)).collect();
         if !ignored.is_empty() {
@@ -99,6 +103,9 @@ impl Settings {
         }
         if contents.settings.iter().next().is_none() {
             notices.push(format!("the configuration file {path} sets nothing: the defaults apply"));
+        }
+        if let Some(given) = self.given(TAKEOVER_FLAG) {
+            contents.settings.set(TAKEOVER_FLAG, given.clone());
         }
         Ok((contents.settings, notices))
     }

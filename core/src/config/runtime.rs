@@ -31,6 +31,8 @@ pub(crate) struct RuntimeFlags {
     pub(crate) disk_capacity: Option<u64>,
     /// The quota for a store that is above the default quota when the member starts.
     pub(crate) extended_quota: Option<u64>,
+    /// Whether `-quota-backend-bytes` is unset.
+    pub(crate) has_default_quota: bool,
 }
 
 impl RuntimeFlags {
@@ -44,6 +46,7 @@ impl RuntimeFlags {
             memory: settings.memory(),
             disk_capacity: settings.disk_capacity(),
             extended_quota: settings.extended_quota(config.storage.quota),
+            has_default_quota: settings.given_quota() == 0,
         }
     }
 

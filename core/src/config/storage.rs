@@ -93,7 +93,7 @@ fn disk_share(disk: Option<u64>, divisor: u64) -> Option<u64> {
 }
 
 impl Settings {
-    fn given_quota(&self) -> i64 {
+    pub(crate) fn given_quota(&self) -> i64 {
         grammar::integer(&self.value("quota-backend-bytes")).unwrap_or_default()
     }
 

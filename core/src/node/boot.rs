@@ -70,7 +70,7 @@ use restore::{LoadResult, MemberLoader};
 use srv::SrvRefresh;
 use stage::{BootPath, BootStage};
 use table::BootPlan;
-use takeover::SourceProgress;
+use takeover::{Preflight, SourceProgress};
 
 /// The state machine of a booting node. If a handler returns a [`Refusal`], the node exits.
 #[derive(Debug)]
@@ -265,7 +265,8 @@ impl Boot {
                         self.decide(now, ProbeResult::Dir(disk), fx)?;
                     }
                     SourceProgress::Done(plan) => {
-                        self.advance(now, BootPath::TakeOver(plan), fx)?;
+                        let preflight = Preflight::begin(&self.config, plan, fx);
+                        self.advance_preflight(now, preflight, fx)?;
                     }
                 }
             }
@@ -520,6 +521,10 @@ impl Boot {
             BootStage::Forming(cluster, mut forming) => {
                 let decision = forming.handle_response(now, call, result);
                 self.stage = self.after_forming(now, cluster, forming, decision, fx)?;
+            }
+            BootStage::CheckingTakeover(mut preflight) => {
+                preflight.handle_response(call, &result);
+                self.advance_preflight(now, preflight, fx)?;
             }
             BootStage::Forcing(mut forcing) => {
                 forcing.handle_response(call, &result)?;

@@ -38,7 +38,7 @@ pub(crate) use crate::raft::HardState;
 
 pub use crate::compat::storage::wal::*;
 pub use batch::ENTRY_OVERHEAD;
-pub(crate) use header::has_later_format;
+pub(crate) use header::{has_later_format, segment_owner};
 pub use recovered::{RecoveredWal, TornTail};
 pub use replay::WalReader;
 pub use writer::Wal;

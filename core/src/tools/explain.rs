@@ -23,7 +23,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::base::disk::{Op, OpOutput, OpResult, Ticket};
+use crate::base::disk::{DiskErrorKind, Op, OpOutput, OpResult, Ticket};
 use crate::base::dns::DnsQuery;
 use crate::base::error::Refusal;
 use crate::base::http::Call;
@@ -31,7 +31,7 @@ use crate::base::id::{CallId, LogOwner};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now};
 use crate::config::Config;
-use crate::interface::View;
+use crate::interface::{ListenError, View};
 use crate::node::{Exit, Input, Node, Output, Timer};
 use crate::proto::call::GrpcCall;
 use crate::state::cluster::Cluster;
@@ -75,7 +75,8 @@ struct Listings {
 impl Explainer {
     /// Creates a dry run with this configuration. `seed` is used for retry jitter.
     pub fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
-        let findings = Findings::empty(config.name.clone(), config.data_dir.clone());
+        let mut findings = Findings::empty(config.name.clone(), config.data_dir.clone());
+        findings.observed.migrates = config.migrates_from_etcd();
         Self {
             node: Node::new(config, seed, now),
             findings,
@@ -90,13 +91,19 @@ impl Explainer {
         }
     }
 
+    /// Explains a takeover as if the etcd that still runs on the directory had released its ports.
+    /// The driver must read a consistent copy of its database, or report it as locked.
+    pub const fn assume_etcd_stops(&mut self) {
+        self.findings.observed.is_beside_etcd = self.findings.observed.migrates;
+    }
+
     /// The findings so far. They are complete after [`Output::Halt`].
     pub const fn findings(&self) -> &Findings {
         &self.findings
     }
 
     /// As [`Node::handle`].
-    pub fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+    pub fn handle(&mut self, now: Now, mut input: Input, out: &mut Vec<Output>) {
         if self.is_done {
             return;
         }
@@ -104,6 +111,9 @@ impl Explainer {
             survey.handle(input, &mut self.findings.peers);
         } else {
             self.observe(&input);
+            if self.findings.observed.is_beside_etcd {
+                self.disregard_etcd(&mut input);
+            }
             if matches!(input, Input::Disk(_) | Input::Computed { .. } | Input::Listening { .. }) {
                 self.in_flight = self.in_flight.saturating_sub(1);
                 self.wait_until = now.mono + WAIT_TIMEOUT;
@@ -115,7 +125,7 @@ impl Explainer {
             };
             self.in_flight += out[before..].iter().filter(is_work).count();
             if self.findings.decision.is_none()
-                && self.in_flight == 0
+                && self.may_be_waiting()
                 && now.mono >= self.wait_until
             {
                 self.findings.conclude(BootState::Waiting);
@@ -141,9 +151,31 @@ impl Explainer {
             _ if self.is_done => None,
             Some(survey) => Some((survey.deadline(), Timer::Ask)),
             None => {
-                let timeout = (self.in_flight == 0).then_some((self.wait_until, Timer::Ask));
+                let timeout = self.may_be_waiting().then_some((self.wait_until, Timer::Ask));
                 self.node.deadline().into_iter().chain(timeout).min_by_key(|(at, _)| *at)
             }
+        }
+    }
+
+    /// A takeover asks its peers only once, and never waits for them.
+    const fn may_be_waiting(&self) -> bool {
+        self.in_flight == 0 && !self.findings.observed.has_etcd_data
+    }
+
+    fn disregard_etcd(&mut self, input: &mut Input) {
+        match input {
+            Input::Listening { result: Err(ListenError::Address(_)) } => {
+                *input = Input::Listening { result: Ok(()) };
+            }
+            Input::Disk(OpResult { result: Err(error), .. })
+                if error.kind == DiskErrorKind::Locked =>
+            {
+                self.findings.mark_takeover(
+                    "its settings are valid, and lead to etcd's data. That is too large or too busy to \
+                     be checked while etcd runs: use quorate migrate check".into(),
+                );
+            }
+            _ => {}
         }
     }
 

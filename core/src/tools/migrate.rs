@@ -4,6 +4,7 @@
 //! The caller queries the cluster, and fills an [`Observation`]. [`Assessment::of`] is a pure
 //! function of that and of the member's [`EtcdSettings`].
 
+mod back;
 mod checks;
 mod observation;
 mod plan;
@@ -19,6 +20,7 @@ use serde::Serialize;
 
 use crate::api::diagnosis::{Finding, Severity};
 use crate::api::migration::{MigratingMember, NextStep};
+pub use back::{LocalMember, ReturnPlan};
 pub use observation::{KeyCounts, Observation, ObservedMember};
 pub use plan::{CommandOptions, MigrationPath, Readiness};
 pub use settings::EtcdSettings;

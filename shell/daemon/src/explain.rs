@@ -3,6 +3,8 @@
 //! `quorate_core::tools::explain` runs the startup read-only. This module drives it and prints the
 //! findings.
 
+use std::fs::{File, TryLockError};
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -49,7 +51,11 @@ fn dry_run(cli: &CommandLine) -> Result<Findings, Refusal> {
     let runtime = serve::runtime()?;
     let add_signer = serve::load_signer(&config)?;
     let platform = TokioPlatform::new(runtime.handle().clone(), &config, None).dry_run();
-    let explainer = Explainer::new(config.clone(), TokioPlatform::random(), platform.now());
+    let mut explainer = Explainer::new(config.clone(), TokioPlatform::random(), platform.now());
+    let database = File::open(Path::new(&config.data_dir).join("member/snap/db"));
+    if database.is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))) {
+        explainer.assume_etcd_stops();
+    }
     let shared = SharedExplainer(Arc::new(Mutex::new(explainer)));
     let driver = Driver::from_config(platform.clone(), shared.clone(), &config, add_signer);
     runtime.block_on(driver.run());
@@ -87,6 +93,10 @@ fn as_text(findings: &Findings, log: &[String], settings: &Settings) -> String {
     if !log.is_empty() {
         lines.push("the log would say:".to_owned());
         lines.extend(log.iter().map(|line| format!("  {line}")));
+    }
+    // A takeover has the settings with which etcd ran.
+    if settings.given("migrate-from-etcd").is_some() {
+        return lines.join("\n") + "\n";
     }
     format!("{}\n\n{}", lines.join("\n"), flags::print_config(settings, ConfigFormat::Text))
 }

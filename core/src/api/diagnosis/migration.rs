@@ -9,8 +9,9 @@ use serde::Serialize;
 use super::report::{ClusterReport, Finding, MemberReport, MemberRole, Severity};
 use super::responses::Responses;
 use crate::api::migration::{MigratingMember, MigrationReport, NextStep, Software, Stage};
+use crate::base::migration::sufficient_quota;
 use crate::base::time::{WallTime, rfc3339};
-use crate::base::units::format_seconds;
+use crate::base::units::{format_bytes, format_seconds};
 
 /// A member whose hash has not matched etcd's for this long needs attention, in seconds. By
 /// default, it compares at least once an hour.
@@ -25,6 +26,8 @@ pub struct MigrationProgress {
     pub members: Vec<MigratingMember>,
     /// What the operator does next. The command lacks the flags that connect to the cluster.
     pub next_step: NextStep,
+    #[serde(skip)]
+    quota_warning: Option<Finding>,
 }
 
 impl MigrationProgress {
@@ -60,13 +63,17 @@ impl MigrationProgress {
             }
         };
         let members: Vec<MigratingMember> = report.members.iter().map(describe).collect();
-        Some(Self { next_step: Stage::of(&members, None).next_step(""), members })
+        let quota_warning = responded.iter().find_map(|(_, Responses { vars, .. })| {
+            vars.migration.as_ref()?.quota_warning(vars.capacity.as_ref()?.bytes)
+        });
+        Some(Self { next_step: Stage::of(&members, None).next_step(""), members, quota_warning })
     }
 
-    /// Warns of each Quorate member that has long gone without confirmation from an etcd member.
+    /// Warns of each Quorate member that has long gone without confirmation from an etcd member,
+    /// and of a store that outgrows etcd.
     pub(super) fn findings(&self, report: &ClusterReport, now: WallTime) -> Vec<Finding> {
         if !self.members.iter().any(|member| member.software == Software::Etcd) {
-            return Vec::new();
+            return Vec::from_iter(self.quota_warning.clone());
         }
         let stale = |(member, reported): (&MigratingMember, &MemberReport)| {
             let started = &reported.condition.as_ref()?.started;
@@ -85,6 +92,30 @@ impl MigrationProgress {
                     .into(),
             })
         };
-        self.members.iter().zip(&report.members).filter_map(stale).collect()
+        self.members
+            .iter()
+            .zip(&report.members)
+            .filter_map(stale)
+            .chain(self.quota_warning.clone())
+            .collect()
+    }
+}
+
+impl MigrationReport {
+    /// Warns of a store of `bytes` that is above 80 % of the quota of a returning etcd.
+    pub(crate) fn quota_warning(&self, bytes: u64) -> Option<Finding> {
+        let quota = self.etcd_quota.filter(|quota| bytes > quota / 10 * 8)?;
+        Some(Finding {
+            severity: Severity::Warning,
+            what: format!(
+                "the store takes {}, but etcd with the same settings holds only {}",
+                format_bytes(bytes),
+                format_bytes(quota)
+            ),
+            remedy: format!(
+                "compact the history, or give members of both kinds --quota-backend-bytes={}",
+                sufficient_quota(bytes)
+            ),
+        })
     }
 }

@@ -142,7 +142,9 @@ impl<'a> Stage<'a> {
                 format!("quorate ctl -3{flags} member remove {id}"),
             ),
             Self::Replace(MigratingMember { name, .. }) => NextStep::new(
-                format!("replace etcd by Quorate on {name}; the check prints the command"),
+                format!(
+                    "replace etcd by Quorate on {name}; the check prints the command. To return to etcd, see quorate migrate back"
+                ),
                 format!("quorate migrate check{flags}"),
             ),
             Self::Finish => NextStep::new(

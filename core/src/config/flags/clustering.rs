@@ -192,7 +192,8 @@ pub const CLUSTERING: &[Flag] = &[
     .with_scope(Scope::FirstStart),
     Flag::switch_on(
         "strict-reconfig-check",
-        "Reject membership changes that would leave too few working members for a quorum.",
+        "Reject membership changes that would leave too few working members for a quorum, and \
+         -migrate-from-etcd in an unhealthy cluster.",
     ),
     Flag::count(
         "max-learners",

@@ -14,7 +14,7 @@ use super::new_cluster::{ClusterParams, NewCluster};
 use super::probe::DirProbe;
 use super::restore::MemberLoader;
 use super::srv::SrvSearch;
-use super::takeover::{SourceReader, Takeover, TakeoverPlan};
+use super::takeover::{Preflight, SourceReader, Takeover, TakeoverPlan};
 use crate::base::disk::{AtomicWrite, Ticket};
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
@@ -44,6 +44,8 @@ pub(super) enum BootStage {
     Listening(BootPath),
     Locking(Ticket, BootPath),
     Reprobing(DirProbe, BootPath),
+    /// Asks the peers whether a takeover is safe.
+    CheckingTakeover(Preflight),
     /// Replaces etcd's files by those of a Quorate member.
     TakingOver(Takeover),
     /// Reads the identity file. At a first start, only an earlier attempt can have left one.

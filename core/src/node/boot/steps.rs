@@ -17,7 +17,7 @@ use super::restore::LoadedMember;
 use super::srv::{SrvList, SrvRefresh, SrvSearch};
 use super::stage::{BootPath, BootStage};
 use super::table::{self, BootPlan};
-use super::takeover::{SourceReader, Takeover};
+use super::takeover::{Preflight, SourceReader, Takeover, refuse_to_form};
 use super::{Boot, BootResult, read_file};
 use crate::base::disk::{DiskOps, Op};
 use crate::base::error::Refusal;
@@ -54,7 +54,10 @@ impl Boot {
         match table::decide(&disk, &self.config)? {
             BootPlan::Restart => self.advance(now, BootPath::Restart, fx),
             BootPlan::Proxy => self.advance(now, BootPath::Proxy(InitialCluster::default()), fx),
-            BootPlan::First(bootstrap) => self.begin_bootstrap(now, *bootstrap, fx),
+            BootPlan::First(bootstrap) => {
+                refuse_to_form(&self.config, &bootstrap)?;
+                self.begin_bootstrap(now, *bootstrap, fx)
+            }
         }
     }
 
@@ -170,6 +173,21 @@ impl Boot {
             }
         };
         Ok(())
+    }
+
+    /// Begins the takeover, unless a peer has yet to respond.
+    pub(super) fn advance_preflight(
+        &mut self,
+        now: Instant,
+        preflight: Preflight,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Refusal> {
+        if preflight.is_waiting() {
+            self.stage = BootStage::CheckingTakeover(preflight);
+            return Ok(());
+        }
+        let plan = preflight.finish(&self.config)?;
+        self.advance(now, BootPath::TakeOver(plan), fx)
     }
 
     fn listen(&mut self, path: BootPath, fx: &mut Effects<'_>) -> Result<(), Refusal> {

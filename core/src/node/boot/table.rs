@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 
+use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::config::{Bootstrap, Config, MemberSource, ProxyMode};
 use crate::storage::disk_state::DiskState;
@@ -189,28 +190,27 @@ fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
             Refusal::new(format!(
                 "-data-dir is not set: the default {dir} is empty, but there is etcd data in {etcd}"
             ))
-            .hint(format!("to start without the etcd data, use -data-dir {dir}"))
+            .hint(format!("{TAKEOVER_HINT} -data-dir {}", quote(etcd)))
             .hint(format!(
-                "to start with the etcd data, stop etcd and import it first: quorate import -from \
-                 {etcd} -data-dir {dir}; {etcd} was not changed"
+                "{IMPORT_HINT}: quorate import -from {} -data-dir {}",
+                quote(etcd),
+                quote(dir)
             ))
-            .hint(format!(
-                "to use {etcd} in place, pass -data-dir {etcd}; if etcd has run on it, add \
-                 -migrate-from-etcd"
-            ))
+            .hint(format!("to start without the etcd data, use -data-dir {}", quote(dir)))
         }
         (Etcd, DiskState::Etcd(entries)) => {
+            let takeover = match config.migrates_from_etcd() {
+                true => {
+                    "-migrate-from-etcd needs the database and the log of etcd 3: pass etcd's \
+                         -wal-dir, if it had one"
+                }
+                false => TAKEOVER_HINT,
+            };
+            let import = import_command(dir, config.storage.wal_dir.as_deref());
             Refusal::new(format!("the data directory {dir} was written by etcd"))
-                .hint(format!("found in it: {}", entries.join(", ")))
-                .hint(format!(
-                    "nothing was changed; to start with this data and the same settings, stop \
-                     etcd, then run as the user of this process: {}",
-                    import_command(dir, config.storage.wal_dir.as_deref())
-                ))
-                .hint(
-                    "to replace one member of etcd 3.5 or 3.6 while the others keep running, stop \
-                     it, and start with its flags and -migrate-from-etcd",
-                )
+                .hint(format!("nothing was changed; found in it: {}", entries.join(", ")))
+                .hint(takeover)
+                .hint(format!("{IMPORT_HINT}: {import}"))
                 .hint("to start without it, use another -data-dir (or ETCD_DATA_DIR)")
         }
         (_, disk) => {
@@ -223,21 +223,27 @@ fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
     }
 }
 
+const TAKEOVER_HINT: &str = "to take this member's place in its cluster, start with the same settings and: -migrate-from-etcd";
+const IMPORT_HINT: &str = "or, with downtime and no way back, stop etcd on all members, and run on \
+                           each as the user of this process";
+
 /// The command line that moves etcd's data aside, and imports it into its former place.
 fn import_command(dir: &str, wal_dir: Option<&str>) -> String {
     let dir = dir.trim_end_matches('/');
-    let import = format!("mv {dir} {dir}.etcd && quorate import -from {dir}.etcd -data-dir {dir}");
+    // Without -T, a second run would bury the member, and import the stale data again.
+    let move_aside = |dir| format!("mv -T {0} {0}.etcd", quote(dir));
+    let import =
+        format!("{} && quorate import -from {1}.etcd -data-dir {1}", move_aside(dir), quote(dir));
     let Some(wal_dir) = wal_dir.map(|wal_dir| wal_dir.trim_end_matches('/')) else { return import };
     // The platform has made `-wal-dir` absolute.
     let suffix = format!("/{}/", dir.trim_start_matches("./").trim_start_matches('/'));
     let wal_path = format!("{wal_dir}/");
-    match wal_path.split_once(&suffix).filter(|(head, _)| head.is_empty() || !dir.starts_with('/'))
-    {
-        Some((_, inner)) => format!("{import} -from-wal-dir {dir}.etcd/{inner} -wal-dir {wal_dir}"),
-        None => format!(
-            "mv {wal_dir} {wal_dir}.etcd && {import} -from-wal-dir {wal_dir}.etcd -wal-dir {wal_dir}"
-        ),
-    }
+    let inside = wal_path.split_once(&suffix);
+    let (import, from) = match inside.filter(|(head, _)| head.is_empty() || !dir.starts_with('/')) {
+        Some((_, inner)) => (import, format!("{dir}.etcd/{inner}")),
+        None => (format!("{} && {import}", move_aside(wal_dir)), format!("{wal_dir}.etcd")),
+    };
+    format!("{import} -from-wal-dir {} -wal-dir {}", quote(&from), quote(wal_dir))
 }
 
 #[cfg(test)]

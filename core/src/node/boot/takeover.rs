@@ -1,8 +1,8 @@
 //! Takes over etcd's data directory in place: one that is fresh from `etcdutl snapshot restore`, or
 //! with `-migrate-from-etcd` that of a member whose cluster keeps running.
 //!
-//! A start first reads all of etcd's data, which changes nothing. Each later step is durable before
-//! the next one begins:
+//! A start first reads all of etcd's data and checks the cluster, which changes nothing. Each later
+//! step is durable before the next one begins:
 //!
 //! 1. Create the *interim guard*, a directory called `.touch`.
 //! 2. Rename `member` to `member.importing`.
@@ -18,6 +18,7 @@
 //! In the legacy layout, only a migration has a guard: a file called `proxy` from step 1, and
 //! `member` from step 3. etcd's files end in `member.imported`.
 
+mod preflight;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -40,6 +41,7 @@ use crate::storage::etcd_files::{self, IMPORTED_SUFFIX, IMPORTING, MEMBER};
 use crate::storage::layout::DirLayout;
 use crate::storage::provenance::Provenance;
 use crate::storage::sync_dir;
+pub(super) use preflight::{Preflight, refuse_to_form};
 pub(super) use source::{EtcdSource, SourceProgress, SourceReader, TakeoverPlan};
 
 /// etcd tests its data directory by writing a file with this name, and exits if that fails.

@@ -7,7 +7,7 @@ use super::clients::conf_changes::admit_forwarded;
 use super::peers::Admission;
 use super::peers::connections::Connections;
 use super::small_files::{FileEvent, SmallFile};
-use super::{Replica, data_loss, promote};
+use super::{Replica, data_loss, migration, promote};
 use crate::base::disk::OpResult;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::note::Note;
@@ -70,6 +70,7 @@ impl Replica {
         let from = message.from;
         self.versions.record_peer(&mut self.cx, from, intro);
         self.cx.record_sender(&message, intro);
+        migration::refuse_partial_import(&mut self.cx, from, intro);
         match self.peers.check_message(&self.cx, &message, intro) {
             Admission::Accepted => self.check_for_data_loss(from, intro, fx),
             Admission::Deferred => return self.peers.hold(&mut self.cx, message, intro),
@@ -152,6 +153,7 @@ impl Replica {
             return;
         }
         cx.record_implementation(peer, intro);
+        migration::refuse_partial_import(cx, peer, intro);
         // The peer may have restarted. A new view gives it this member's current record of it.
         cx.view_dirty = true;
         match self.peers.admit(cx, peer, intro) {

@@ -6,13 +6,15 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::context::Context;
+use crate::base::command_line::quote;
 use crate::base::error::Refusal;
-use crate::base::id::ClientId;
+use crate::base::id::{ClientId, MemberId};
 use crate::base::time::Instant;
 use crate::interface::migration::Implementation;
 use crate::interface::{Exit, MembershipConfirmation, Response};
 use crate::raft::{Body, Message};
-use crate::state::cluster::identity::Nonce;
+use crate::state::cluster::identity::{Introduction, Nonce};
+use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::record::NONCE_PATH;
 use crate::state::v2::store::{Command, Verb};
 
@@ -77,6 +79,34 @@ pub(super) fn refuse_old_cluster(cx: &mut Context) {
     let refusal = Refusal::new("the log holds a request of the v3 API")
         .hint(format!("member {}: {cause}", cx.state.cluster.display_name(member)));
     cx.exit.get_or_insert(Exit::Fault(refusal));
+}
+
+/// Exits the process if an imported member meets etcd before it has a leader. It has acknowledged
+/// nothing to etcd, so etcd's directory is still valid.
+pub(super) fn refuse_partial_import(cx: &mut Context, peer: MemberId, intro: Introduction) {
+    let Some(version) = intro.server.filter(|_| intro.incarnation.is_none()) else { return };
+    if cx.mode() != ClusterMode::Restored || !cx.state.cluster.members.contains_key(&peer) {
+        return;
+    }
+    if !cx.ready && cx.raft.leader().is_none() {
+        let name = cx.state.cluster.display_name(peer);
+        let dirs = [&cx.config.data_dir].into_iter().chain(&cx.config.storage.wal_dir);
+        let dirs: Vec<_> = dirs.map(|dir| quote(dir.trim_end_matches('/'))).collect();
+        let refusal = Refusal::new(format!(
+            "this member was imported, but member {name} runs etcd {version}"
+        ))
+        .hint(
+            "if most members run etcd, start with -migrate-from-etcd on etcd's directory, which \
+                 the import has not changed",
+        )
+        .hint(format!(
+            "to put that directory back first: for d in {}; do if [ -d \"$d.etcd\" ]; then mv -T \
+                 \"$d\" \"$d.unused\" && mv -T \"$d.etcd\" \"$d\"; fi; done",
+            dirs.join(" ")
+        ))
+        .hint("otherwise, stop etcd on the other members, import them too, and start again");
+        cx.exit.get_or_insert(Exit::Refused(refusal));
+    }
 }
 
 /// Rewrites a message that etcd would misread.

@@ -32,6 +32,7 @@ use crate::interface::{Effects, Exit};
 use crate::raft::{Body, Integrity, Message};
 use crate::state::cluster::boots::{AckPosition, Boot, BootHistory, KnownPeer, PeerHistory};
 use crate::state::cluster::identity::{Introduction, Nonce};
+use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::version::Version;
 use crate::storage::origin::OriginKind;
 use crate::storage::peers::{self, PeerRecords};
@@ -106,6 +107,16 @@ impl KnownPeers {
         if cx.state.mode().has_v3() && intro.is_quorate_without_v3() && !is_late {
             self.incompatible.insert(from);
             return Admission::Refused(lacks_v3(from));
+        }
+        if cx.mode() == ClusterMode::Restored
+            && intro.incarnation.is_none()
+            && intro.server.is_some()
+        {
+            self.etcd_peers.insert(from);
+            self.incompatible.insert(from);
+            return Admission::Refused(
+                "it runs etcd: stop it, and import it like this member".into(),
+            );
         }
         self.check(cx.now, from, intro, cx.state.cluster.nonce, cx.is_migrating())
     }

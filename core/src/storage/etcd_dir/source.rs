@@ -13,7 +13,7 @@ use super::translate::{lower_versions, translate};
 use super::{ImportedMember, membership, refusals, restored, snap, v3};
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
-use crate::base::id::{LogId, MemberId};
+use crate::base::id::{ClusterId, LogId, MemberId};
 use crate::raft::{Entry, EntryKind, Snapshot};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::version::Version;
@@ -78,6 +78,8 @@ pub struct EtcdDirReader {
     database: Option<Database>,
     /// Set for a migration: the bytes that the keys may take on the heap.
     heap_limit: Option<u64>,
+    /// Whether a restored directory is read as etcd would read it.
+    migrates_restore: bool,
 }
 
 #[derive(Debug)]
@@ -145,6 +147,7 @@ impl EtcdDirReader {
             databases: databases.collect(),
             database: None,
             heap_limit: None,
+            migrates_restore: false,
         })
     }
 
@@ -172,10 +175,20 @@ impl EtcdDirReader {
         self.segments.is_empty() && self.log.is_fresh_from_restore()
     }
 
+    /// The cluster ID that etcd's tool has chosen, if the directory is fresh from a restore.
+    pub(crate) fn restored_as(&self) -> Option<ClusterId> {
+        self.log.owner.filter(|_| self.is_fresh_from_restore()).map(|owner| owner.cluster)
+    }
+
+    /// Whether the directory is a restore that gets its own cluster ID, and refuses etcd.
+    pub(crate) fn is_new_cluster(&self) -> bool {
+        self.is_fresh_from_restore() && !self.migrates_restore
+    }
+
     fn next_snapshot(&self) -> Option<&EtcdFile> {
         // Each release of etcd's tool writes another v2 store for the same members. Replaying the
         // restored log instead gives all members the same one.
-        let is_needed = self.snapshot.is_none() && !self.is_fresh_from_restore();
+        let is_needed = self.snapshot.is_none() && !self.is_new_cluster();
         let mut snapshots = self.snapshots.iter().filter(|_| is_needed);
         snapshots.find(|(id, _)| self.is_committed_snapshot(*id)).map(|(_, file)| file)
     }
@@ -206,7 +219,7 @@ impl EtcdDirReader {
         if self.next_snapshot().is_none() {
             if let Some(position) = self.next_database() {
                 let file = self.databases.remove(position);
-                let heap_limit = self.heap_limit.filter(|_| !self.is_fresh_from_restore());
+                let heap_limit = self.heap_limit.filter(|_| !self.is_new_cluster());
                 self.database = Some(Database::read(file.name, bytes, heap_limit)?);
             }
             return Ok(());

@@ -70,6 +70,11 @@ pub(super) enum HeaderError {
     Damaged,
 }
 
+/// The member whose segment begins with these bytes.
+pub(crate) fn segment_owner(start: &[u8]) -> Option<LogOwner> {
+    SegmentHeader::decode(start).ok().map(|header| header.owner)
+}
+
 impl SegmentHeader {
     /// Returns the index of the first entry, which is also part of the file name.
     pub(super) const fn first_index(&self) -> u64 {

@@ -8,6 +8,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::name;
+use crate::base::command_line::quote;
 use crate::base::disk::{AtomicWrite, DirEntry, DiskOps, SmallFile};
 use crate::base::error::Refusal;
 
@@ -38,8 +39,9 @@ pub(crate) fn has_wal(listing: &[DirEntry]) -> bool {
 
 /// Returns the error for an empty `-wal-dir` while the data directory has a log.
 pub(crate) fn wal_in_data_dir(default_dir: &str, wal_dir: &str) -> Refusal {
+    let [from, to] = [default_dir, wal_dir].map(quote);
     Refusal::new(format!("there is no log in -wal-dir {wal_dir}: it is in {default_dir}"))
-        .hint(format!("to move it: mkdir -p {wal_dir} && mv {default_dir}/* {wal_dir}/"))
+        .hint(format!("to move it: mkdir -p {to} && mv {from}/* {to}/"))
         .hint("to leave it there, start without -wal-dir; nothing was changed")
 }
 

@@ -65,7 +65,7 @@ pub struct Findings {
     /// The other members.
     pub peers: Vec<PeerReport>,
     #[serde(skip)]
-    observed: ObservedStart,
+    pub(super) observed: ObservedStart,
 }
 
 /// The state of the node when the dry run ends.
@@ -78,11 +78,15 @@ pub(super) enum BootState {
 
 /// The facts gathered from the node's log events.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct ObservedStart {
+pub(super) struct ObservedStart {
     formed: bool,
     joined: bool,
     forced: bool,
-    takes_over: bool,
+    pub(super) takes_over: bool,
+    pub(super) has_etcd_data: bool,
+    /// Whether `-migrate-from-etcd` is set.
+    pub(super) migrates: bool,
+    pub(super) is_beside_etcd: bool,
     /// Why the node becomes a proxy, if it does.
     proxy: Option<&'static str>,
     /// Whether the proxy has completed a poll of the members, successful or not.
@@ -170,6 +174,7 @@ impl Findings {
     }
 
     pub(super) fn set_disk_state(&mut self, disk: &DiskState) {
+        self.observed.has_etcd_data = matches!(disk, DiskState::Etcd(_));
         self.data = match disk {
             DiskState::Empty => "no member yet".to_string(),
             DiskState::Member => "a member".to_string(),
@@ -202,13 +207,10 @@ impl Findings {
         match note {
             Note::BootDecided { member, cluster, .. } => self.set_identity(*member, *cluster),
             Note::TakingOver { revision, kept_as, .. } => {
-                self.observed.takes_over = true;
-                self.decision = Some(StartDecision::Restart);
-                self.reason = format!(
-                    "its data directory is fresh from a restore of etcd, or is taken over by \
-                     -migrate-from-etcd, at revision {revision}. etcd's files would be kept as \
-                     {kept_as}"
-                );
+                self.mark_takeover(format!(
+                    "its data directory has etcd's data at revision {revision}. etcd's files would \
+                     be kept as {kept_as}"
+                ));
             }
             Note::Formed => self.observed.formed = true,
             Note::Joined => self.observed.joined = true,
@@ -227,9 +229,10 @@ impl Findings {
         }
     }
 
-    /// Whether the start would take over a restore of etcd.
-    pub(super) const fn takes_over(&self) -> bool {
-        self.observed.takes_over
+    pub(super) fn mark_takeover(&mut self, reason: String) {
+        self.observed.takes_over = true;
+        self.decision = Some(StartDecision::Restart);
+        self.reason = reason;
     }
 
     /// Records that the node runs as a proxy.

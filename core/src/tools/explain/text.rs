@@ -28,7 +28,13 @@ impl Findings {
     fn headline(&self) -> String {
         let name = if self.name.is_empty() { "this member" } else { &self.name };
         let action = match self.decision {
-            Some(StartDecision::Restart) if self.takes_over() => "take over the restored data",
+            Some(StartDecision::Restart) if self.observed.takes_over => {
+                match (self.observed.migrates, self.observed.is_beside_etcd) {
+                    (_, true) => "take over etcd's data, once etcd is stopped",
+                    (true, _) => "take over etcd's data",
+                    _ => "take over the restored data",
+                }
+            }
             Some(StartDecision::Restart) => "go on as the member that it was",
             Some(StartDecision::Form) => "form a new cluster",
             Some(StartDecision::Join) => "join a running cluster",

@@ -10,6 +10,7 @@ use super::settings::EtcdSettings;
 use super::sizing::Sizing;
 use crate::api::diagnosis::{Finding, Severity};
 use crate::api::migration::{MigratingMember, Software};
+use crate::base::migration::{ALARM_REMEDIES, has_room};
 use crate::base::units::format_bytes;
 use crate::state::cluster::version::Version;
 
@@ -66,6 +67,8 @@ pub(super) fn cluster(
     observation.members.iter().for_each(|member| found.extend(health(member)));
     found.extend(alarms(observation));
     found.extend(hashes(observation));
+    let outgrows_etcd = |it: &ObservedMember| it.migration()?.quota_warning(it.capacity()?.bytes);
+    found.extend(observation.members.iter().find_map(outgrows_etcd));
     if !route.has_etcd() {
         return found;
     }
@@ -121,7 +124,7 @@ fn releases(observation: &Observation, route: Route) -> Option<Finding> {
     }
 }
 
-fn health(member: &ObservedMember) -> Option<Finding> {
+pub(super) fn health(member: &ObservedMember) -> Option<Finding> {
     let name = member.name();
     let (what, remedy) = match &member.status {
         Err(_) if member.listed.client_ur_ls.is_empty() => (
@@ -143,11 +146,8 @@ fn health(member: &ObservedMember) -> Option<Finding> {
 fn alarms(observation: &Observation) -> Vec<Finding> {
     let statuses = observation.members.iter().flat_map(|member| &member.status);
     let errors: Vec<&String> = statuses.flat_map(|status| &status.errors).collect();
-    let remedies = [
-        ("NOSPACE", "compact and defragment, or raise the quota; then run etcdctl alarm disarm"),
-        ("CORRUPT", "replace the members with damaged data; then run etcdctl alarm disarm"),
-    ];
-    let raised = remedies.iter().filter(|(kind, _)| errors.iter().any(|it| it.contains(kind)));
+    let raised =
+        ALARM_REMEDIES.iter().filter(|(kind, _)| errors.iter().any(|it| it.contains(kind)));
     raised
         .map(|(kind, remedy)| {
             finding(Severity::Error, format!("the alarm {kind} is raised"), *remedy)
@@ -212,11 +212,15 @@ pub(super) fn settings(all: &[EtcdSettings], sizing: Option<&Sizing>) -> Vec<Fin
         }
         let Some(sizing) = sizing else { continue };
         let quota = settings.values.text("quota-backend-bytes").and_then(|it| it.parse().ok());
-        if let Some(quota) = quota.filter(|quota| (1..sizing.store_bytes).contains(quota)) {
+        if let Some(quota) =
+            quota.filter(|quota| *quota > 0 && !has_room(sizing.store_bytes, *quota))
+        {
             let (size, quota) = (format_bytes(sizing.store_bytes), format_bytes(quota));
             found.push(finding(
                 Severity::Error,
-                format!("Quorate counts about {size}, which is above the quota{owner}, {quota}"),
+                format!(
+                    "Quorate counts about {size}, which is near or above the quota{owner}, {quota}"
+                ),
                 "raise -quota-backend-bytes, or compact the history",
             ));
         }

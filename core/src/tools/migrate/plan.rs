@@ -11,12 +11,13 @@ use super::observation::{Observation, ObservedMember};
 use super::settings::EtcdSettings;
 use crate::api::diagnosis::Finding;
 use crate::api::migration::{MigratingMember, NextStep, Software, Stage};
+use crate::base::command_line::{quote, words};
 use crate::config::Container;
 use crate::state::cluster::version::Version;
 
 /// The flag with which Quorate starts on the data directory of an etcd member.
 const IN_PLACE_FLAG: &str = "--migrate-from-etcd";
-const KUBEADM_MANIFEST_FLAG: &str = " --manifest=/etc/kubernetes/manifests/etcd.yaml";
+pub(super) const KUBEADM_MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 
 /// Whether a cluster can move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -201,22 +202,14 @@ impl Plan<'_> {
         let Some(settings) = own.filter(|it| it.pod.is_some() || !it.is_of_kubeadm()) else {
             let flags = words(&self.options.connection_flags);
             let is_kubeadm = self.settings.iter().any(EtcdSettings::is_of_kubeadm);
-            let manifest = if is_kubeadm { KUBEADM_MANIFEST_FLAG } else { "" };
+            let manifest =
+                if is_kubeadm { format!(" --manifest={KUBEADM_MANIFEST}") } else { String::new() };
             return NextStep::new(
                 format!("run this check on the machine of {name}, with its settings"),
                 format!("quorate migrate check{flags}{manifest}"),
             );
         };
-        let has_file = settings.flags.iter().any(|flag| flag.starts_with("--config-file="));
         match &settings.pod {
-            // A configuration file replaces all flags.
-            _ if has_file => NextStep::new(
-                format!(
-                    "stop etcd on {name}, add the line \"migrate-from-etcd: true\" to its \
-                     configuration file, and start Quorate there as the same user{outage}"
-                ),
-                format!("quorate{}", words(&settings.flags)),
-            ),
             Some((path, container)) => NextStep::new(
                 format!(
                     "on the machine of {name}, import the image {}. Then let the pod run it, and \
@@ -241,6 +234,8 @@ fn patch_manifest(path: &str, container: &Container, image: &str) -> String {
     let index = container.index;
     let change = |op: &str, field: &str, value| json!({"op": op, "path": format!("/spec/containers/{index}/{field}"), "value": value});
     let mut patch = json!([
+        // A second run fails here, before it overwrites the copy of the original.
+        change("test", "command/0", json!(container.words.first())),
         change("add", "image", json!(image)),
         change("replace", "command/0", json!("quorate")),
         change("add", "command/1", json!(IN_PLACE_FLAG)),
@@ -254,21 +249,7 @@ fn patch_manifest(path: &str, container: &Container, image: &str) -> String {
     }
     let (path, patch) = (quote(path), quote(&patch.to_string()));
     format!(
-        "cp {path} ~/etcd.yaml.orig && kubectl patch --local -f {path} --type json -o yaml -p \
-         {patch} > ~/quorate.yaml && cp ~/quorate.yaml {path}"
+        "kubectl patch --local -f {path} --type json -o yaml -p {patch} > ~/quorate.yaml && cp \
+         {path} ~/etcd.yaml.orig && cp ~/quorate.yaml {path}"
     )
-}
-
-/// Joins the words of a command, each after a blank.
-fn words(words: &[String]) -> String {
-    words.iter().flat_map(|word| [" ".into(), quote(word)]).collect()
-}
-
-/// Quotes a word for a POSIX shell, if it needs that.
-fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_=+.,:/@%".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.into();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }

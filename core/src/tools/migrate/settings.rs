@@ -12,6 +12,8 @@ use crate::config::{Config, Container, GivenValue, Origin, Settings, ValueSource
 #[derive(Clone, Debug, Default)]
 pub struct EtcdSettings {
     pub(super) values: Settings,
+    /// The first word of the command line, unless that is a flag.
+    pub(super) program: Option<String>,
     /// The flags of the command line, with passwords redacted.
     pub(super) flags: Vec<String>,
     /// The path of the pod's manifest, and its container.
@@ -33,6 +35,7 @@ impl EtcdSettings {
     ) -> Self {
         let mut read = Self::default();
         let skipped = usize::from(words.first().is_some_and(|word| !word.starts_with('-')));
+        read.program = words[..skipped].first().cloned();
         for (name, text) in read.parse(&words[skipped..]) {
             if text.contains("$(") {
                 read.notices.push(format!("-{name} is not checked: its value is set at the start"));

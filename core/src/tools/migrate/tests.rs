@@ -240,8 +240,7 @@ fn configuration_file_replaces_the_flags() {
     settings.load_config_file("e.yml", b"name: m1\npre-vote: false\n").unwrap();
     let assessment = assess_with(&cluster(&["3.5.33"; 3]), Some(&settings));
     assert!(assessment.differences[0].starts_with("pre-vote in line 2"));
-    assert_eq!(command(&assessment), "quorate --config-file=e.yml");
-    assert!(assessment.next_step.unwrap().action.contains("migrate-from-etcd: true"));
+    assert_eq!(command(&assessment), "quorate --migrate-from-etcd --config-file=e.yml");
 }
 
 #[test]
@@ -283,4 +282,18 @@ fn size_that_a_quorate_member_reports_replaces_the_estimate() {
     let Sizing { is_measured, memory_bytes, disk_bytes, .. } = assess(&observation).sizing.unwrap();
     assert_eq!((is_measured, memory_bytes), (true, 1_000_000_000));
     assert_eq!(disk_bytes, 10_000_000_000 + (258 << 20));
+}
+
+#[test]
+fn store_that_outgrows_the_quota_of_etcd_is_a_warning() {
+    for (bytes, warnings) in [(800, 0), (801, 1)] {
+        let mut observation = cluster(&["migrating"; 3]);
+        let vars = json!({
+            "quorate": {},
+            "quorate.capacity": {"bytes": bytes},
+            "quorate.migration": {"etcdQuota": 1000},
+        });
+        observation.members[1].record("/debug/vars", &ok(&vars));
+        assert_eq!(findings(&assess(&observation), Severity::Warning).len(), warnings);
+    }
 }

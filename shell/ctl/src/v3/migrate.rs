@@ -1,8 +1,9 @@
-//! `quorate migrate`: checks whether a cluster can move from etcd, and finishes the move.
+//! `quorate migrate`: checks whether a cluster can move from etcd, and finishes or reverts the move.
 //!
 //! [`quorate_core::tools::migrate`] judges. This module parses the command line, queries the
 //! cluster with the flags and variables of `etcdctl`, and prints.
 
+mod back;
 mod commands;
 mod finish;
 mod observe;
@@ -83,14 +84,18 @@ async fn start(
     if !matches!(settings.format, Format::Simple | Format::Json) {
         return Err(error(USAGE, "unsupported output format").hint("use simple or json"));
     }
-    let is_check = command == Some("check");
-    let has_etcd_command = is_check && line.separator == Some(0);
+    let takes_settings = command != Some("finish");
+    let has_etcd_command = takes_settings && line.separator == Some(0);
     if !line.arguments.is_empty() && !has_etcd_command {
         let unexpected = error(USAGE, format!("quorate {} takes no arguments", line.name()));
-        let hint = if is_check { "put -- before etcd's command line" } else { "see --help" };
+        let hint = if takes_settings { "put -- before etcd's command line" } else { "see --help" };
         return Err(unexpected.hint(hint));
     }
     let given = etcd_settings(&line, variables).map_err(usage)?;
+    if command == Some("back") && given.is_none() {
+        return Err(error(USAGE, "quorate migrate back needs the settings of this member's etcd")
+            .hint("pass --manifest, --config-file, or etcd's command line after --"));
+    }
     super::check_readable(&settings.common.tls).map_err(usage)?;
     let failed = |error: CliError| match error.status {
         BLOCKED | INTERRUPTED => error,
@@ -101,7 +106,11 @@ async fn start(
     let context =
         Context { line: &line, settings: &settings, environment: &environment, client, printer };
     let work = async {
-        if is_check { check(&context, given.as_ref()).await } else { finish::run(&context).await }
+        match (command, &given) {
+            (Some("finish"), _) => finish::run(&context).await,
+            (Some("back"), Some(given)) => back::run(&context, given).await,
+            _ => check(&context, given.as_ref()).await,
+        }
     };
     tokio::select! {
         biased;

@@ -169,7 +169,9 @@ impl FileOps for DataDir {
     }
 
     fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {
-        let is_immutable = checkpoint::is_immutable(path);
+        // During a dry run, etcd may still write its log.
+        let is_immutable =
+            checkpoint::is_immutable(path) && !(self.is_dry_run && path.ends_with(".wal"));
         let is_etcd_database = path.ends_with("/snap/db");
         let path = self.path(path);
         let to_error = |error| disk_error("read", &path, &error);
@@ -179,7 +181,8 @@ impl FileOps for DataDir {
         let file = File::open(&path).map_err(to_error)?;
         // The lock lasts as long as the mapping, so etcd cannot start on data that is taken over.
         if is_etcd_database && matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
-            return Err(locked_error(&path));
+            let copy = self.is_dry_run.then(|| copy_live_database(&file)).flatten();
+            return copy.ok_or_else(|| locked_error(&path));
         }
         read_mapped(&file, &path).map_err(to_error)
     }
@@ -319,6 +322,24 @@ fn read_mapped(file: &File, path: &Path) -> io::Result<Bytes> {
         }
         mapped => mapped,
     }
+}
+
+/// Copies the database of a running etcd between two of its commits. bbolt overwrites no page of
+/// the last commit, and each commit changes one of the first two pages.
+fn copy_live_database(file: &File) -> Option<Bytes> {
+    const MAX_BYTES: u64 = 512 << 20;
+    const ATTEMPTS: usize = 5;
+    /// Two pages of the largest size.
+    const META_BYTES: u64 = 128 << 10;
+    let read = |limit: u64| {
+        let len = Some(file.metadata().ok()?.len()).filter(|len| *len <= MAX_BYTES)?;
+        let mut bytes = vec![0; len.min(limit) as usize];
+        file.read_exact_at(&mut bytes, 0).ok().map(|()| bytes)
+    };
+    (0..ATTEMPTS).find_map(|_| {
+        let (before, copy) = (read(META_BYTES)?, read(MAX_BYTES)?);
+        (read(META_BYTES)? == before).then(|| copy.into())
+    })
 }
 
 /// Makes the path of a separate log directory absolute.

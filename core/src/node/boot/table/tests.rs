@@ -125,11 +125,11 @@ fn refusals_name_directory_contents() {
 #[test]
 fn import_hint_follows_the_wal_dir() {
     for (dir, wal_dir, start, from_wal_dir) in [
-        ("/var/etcd/", "/var/etcd/wal", "mv /var/etcd ", "/var/etcd.etcd/wal/"),
-        ("./data", "/home/a/data/member/wal", "mv ./data ", "./data.etcd/member/wal/"),
-        ("/etcd", "/etcd", "mv /etcd ", "/etcd.etcd/"),
-        ("/etcd", "/fast/etcd/wal", "mv /fast/etcd/wal ", "/fast/etcd/wal.etcd"),
-        ("/etcd", "/etcd-wal", "mv /etcd-wal ", "/etcd-wal.etcd"),
+        ("/var/etcd/", "/var/etcd/wal", "mv -T /var/etcd ", "/var/etcd.etcd/wal/"),
+        ("./data", "/home/a/data/member/wal", "mv -T ./data ", "./data.etcd/member/wal/"),
+        ("/etcd", "/etcd", "mv -T /etcd ", "/etcd.etcd/"),
+        ("/etcd", "/fast/etcd/wal", "mv -T /fast/etcd/wal ", "/fast/etcd/wal.etcd"),
+        ("/etcd", "/etcd-wal", "mv -T /etcd-wal ", "/etcd-wal.etcd"),
     ] {
         let command = import_command(dir, Some(wal_dir));
         let end = std::format!(" -from-wal-dir {from_wal_dir} -wal-dir {wal_dir}");

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
+use crate::base::id::ClusterId;
 use crate::config::{Config, store_memory_limit};
 use crate::node::boot::{read_file, refusals};
 use crate::storage::directory::DataDirContent;
@@ -19,13 +20,6 @@ use crate::storage::etcd_files::{
     self, FIRST_SEGMENT, IMPORTED_SUFFIX, IMPORTING, Listings, MEMBER, has,
 };
 use crate::storage::layout::DirLayout;
-
-/// The copies of the data that a migration needs space for: the snapshot that it writes, and the
-/// segments of the first checkpoint.
-const DATA_COPIES: u64 = 2;
-
-/// The WAL segments that a member needs space for: the current one, and the spare.
-const WAL_SEGMENTS: u64 = 2;
 
 /// The files of a member of etcd 3.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,8 +112,10 @@ pub(crate) struct TakeoverPlan {
     pub(crate) source: EtcdSource,
     pub(super) content: DataDirContent,
     pub(super) state: Option<StateSnapshot>,
-    /// Whether the member has run in a cluster, as opposed to being fresh from a restore.
+    /// Whether the member keeps etcd's cluster ID, and can run beside etcd.
     pub(super) is_migration: bool,
+    /// etcd's cluster ID, if the directory is fresh from a restore.
+    pub(super) restored_as: Option<ClusterId>,
     /// The daemon keeps etcd from opening its database while this exists.
     _database: Option<Bytes>,
 }
@@ -184,7 +180,8 @@ impl SourceReader {
         let Self { source, reader, mut database, .. } = *self;
         let mut reader = reader?;
         if is_database {
-            reader.begin_migration(&file, config.first_start.memory().map(store_memory_limit));
+            let heap_limit = config.first_start.memory().map(store_memory_limit);
+            reader.begin_migration(&file, heap_limit, config.migrates_from_etcd());
             database = Some(file);
         } else {
             let fed = reader.feed(&file);
@@ -193,7 +190,7 @@ impl SourceReader {
             }
             fed?;
         }
-        let is_migration = !reader.is_fresh_from_restore();
+        let (is_migration, restored_as) = (!reader.is_new_cluster(), reader.restored_as());
         let explain = |cause| match is_migration {
             true => cause,
             false => refusals::unusable_restore(&config.data_dir, cause),
@@ -214,27 +211,8 @@ impl SourceReader {
             if is_migration { reader.finish_migration() } else { reader.finish_with_state() };
         let (member, state) = read.map_err(explain)?;
         let content = member.into();
-        let plan = TakeoverPlan { source, content, state, is_migration, _database: database };
-        plan.check_space(config)?;
+        let plan =
+            TakeoverPlan { source, content, state, is_migration, restored_as, _database: database };
         Ok(SourceProgress::Done(Box::new(plan)))
-    }
-}
-
-impl TakeoverPlan {
-    /// Refuses a migration that would fill the disk, while etcd can still be started again.
-    fn check_space(&self, config: &Config) -> Result<(), Refusal> {
-        let keys = self.state.as_ref().and_then(|state| state.v3.as_ref()).map(|v3| &v3.keys);
-        let entries: usize = self.content.entries.iter().map(|entry| entry.data.len()).sum();
-        let log = match config.storage.wal_dir {
-            Some(_) => 0,
-            None => entries as u64 + WAL_SEGMENTS * config.wal_segment_bytes,
-        };
-        let needed = keys.map_or(0, |keys| keys.bytes()) * DATA_COPIES + log;
-        match config.first_start.free_disk() {
-            Some(free) if free < needed && self.is_migration && self.source.dir == MEMBER => {
-                Err(refusals::too_little_disk(&config.data_dir, needed, free))
-            }
-            _ => Ok(()),
-        }
     }
 }

@@ -71,6 +71,9 @@ fn boot_with(
                 match output {
                     Output::Disk(op) => ops.push_back(op),
                     Output::Listen { .. } => inputs.push_back(Input::Listening { result: Ok(()) }),
+                    Output::Http { call, .. } => {
+                        inputs.push_back(Input::Http { call, result: Err("refused".into()) })
+                    }
                     Output::Halt(Exit::Refused(refusal)) => return Some(Err(refusal)),
                     _ => {}
                 }
@@ -376,9 +379,11 @@ fn refused_migration_changes_nothing() {
 }
 
 #[test]
-fn restore_is_not_migrating_despite_the_flag() {
-    let mut disk = restored(WAL);
-    let node = boot_with(migrating(), &mut disk, WAL, usize::MAX).unwrap().unwrap();
-    assert!(!node.inspect().unwrap().store.is_migrating());
-    assert_taken_over(&mut disk, WAL);
+fn restore_is_migrating_only_with_the_flag() {
+    for (settings, is_migrating) in [(migrating(), true), (Settings::new(), false)] {
+        let node = boot_with(settings, &mut restored(WAL), WAL, usize::MAX).unwrap().unwrap();
+        let member = node.inspect().unwrap();
+        assert_eq!(member.store.is_migrating(), is_migrating);
+        assert_eq!((member.keys.revision(), member.cluster.members.len()), (REVISION, 3));
+    }
 }

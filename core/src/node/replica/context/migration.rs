@@ -8,7 +8,7 @@ use super::Context;
 use crate::base::corruption::HashMatch;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
-use crate::base::migration::{Implementation, MigrationStatus};
+use crate::base::migration::{ETCD_DEFAULT_QUOTA, Implementation, MigrationStatus};
 use crate::config::V2Keys;
 use crate::raft::Message;
 use crate::state::cluster::identity::Introduction;
@@ -171,6 +171,7 @@ impl Context {
             MigrationStatus::new(self.migration_version()?, self.implementations().collect());
         status.v2_refusal = self.v2_refusal();
         status.is_downgrading = self.is_downgrading();
+        status.etcd_quota = self.flags.has_default_quota.then_some(ETCD_DEFAULT_QUOTA);
         status.last_match = last_match;
         Some(status)
     }

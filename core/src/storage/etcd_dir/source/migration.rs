@@ -36,8 +36,20 @@ const IMPORT_HINT: &str = "or stop all members, and move each with 'quorate impo
 impl EtcdDirReader {
     /// Prepares for [`finish_migration`](Self::finish_migration), before any file is fed. The reader
     /// then drops the v3 requests that `database` reflects, so that a large log takes little memory.
-    pub(crate) fn begin_migration(&mut self, database: &[u8], heap_limit: Option<u64>) {
-        self.log.applied = DatabaseHeader::read(database).map_or(0, |header| header.index);
+    ///
+    /// With `includes_restore`, a restore migrates too. The snapshot of a cluster that has finished
+    /// its migration does not: it has version 3.4.
+    pub(crate) fn begin_migration(
+        &mut self,
+        database: &[u8],
+        heap_limit: Option<u64>,
+        includes_restore: bool,
+    ) {
+        if let Ok(header) = DatabaseHeader::read(database) {
+            self.log.applied = header.index;
+            self.migrates_restore =
+                includes_restore && header.cluster_version >= Some(OLDEST_VERSION);
+        }
         self.heap_limit = Some(heap_limit.unwrap_or(u64::MAX));
     }
 
@@ -58,6 +70,8 @@ impl EtcdDirReader {
             return if state.is_some() { Err(too_old(version)) } else { Ok((member, None)) };
         }
         let database = self.database.take().ok_or_else(refusals::no_database)?;
+        // Restored members of etcd 3.5 decide the version anew, and the v2 store must equal theirs.
+        let awaits_version = self.is_fresh_from_restore() && version == OLDEST_VERSION;
         let base = self.base_snapshot(&database, &header)?;
         let EtcdLog { owner, mut hard_state, mut entries, torn_tail: cut, .. } = self.log;
         let owner = owner.ok_or_else(refusals::no_owner)?;
@@ -78,7 +92,7 @@ impl EtcdDirReader {
         let (snapshot, mut state, summary) =
             v3::merge_snapshot(base.as_ref(), &mut entries, database.state)?;
         let mut store = Store::from_image(state.store);
-        if store.as_image().file(VERSION_KEY).is_none() {
+        if store.as_image().file(VERSION_KEY).is_none() && !awaits_version {
             let value = Bytes::from(format!("{version}"));
             store.apply(&Command { value, ..Command::new(Verb::Put, VERSION_KEY) });
         }

@@ -17,7 +17,7 @@ static OUTPUT: Flag = flag(&["output", "o"], Text("simple"), "output format: sim
 
 pub(super) static MIGRATE: Command = group(
     "migrate",
-    "Move a running etcd cluster to Quorate: check that it can move, and finish the move.",
+    "Move a running etcd cluster to Quorate: check that it can move, and finish or revert the move.",
     &[
         Command {
             description: "\
@@ -41,6 +41,25 @@ cluster cannot be read, and 2 if the command line is malformed.",
                         Switch,
                         "do not compare hashes, for which each member reads its whole database",
                     ),
+                ],
+            )
+        },
+        Command {
+            description: "\
+Run it on the member's machine, with the settings that etcd had. It checks the cluster, etcd's
+version and its quota. Once Quorate is stopped there, it replaces the member by a new one, and sets
+Quorate's files aside. It is safe to repeat. With auth on, it needs root.
+
+The exit status is 0 if etcd can start, 3 if a check fails and nothing was changed, 1 after any
+other failure, and 2 if the command line is malformed.",
+            ..leaf(
+                "back",
+                "Prepare the return of a member to etcd, and print the command that starts etcd.",
+                "[-- ETCD_COMMAND_LINE]",
+                &[],
+                &[
+                    flag(&["manifest"], Text(""), "read etcd's settings from its saved manifest"),
+                    flag(&["config-file"], Text(""), "read them from etcd's configuration file"),
                 ],
             )
         },

@@ -73,7 +73,7 @@ pub(super) async fn cluster<P: Platform>(
 }
 
 /// Lists the members, and queries all at once. Each comes with a client for itself.
-async fn members<P: Platform>(
+pub(super) async fn members<P: Platform>(
     context: &Context<'_, P>,
 ) -> Result<Vec<(ObservedMember, Client<P>)>, CliError> {
     let listed = context.client.call(RpcRequest::MemberList(MemberListRequest::default())).await;
