@@ -29,7 +29,7 @@ const PROVIDED: &[&str] = &[
 ];
 
 /// The requirements that it does not meet.
-const MISSING: &[&str] = &["an earlier release", "cargo-deb", "etcd 2.3", "etcd 3.6"];
+const MISSING: &[&str] = &["an earlier release", "cargo-deb", "etcd 2.3", "etcd 3.6", "etcd 3.7"];
 
 #[test]
 fn gate_leaves_out_exactly_the_tests_with_a_missing_requirement() {

@@ -55,6 +55,12 @@ fn all_checks_of_etcd_3_6_pass_beside_quorate() {
     assert_all_checks_pass(&etcd::server_3(6));
 }
 
+#[test]
+#[ignore = "needs etcd 3.7"]
+fn all_checks_of_etcd_3_7_pass_beside_quorate() {
+    assert_all_checks_pass(&etcd::server_3(7));
+}
+
 fn assert_all_checks_pass(etcd: &Path) {
     let mut mixed = MixedCluster::start(etcd, 3, &ALL_CHECKS);
     put(&mut mixed, "a");
@@ -99,6 +105,12 @@ fn member_with_other_keys_than_etcd_3_6_stops_only_itself() {
     assert_corrupt_member_stops(&etcd::server_3(6));
 }
 
+#[test]
+#[ignore = "needs etcd 3.7"]
+fn member_with_other_keys_than_etcd_3_7_stops_only_itself() {
+    assert_corrupt_member_stops(&etcd::server_3(7));
+}
+
 fn assert_corrupt_member_stops(etcd: &Path) {
     let mut mixed = MixedCluster::start(etcd, 3, &ALL_CHECKS);
     put(&mut mixed, "a");
@@ -113,7 +125,9 @@ fn assert_corrupt_member_stops(etcd: &Path) {
         }
     }
     fs::write(&path, database).expect("the database is written");
-    mixed.take_over(2);
+    let mut unchecked = mixed.command(2, Kind::Quorate);
+    unchecked.args(["-migrate-from-etcd", "-strict-reconfig-check=false"]);
+    mixed.cluster.start_with(2, unchecked);
 
     await_log(&mut mixed, 2, "this member is out of service: its keys differ", false);
     let read = mixed.try_call(2, "kv/range", &json!({"key": base64("a")}));
@@ -141,6 +155,12 @@ fn joining_member_is_promoted_after_its_hash_has_matched() {
 #[ignore = "needs etcd 3.6"]
 fn member_joining_etcd_3_6_is_promoted_after_its_hash_has_matched() {
     assert_promotion_follows_hash_check(&etcd::server_3(6));
+}
+
+#[test]
+#[ignore = "needs etcd 3.7"]
+fn member_joining_etcd_3_7_is_promoted_after_its_hash_has_matched() {
+    assert_promotion_follows_hash_check(&etcd::server_3(7));
 }
 
 fn assert_promotion_follows_hash_check(etcd: &Path) {

@@ -43,9 +43,21 @@ fn plain_cluster_of_3_6_moves_and_returns() {
 }
 
 #[test]
+#[ignore = "needs etcd 3.7, Kubernetes"]
+fn plain_cluster_of_3_7_moves_and_returns() {
+    move_and_return(7, Security::None);
+}
+
+#[test]
 #[ignore = "needs etcd 3.6, Kubernetes"]
 fn secured_cluster_of_3_6_moves_and_returns() {
     move_and_return(6, Security::TlsAndAuth);
+}
+
+#[test]
+#[ignore = "needs etcd 3.7, Kubernetes"]
+fn secured_cluster_of_3_7_moves_and_returns() {
+    move_and_return(7, Security::TlsAndAuth);
 }
 
 fn move_and_return(minor: u16, security: Security) {

@@ -13,6 +13,7 @@ use crate::support::cluster::{Cluster, clean_command, dir_contents, name};
 use crate::support::mixed::{Kind, MixedCluster};
 use crate::support::refusal::{is_absent, printed, run, shell_command};
 use crate::support::v3_client::base64;
+use crate::support::wait::wait_until;
 use crate::support::{binary, etcd, kubernetes, layout};
 
 const FLAG: &str = "-migrate-from-etcd";
@@ -115,6 +116,13 @@ fn start_printed(mixed: &mut MixedCluster, slot: usize, line: &str) {
     assert_healthy(mixed);
 }
 
+/// Runs the command that is to follow a restart of etcd. Returns whether it has succeeded.
+fn run_printed_etcdctl(mixed: &MixedCluster, output: &str) -> bool {
+    let mut command = shell_command(printed(output, "start etcd again"));
+    command.env("PATH", format!("{}:/bin", etcd::server_3(5).with_file_name("").display()));
+    command.env("ETCDCTL_ENDPOINTS", mixed.url(0)).output().is_ok_and(|it| it.status.success())
+}
+
 fn stop(mixed: &mut MixedCluster, slot: usize) {
     mixed.cluster.terminate(slot);
     mixed.await_all();
@@ -193,9 +201,7 @@ fn alarm_and_small_quota_are_refused_until_their_remedies_are_followed() {
     let output = refused(&mixed, 0, &[FLAG], "the alarm NOSPACE is raised");
     mixed.restart(0);
     mixed.await_all();
-    let mut disarm = shell_command(printed(&output, "start etcd again"));
-    disarm.env("PATH", format!("{}:/bin", etcd::server_3(5).with_file_name("").display()));
-    expect(disarm.env("ETCDCTL_ENDPOINTS", mixed.url(0)), 0, "");
+    assert!(run_printed_etcdctl(&mixed, &output), "{output}");
 
     for batch in 0..25 {
         let put = |key| json!({"requestPut": {"key": base64(&format!("{batch}/{key}"))}});
@@ -220,6 +226,21 @@ fn unreachable_member_blocks_a_takeover_unless_the_quorum_needs_it() {
     start_quorate(&mut mixed, 3, &[FLAG, printed(&output, "in spite of this")]);
     mixed.await_all();
     stop(&mut mixed, 2);
+    mixed.take_over(1);
+    assert_healthy(&mut mixed);
+}
+
+#[test]
+#[ignore = "needs etcd 3.5"]
+fn learner_blocks_the_first_takeover_until_it_is_promoted() {
+    let mut mixed = start(3, &[]);
+    let learner = mixed.add_learner(Kind::Etcd);
+    mixed.call(learner, "maintenance/status", &json!({}));
+    mixed.cluster.terminate(1);
+    let output = refused(&mixed, 1, &[FLAG], "is a learner");
+    mixed.restart(1);
+    wait_until("the learner is promoted", || run_printed_etcdctl(&mixed, &output));
+    mixed.await_all();
     mixed.take_over(1);
     assert_healthy(&mut mixed);
 }

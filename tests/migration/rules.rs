@@ -13,7 +13,11 @@ use crate::support::v3_client::{base64, number};
 /// Two members of etcd and one of Quorate, with auth enabled. The user `ann` may read and write the
 /// keys from `a` to `b`. Returns the slots of an etcd member and of the Quorate member too.
 fn start(flags: &[&str]) -> (MixedCluster, [usize; 2]) {
-    let mut mixed = MixedCluster::start(&etcd::server_3(5), 2, flags);
+    start_with_release(5, flags)
+}
+
+fn start_with_release(minor: u16, flags: &[&str]) -> (MixedCluster, [usize; 2]) {
+    let mut mixed = MixedCluster::start(&etcd::server_3(minor), 2, flags);
     // Before 3.5.28, a follower forwards a promotion without the token.
     mixed.move_leader(0);
     mixed.enable_auth();
@@ -99,6 +103,17 @@ fn members_stay_equal_with_auth_compactions_and_alarms() {
     assert_has(&txn(&mixed, quorate, &token, &forbidden), "permission denied");
     txn(&mixed, etcd, &token, &forbidden);
     mixed.call(quorate, "maintenance/alarm", &alarm("DEACTIVATE"));
+    mixed.assert_equal();
+}
+
+#[test]
+#[ignore = "needs etcd 3.7"]
+fn failing_range_refuses_a_transaction_on_all_members_of_3_7() {
+    let (mut mixed, [etcd, _]) = start_with_release(7, &[]);
+    let token = log_in(&mut mixed, etcd);
+    assert_has(&txn(&mixed, etcd, &token, &[put("a"), range("z", 0)]), "permission denied");
+    assert_has(&txn(&mixed, etcd, &token, &[put("a"), range("a", 99)]), "future revision");
+    assert_has(&txn(&mixed, etcd, &token, &[put("a1"), range("a", 0)]), "succeeded");
     mixed.assert_equal();
 }
 

@@ -23,6 +23,12 @@ fn snapshots_carry_v3_data_to_and_from_3_6() {
 }
 
 #[test]
+#[ignore = "needs etcd 3.7"]
+fn snapshots_carry_v3_data_to_and_from_3_7() {
+    send_in_all_directions(7);
+}
+
+#[test]
 #[ignore = "needs etcd 3.5"]
 fn learner_exits_if_the_snapshot_exceeds_its_quota() {
     let etcd = etcd::server_3(5);

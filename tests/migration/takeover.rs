@@ -26,6 +26,12 @@ fn stopped_or_killed_etcd_3_6_member_keeps_its_id_and_data() {
     assert_takeover_keeps_id_and_data(&etcd::server_3(6));
 }
 
+#[test]
+#[ignore = "needs etcd 3.7"]
+fn stopped_or_killed_etcd_3_7_member_keeps_its_id_and_data() {
+    assert_takeover_keeps_id_and_data(&etcd::server_3(7));
+}
+
 fn assert_takeover_keeps_id_and_data(etcd: &Path) {
     let mut mixed = MixedCluster::start(etcd, 3, &["--snapshot-count=7"]);
     let lease = mixed.call(0, "lease/grant", &json!({"TTL": 9000}))["ID"].clone();
@@ -60,6 +66,12 @@ fn etcd_cannot_start_after_a_takeover_wherever_its_log_was() {
 #[ignore = "needs etcd 3.6"]
 fn etcd_3_6_cannot_start_after_a_takeover_wherever_its_log_was() {
     assert_etcd_cannot_restart(&etcd::server_3(6));
+}
+
+#[test]
+#[ignore = "needs etcd 3.7"]
+fn etcd_3_7_cannot_start_after_a_takeover_wherever_its_log_was() {
+    assert_etcd_cannot_restart(&etcd::server_3(7));
 }
 
 fn assert_etcd_cannot_restart(etcd: &Path) {

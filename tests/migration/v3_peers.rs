@@ -175,19 +175,29 @@ fn etcd_can_return_until_the_migration_is_finished() {
 #[test]
 #[ignore = "needs etcd 3.5, etcd 3.6"]
 fn cluster_version_rises_once_etcd_is_upgraded() {
-    let newer = etcd::server_3(6);
-    let mut mixed = start(2);
-    await_cluster_version(&mut mixed, 0, &["3.5.0"]);
+    upgrade_etcd(5, "3.5.33");
+}
+
+#[test]
+#[ignore = "needs etcd 3.6, etcd 3.7"]
+fn cluster_version_rises_once_etcd_is_upgraded_to_3_7() {
+    upgrade_etcd(6, "3.6.14");
+}
+
+fn upgrade_etcd(minor: u16, reported: &str) {
+    let newer = etcd::server_3(minor + 1);
+    let mut mixed = MixedCluster::start(&etcd::server_3(minor), 2, &FLAGS);
+    await_cluster_version(&mut mixed, 0, &[&format!("3.{minor}.0")]);
     let quorate = mixed.add(Kind::Quorate);
     mixed.move_leader(quorate);
     for slot in [0, 1] {
-        assert_eq!(versions(&mixed, quorate).unwrap()["etcdserver"], "3.5.33");
+        assert_eq!(versions(&mixed, quorate).unwrap()["etcdserver"], reported);
         mixed.cluster.terminate(slot);
         let command = mixed.cluster.command_for(&newer, slot);
         mixed.cluster.start_with(slot, command);
         put(&mut mixed, slot, "key");
     }
-    await_cluster_version(&mut mixed, 0, &["3.6.0"]);
+    await_cluster_version(&mut mixed, 0, &[&format!("3.{}.0", minor + 1)]);
     mixed.cluster.kill(quorate);
     mixed.restart(quorate);
     put(&mut mixed, quorate, "key");

@@ -61,6 +61,12 @@ fn random_requests_and_faults_leave_etcd_3_6_and_quorate_equal() {
     soak(6);
 }
 
+#[test]
+#[ignore = "needs etcd 3.7"]
+fn random_requests_and_faults_leave_etcd_3_7_and_quorate_equal() {
+    soak(7);
+}
+
 fn soak(minor: u16) {
     let release = Release::find(minor);
     let duration = Duration::from_secs(env_number("QUORATE_MIXED_SECONDS").unwrap_or(0));

@@ -1,4 +1,4 @@
-//! A cluster with v3 data that begins as etcd 3.5 or 3.6, and whose members are then replaced.
+//! A cluster with v3 data that begins as etcd 3.5 to 3.7, and whose members are then replaced.
 //!
 //! Members are named by their *slot*, the number that [`Cluster`] derives ports and directories
 //! from. There is one slot more than initial members, and a removed member's slot is used again.
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::binary;
-use super::cluster::{Cluster, name};
+use super::cluster::{Cluster, clean_command, name};
 use super::v3_client::{V3Client, number};
 use super::wait::WAIT_TIMEOUT;
 
@@ -47,6 +47,8 @@ pub(crate) struct MixedCluster {
     /// Additional flags for the members that are added from now on.
     pub(crate) joining_flags: Vec<String>,
     etcd: PathBuf,
+    /// etcd 3.7 has removed them.
+    has_experimental_flags: bool,
     members: BTreeMap<usize, Member>,
 }
 
@@ -61,7 +63,9 @@ impl MixedCluster {
         let slots: Vec<usize> = (0..cluster.size() - 1).collect();
         let flags = vec![format!("--initial-cluster={}", cluster.peer_list(&slots))];
         let member = |slot: &usize| (*slot, Member { kind: Kind::Etcd, flags: flags.clone() });
+        let version = clean_command(etcd).arg("--version").output().expect("etcd starts").stdout;
         let mut mixed = Self {
+            has_experimental_flags: !version.starts_with(b"etcd Version: 3.7"),
             root: V3Client::new(cluster.client.clone(), "root"),
             cluster: cluster.with_flags(&["--bcrypt-cost=4"]),
             timeout: WAIT_TIMEOUT,
@@ -163,7 +167,7 @@ impl MixedCluster {
         let program = if kind == Kind::Etcd { self.etcd.clone() } else { binary() };
         let mut command = self.cluster.command_for(&program, slot);
         command.args(&self.members[&slot].flags);
-        command
+        if self.has_experimental_flags { command } else { with_stable_flags(&command) }
     }
 
     /// Starts a member that is not running, without waiting for it.
@@ -393,4 +397,19 @@ impl MixedCluster {
         };
         self.running().into_iter().find(leads).ok_or_else(|| "no member leads".to_owned())
     }
+}
+
+/// Replaces the `--experimental-` flags by their successors.
+fn with_stable_flags(original: &Command) -> Command {
+    let mut command = clean_command(original.get_program());
+    let mut gates = Vec::new();
+    for word in original.get_args().map(|word| word.to_string_lossy()) {
+        match &*word {
+            "--experimental-initial-corrupt-check=true" => gates.push("InitialCorruptCheck=true"),
+            "--experimental-compact-hash-check-enabled=true" => gates.push("CompactHashCheck=true"),
+            _ => _ = command.arg(word.replace("--experimental-", "--")),
+        }
+    }
+    command.args((!gates.is_empty()).then(|| format!("--feature-gates={}", gates.join(","))));
+    command
 }

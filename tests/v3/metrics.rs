@@ -3,9 +3,11 @@
 use serde_json::{Value, json};
 
 use crate::operations::metrics::metric;
-use crate::support::cluster::Cluster;
+use crate::support::binary;
+use crate::support::cluster::{Cluster, clean_command};
 use crate::support::connection::KeepAliveConnection;
 use crate::support::process::Signal;
+use crate::support::v3_client::V3Client;
 use crate::support::wait::wait_until;
 
 fn await_metric(cluster: &Cluster, member: usize, name: &str, min: f64) {
@@ -104,4 +106,26 @@ fn metrics_count_stalled_reads_and_late_heartbeats() {
     await_metric(&cluster, follower, "etcd_server_read_indexes_failed_total", 1.0);
     cluster.process(leader).signal(Signal::CONT);
     await_metric(&cluster, leader, "etcd_server_heartbeat_send_failures_total", 1.0);
+}
+
+#[test]
+fn metrics_of_etcd_3_7_time_requests_and_watch_messages() {
+    let cluster = Cluster::started(1);
+    let watch = V3Client::new(cluster.client.clone(), "root").watch_all(&cluster.url(0, ""));
+    let mut watch = watch.expect("the watch is accepted");
+    watch.next_event().expect("the watch is created");
+    for args in [["put", "a", "1"], ["role", "delete", "absent"]] {
+        let mut ctl = clean_command(binary());
+        ctl.args(["ctl", "-3", "--endpoints", &cluster.url(0, "")]).args(args);
+        ctl.output().expect("the client starts");
+    }
+    for name in [
+        r#"etcd_server_request_duration_seconds_count{success="true",type="Put"}"#,
+        r#"etcd_server_request_duration_seconds_count{success="false",type="AuthRoleDelete"}"#,
+        "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds_count",
+        "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds_count",
+        "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds_count",
+    ] {
+        await_metric(&cluster, 0, name, 1.0);
+    }
 }

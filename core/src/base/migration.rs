@@ -31,7 +31,7 @@ pub(crate) const fn sufficient_quota(bytes: u64) -> u64 {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MigrationStatus {
-    /// The etcd release whose rules the cluster follows: 3.5.0 or 3.6.0.
+    /// The etcd release whose rules the cluster follows: 3.5.0 to 3.7.0.
     pub version: Version,
     /// What each member runs, including this one.
     pub members: BTreeMap<MemberId, Implementation>,

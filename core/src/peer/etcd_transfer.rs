@@ -1,4 +1,4 @@
-//! Streams snapshots with v3 data from and to etcd 3.5 and 3.6. A body can have several GiB, so the
+//! Streams snapshots with v3 data from and to etcd 3.5 to 3.7. A body can have several GiB, so the
 //! driver moves it in chunks, and the node decides by [`TransferRequest`]s.
 //!
 //! **Receiving.** If [`SnapshotDecoder::take_streamed`](super::snapshot::SnapshotDecoder::take_streamed)

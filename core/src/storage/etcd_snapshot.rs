@@ -1,4 +1,4 @@
-//! Converts between the replicated state and a Raft snapshot of etcd 3.5 or 3.6: a dump of the v2
+//! Converts between the replicated state and a Raft snapshot of etcd 3.5 to 3.7: a dump of the v2
 //! store, and a database.
 //!
 //! Source: `applySnapshot` and `createMergedSnapshotMessage` in etcd's `server/etcdserver`.
@@ -23,14 +23,13 @@ use crate::state::cluster::json::{Attributes, RaftAttributes};
 use crate::state::cluster::record::{
     REMOVED_DIR, VERSION_KEY, attributes_path, raft_attributes_path,
 };
-use crate::state::cluster::version::Version;
+use crate::state::cluster::version::{FIRST_UNSUPPORTED, Version};
 use crate::state::v2::store::{LeaderClock, Store, StoreImage};
 
 const V3_4: Version = Version::new(3, 4, 0);
 const V3_5: Version = Version::new(3, 5, 0);
 /// From this release on, the database has the members, and the dump must have no keys.
 const V3_6: Version = Version::new(3, 6, 0);
-const V3_7: Version = Version::new(3, 7, 0);
 
 /// A snapshot from etcd, without its database.
 #[derive(Clone, Debug)]
@@ -73,7 +72,7 @@ impl From<DecodeError> for ConversionError {
 
 /// Whether this release can convert the snapshots of an etcd with this version.
 pub(crate) fn is_supported(server: Version) -> bool {
-    (V3_5..V3_7).contains(&server)
+    (V3_5..FIRST_UNSUPPORTED).contains(&server)
 }
 
 impl ReceivedSnapshot {
@@ -86,7 +85,8 @@ impl ReceivedSnapshot {
         }
         let mut store = self.read_store(database)?;
         let version = version_of(&Cluster::from_image(store.as_image()));
-        if let Some(newest) = version.max(etcd::storage_version(database)).filter(|it| *it >= V3_7)
+        if let Some(newest) =
+            version.max(etcd::storage_version(database)).filter(|it| *it >= FIRST_UNSUPPORTED)
         {
             return Err(ConversionError::UnsupportedVersion(newest));
         }

@@ -35,13 +35,13 @@ impl Release {
     /// Whether the release authorizes compactions, nested transactions and all lease requests.
     pub(crate) fn authorizes_all_requests(&self) -> bool {
         let first_patch = if self.version.minor == 5 { 28 } else { 9 };
-        self.is_after_3_4() && self.version.patch >= first_patch
+        self.is_after_3_4() && (self.version.minor > 6 || self.version.patch >= first_patch)
     }
 
     /// Whether the release authorizes the `prev_kv` and the lease of a put in a transaction.
     pub(crate) fn authorizes_puts_in_transactions(&self) -> bool {
         let first_patch = if self.version.minor == 5 { 30 } else { 11 };
-        self.is_after_3_4() && self.version.patch >= first_patch
+        self.is_after_3_4() && (self.version.minor > 6 || self.version.patch >= first_patch)
     }
 
     /// Whether the release is 3.6 or later. It then has more fields, and translates more errors.

@@ -41,7 +41,7 @@ pub fn check_in_service(view: &View) -> Result<(), Status> {
     out_of_service(view).map_or(Ok(()), |cause| Err(Status::new(GrpcCode::Unavailable, cause)))
 }
 
-/// Whether every member can apply v3 requests: it runs Quorate, or etcd 3.5 or 3.6.
+/// Whether every member can apply v3 requests: it runs Quorate, or etcd 3.5 to 3.7.
 fn supports_v3(view: &View) -> bool {
     view.mode().is_pure() || view.migration().is_some()
 }

@@ -14,7 +14,7 @@ pub const STORAGE: &[Flag] = &[
     ),
     Flag::switch(
         "migrate-from-etcd",
-        "Take over the data directory of a stopped member of etcd 3.5 or 3.6, and take its place in \
+        "Take over the data directory of a stopped member of etcd 3.5 to 3.7, and take its place in \
          the running cluster. It never forms a cluster, and counts beside -config-file too. A \
          member with its own data ignores this flag.",
     ),

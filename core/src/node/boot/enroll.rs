@@ -10,7 +10,7 @@
 //! added as a new member. A removal is permanent, so the start first checks that the old member is
 //! not still running on another directory.
 //!
-//! Among etcd 3.5 or 3.6, this member adds itself as a learner. The replica promotes it later.
+//! Among etcd 3.5 to 3.7, this member adds itself as a learner. The replica promotes it later.
 
 mod api;
 
@@ -28,7 +28,7 @@ use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::interface::Effects;
 use crate::state::cluster::list::InitialCluster;
-use crate::state::cluster::version::Version;
+use crate::state::cluster::version::{FIRST_UNSUPPORTED, Version};
 use api::{Failure, ListedMember, MembersApi, Rejection};
 
 const ETCD_3_5: Version = Version::new(3, 5, 0);
@@ -176,10 +176,10 @@ impl Enrollment {
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
         self.version = version.map(Version::without_patch);
-        if let Some(version) = version.filter(|version| version.without_patch() > ETCD_3_6) {
+        if let Some(version) = version.filter(|version| *version >= FIRST_UNSUPPORTED) {
             let endpoint = self.endpoint.without_userinfo();
             return Err(Refusal::new(format!(
-                "{endpoint} runs etcd {version}, but Quorate runs only beside releases up to 3.6"
+                "{endpoint} runs etcd {version}, but Quorate runs only beside releases up to 3.7"
             ))
             .hint("nothing was changed; stop all members, and move each with 'quorate import'"));
         }
@@ -193,7 +193,7 @@ impl Enrollment {
     /// Whether a v2 list comes from etcd 3.6 or a migrating member. Both report version 3.6, like
     /// any other member of Quorate.
     fn needs_v3(&self, list: &CallResponse) -> bool {
-        let lacks_v2 = list.status == 404 && self.version == Some(ETCD_3_6);
+        let lacks_v2 = list.status == 404 && self.version >= Some(ETCD_3_6);
         matches!(self.api, MembersApi::V2)
             && (lacks_v2 || list.header("x-quorate-migrating").is_some())
     }

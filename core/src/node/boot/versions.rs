@@ -5,7 +5,7 @@
 //! cluster that still has no version may have lost its quorum early, and may need this member to
 //! regain it. Then the members' own versions are checked: the cluster would pick the lowest.
 //!
-//! A member that joins etcd 3.5 or 3.6 takes part in a migration. It must know that before its log
+//! A member that joins etcd 3.5 to 3.7 takes part in a migration. It must know that before its log
 //! shows it, because an etcd 3.5 leader lowers the cluster version to that of any member.
 
 use alloc::collections::BTreeMap;
@@ -33,7 +33,7 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The range of cluster versions that this binary can join.
 const MIN_VERSION: Version = VersionProfile::V2_3.min_cluster;
-const MAX_VERSION: Version = VersionProfile::V3_6.cluster;
+const MAX_VERSION: Version = VersionProfile::V3_7.cluster;
 
 /// From this version on, joining is a migration.
 const MIN_MIGRATION_VERSION: Version = VersionProfile::V3_5.cluster;
@@ -279,11 +279,11 @@ mod tests {
     fn unsupported_etcd_is_refused_by_name() {
         let hints = |bodies: &[_]| run_check(bodies).unwrap_err().hints.join("\n");
         for cluster in [
-            r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0"}"#,
-            r#"{"etcdserver":"3.7.1","etcdcluster":"3.6.0"}"#,
+            r#"{"etcdserver":"3.8.1","etcdcluster":"3.8.0"}"#,
+            r#"{"etcdserver":"3.8.1","etcdcluster":"3.7.0"}"#,
         ] {
             let hints = hints(&[cluster]);
-            assert!(hints.contains("etcd 3.7.1") && hints.contains("quorate import"), "{hints}");
+            assert!(hints.contains("etcd 3.8.1") && hints.contains("quorate import"), "{hints}");
         }
         let beside_v2 = [
             r#"{"etcdserver":"3.6.2","etcdcluster":"3.4.0"}"#,

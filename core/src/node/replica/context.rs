@@ -213,7 +213,10 @@ impl Context {
     /// Like [`propose`](Self::propose), for a record about the cluster, in the form that the
     /// cluster's etcd release writes.
     pub(super) fn propose_record(&mut self, record: ClusterEntry) -> Option<u64> {
-        if self.migration_version() >= Some(VersionProfile::V3_6.cluster) {
+        // etcd 3.7 exits at the v2 form, even before the cluster has its version.
+        if self.migration_version() >= Some(VersionProfile::V3_6.cluster)
+            || self.is_migrating() && self.has_etcd_since(VersionProfile::V3_7.cluster)
+        {
             return self.propose(record);
         }
         self.propose(record.into_command(0)?)

@@ -13,7 +13,7 @@ use crate::state::v2::store::StoreImage;
 pub(crate) enum ClusterMode {
     /// The cluster has only v2 data, and may have etcd members. A new cluster begins so.
     Mixed,
-    /// The cluster has v3 data, and may have members of etcd 3.5 or 3.6. It follows etcd's rules
+    /// The cluster has v3 data, and may have members of etcd 3.5 to 3.7. It follows etcd's rules
     /// until the operator finishes the migration.
     Migrating,
     /// The cluster has v3 data from a restore or an import, and its leader has yet to log a nonce.
@@ -40,7 +40,7 @@ impl ClusterMode {
         matches!(self, Self::PureV2 | Self::Pure)
     }
 
-    /// Whether etcd's rules apply, because etcd 3.5 or 3.6 may be a member, now or later.
+    /// Whether etcd's rules apply, because etcd 3.5 to 3.7 may be a member, now or later.
     pub(crate) const fn is_migrating(self) -> bool {
         matches!(self, Self::Migrating)
     }

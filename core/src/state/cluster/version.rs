@@ -17,7 +17,7 @@ pub const ETCD_RELEASE: Version = Version::new(3, 6, 14);
 const FIRST_WITHOUT_V2: Version = Version::new(3, 6, 0);
 
 /// The first etcd release with which Quorate cannot share v3 data.
-const FIRST_UNSUPPORTED: Version = Version::new(3, 7, 0);
+pub(crate) const FIRST_UNSUPPORTED: Version = Version::new(3, 8, 0);
 
 /// The version of a member that reports none.
 pub const DEFAULT_VERSION: Version = Version::new(2, 0, 0);
@@ -44,7 +44,7 @@ impl Version {
             return None;
         };
         Some(format!(
-            "it runs etcd {self}, but Quorate shares v3 data only with etcd 3.5 and 3.6. {remedy}"
+            "it runs etcd {self}, but Quorate shares v3 data only with etcd 3.5 to 3.7. {remedy}"
         ))
     }
 }
@@ -80,6 +80,10 @@ impl VersionProfile {
     pub const V3_6: Self =
         Self { server: Version::new(3, 6, 14), cluster: FIRST_WITHOUT_V2, ..Self::V3_4 };
 
+    /// The profile while a cluster migrates from etcd 3.7.
+    pub(crate) const V3_7: Self =
+        Self { server: Version::new(3, 7, 1), cluster: Version::new(3, 7, 0), ..Self::V3_4 };
+
     /// The profile among etcd 2.3 members.
     pub const V2_3: Self = Self {
         server: Version::new(2, 3, 8),
@@ -100,7 +104,7 @@ impl VersionProfile {
 
     /// The profile of a migrating member among etcd of this version.
     pub(crate) fn migrating(version: Version) -> Self {
-        if version < Self::V3_6.cluster { Self::V3_5 } else { Self::V3_6 }
+        [Self::V3_7, Self::V3_6].into_iter().find(|it| version >= it.cluster).unwrap_or(Self::V3_5)
     }
 
     /// Whether a peer that reports these versions is compatible. Patch numbers are ignored.

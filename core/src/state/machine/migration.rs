@@ -48,6 +48,11 @@ impl State {
         self.has_version_3_6() || self.awaits_version() && self.store.as_image().is_formed_by_3_6()
     }
 
+    /// Whether a member of etcd drops the ranges of a transaction for which it has no client.
+    pub(super) fn strips_ranges(&self) -> bool {
+        self.cluster.version.as_deref().and_then(Version::parse) < Some(Version::new(3, 7, 0))
+    }
+
     /// Whether the cluster has no version, or the minimum that it gets while a member is unreachable.
     fn awaits_version(&self) -> bool {
         self.cluster.version.as_deref().and_then(Version::parse) < Some(FIRST_MIGRATING_VERSION)

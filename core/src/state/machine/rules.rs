@@ -5,7 +5,7 @@
 //! gives its own clients Quorate's stricter responses: it checks their requests before it proposes
 //! them (`api/v3/call/migration.rs`).
 //!
-//! Source: `server/etcdserver/apply*` and `server/auth/store.go` of etcd 3.5.33 and 3.6.14.
+//! Source: `server/etcdserver/apply*` and `server/auth/store.go` of etcd 3.5.33, 3.6.14 and 3.7.1.
 
 use alloc::vec::Vec;
 
@@ -16,7 +16,7 @@ use crate::proto::log::{Proposal, RequestHeader};
 use crate::proto::maintenance::AlarmType;
 use crate::state::v2;
 use crate::state::v3::auth::{AuthError, Users, password};
-use crate::state::v3::keyspace::{KeyspaceImage, Lease};
+use crate::state::v3::keyspace::Lease;
 
 /// The key through which Kubernetes API servers agree on the next compaction.
 const COMPACTION_KEY: &[u8] = b"compact_rev_key";
@@ -53,7 +53,7 @@ impl Rules {
         match self {
             Self::Quorate => users.authorize(header, proposal, keys_of),
             Self::Etcd if has_alarm_in_3_5(state) => Ok(()),
-            Self::Etcd => users.authorize_as_etcd(header, proposal, keys_of),
+            Self::Etcd => users.authorize_as_etcd(header, proposal, state.strips_ranges(), keys_of),
         }
     }
 
@@ -92,14 +92,14 @@ impl Rules {
 
     /// Removes the ranges that must not fail a transaction, and returns whether there were any.
     ///
-    /// An etcd member without a waiting client skips the ranges that are not nested. Those members
-    /// are the majority, so a waiting client must make no difference here.
-    pub(super) fn skip_unreadable_ranges(
-        self,
-        proposal: &mut Proposal,
-        keys: &KeyspaceImage,
-    ) -> bool {
+    /// Up to 3.6, an etcd member without a waiting client skips the ranges that are not nested. Those
+    /// members are the majority, so a waiting client must make no difference here.
+    pub(super) fn skip_unreadable_ranges(self, proposal: &mut Proposal, state: &State) -> bool {
         let (Self::Etcd, Proposal::Txn(txn)) = (self, proposal) else { return false };
+        if !state.strips_ranges() {
+            return false;
+        }
+        let keys = state.keys.as_image();
         let is_readable = |operation: &RequestOp| match &operation.request {
             Some(Operation::Range(range)) if range.revision != 0 => {
                 (keys.compacted()..=keys.revision()).contains(&range.revision)

@@ -74,7 +74,7 @@ impl State {
             return Applied::V3 { id, result: Err(rejection), has_response: true };
         }
         let keys = self.keys.as_image();
-        let has_response = !rules.skip_unreadable_ranges(&mut proposal, keys)
+        let has_response = !rules.skip_unreadable_ranges(&mut proposal, self)
             && wants_response(id, &proposal, keys);
         if !has_response {
             omit_values(&mut proposal);

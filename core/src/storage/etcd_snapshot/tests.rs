@@ -128,7 +128,10 @@ fn cluster_version_decides_whether_v3_data_is_accepted() {
     assert_eq!(convert("3.5.0", &empty), Ok((true, true)));
     assert_eq!(convert("3.0.0", &one_key()), Ok((true, true)));
     assert_eq!(convert("3.4.0", &one_key()), Err(ConversionError::UnsupportedVersion(V3_4)));
-    assert_eq!(convert("3.7.0", &empty), Err(ConversionError::UnsupportedVersion(V3_7)));
+    assert_eq!(
+        convert("3.8.0", &empty),
+        Err(ConversionError::UnsupportedVersion(FIRST_UNSUPPORTED))
+    );
 }
 
 #[test]

@@ -16,8 +16,8 @@ use crate::state::cluster::version::Version;
 
 /// Patch releases whose behavior differs from that of the last one, which Quorate follows.
 struct PatchRule {
-    /// The first patch releases of 3.5 and of 3.6 without the difference.
-    since: [u16; 2],
+    /// The first patch releases of 3.5, 3.6 and 3.7 without the difference.
+    since: [u16; 3],
     needs_auth: bool,
     severity: Severity,
     consequence: &'static str,
@@ -25,27 +25,27 @@ struct PatchRule {
 
 const PATCH_RULES: [PatchRule; 4] = [
     PatchRule {
-        since: [16, 0],
+        since: [16, 0, 0],
         needs_auth: false,
         severity: Severity::Warning,
         consequence: "Quorate was never tested beside it",
     },
     PatchRule {
-        since: [30, 11],
+        since: [30, 11, 0],
         needs_auth: true,
         severity: Severity::Warning,
         consequence: "it checks fewer permissions inside a transaction. If it accepts one that \
                       Quorate refuses, their data differs, and the Quorate member stops",
     },
     PatchRule {
-        since: [31, 12],
+        since: [31, 12, 0],
         needs_auth: false,
         severity: Severity::Advice,
         consequence: "it takes a learner for a voter once its peer URLs change, so do not update \
                       a learner",
     },
     PatchRule {
-        since: [33, 14],
+        since: [33, 14, 1],
         needs_auth: false,
         severity: Severity::Advice,
         consequence: "it accepts puts in nested transactions during a NOSPACE alarm, which Quorate \

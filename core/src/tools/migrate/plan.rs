@@ -73,7 +73,7 @@ pub struct CommandOptions {
 /// The kind of move that the members' versions allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Route {
-    /// Quorate runs beside etcd 3.5 or 3.6.
+    /// Quorate runs beside etcd 3.5 to 3.7.
     Live,
     /// Quorate runs beside etcd 3.4, as long as there is no v3 data.
     V2Only,
@@ -87,7 +87,7 @@ pub(super) enum Route {
 impl Route {
     pub(super) fn of(observation: &Observation, members: &[MigratingMember]) -> Self {
         let versions = || observation.members.iter().filter_map(ObservedMember::etcd_version);
-        let is_supported = |version: &Version| version.major == 3 && matches!(version.minor, 5 | 6);
+        let is_supported = |version: &Version| version.migration_incompatibility().is_none();
         let is_3_4 = |version: Version| (version.major, version.minor) == (3, 4);
         let may_migrate = |it: &ObservedMember| it.migration().is_some() || it.hides_its_state();
         let runs = |software| members.iter().any(|member| member.software == software);

@@ -122,7 +122,7 @@ fn member_of_kubeadm_is_not_started_by_hand() {
 
 #[test]
 fn unsupported_releases_can_only_be_imported() {
-    for versions in [["3.4.23", "3.4.23"], ["3.5.30", "3.4.45"], ["3.6.6", "3.7.1"]] {
+    for versions in [["3.4.23", "3.4.23"], ["3.5.30", "3.4.45"], ["3.7.1", "3.8.0"]] {
         let assessment = assess(&cluster(&versions));
         assert_eq!(assessment.verdict, Readiness::Blocked);
         assert_eq!(assessment.ways, [MigrationPath::Import]);

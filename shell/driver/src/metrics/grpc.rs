@@ -16,6 +16,7 @@ const METHOD_LABELS: [&str; 3] = ["grpc_type", "grpc_service", "grpc_method"];
 pub(crate) struct GrpcMetrics {
     handled: IntCounterVec,
     seconds: HistogramVec,
+    request_seconds: HistogramVec,
     received_bytes: IntCounter,
     sent_bytes: IntCounter,
     requests: IntCounterVec,
@@ -33,6 +34,8 @@ struct MethodMetrics {
     sent: IntCounter,
     /// Created by the first call.
     seconds: OnceLock<Histogram>,
+    /// Those of failed and of successful calls, if the method has a [`request_type`].
+    request_seconds: [OnceLock<Option<Histogram>>; 2],
 }
 
 fn labels(method: RpcMethod) -> [&'static str; 3] {
@@ -43,6 +46,22 @@ fn labels(method: RpcMethod) -> [&'static str; 3] {
     };
     let (service, name) = method.path()[1..].split_once('/').unwrap_or_default();
     [kind, service, name]
+}
+
+/// The name under which etcd 3.7 times a method: that of its log entry.
+fn request_type(method: RpcMethod) -> Option<String> {
+    match labels(method) {
+        [.., "Compact"] => Some("Compaction".into()),
+        [_, "etcdserverpb.Auth", name] if !name.starts_with("Auth") => Some(format!("Auth{name}")),
+        ["unary", "etcdserverpb.Auth" | "etcdserverpb.KV", name]
+        | [.., name @ ("LeaseGrant" | "LeaseRevoke" | "Alarm")] => Some(name.into()),
+        _ => None,
+    }
+}
+
+/// etcd's buckets from 1 ms to 8 s.
+pub(super) fn millisecond_buckets() -> Vec<f64> {
+    (0..14).map(|power| f64::from(1 << power) / 1000.0).collect()
 }
 
 impl GrpcMetrics {
@@ -67,6 +86,7 @@ impl GrpcMetrics {
                 received: received.with_label_values(&labels),
                 sent: sent.with_label_values(&labels),
                 seconds: OnceLock::new(),
+                request_seconds: Default::default(),
             }
         };
         let metrics = Self {
@@ -77,6 +97,12 @@ impl GrpcMetrics {
                 "Time from the beginning of a call to its end.",
                 DEFAULT_BUCKETS.to_vec(),
                 &METHOD_LABELS,
+            ),
+            request_seconds: factory.histograms(
+                "etcd_server_request_duration_seconds",
+                "Latency of reads and writes, by the type of request.",
+                millisecond_buckets(),
+                &["type", "success"],
             ),
             requests: factory.counters(
                 "etcd_server_client_requests_total",
@@ -93,14 +119,24 @@ impl GrpcMetrics {
                 "Bytes of messages sent to clients over gRPC.",
             ),
         };
-        // Export the histogram's name even before the first call.
+        // Export the histograms' names even before the first call.
         metrics.latency(RpcMethod::Range);
+        metrics.request_latency(RpcMethod::Range, true);
         metrics
     }
 
     fn latency(&self, method: RpcMethod) -> &Histogram {
         let lookup = || self.seconds.with_label_values(&labels(method));
         self.method_metrics(method).seconds.get_or_init(lookup)
+    }
+
+    fn request_latency(&self, method: RpcMethod, is_ok: bool) -> Option<&Histogram> {
+        let lookup = || {
+            Some(
+                self.request_seconds.with_label_values(&[request_type(method)?, is_ok.to_string()]),
+            )
+        };
+        self.method_metrics(method).request_seconds[usize::from(is_ok)].get_or_init(lookup).as_ref()
     }
 
     fn method_metrics(&self, method: RpcMethod) -> &MethodMetrics {
@@ -147,7 +183,11 @@ impl CallTracker {
         }
         let metrics = &self.metrics.registry.grpc;
         let method_metrics = metrics.method_metrics(self.method);
-        metrics.latency(self.method).observe(now.since(self.started).as_secs_f64());
+        let seconds = now.since(self.started).as_secs_f64();
+        metrics.latency(self.method).observe(seconds);
+        if let Some(histogram) = metrics.request_latency(self.method, outcome.is_ok()) {
+            histogram.observe(seconds);
+        }
         match outcome {
             Ok(()) => method_metrics.succeeded.inc(),
             Err(status) => self.record_code(status.code),

@@ -1,10 +1,11 @@
 //! The metrics of the v3 keyspace, under etcd's `mvcc` names.
 
-use prometheus::{IntCounter, IntGauge};
+use prometheus::{Histogram, IntCounter, IntGauge};
 use quorate_core::base::time::WallTime;
 use quorate_core::interface::View;
 use quorate_core::proto::maintenance::AlarmType;
 
+use super::grpc::millisecond_buckets;
 use super::{MetricFactory, set_counter};
 
 const DEBUG_PREFIX: &str = "etcd_debugging_mvcc_";
@@ -18,12 +19,28 @@ pub(crate) struct MvccCounters {
     pub(crate) events: IntCounter,
     pub(crate) pending_events: IntGauge,
     last_compaction: IntGauge,
+    events_seconds: Histogram,
+    per_event_seconds: Histogram,
+    control_seconds: Histogram,
+    progress_seconds: Histogram,
 }
 
 impl MvccCounters {
     pub(super) fn new(factory: &MetricFactory<'_>) -> Self {
         let gauge = |name: &str, help: &str| factory.gauge(&format!("{DEBUG_PREFIX}{name}"), help);
+        let send_time = |name: &str, subject: &str| {
+            let name = format!("etcd_debugging_server_watch_send_loop_{name}_seconds");
+            let help = format!("Time until a watch stream has passed on {subject}.");
+            factory.histogram(&name, &help, millisecond_buckets())
+        };
         Self {
+            events_seconds: send_time("watch_stream_duration", "a message with events"),
+            per_event_seconds: send_time(
+                "watch_stream_duration_per_event",
+                "one event of a message",
+            ),
+            control_seconds: send_time("control_stream_duration", "a creation or cancellation"),
+            progress_seconds: send_time("progress_duration", "a progress notification"),
             ranges: factory
                 .counter("etcd_mvcc_range_total", "Ranges of keys that clients have read."),
             watch_streams: gauge("watch_stream_total", "Open streams with watches."),
@@ -44,6 +61,18 @@ impl MvccCounters {
                 &format!("{DEBUG_PREFIX}events_total"),
                 "Events that were sent to watches.",
             ),
+        }
+    }
+
+    /// Records how long a message of a watch stream waited for its connection.
+    pub(crate) fn record_watch_message(&self, seconds: f64, events: usize, is_control: bool) {
+        match (events, is_control) {
+            (0, true) => self.control_seconds.observe(seconds),
+            (0, false) => self.progress_seconds.observe(seconds),
+            _ => {
+                self.events_seconds.observe(seconds);
+                self.per_event_seconds.observe(seconds / events as f64);
+            }
         }
     }
 

@@ -253,6 +253,6 @@ fn v3_api_is_used_with_etcd_3_6_and_a_migrating_member_but_not_with_3_7() {
     harness.last_rpc(call::MEMBER_LIST);
     let refusal = harness.respond_rpc(Err((3, "etcdserver: user name is empty"))).err().unwrap();
     assert!(refusal.hints[0].contains("-user"), "{refusal:?}");
-    let refusal = start("3.7.1").err().unwrap();
-    assert!(refusal.message.contains("runs etcd 3.7.1"), "{refusal:?}");
+    let refusal = start("3.8.1").err().unwrap();
+    assert!(refusal.message.contains("runs etcd 3.8.1"), "{refusal:?}");
 }

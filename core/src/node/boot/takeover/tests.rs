@@ -365,7 +365,7 @@ fn refused_migration_changes_nothing() {
     full.free_disk_found(10);
     for (mut disk, settings, message) in [
         (with_version(b"3.4"), migrating(), "version 3.4.0 and v3 data"),
-        (with_version(b"3.7"), migrating(), "version 3.7.0"),
+        (with_version(b"3.8"), migrating(), "version 3.8.0"),
         (with_version(b"3.5"), full, "too little disk space"),
         (with_version(b"3.5"), Settings::new(), "was written by etcd"),
         (with_file(&segment), migrating(), "there are two logs"),

@@ -52,7 +52,7 @@ impl Context {
         self.state.cluster.version.as_deref().and_then(Version::parse)
     }
 
-    /// The etcd release whose rules apply, while the cluster is migrating: 3.5.0 or 3.6.0.
+    /// The etcd release whose rules apply, while the cluster is migrating: 3.5.0 to 3.7.0.
     pub(crate) fn migration_version(&self) -> Option<Version> {
         self.is_migrating().then(|| {
             // Until this member's addition applies, the state shows the cluster's past.
@@ -133,8 +133,13 @@ impl Context {
     /// member runs before the cluster has its version.
     pub(super) fn may_have_etcd_3_6(&self) -> bool {
         let v3_6 = VersionProfile::V3_6.cluster;
-        let is_3_6 = |(_, runs)| matches!(runs, Implementation::Etcd(version) if version >= v3_6);
-        self.migration_version() >= Some(v3_6) || self.implementations().any(is_3_6)
+        self.migration_version() >= Some(v3_6) || self.has_etcd_since(v3_6)
+    }
+
+    /// Whether a member is known to run this release of etcd, or a later one.
+    pub(super) fn has_etcd_since(&self, release: Version) -> bool {
+        self.implementations()
+            .any(|(_, runs)| matches!(runs, Implementation::Etcd(it) if it >= release))
     }
 
     /// Why clients cannot use the v2 API, if the migration forbids that.
@@ -146,7 +151,7 @@ impl Context {
         }
         if self.may_have_etcd_3_6() {
             return Some(
-                "the v2 API is off while this cluster migrates from etcd 3.6, which would exit at \
+                "the v2 API is off while this cluster migrates from etcd 3.6 or later, which would exit at \
                  a v2 write; use the v3 API, or finish the migration",
             );
         }

@@ -251,7 +251,8 @@ fn member_reports_more_only_after_all_etcd_members_do() {
         ("3.5.0", &["3.6.6", UNKNOWN], "3.5.33"),
         ("3.5.0", &["3.6.6", QUORATE], "3.6.14"),
         ("3.6.0", &[QUORATE], "3.6.14"),
-        ("3.6.0", &["3.7.1"], "3.6.14"),
+        ("3.6.0", &["3.7.0"], "3.7.1"),
+        ("3.7.0", &["3.8.1"], "3.7.1"),
         ("3.0.0", &[UNKNOWN], "3.5.33"),
     ] {
         assert_eq!(reported(&leader(version, peers)), expected, "{version} {peers:?}");

@@ -199,7 +199,7 @@ pub(super) fn abort_install(cx: &mut Context, cause: String, fx: &mut Effects<'_
 /// member would serve an empty keyspace, and as the leader erase the data of other members.
 pub(super) fn refuse_etcd_v3(last: LogId, cause: &str) -> Exit {
     let refusal = Refusal::new(format!("cannot install the snapshot at index {}: {cause}", last.index))
-    .hint("Quorate replicates v3 data only among etcd 3.5 and 3.6; nothing was installed")
+    .hint("Quorate replicates v3 data only among etcd 3.5 to 3.7; nothing was installed")
     .hint("remove this member from the cluster; then upgrade etcd 3.4 to 3.5, or move the data with 'quorate import'");
     Exit::Fault(refusal)
 }

@@ -88,7 +88,7 @@ impl Snapshots {
             return Err(format!("the snapshot is for member {to}"));
         }
         if !intro.server.is_some_and(is_supported) {
-            return Err("only etcd 3.5 and 3.6 can send v3 data".into());
+            return Err("only etcd 3.5 to 3.7 can send v3 data".into());
         }
         check_acceptable(cx, term)?;
         if self.spool.as_ref().is_some_and(|first| first.term > term) {

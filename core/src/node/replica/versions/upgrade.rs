@@ -2,7 +2,7 @@
 //!
 //! 1. **Leaving mixed mode.** etcd knows neither the cluster nonce (a random ID of the cluster) nor
 //!    that new members start as learners. Both are used only once all members run Quorate, and etcd
-//!    is refused from then on. A migration from etcd 3.5 or 3.6 waits for the operator instead.
+//!    is refused from then on. A migration from etcd 3.5 to 3.7 waits for the operator instead.
 //! 2. **Enabling the v3 API.** Earlier releases cannot apply v3 requests, so every member must
 //!    first have announced its support.
 

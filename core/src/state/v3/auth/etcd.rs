@@ -18,6 +18,7 @@ impl UsersImage {
         &self,
         caller: &RequestHeader,
         proposal: &Proposal,
+        strips_ranges: bool,
         keys_of: impl Fn(i64) -> K,
     ) -> Result<(), AuthError>
     where
@@ -34,10 +35,12 @@ impl UsersImage {
         };
         let as_root = || permissions.as_ref().map_err(|error| *error)?.may_administer();
         match proposal {
-            Proposal::Put(_) | Proposal::DeleteRange(_) => {
+            Proposal::Txn(txn) if strips_ranges => {
+                for_keys()?.may_txn_without_direct_ranges(txn, keys_of)
+            }
+            Proposal::Put(_) | Proposal::DeleteRange(_) | Proposal::Txn(_) => {
                 for_keys()?.may_propose(proposal, keys_of)
             }
-            Proposal::Txn(txn) => for_keys()?.may_txn_without_direct_ranges(txn, keys_of),
             Proposal::LeaseRevoke(request) => {
                 let mut keys = keys_of(request.id).into_iter().peekable();
                 if keys.peek().is_none() || as_root().is_ok() {

@@ -15,7 +15,7 @@ use crate::base::id::LogId;
 use crate::base::units::format_bytes;
 use crate::raft::Snapshot;
 use crate::state::cluster::record::VERSION_KEY;
-use crate::state::cluster::version::Version;
+use crate::state::cluster::version::{FIRST_UNSUPPORTED, Version};
 use crate::state::v2::store::{Command, Store, Verb};
 use crate::storage::dump::StateSnapshot;
 use crate::storage::error::DecodeError;
@@ -24,9 +24,8 @@ use crate::storage::etcd_dir::log::EtcdLog;
 use crate::storage::etcd_dir::translate::translate;
 use crate::storage::etcd_dir::{ImportedMember, membership, refusals, v3};
 
-/// The cluster versions with which Quorate shares v3 data.
+/// The lowest cluster version with which Quorate shares v3 data.
 const OLDEST_VERSION: Version = Version::new(3, 5, 0);
-const NEWEST_VERSION: Version = Version::new(3, 6, 0);
 
 /// The version of a new cluster until all its members have started.
 const PROVISIONAL_VERSION: Version = Version::new(3, 0, 0);
@@ -166,11 +165,11 @@ fn check_cluster(header: &DatabaseHeader) -> Result<Version, Refusal> {
             "this member of etcd has not learned the version of its cluster yet".into(),
             "stop it once it is healthy",
         )),
-        Some(version) if version.without_patch() > NEWEST_VERSION => Err(refusal(
+        Some(version) if version >= FIRST_UNSUPPORTED => Err(refusal(
             format!(
-                "the cluster has version {version}, but Quorate runs only beside etcd 3.5 and 3.6"
+                "the cluster has version {version}, but Quorate runs only beside etcd 3.5 to 3.7"
             ),
-            "downgrade the cluster to 3.6",
+            "downgrade the cluster to 3.7",
         )
         .hint(IMPORT_HINT)),
         Some(version) => Ok(version),
@@ -180,7 +179,7 @@ fn check_cluster(header: &DatabaseHeader) -> Result<Version, Refusal> {
 fn too_old(version: Version) -> Refusal {
     Refusal::new(format!(
         "-migrate-from-etcd: the cluster has version {version} and v3 data, which Quorate shares \
-         only with etcd 3.5 and 3.6"
+         only with etcd 3.5 to 3.7"
     ))
     .hint("nothing was changed; start etcd again, and upgrade all members to 3.5 first")
     .hint(IMPORT_HINT)

@@ -12,6 +12,7 @@ use quorate_core::api::limits::too_many_watches;
 use quorate_core::api::v3::call::header;
 use quorate_core::api::v3::caller::StreamGuard;
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status, cost};
+use quorate_core::base::time::Instant;
 use quorate_core::interface::View;
 use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
 use quorate_core::state::v3::keyspace::watch::WatchStream;
@@ -36,6 +37,9 @@ pub(super) struct WatchCall<P: Platform> {
     /// Both are 0 except between a message with events and the next poll, which a slow client delays.
     slow_watches: GaugeShare,
     pending_events: GaugeShare,
+    /// Until the next poll: when the last message was built, its number of events, and whether it
+    /// creates or cancels a watch.
+    last_message: Option<(Instant, usize, bool)>,
     listener: KeyListener,
     /// One permit for each watch.
     permits: Option<OwnedSemaphorePermit>,
@@ -68,6 +72,7 @@ impl<P: Platform> WatchCall<P> {
             open_watches,
             slow_watches,
             pending_events,
+            last_message: None,
             listener,
             permits: None,
             reservation: metadata.account.charge(0),
@@ -159,6 +164,15 @@ impl<P: Platform> Drop for WatchCall<P> {
 
 impl<P: Platform> ResponseStream for WatchCall<P> {
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
+        if let Some((built, events, is_control)) = self.last_message.take() {
+            let seconds = self.port.platform.mono().since(built).as_secs_f64();
+            self.port
+                .shared
+                .metrics
+                .registry
+                .keys
+                .record_watch_message(seconds, events, is_control);
+        }
         if let Err(status) = self.handle_requests(cx) {
             return Poll::Ready(Some(Err(status)));
         }
@@ -178,6 +192,8 @@ impl<P: Platform> ResponseStream for WatchCall<P> {
         self.slow_watches.set(self.stream.unsynced().max(events.min(1)));
         if let Some(message) = message {
             self.port.shared.metrics.registry.keys.events.inc_by(events as u64);
+            self.last_message =
+                Some((self.port.platform.mono(), events, message.created || message.canceled));
             // The ID may belong to another watch by now, which must keep its listener.
             if message.canceled && !self.stream.contains(message.watch_id) {
                 self.release_watch(message.watch_id);
