@@ -20,6 +20,11 @@ pub(crate) const IMPORTED_BELOW_MEMBER: &str = "member/imported";
 /// The same in the legacy layout.
 const IMPORTED: &str = "member.imported";
 
+/// etcd tests its data directory by writing a file with this name, and exits if that fails.
+pub(crate) const INTERIM_GUARD: &str = ".touch";
+/// The first name of the legacy guard. To etcd, it is the directory of a v2 proxy.
+pub(crate) const GUARD: &str = "proxy";
+
 /// The first segment of etcd's log. No segment of Quorate has this name: its indexes begin at 1.
 pub(crate) const FIRST_SEGMENT: &str = "0000000000000000-0000000000000000.wal";
 /// What a takeover appends to the names of etcd's segments, if they are in `-wal-dir`.

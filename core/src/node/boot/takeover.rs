@@ -37,18 +37,12 @@ use crate::interface::Effects;
 use crate::state::cluster::Cluster;
 use crate::storage::directory::DataDirWriter;
 use crate::storage::disk_state::{PEERS, SNAP, WAL};
-use crate::storage::etcd_files::{self, IMPORTED_SUFFIX, IMPORTING, MEMBER};
+use crate::storage::etcd_files::{self, GUARD, IMPORTED_SUFFIX, IMPORTING, INTERIM_GUARD, MEMBER};
 use crate::storage::layout::DirLayout;
 use crate::storage::provenance::Provenance;
 use crate::storage::sync_dir;
 pub(super) use preflight::{Preflight, refuse_to_form};
 pub(super) use source::{EtcdSource, SourceProgress, SourceReader, TakeoverPlan};
-
-/// etcd tests its data directory by writing a file with this name, and exits if that fails.
-const INTERIM_GUARD: &str = ".touch";
-
-/// The first name of the legacy guard. To etcd, it is the directory of a v2 proxy.
-const GUARD: &str = "proxy";
 
 const GUARD_TEXT: &str = "Quorate has taken over this member of etcd (-migrate-from-etcd).\n\
     This file keeps etcd from starting here, where it would forget its votes or form a new cluster.\n\

@@ -29,7 +29,6 @@ use crate::proto::maintenance::AlarmType;
 use crate::state::cluster::Cluster;
 use crate::state::cluster::version::Version;
 use crate::storage::dump::V3State;
-use crate::storage::etcd_files::MEMBER;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -93,7 +92,7 @@ impl Preflight {
     pub(crate) fn begin(config: &Config, plan: Box<TakeoverPlan>, fx: &mut Effects<'_>) -> Self {
         let (mut peers, mut calls) = (Vec::new(), BTreeMap::new());
         let owner = plan.content.owner;
-        let is_checked = config.strict_reconfig_check && plan.source.dir == MEMBER;
+        let is_checked = config.strict_reconfig_check && !plan.source.has_begun;
         let state = plan.state.as_ref().filter(|_| is_checked);
         let cluster = state.map(|state| Cluster::from_image(&state.store)).unwrap_or_default();
         let keys = plan.v3().map(|v3| &v3.keys).filter(|keys| {
@@ -156,7 +155,7 @@ impl Preflight {
     /// Returns the plan, unless something speaks against it. An interrupted takeover always
     /// continues, because etcd can no longer start.
     pub(crate) fn finish(self, config: &Config) -> Result<Box<TakeoverPlan>, Refusal> {
-        if self.plan.source.dir != MEMBER {
+        if self.plan.source.has_begun {
             return Ok(self.plan);
         }
         let checked = match self.plan.is_migration {

@@ -17,7 +17,7 @@ use crate::storage::disk_state::{DiskState, WAL};
 use crate::storage::dump::StateSnapshot;
 use crate::storage::etcd_dir::{DATABASE_FILE, EtcdDirReader, EtcdSubdir};
 use crate::storage::etcd_files::{
-    self, FIRST_SEGMENT, IMPORTED_SUFFIX, IMPORTING, Listings, MEMBER, has,
+    self, FIRST_SEGMENT, GUARD, IMPORTED_SUFFIX, IMPORTING, INTERIM_GUARD, Listings, MEMBER, has,
 };
 use crate::storage::layout::DirLayout;
 
@@ -34,6 +34,8 @@ pub(crate) struct EtcdSource {
     snap: Vec<DirEntry>,
     /// Whether any segment in [`WAL`] is left from an interrupted takeover, and so is not etcd's.
     pub(super) owns_wal: bool,
+    /// Whether an interrupted takeover already keeps etcd from starting.
+    pub(super) has_begun: bool,
     pub(super) imported_name: String,
     /// The entries of the data directory that are etcd's.
     entries: Vec<String>,
@@ -72,12 +74,14 @@ impl EtcdSource {
         }
         let (wal_dir, segments) =
             if inner.is_empty() { (WAL.into(), outer) } else { (inner_dir, inner) };
+        let is_guard = |it: &DirEntry| it.name == if it.is_dir { INTERIM_GUARD } else { GUARD };
         let source = Self {
             dir,
             wal_dir,
             segments,
             snap: listing(&etcd_files::snap_dir(dir)).into(),
             owns_wal,
+            has_begun: dir == IMPORTING || listing("").iter().any(is_guard),
             imported_name: if config.layout() == DirLayout::Member {
                 etcd_files::IMPORTED_BELOW_MEMBER.into()
             } else {
