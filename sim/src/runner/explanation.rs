@@ -14,7 +14,6 @@ use crate::report::{Kind, Report, Violation};
 use crate::worlds::WorldKind;
 
 const ORACLE_TABLES: &str = include_str!("../../../docs/simulation-oracles.md");
-const MIGRATION_TABLES: &str = include_str!("../../../docs/simulation-migration.md");
 
 const LINE_CHARS: usize = 150;
 const MAX_MESSAGE_LINES: usize = 4;
@@ -60,7 +59,9 @@ impl fmt::Display for Explanation<'_> {
 
 /// The guarantee of an oracle, from its row in the manual.
 fn rule(world: WorldKind, oracle: &str) -> Option<&'static str> {
-    let own = if world == WorldKind::Migration { MIGRATION_TABLES } else { "" };
+    let section =
+        ORACLE_TABLES.split_once("## Migrations").filter(|_| world == WorldKind::Migration);
+    let own = section.map_or("", |(_, section)| section);
     let cell = format!("| `{oracle}` | ");
     let mut rows = own.lines().chain(ORACLE_TABLES.lines());
     rows.find_map(|row| row.split_once(&cell)?.1.strip_suffix(" |"))

@@ -3,6 +3,17 @@
 //! It runs on the driver, hosts, transport and faults of [`lockstep`](super::lockstep), where a
 //! process is either a Quorate node or the model of an etcd member. This module adds the operator,
 //! and clients that speak the v3 API to both.
+//!
+//! Three members of etcd form a cluster. The operator then follows a route that the seed selects:
+//!
+//! 1. Replace one to three members with Quorate: by a learner, by a voter, or by a takeover.
+//! 2. Replace some of them with etcd again.
+//! 3. In half of the runs, move all members and finish. One request to finish comes too early.
+//!
+//! The leader moves after each replacement. The clients aim at the cases in which Quorate's rules
+//! differ from etcd's. Faults last for 30 seconds, and hit the network, all processes, Quorate's
+//! disks, and each step of a takeover. A file is damaged only while the cluster can spare its
+//! member, which the operator then replaces. No client watches, and no member runs `quorate join`.
 
 mod clients;
 mod liveness;
