@@ -207,8 +207,13 @@ impl Findings {
         match note {
             Note::BootDecided { member, cluster, .. } => self.set_identity(*member, *cluster),
             Note::TakingOver { revision, kept_as, .. } => {
+                let state = if self.observed.migrates {
+                    "has etcd's data"
+                } else {
+                    "is fresh from a restore"
+                };
                 self.mark_takeover(format!(
-                    "its data directory has etcd's data at revision {revision}. etcd's files would \
+                    "its data directory {state} at revision {revision}. etcd's files would \
                      be kept as {kept_as}"
                 ));
             }

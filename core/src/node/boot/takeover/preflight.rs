@@ -119,7 +119,7 @@ impl Preflight {
                     calls.insert(fx.http(call), (peers.len(), query));
                 }
             }
-            let cluster = Err("its response has no cluster ID".into());
+            let cluster = Err("it does not list its members".into());
             peers.push(Peer { member, cluster, is_quorate: false, version: None, hash: None });
         }
         Self { plan, peers, calls }
@@ -133,7 +133,7 @@ impl Preflight {
         let Some((position, query)) = self.calls.remove(&call) else { return };
         let peer = &mut self.peers[position];
         match (query, result) {
-            (Query::Members, Ok(response)) => {
+            (Query::Members, Ok(response)) if response.status == 200 => {
                 if let Some(id) =
                     response.header("x-etcd-cluster-id").and_then(ClusterId::parse_hex)
                 {
