@@ -161,7 +161,7 @@ fn takeover_drops_the_entries_that_a_snapshot_of_a_later_term_has_replaced() {
         segment.state(1, 0).snapshot(9, u8::try_from(index).unwrap()).state(9, index);
         let take_over = |segment: &SegmentBuilder| {
             let files = vec![segment.file(), recorded[1].clone(), snapshot_file.clone()];
-            let reader = read(&files, |reader| reader.begin_migration(&recorded[1].1, None));
+            let reader = read(&files, |reader| reader.begin_migration(&recorded[1].1, None, false));
             let (member, _) = reader.unwrap().finish_migration().unwrap();
             assert_eq!(member.snapshot.unwrap().last, snapshot.last);
             member.entries
