@@ -71,6 +71,9 @@ fn boot_with(
                 match output {
                     Output::Disk(op) => ops.push_back(op),
                     Output::Listen { .. } => inputs.push_back(Input::Listening { result: Ok(()) }),
+                    Output::Http { call, .. } => {
+                        inputs.push_back(Input::Http { call, result: Err("refused".into()) })
+                    }
                     Output::Halt(Exit::Refused(refusal)) => return Some(Err(refusal)),
                     _ => {}
                 }
@@ -362,7 +365,7 @@ fn refused_migration_changes_nothing() {
     full.free_disk_found(10);
     for (mut disk, settings, message) in [
         (with_version(b"3.4"), migrating(), "version 3.4.0 and v3 data"),
-        (with_version(b"3.7"), migrating(), "version 3.7.0"),
+        (with_version(b"3.8"), migrating(), "version 3.8.0"),
         (with_version(b"3.5"), full, "too little disk space"),
         (with_version(b"3.5"), Settings::new(), "was written by etcd"),
         (with_file(&segment), migrating(), "there are two logs"),
@@ -376,9 +379,11 @@ fn refused_migration_changes_nothing() {
 }
 
 #[test]
-fn restore_is_not_migrating_despite_the_flag() {
-    let mut disk = restored(WAL);
-    let node = boot_with(migrating(), &mut disk, WAL, usize::MAX).unwrap().unwrap();
-    assert!(!node.inspect().unwrap().store.is_migrating());
-    assert_taken_over(&mut disk, WAL);
+fn restore_is_migrating_only_with_the_flag() {
+    for (settings, is_migrating) in [(migrating(), true), (Settings::new(), false)] {
+        let node = boot_with(settings, &mut restored(WAL), WAL, usize::MAX).unwrap().unwrap();
+        let member = node.inspect().unwrap();
+        assert_eq!(member.store.is_migrating(), is_migrating);
+        assert_eq!((member.keys.revision(), member.cluster.members.len()), (REVISION, 3));
+    }
 }

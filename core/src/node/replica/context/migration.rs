@@ -8,7 +8,7 @@ use super::Context;
 use crate::base::corruption::HashMatch;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
-use crate::base::migration::{Implementation, MigrationStatus};
+use crate::base::migration::{ETCD_DEFAULT_QUOTA, Implementation, MigrationStatus};
 use crate::config::V2Keys;
 use crate::raft::Message;
 use crate::state::cluster::identity::Introduction;
@@ -52,7 +52,7 @@ impl Context {
         self.state.cluster.version.as_deref().and_then(Version::parse)
     }
 
-    /// The etcd release whose rules apply, while the cluster is migrating: 3.5.0 or 3.6.0.
+    /// The etcd release whose rules apply, while the cluster is migrating: 3.5.0 to 3.7.0.
     pub(crate) fn migration_version(&self) -> Option<Version> {
         self.is_migrating().then(|| {
             // Until this member's addition applies, the state shows the cluster's past.
@@ -133,8 +133,13 @@ impl Context {
     /// member runs before the cluster has its version.
     pub(super) fn may_have_etcd_3_6(&self) -> bool {
         let v3_6 = VersionProfile::V3_6.cluster;
-        let is_3_6 = |(_, runs)| matches!(runs, Implementation::Etcd(version) if version >= v3_6);
-        self.migration_version() >= Some(v3_6) || self.implementations().any(is_3_6)
+        self.migration_version() >= Some(v3_6) || self.has_etcd_since(v3_6)
+    }
+
+    /// Whether a member is known to run this release of etcd, or a later one.
+    pub(super) fn has_etcd_since(&self, release: Version) -> bool {
+        self.implementations()
+            .any(|(_, runs)| matches!(runs, Implementation::Etcd(it) if it >= release))
     }
 
     /// Why clients cannot use the v2 API, if the migration forbids that.
@@ -146,7 +151,7 @@ impl Context {
         }
         if self.may_have_etcd_3_6() {
             return Some(
-                "the v2 API is off while this cluster migrates from etcd 3.6, which would exit at \
+                "the v2 API is off while this cluster migrates from etcd 3.6 or later, which would exit at \
                  a v2 write; use the v3 API, or finish the migration",
             );
         }
@@ -171,6 +176,7 @@ impl Context {
             MigrationStatus::new(self.migration_version()?, self.implementations().collect());
         status.v2_refusal = self.v2_refusal();
         status.is_downgrading = self.is_downgrading();
+        status.etcd_quota = self.flags.has_default_quota.then_some(ETCD_DEFAULT_QUOTA);
         status.last_match = last_match;
         Some(status)
     }

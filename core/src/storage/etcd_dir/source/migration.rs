@@ -15,7 +15,7 @@ use crate::base::id::LogId;
 use crate::base::units::format_bytes;
 use crate::raft::Snapshot;
 use crate::state::cluster::record::VERSION_KEY;
-use crate::state::cluster::version::Version;
+use crate::state::cluster::version::{FIRST_UNSUPPORTED, Version};
 use crate::state::v2::store::{Command, Store, Verb};
 use crate::storage::dump::StateSnapshot;
 use crate::storage::error::DecodeError;
@@ -24,9 +24,8 @@ use crate::storage::etcd_dir::log::EtcdLog;
 use crate::storage::etcd_dir::translate::translate;
 use crate::storage::etcd_dir::{ImportedMember, membership, refusals, v3};
 
-/// The cluster versions with which Quorate shares v3 data.
+/// The lowest cluster version with which Quorate shares v3 data.
 const OLDEST_VERSION: Version = Version::new(3, 5, 0);
-const NEWEST_VERSION: Version = Version::new(3, 6, 0);
 
 /// The version of a new cluster until all its members have started.
 const PROVISIONAL_VERSION: Version = Version::new(3, 0, 0);
@@ -36,8 +35,20 @@ const IMPORT_HINT: &str = "or stop all members, and move each with 'quorate impo
 impl EtcdDirReader {
     /// Prepares for [`finish_migration`](Self::finish_migration), before any file is fed. The reader
     /// then drops the v3 requests that `database` reflects, so that a large log takes little memory.
-    pub(crate) fn begin_migration(&mut self, database: &[u8], heap_limit: Option<u64>) {
-        self.log.applied = DatabaseHeader::read(database).map_or(0, |header| header.index);
+    ///
+    /// With `includes_restore`, a restore migrates too. The snapshot of a cluster that has finished
+    /// its migration does not: it has version 3.4.
+    pub(crate) fn begin_migration(
+        &mut self,
+        database: &[u8],
+        heap_limit: Option<u64>,
+        includes_restore: bool,
+    ) {
+        if let Ok(header) = DatabaseHeader::read(database) {
+            self.log.applied = header.index;
+            self.migrates_restore =
+                includes_restore && header.cluster_version >= Some(OLDEST_VERSION);
+        }
         self.heap_limit = Some(heap_limit.unwrap_or(u64::MAX));
     }
 
@@ -58,6 +69,8 @@ impl EtcdDirReader {
             return if state.is_some() { Err(too_old(version)) } else { Ok((member, None)) };
         }
         let database = self.database.take().ok_or_else(refusals::no_database)?;
+        // Restored members of etcd 3.5 decide the version anew, and the v2 store must equal theirs.
+        let awaits_version = self.is_fresh_from_restore() && version == OLDEST_VERSION;
         let base = self.base_snapshot(&database, &header)?;
         let EtcdLog { owner, mut hard_state, mut entries, torn_tail: cut, .. } = self.log;
         let owner = owner.ok_or_else(refusals::no_owner)?;
@@ -78,7 +91,7 @@ impl EtcdDirReader {
         let (snapshot, mut state, summary) =
             v3::merge_snapshot(base.as_ref(), &mut entries, database.state)?;
         let mut store = Store::from_image(state.store);
-        if store.as_image().file(VERSION_KEY).is_none() {
+        if store.as_image().file(VERSION_KEY).is_none() && !awaits_version {
             let value = Bytes::from(format!("{version}"));
             store.apply(&Command { value, ..Command::new(Verb::Put, VERSION_KEY) });
         }
@@ -152,11 +165,11 @@ fn check_cluster(header: &DatabaseHeader) -> Result<Version, Refusal> {
             "this member of etcd has not learned the version of its cluster yet".into(),
             "stop it once it is healthy",
         )),
-        Some(version) if version.without_patch() > NEWEST_VERSION => Err(refusal(
+        Some(version) if version >= FIRST_UNSUPPORTED => Err(refusal(
             format!(
-                "the cluster has version {version}, but Quorate runs only beside etcd 3.5 and 3.6"
+                "the cluster has version {version}, but Quorate runs only beside etcd 3.5 to 3.7"
             ),
-            "downgrade the cluster to 3.6",
+            "downgrade the cluster to 3.7",
         )
         .hint(IMPORT_HINT)),
         Some(version) => Ok(version),
@@ -166,7 +179,7 @@ fn check_cluster(header: &DatabaseHeader) -> Result<Version, Refusal> {
 fn too_old(version: Version) -> Refusal {
     Refusal::new(format!(
         "-migrate-from-etcd: the cluster has version {version} and v3 data, which Quorate shares \
-         only with etcd 3.5 and 3.6"
+         only with etcd 3.5 to 3.7"
     ))
     .hint("nothing was changed; start etcd again, and upgrade all members to 3.5 first")
     .hint(IMPORT_HINT)
