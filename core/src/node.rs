@@ -203,11 +203,11 @@ fn handle_booting(
         Input::Peer { message: Message { from, .. }, .. }
         | Input::Met { peer: from, .. }
         | Input::Unlisted { from } => {
-            boot.record_contact(now.mono, from, Vec::new());
+            boot.record_contact(now.mono, from, &[]);
             Ok(())
         }
         Input::UnlistedAt { from, urls } => {
-            boot.record_contact(now.mono, from, urls);
+            boot.record_contact(now.mono, from, &urls);
             Ok(())
         }
         // These concern only a running member or a proxy.

@@ -191,7 +191,7 @@ fn upgrade_etcd(minor: u16, reported: &str) {
     let quorate = mixed.add(Kind::Quorate);
     mixed.move_leader(quorate);
     for slot in [0, 1] {
-        assert_eq!(versions(&mixed, quorate).unwrap()["etcdserver"], reported);
+        assert_eq!(versions(&mixed, quorate).expect("it succeeds")["etcdserver"], reported);
         mixed.cluster.terminate(slot);
         let command = mixed.cluster.command_for(&newer, slot);
         mixed.cluster.start_with(slot, command);

@@ -45,7 +45,7 @@ fn history_is_listed_and_reverted(cluster: &Cluster) {
     assert_eq!(json["value"], base64("6"));
 
     let revert = |flags, status, text| {
-        assert_prints(cluster, &format!("revert --prefix /a/ {flags}"), status, text)
+        assert_prints(cluster, &format!("revert --prefix /a/ {flags}"), status, text);
     };
     revert("--yes", 128, "needs --rev");
     revert("--rev 0 --yes", 128, "invalid value");

@@ -228,13 +228,13 @@ impl Boot {
     }
 
     /// Records that a member with the same cluster ID has contacted this member.
-    pub(crate) fn record_contact(&mut self, now: Instant, from: MemberId, urls: Vec<Url>) {
+    pub(crate) fn record_contact(&mut self, now: Instant, from: MemberId, urls: &[Url]) {
         if let BootStage::Forming(_, forming) = &mut self.stage {
             let known = forming.unlisted().len();
-            forming.record_contact_at(now, from, urls.clone());
+            forming.record_contact_at(now, from, urls.to_vec());
             if let Some(search) = self.search.as_mut().filter(|_| forming.unlisted().len() > known)
             {
-                search.add_peers(now, &urls);
+                search.add_peers(now, urls);
             }
         }
     }

@@ -235,7 +235,7 @@ impl Explainer {
             Output::Halt(ref exit @ Exit::Refused(ref refusal))
                 if Node::successor(&self.config, exit, [0; 32]).is_some() =>
             {
-                self.findings.mark_damaged(refusal)
+                self.findings.mark_damaged(refusal);
             }
             Output::Halt(Exit::Refused(refusal) | Exit::Fault(refusal)) => {
                 self.findings.refuse(refusal);

@@ -7,8 +7,8 @@
 use std::any::Any;
 use std::os::unix::process::CommandExt as _;
 use std::process::{self, Command};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, Thread};
 use std::{env, panic};
 
@@ -24,16 +24,22 @@ use crate::EXIT_FAULT;
 pub(crate) const UNREADABLE_PAGE: &str =
     "cannot read a mapped file: an I/O error, or the file was truncated";
 
-/// The only member of this process, and the thread that restarts it on behalf of a signal handler.
-static MEMBER: OnceLock<(DamageReporter, Thread)> = OnceLock::new();
+/// The only member of this process.
+static MEMBER: Mutex<Option<DamageReporter>> = Mutex::new(None);
 
-/// Whether that member has verified its files. An earlier restart would only repeat itself.
+/// The thread that restarts the process on behalf of a signal handler.
+static RESTARTER: OnceLock<Thread> = OnceLock::new();
+
+/// Whether the member has verified its files. An earlier restart would only repeat itself.
 static HAS_LOADED: AtomicBool = AtomicBool::new(false);
 
 static HAS_UNREADABLE_PAGE: AtomicBool = AtomicBool::new(false);
 
 /// Turns repairs on. Without that, as in the offline commands, damage ends the process.
 pub(crate) fn enable(reporter: DamageReporter) {
+    if member().replace(reporter).is_some() {
+        return;
+    }
     let restarter = thread::Builder::new().spawn(|| {
         while !HAS_UNREADABLE_PAGE.load(Ordering::SeqCst) {
             thread::park();
@@ -41,17 +47,22 @@ pub(crate) fn enable(reporter: DamageReporter) {
         restart(UNREADABLE_PAGE)
     });
     if let Ok(restarter) = restarter {
-        let _ = MEMBER.set((reporter, restarter.thread().clone()));
+        let _ = RESTARTER.set(restarter.thread().clone());
     }
 }
 
-fn running_member() -> Option<&'static (DamageReporter, Thread)> {
-    MEMBER.get().filter(|_| HAS_LOADED.load(Ordering::SeqCst))
+fn member() -> MutexGuard<'static, Option<DamageReporter>> {
+    MEMBER.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// `None` unless a member runs.
+fn restarter() -> Option<&'static Thread> {
+    RESTARTER.get().filter(|_| HAS_LOADED.load(Ordering::SeqCst))
 }
 
 /// Whether a member is about to verify the files that are read now.
 pub(crate) fn is_loading() -> bool {
-    MEMBER.get().is_some() && running_member().is_none()
+    RESTARTER.get().is_some() && restarter().is_none()
 }
 
 /// Acts on the outputs of the node.
@@ -60,7 +71,7 @@ pub(crate) fn observe(outputs: &[Output]) {
         match output {
             Output::Note(Note::BootDecided { .. }) => HAS_LOADED.store(true, Ordering::SeqCst),
             Output::Note(Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::RestartNeeded)))
-                if running_member().is_some() =>
+                if restarter().is_some() =>
             {
                 restart("the other members can restore this member's data")
             }
@@ -72,8 +83,8 @@ pub(crate) fn observe(outputs: &[Output]) {
 /// Makes each read of a damaged value start a repair, or else end the process with a message.
 pub(crate) fn install_panic_hook() {
     let default_hook = panic::take_hook();
-    panic::set_hook(Box::new(move |panic| match (damage_in(panic.payload()), running_member()) {
-        (Some(message), Some((reporter, _))) => reporter.report(message),
+    panic::set_hook(Box::new(move |panic| match (damage_in(panic.payload()), restarter()) {
+        (Some(message), Some(_)) => member().iter().for_each(|it| it.report(message)),
         (Some(message), None) => exit(message),
         (None, _) => default_hook(panic),
     }));
@@ -88,7 +99,7 @@ pub(crate) fn damage_in(panic: &(dyn Any + Send)) -> Option<&str> {
 /// and does not allocate, so a signal handler may call it.
 pub(crate) fn request_restart() -> bool {
     HAS_UNREADABLE_PAGE.store(true, Ordering::SeqCst);
-    running_member().map(|(_, restarter)| restarter.unpark()).is_some()
+    restarter().map(Thread::unpark).is_some()
 }
 
 /// Replaces the process by a new one with the same arguments. For the files, that is like a kill.

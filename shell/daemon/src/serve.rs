@@ -51,11 +51,8 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     let command_line = flags::command_line(&cli.settings);
     let recording = cli.settings.recording();
     let mut member = MemberRunner::new(&runtime, &config, command_line, &recording, None)?;
-    repair::enable(member.driver.damage_reporter());
     let audit = AuditWriter::start(&cli.settings)?;
-    if let Some(audit) = &audit {
-        member.driver.audit_to(Arc::clone(&audit.queue));
-    }
+    member.own_process(audit.as_ref());
     let manager = member.attach_service_manager();
     if cli.command == Command::Join {
         let notify = manager.as_ref().map(ServiceManager::listener);
@@ -72,7 +69,7 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     let recorders = vec![member.recording_toggle()];
     signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
     let exit = member.run(&runtime);
-    Ok(print_exit(&run_successors(&runtime, &config, &cli.settings, exit)?))
+    Ok(print_exit(&run_successors(&runtime, &config, &cli.settings, audit.as_ref(), exit)?))
 }
 
 /// Lets a removed or damaged member ask for a new place in its cluster. Returns the last exit.
@@ -80,6 +77,7 @@ fn run_successors(
     runtime: &Runtime,
     config: &Config,
     settings: &Settings,
+    audit: Option<&AuditWriter>,
     mut exit: Exit,
 ) -> Result<Exit, Refusal> {
     while let Some(config) = Node::successor(config, &exit, TokioPlatform::random()) {
@@ -92,6 +90,7 @@ fn run_successors(
         let command_line = flags::command_line(settings);
         let mut member =
             MemberRunner::new(runtime, &config, command_line, &settings.recording(), None)?;
+        member.own_process(audit);
         let manager = member.attach_service_manager();
         let recorders = vec![member.recording_toggle()];
         signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
@@ -237,6 +236,14 @@ impl MemberRunner {
         let recording = recorded.toggle();
         let driver = Driver::from_config(platform, recorded, config, customize);
         Self { driver, recording, span }
+    }
+
+    /// Gives this member the repairs and the audit log of the process.
+    fn own_process(&mut self, audit: Option<&AuditWriter>) {
+        repair::enable(self.driver.damage_reporter());
+        if let Some(audit) = audit {
+            self.driver.audit_to(Arc::clone(&audit.queue));
+        }
     }
 
     /// Returns a function that turns this member's recording on or off.

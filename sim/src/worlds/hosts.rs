@@ -195,7 +195,7 @@ impl HostState {
             }
             Note::Behind { .. }
             | Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::Reset { .. })) => {
-                self.mark_data_lost()
+                self.mark_data_lost();
             }
             // The member has recovered the data that it reported as lost with `Note::Behind`.
             Note::BroughtBack => self.recovered = true,

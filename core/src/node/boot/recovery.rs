@@ -200,13 +200,15 @@ impl Recovery {
                 other => return other,
             },
             (RecoveryStep::TakingInventory(inventory), _) => {
-                if inventory.handle(&self.config, completion, fx)? {
+                let is_complete = inventory.handle(&self.config, completion, fx)?;
+                if is_complete {
                     let inventory = core::mem::take(&mut **inventory);
                     self.begin_wait(now, inventory);
                 }
             }
             (RecoveryStep::Resetting(reset), Completion::Disk(done)) => {
-                if reset.handle(&self.config, done, fx.ops)? {
+                let is_durable = reset.handle(&self.config, done, fx.ops)?;
+                if is_durable {
                     self.load(fx);
                 }
             }

@@ -257,7 +257,7 @@ impl Wal {
         match (&self.stage, &self.spare) {
             _ if self.failed => {}
             (WalStage::Open, SpareSegment::Absent) => {
-                self.spare = SpareSegment::prepare(self.segment_bytes, ops)
+                self.spare = SpareSegment::prepare(self.segment_bytes, ops);
             }
             (WalStage::Open, SpareSegment::Ready(_)) => {
                 self.stage = WalStage::Cutting;

@@ -143,7 +143,7 @@ impl FollowRun<'_> {
             match download.join().unwrap_or_else(|panic| resume_unwind(panic)) {
                 Ok(base) => self.downloaded = Some(base),
                 Err(Refusal { message, hints, .. }) => {
-                    self.retry_base(&format!("{message}; {}", hints.join("; ")))
+                    self.retry_base(&format!("{message}; {}", hints.join("; ")));
                 }
             }
         }

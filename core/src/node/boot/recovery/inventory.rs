@@ -100,7 +100,7 @@ impl Inventory {
             (PendingRead::Snapshot(id), OpOutput::Bytes(file)) if self.snapshot.is_none() => {
                 if let Ok((owner, snapshot)) = snap::decode(&file)
                     && snapshot.last == id
-                    && self.wanted.map_or(self.owner == Some(owner), |wanted| wanted == id)
+                    && self.wanted.map_or_else(|| self.owner == Some(owner), |wanted| wanted == id)
                 {
                     self.unverified = checkpoint::listed_segments(&snapshot.data);
                     self.records.snapshot = snapshot.data;

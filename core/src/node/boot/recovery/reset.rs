@@ -3,6 +3,7 @@
 //! The loss is recorded first. So whatever a crash leaves, the member does not vote with it: the
 //! next start loads that remainder, or resets again.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::vec::Vec;
 
@@ -38,7 +39,7 @@ enum ResetStep {
     /// The ticket is that of the last sync.
     RemovingLog(Ticket),
     RemovingMarkers(Ticket),
-    CreatingLog(Option<(Wal, Ticket)>),
+    CreatingLog(Option<(Box<Wal>, Ticket)>),
 }
 
 impl LogReset {
@@ -119,13 +120,13 @@ impl LogReset {
         sync_dir(ROOT, ops)
     }
 
-    fn create(&self, config: &Config, ops: &mut DiskOps) -> (Wal, Ticket) {
+    fn create(&self, config: &Config, ops: &mut DiskOps) -> (Box<Wal>, Ticket) {
         let base = self.inventory.snapshot.unwrap_or_default();
         // A log without a term would pass for that of an unfinished first start.
         let hard = HardState { term: base.term.max(1), vote: None, commit: base.index };
         let (owner, entropy) = (self.roster.owner, config.wal_entropy());
         let mut wal = Wal::create(owner, entropy, config.wal_segment_bytes, hard, base, ops);
         let ticket = wal.append(&WalBatch { hard_state: Some(hard), ..WalBatch::default() }, ops);
-        (wal, ticket)
+        (Box::new(wal), ticket)
     }
 }

@@ -142,10 +142,10 @@ impl Preflight {
                 }
             }
             (Query::Members, Err(cause)) if peer.cluster.is_err() => {
-                peer.cluster = Err(cause.clone())
+                peer.cluster = Err(cause.clone());
             }
             (Query::Version, Ok(response)) => {
-                peer.version = server_version(response).ok().flatten()
+                peer.version = server_version(response).ok().flatten();
             }
             (Query::Hash(request), Ok(_)) => peer.hash = request.parse(result).ok(),
             _ => {}

@@ -72,7 +72,7 @@ fn boot_with(
                     Output::Disk(op) => ops.push_back(op),
                     Output::Listen { .. } => inputs.push_back(Input::Listening { result: Ok(()) }),
                     Output::Http { call, .. } => {
-                        inputs.push_back(Input::Http { call, result: Err("refused".into()) })
+                        inputs.push_back(Input::Http { call, result: Err("refused".into()) });
                     }
                     Output::Halt(Exit::Refused(refusal)) => return Some(Err(refusal)),
                     _ => {}

@@ -113,11 +113,9 @@ impl Scrubber {
         for (file, min_len) in &self.expected {
             match file.path().strip_prefix(&dir).map(|name| lengths.get(name)) {
                 Some(Some(len)) if len >= min_len => {
-                    if matches!(file, StoredFile::Snapshot(_))
-                        && self.snapshots.insert(file.clone(), *len) != Some(*len)
-                    {
-                        self.queue.insert(file.clone());
-                    }
+                    let has_changed = matches!(file, StoredFile::Snapshot(_))
+                        && self.snapshots.insert(file.clone(), *len) != Some(*len);
+                    self.queue.extend(has_changed.then(|| file.clone()));
                 }
                 Some(len) if !cx.damage.files.contains(file) && !planted!(IgnoreMissingFile) => {
                     // A deleted file stays mapped.

@@ -114,7 +114,7 @@ async fn print_events<P: Platform>(
                 Err(_) => {
                     stream
                         .send(&message(WatchRequestUnion::ProgressRequest(WatchProgressRequest {})))
-                        .await
+                        .await;
                 }
             }
         };

@@ -75,7 +75,7 @@ impl<'a, P: Platform> KeyPages<'a, P> {
         loop {
             match client.call(RpcRequest::Range(request.clone())).await {
                 Err(cause) if cause.has_code(GrpcCode::ResourceExhausted) && request.limit > 1 => {
-                    request.limit /= 2
+                    request.limit /= 2;
                 }
                 Err(cause) if cause.is(RpcError::Compacted) => {
                     return Err(error(FAILED, format!("revision {revision} has been compacted"))

@@ -72,7 +72,7 @@ impl<P: Platform> ClientPort<P> {
         let outcome = self.execute_call(request, metadata, trace).await;
         match (audit, &outcome) {
             (Some(mut audit), Ok(UnaryResponse::Complete(response))) => {
-                audit.finish(&AuditOutcome::Response(response))
+                audit.finish(&AuditOutcome::Response(response));
             }
             (Some(mut audit), Err(status)) => audit.finish(&AuditOutcome::Failure(status)),
             _ => {}
