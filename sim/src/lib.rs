@@ -50,7 +50,7 @@
 //! writes. Its v3 clients use gRPC with small flow-control windows, and the JSON gateway.
 //!
 //! # In `migration`
-//! - **etcd 3.5 and 3.6**: their entries, apply rules, leases, tokens, peer routes, corruption
+//! - **etcd 3.5 to 3.7**: their entries, apply rules, leases, tokens, peer routes, corruption
 //!   checks, snapshots and data directories. `environment/etcd.rs` lists where the model differs from etcd.
 //! - **An operator** who adds, promotes and removes members of both kinds, starts Quorate on etcd's
 //!   directory, moves the leader, and finishes the migration.

@@ -350,7 +350,7 @@ options! {
     careless_changes,
     /// Whether members run with `-strict-reconfig-check=false`. Random runs then remove no member.
     unchecked_changes,
-    /// The minor release of the etcd members: 5 or 6. This option and the next ones apply only in
+    /// The minor release of the etcd members: 5 to 7. This option and the next ones apply only in
     /// `migration`.
     etcd_minor,
     /// Members of etcd that the operator replaces with Quorate.
@@ -361,6 +361,8 @@ options! {
     finishes,
     /// Of three moves to Quorate, how many take over etcd's directory instead of adding a member.
     takeovers,
+    /// Whether the operator begins takeovers without the flag, on a wrong mount, or unchecked.
+    careless_takeovers,
     /// When v3 auth is enabled: 1 at once, 2 once a Quorate member has joined; 0 for never.
     auth,
     /// Whether a client raises alarms.

@@ -63,6 +63,8 @@ pub enum RngStream {
     Migration = 17,
     /// The route of the operator in that world.
     Operator = 18,
+    /// The later options of the `migration` world.
+    MigrationVariants = 162,
     /// The options for the connections of v3 clients in `world`.
     Transport = 20,
 }

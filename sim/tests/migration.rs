@@ -11,7 +11,7 @@ use sim::worlds::WorldKind;
 
 const WORLD: WorldKind = WorldKind::Migration;
 
-const RUNS: u64 = 150;
+const RUNS: u64 = 225;
 /// The quick test runs a prefix of the seeds that CI runs.
 const FEW_RUNS: u64 = 8;
 
@@ -65,13 +65,13 @@ fn small_swarm_finds_no_violation() {
 fn swarm_finds_no_violation_and_reaches_each_phase_with_each_release() {
     let reports = run_swarm(RUNS);
     let mut too_rare = Vec::new();
-    for minor in [5, 6] {
+    for minor in [5, 6, 7] {
         let runs = || reports.iter().filter(|report| report.scenario.options.etcd_minor == minor);
         for name in MIGRATION_COUNTERS.iter().chain(&COMMON_COUNTERS) {
             let has = |report: &&Report| report.stats.values().any(|it| it.0 == *name && it.1 > 0);
             let seen = runs().filter(has).count() as u64;
             println!("3.{minor}: {name} in {seen} of {} runs", runs().count());
-            too_rare.extend((seen < RUNS / 20).then_some((minor, name, seen)));
+            too_rare.extend((seen < RUNS / 30).then_some((minor, name, seen)));
         }
     }
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");

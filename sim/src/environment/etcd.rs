@@ -1,4 +1,4 @@
-//! A model of a member of etcd 3.5 or 3.6, for the `migration` world.
+//! A model of a member of etcd 3.5, 3.6 or 3.7, for the `migration` world.
 //!
 //! It is written from etcd's source, and has its own rules for what an entry may do. It reuses the
 //! core's Raft, codecs, v2 store, v3 keyspace and `go_sort`, so it cannot reveal a mistake in those.
@@ -6,8 +6,8 @@
 //!
 //! The model differs from etcd in these points:
 //! - Its log is durable at once, a crash tears no write, and its disk never fails.
-//! - Every member strips the reads of a transaction. In etcd, the member that waits for the
-//!   response keeps them, and can diverge from its peers for that reason.
+//! - Below cluster version 3.7, every member strips the reads of a transaction. In etcd, 3.7 and
+//!   the member that waits for the response keep them, and can diverge for that reason.
 //! - Under an alarm, 3.5 checks no permissions. Real members of 3.5 diverge from each other here,
 //!   if one of them restarts, or if two kinds of alarms are active. The model does not.
 //! - A leader confirms its leadership before it renews a lease.
@@ -44,10 +44,11 @@ impl Fatal {
 }
 
 /// A minor release of etcd, at its last patch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Release {
     V3_5,
     V3_6,
+    V3_7,
 }
 
 impl Release {
@@ -56,6 +57,7 @@ impl Release {
         match self {
             Self::V3_5 => Version::new(3, 5, 33),
             Self::V3_6 => Version::new(3, 6, 14),
+            Self::V3_7 => Version::new(3, 7, 1),
         }
     }
 
@@ -75,7 +77,11 @@ impl Release {
 impl crate::options::Options {
     /// The release of the etcd members.
     pub(crate) const fn etcd_release(&self) -> Release {
-        if self.etcd_minor < 6 { Release::V3_5 } else { Release::V3_6 }
+        match self.etcd_minor {
+            ..=5 => Release::V3_5,
+            6 => Release::V3_6,
+            _ => Release::V3_7,
+        }
     }
 }
 

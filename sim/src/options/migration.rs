@@ -45,7 +45,10 @@ impl Options {
         };
         options.draw_network_faults(rng);
         options.draw_host_faults(rng);
+        let variants = &mut SimRng::new(seed, RngStream::MigrationVariants);
         Self {
+            etcd_minor: if variants.below(3) == 0 { 7 } else { options.etcd_minor },
+            careless_takeovers: variants.below(2),
             // Only the operator changes the members.
             change_mean_ms: 0,
             cut_length_ms: options.cut_length_ms / 2,

@@ -327,6 +327,8 @@ counters! {
     takeovers,
     /// Takeovers that a disk error ended.
     takeovers_failed,
+    /// Takeovers that were refused, after which etcd ran again.
+    takeovers_refused,
     /// Takeovers that began again after an interruption.
     takeovers_repeated,
     /// Members that the operator replaced because their data was damaged.
@@ -370,6 +372,7 @@ pub const MIGRATION_COUNTERS: &[&str] = &[
     "quorate_joined",
     "takeovers",
     "takeovers_failed",
+    "takeovers_refused",
     "takeovers_repeated",
     "damaged_replaced",
     "all_moved",

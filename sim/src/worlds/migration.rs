@@ -6,7 +6,8 @@
 //!
 //! Three members of etcd form a cluster. The operator then follows a route that the seed selects:
 //!
-//! 1. Replace one to three members with Quorate: by a learner, by a voter, or by a takeover.
+//! 1. Replace one to three members with Quorate: by a learner, by a voter, or by a takeover. A
+//!    careless operator forgets its flag or the mount. After a refusal, etcd runs again.
 //! 2. Replace some of them with etcd again.
 //! 3. In half of the runs, move all members and finish. One request to finish comes too early.
 //!

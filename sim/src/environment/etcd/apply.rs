@@ -21,7 +21,9 @@ impl EtcdState {
         header: &RequestHeader,
         mut proposal: Proposal,
     ) -> Result<Applied, Fatal> {
-        if let Proposal::Txn(txn) = &mut proposal {
+        if let Proposal::Txn(txn) = &mut proposal
+            && self.cluster().version.as_deref() != Some("3.7.0")
+        {
             // Nested reads stay.
             let is_kept = |op: &RequestOp| !matches!(op.request, Some(Operation::Range(_)));
             txn.success.retain(is_kept);
@@ -41,7 +43,7 @@ impl EtcdState {
 
     fn admit(&self, header: &RequestHeader, proposal: &Proposal) -> Result<(), Status> {
         // 3.5 replaces its checks of permissions by those of an alarm, while that is active.
-        let checks_rights = self.release == Release::V3_6 || self.alarms.is_empty();
+        let checks_rights = self.release >= Release::V3_6 || self.alarms.is_empty();
         let (writes, grows) = match proposal {
             Proposal::Put(_) | Proposal::LeaseGrant(_) => (true, true),
             Proposal::Txn(txn) => (true, has_put(txn)),

@@ -73,7 +73,9 @@ impl EtcdState {
     pub(super) fn snapshot(&self, conf: ConfState) -> Snapshot {
         let data = match self.release {
             Release::V3_5 => self.membership.store.as_image().encode(),
-            Release::V3_6 => Membership::new(&self.cluster().clone()).store.as_image().encode(),
+            Release::V3_6 | Release::V3_7 => {
+                Membership::new(&self.cluster().clone()).store.as_image().encode()
+            }
         };
         Snapshot { last: self.applied, conf, data }
     }
@@ -135,8 +137,8 @@ impl EtcdState {
             put("meta", b"finishedCompactRev", &revision);
             put("meta", b"scheduledCompactRev", &revision);
         }
-        if self.release == Release::V3_6 {
-            put("meta", b"storageVersion", b"3.6.0");
+        if self.release >= Release::V3_6 {
+            put("meta", b"storageVersion", self.release.cluster().to_string().as_bytes());
         }
         buckets
     }
@@ -179,7 +181,7 @@ impl EtcdState {
             Some(version) => {
                 self.release.check_cluster_version(&String::from_utf8_lossy(version)).map(drop)
             }
-            None if self.release == Release::V3_6 && !(has("confState") && has("term")) => {
+            None if self.release >= Release::V3_6 && !(has("confState") && has("term")) => {
                 Err(Fatal::new("the database has neither a storage version nor the fields of 3.5"))
             }
             None => Ok(()),

@@ -94,6 +94,14 @@ pub(crate) fn decode_entry(data: &Bytes) -> Result<(RequestHeader, LoggedRequest
     Ok((header, request))
 }
 
+/// Whether an entry has the form of the v2 API, which etcd 3.7 cannot parse.
+pub(super) fn is_v2(data: &Bytes) -> bool {
+    matches!(
+        RaftRequest::decode(data.clone()),
+        Err(_) | Ok(RaftRequest { proposal: Some(Proposal::V2(_)), .. })
+    )
+}
+
 fn decode_v2(data: &Bytes) -> Result<(RequestHeader, LoggedRequest), Fatal> {
     let command = Command::decode(data).map_err(Fatal::new)?;
     let header = RequestHeader { id: command.id, ..RequestHeader::ANONYMOUS };
@@ -132,10 +140,10 @@ pub(super) fn encode_entry(
         (LoggedRequest::Publish(member, attributes), Release::V3_5) => {
             return v2_put(attributes_path(member), attributes.encode());
         }
-        (LoggedRequest::Version(version), Release::V3_6) => {
+        (LoggedRequest::Version(version), _) => {
             server.version = Some(VersionSet { version });
         }
-        (LoggedRequest::Publish(member, Attributes { name, client_urls }), Release::V3_6) => {
+        (LoggedRequest::Publish(member, Attributes { name, client_urls }), _) => {
             let attributes = Some(MemberAttributes { name, client_urls });
             server.attributes = Some(AttributesSet { member: member.0, attributes });
         }

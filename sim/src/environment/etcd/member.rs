@@ -129,6 +129,8 @@ pub(crate) struct EtcdMember {
     /// The requests that wait for their entries.
     proposals: BTreeMap<u64, Requester>,
     reads: BTreeMap<u64, PendingRead>,
+    /// The term and the context of the newest heartbeat.
+    last_round: (u64, Bytes),
     calls: BTreeMap<CallId, CallPurpose>,
     /// The user of each token. A restart loses them, and no snapshot has them.
     tokens: BTreeMap<String, String>,
@@ -159,6 +161,7 @@ impl EtcdMember {
             last_id,
             proposals: BTreeMap::new(),
             reads: BTreeMap::new(),
+            last_round: Default::default(),
             calls: BTreeMap::new(),
             tokens: BTreeMap::new(),
             lessor: Lessor::default(),
@@ -233,6 +236,13 @@ impl EtcdMember {
     fn handle_message(&mut self, message: Message, database: &[u8]) -> Result<(), Fatal> {
         if matches!(&message.body, Body::Propose { entries } if entries.is_empty()) {
             return Err(Fatal::new("a proposal has no entry"));
+        }
+        if let Body::HeartbeatResponse { context } = &message.body
+            && self.state.release == super::Release::V3_7
+            && message.term == self.last_round.0
+            && (!matches!(context.len(), 0 | 8) || *context > self.last_round.1)
+        {
+            return Err(Fatal::new("a heartbeat response has a context that was never sent"));
         }
         self.raft.step(self.now, message);
         if let Some(snapshot) = self.raft.take_incoming_snapshot() {
@@ -346,6 +356,10 @@ impl EtcdMember {
             self.raft.send_snapshot(&snapshot);
         }
         self.outputs.extend(self.raft.take_messages().map(|outgoing| {
+            if let Message { term, body: Body::Heartbeat { context, .. }, .. } = &outgoing.message {
+                self.last_round =
+                    (*term, context.clone()).max(std::mem::take(&mut self.last_round));
+            }
             let is_snapshot = matches!(outgoing.message.body, Body::Snapshot(_));
             let database = if is_snapshot { database.clone() } else { Bytes::new() };
             EtcdOutput::Send { message: outgoing.message, database }

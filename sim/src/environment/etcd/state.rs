@@ -11,6 +11,7 @@ use quorate_core::state::cluster::Cluster;
 use quorate_core::state::entry::conf_change::ConfChange;
 use quorate_core::state::v3::keyspace::Keyspace;
 
+use super::entry::is_v2;
 use super::membership::Membership;
 use super::users::AuthStore;
 use super::{Fatal, LoggedRequest, Release, decode_entry};
@@ -92,6 +93,9 @@ impl EtcdState {
         if entry.data.is_empty() {
             return Ok(Applied { id: 0, result: done(), effect: Effect::EmptyEntry });
         }
+        if self.release == Release::V3_7 && is_v2(&entry.data) {
+            return Err(Fatal::new("the entry has the form of the v2 API"));
+        }
         let (header, request) = decode_entry(&entry.data)?;
         match request {
             LoggedRequest::V3(proposal) => return self.apply_v3(&header, proposal),
@@ -102,7 +106,7 @@ impl EtcdState {
             LoggedRequest::Publish(member, attributes) => {
                 Arc::make_mut(&mut self.membership).publish(member, attributes)?;
             }
-            LoggedRequest::V2(command) if self.release == Release::V3_6 => {
+            LoggedRequest::V2(command) if self.release >= Release::V3_6 => {
                 return Err(Fatal(format!("the entry is a v2 request: {:?}", command.verb)));
             }
             LoggedRequest::V2(command) => {

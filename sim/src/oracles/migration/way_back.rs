@@ -33,6 +33,8 @@ impl WayBack {
     pub(super) fn on_install(&mut self, member: MemberId, implementation: Implementation) {
         if implementation == Implementation::Quorate {
             self.quorate_members.insert(member);
+        } else {
+            self.quorate_members.remove(&member);
         }
     }
 

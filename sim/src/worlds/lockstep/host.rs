@@ -55,8 +55,18 @@ pub(crate) struct Installation {
     pub(crate) cluster: ClusterId,
     /// The other members of `--initial-cluster`.
     pub(crate) peers: Vec<Member>,
-    /// Whether Quorate starts with `-migrate-from-etcd`.
-    pub(crate) takes_over: bool,
+    pub(crate) takeover: Option<TakeoverAttempt>,
+}
+
+/// How the operator starts Quorate in the place of a stopped etcd.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TakeoverAttempt {
+    Correct,
+    /// With `-strict-reconfig-check=false`.
+    Unchecked,
+    WithoutFlag,
+    /// On an empty directory, with the flags of a member that has founded its cluster alone.
+    WrongMount,
 }
 
 /// The state machine of a process.

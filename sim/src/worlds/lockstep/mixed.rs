@@ -32,6 +32,8 @@ pub(crate) struct MixedCluster {
     pub(crate) results: Vec<(ClientId, Result<RpcResponse, Status>)>,
     /// The hosts that the cluster can spare. A fault may damage the data of one of them.
     pub(crate) expendable: Vec<usize>,
+    /// Whether the operator must repeat the last takeover.
+    pub(crate) is_takeover_refused: bool,
 }
 
 impl World {
@@ -39,7 +41,12 @@ impl World {
     pub(crate) fn with_etcd(scenario: Scenario, recorder: Recorder) -> Self {
         let mut world = Self::create(scenario, recorder);
         let oracles = MigrationOracles::new(&world.options);
-        world.mixed = Some(MixedCluster { oracles, results: Vec::new(), expendable: Vec::new() });
+        world.mixed = Some(MixedCluster {
+            oracles,
+            results: Vec::new(),
+            expendable: Vec::new(),
+            is_takeover_refused: false,
+        });
         // The caller has its own clients.
         (world.clients_paused, world.oracles_ended) = (true, true);
         world.schedule_faults();
@@ -180,7 +187,7 @@ impl World {
                 let is_repeated = std::mem::replace(&mut self.hosts[host].is_taking_over, true);
                 self.stats.takeovers_repeated += u64::from(is_repeated);
             }
-            Note::BootDecided { .. } => self.hosts[host].is_taking_over = false,
+            Note::BootDecided { .. } => self.end_takeover(host),
             _ => {}
         }
     }

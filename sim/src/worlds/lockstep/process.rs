@@ -78,6 +78,9 @@ impl World {
         self.kill_process(host, reasons.crash_kind(&self.options));
         self.check(verdict);
         self.hosts[host].last_exit = Some(exit.clone());
+        if self.restart_etcd_after_refusal(host, exit) {
+            return;
+        }
         let files = self.hosts[host].disk.files();
         let exited =
             ProcessExit { host, exit, stop_requested: downtime_after_stop_us.is_some(), files };

@@ -22,6 +22,7 @@ use crate::report::record::{Actor, Traced, brief};
 use crate::rng::{RngStream, SimRng};
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::Hosts;
+use crate::worlds::lockstep::TakeoverAttempt::{Correct, Unchecked, WithoutFlag, WrongMount};
 use crate::worlds::lockstep::{Installation, MS};
 
 /// One step of the operator's route.
@@ -144,6 +145,15 @@ impl Migration<'_> {
     /// Continues the current step, and begins the next one if it is complete.
     pub(super) fn operate(&mut self) {
         self.plan_replacement();
+        if self.operator.route.front() == Some(&Step::AwaitReady)
+            && std::mem::take(&mut self.mixed().is_takeover_refused)
+        {
+            self.operator.route.push_front(Step::TakeOver);
+            self.operator.route.push_front(Step::Wait(1000));
+            self.operator.since = self.world.time;
+            // The liveness check limits each step, which an endless series of refusals would pass.
+            assert!(self.world.stats.takeovers_refused < 100, "every takeover is refused");
+        }
         if let Some(&step) = self.operator.route.front()
             && self.advance_step(step)
         {
@@ -285,10 +295,8 @@ impl Migration<'_> {
         let mut installed = self.world.hosts.iter().filter_map(|it| it.installation.as_ref());
         let cluster = installed.next().expect("the cluster has members").cluster;
         let member = Member { id, ..new };
-        self.world.install(
-            host,
-            Installation { implementation, member, cluster, peers, takes_over: false },
-        );
+        self.world
+            .install(host, Installation { implementation, member, cluster, peers, takeover: None });
         true
     }
 
@@ -298,7 +306,11 @@ impl Migration<'_> {
         let etcd = self.world.hosts[host].etcd();
         let is_healthy = etcd.is_some_and(|it| it.database().cluster().version.is_some());
         if is_healthy {
-            self.world.take_over(host);
+            let attempt = match self.world.options.careless_takeovers {
+                0 => Correct,
+                _ => [Correct, Unchecked, WithoutFlag, WrongMount][self.operator.rng.index(4)],
+            };
+            self.world.take_over(host, attempt);
             self.operator.subject = self.world.hosts[host].member_id();
             self.world.stats.takeovers += 1;
             self.world.stats.all_moved += u64::from(self.world.hosts_with(Etcd).is_empty());

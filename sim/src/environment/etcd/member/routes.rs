@@ -116,7 +116,7 @@ impl EtcdMember {
         let header = json!({"revision": keys.revision()});
         let mut body =
             json!({"header": header, "hash": hash.hash, "compact_revision": hash.compacted});
-        if self.state.release == Release::V3_6 {
+        if self.state.release >= Release::V3_6 {
             body["hash_revision"] = hash.revision.into();
         }
         (200, body.to_string())

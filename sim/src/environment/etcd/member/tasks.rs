@@ -225,7 +225,7 @@ impl EtcdMember {
         let current = self.state.cluster().version.as_deref().and_then(Version::parse);
         let changes = current.is_none_or(|current| match self.state.release {
             Release::V3_5 => current != wanted,
-            Release::V3_6 => current < wanted,
+            Release::V3_6 | Release::V3_7 => current < wanted,
         });
         if *missing == 0 && changes && self.raft.leads() {
             self.propose(RequestHeader::ANONYMOUS, LoggedRequest::Version(wanted.to_string()));
