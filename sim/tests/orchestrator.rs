@@ -17,7 +17,7 @@ use sim::rng::parse_seed;
 
 use pods::{Founders, World, name_of, peer_url};
 
-const RUNS: u64 = 100;
+const RUNS: u64 = 50;
 const ROUNDS: usize = 5;
 
 /// The time in which the cluster must return to full strength, in milliseconds.

@@ -207,6 +207,22 @@ fn member_without_a_srv_record_joins() {
 }
 
 #[test]
+fn cluster_grows_only_after_all_founders_have_started() {
+    let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
+    for member in [0, 1] {
+        cluster.start_with(member, command(&cluster, member, &["-initial-cluster-form=majority"]));
+    }
+    cluster.await_ready();
+    cluster.put(0, "/key", "kept");
+    cluster.kill_all();
+    let mut cluster = cluster.with_flags(&["-auto-join"]);
+    [0, 1, 3].into_iter().for_each(|member| cluster.start(member));
+    cluster.await_log(3, "has never started");
+    cluster.start(2);
+    await_voter(&mut cluster, 3);
+}
+
+#[test]
 fn forming_by_majority_is_refused() {
     run(command(&Cluster::new(2), 0, &["-auto-join", "-initial-cluster-form=majority"])).assert_refused(
         1,

@@ -182,7 +182,14 @@ impl JoinAdmission {
                 other.id
             ));
         }
-        let Some(&old) = related.first() else { return Ok(None) };
+        let Some(&old) = related.first() else {
+            // A late founder needs a response from every voter. If a new voter lost its data before
+            // that, neither could start, and the others might be no quorum.
+            return match view.cluster.iter().find(|it| !it.learner && it.client_urls.is_empty()) {
+                Some(it) => Err(format!("member {} has never started: start or remove it", it.id)),
+                None => Ok(None),
+            };
+        };
         let is_running = |member: &Member| {
             let mut all = progress.members.iter();
             all.any(|it| it.id == member.id && it.followed.as_ref().is_some_and(|it| it.heard))
