@@ -4,7 +4,7 @@
 //! intact records, by revision and sub-revision. A header says where the next page begins. etcd and
 //! earlier releases respond with 404.
 //!
-//! The peers may have compacted the records, and have no quorum that could send a snapshot. Then
+//! The peers may have compacted the records, or not applied them yet. If they have no quorum,
 //! `?state` returns a snapshot file of the peer's applied state. Its segments do not exist, so the
 //! member rebuilds them from the peer's records.
 

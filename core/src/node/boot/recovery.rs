@@ -68,7 +68,7 @@ pub(super) struct Recovery {
     /// Whether another load may succeed. Even the first failure may have been a transient misread.
     may_load: bool,
     /// The entries at which the log can continue the state of a peer.
-    unsaved: Vec<LogId>,
+    entry_ids: Vec<LogId>,
     rebuilt: RebuiltSegments,
     records: Option<Arc<StoredRecords>>,
     resets: u64,
@@ -103,7 +103,7 @@ impl Recovery {
                 "its state differs from the majority's, and is kept in {DIVERGED}"
             )),
             may_load: true,
-            unsaved: Vec::new(),
+            entry_ids: Vec::new(),
             rebuilt: RebuiltSegments::default(),
             records: None,
             resets: 0,
@@ -184,10 +184,10 @@ impl Recovery {
                 Err(cause) if loader.is_damage(&cause) && self.resets < MAX_RESETS => {
                     let own = self.rebuilt.snapshot.filter(|_| self.rebuilt.adopted.is_none());
                     let incomplete = loader.incomplete.or(own);
-                    self.unsaved = core::mem::take(&mut loader.unsaved);
+                    self.entry_ids = core::mem::take(&mut loader.entry_ids);
                     // A state that could not be loaded is not adopted again.
                     if self.rebuilt.adopted.is_some() {
-                        self.unsaved.clear();
+                        self.entry_ids.clear();
                     }
                     let owner = self.usable_roster().map(|roster| roster.owner);
                     if incomplete.is_none() && owner.is_none() {
@@ -227,7 +227,7 @@ impl Recovery {
     }
 
     fn begin_wait(&mut self, now: Instant, mut inventory: Inventory) {
-        if self.rebuilt.snapshot != inventory.snapshot {
+        if self.rebuilt.snapshot != inventory.snapshot || self.rebuilt.adopted.is_some() {
             self.rebuilt = RebuiltSegments { snapshot: inventory.snapshot, ..Default::default() };
         }
         inventory.damaged.retain(|id| !self.rebuilt.segments.contains_key(id));
@@ -300,8 +300,8 @@ impl Recovery {
     ) -> Result<(), Refusal> {
         let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
         if let Some((peer, state)) = repair.take_state(call, result)
-            && self.unsaved.contains(&state.last)
-            && self.rebuilt.snapshot.is_none_or(|current| current.index < state.last.index)
+            && self.entry_ids.contains(&state.last)
+            && self.rebuilt.adopted.as_ref().is_none_or(|it| it.last.index < state.last.index)
             && fits(&self.config, checkpoint::listed_segments(&state.data).len())
         {
             repair.adopt(now, peer, &state);

@@ -44,8 +44,8 @@ pub(super) struct MemberLoader {
     pub(super) rebuilt: RebuiltSegments,
     /// The newest intact snapshot file that lists a damaged segment.
     pub(super) incomplete: Option<LogId>,
-    /// The entries of the log after its newest snapshot.
-    pub(super) unsaved: Vec<LogId>,
+    /// The entries of the log.
+    pub(super) entry_ids: Vec<LogId>,
     /// Whether a read has failed for a reason that says nothing about the file.
     has_read_error: bool,
 }
@@ -156,7 +156,7 @@ impl MemberLoader {
             step: None,
             rebuilt: RebuiltSegments::default(),
             incomplete: None,
-            unsaved: Vec::new(),
+            entry_ids: Vec::new(),
             has_read_error: false,
         }
     }
@@ -310,10 +310,8 @@ impl MemberLoader {
         let candidates = snap::candidates(snapshots).into_iter().filter(is_marked).collect();
         let (segments, damaged, incomplete) = Default::default();
         let fallback = Some(Vec::new());
-        let saved = recovered.marks.iter().map(|mark| mark.index).max().unwrap_or_default();
-        self.unsaved =
-            recovered.entries.iter().map(Entry::id).filter(|id| id.index > saved).collect();
-        let readable = self.rebuilt.adopted.clone().filter(|it| self.unsaved.contains(&it.last));
+        self.entry_ids = recovered.entries.iter().map(Entry::id).collect();
+        let readable = self.rebuilt.adopted.clone().filter(|it| self.entry_ids.contains(&it.last));
         let found = RecoveryState {
             recovered,
             candidates,
@@ -380,8 +378,12 @@ impl MemberLoader {
             let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
             return Ok(LoadResult::Blank(log_files.iter().map(path).collect()));
         }
-        let adopted =
-            readable.as_ref().map(|it| it.last).filter(|id| !recovered.marks.contains(id));
+        let adopted = self
+            .rebuilt
+            .adopted
+            .as_ref()
+            .map(|it| it.last)
+            .filter(|id| self.entry_ids.contains(id));
         let usable = Vec::from_iter(recovered.marks.iter().copied().chain(adopted));
         let choice =
             snap::choose_among(recovered.base, &usable, Vec::from_iter(readable), &incomplete);

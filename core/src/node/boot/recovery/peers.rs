@@ -79,6 +79,13 @@ impl PeerRepair {
         }
     }
 
+    /// Whether only other peers have responded. A call to this one would probably time out.
+    fn is_peer_silent(&self) -> bool {
+        let Some(QuorumPoll { peers, responded, .. }) = &self.poll else { return false };
+        !responded.is_empty()
+            && peers.values().nth(self.peer).is_some_and(|it| !responded.contains(it))
+    }
+
     fn peer_count(&self) -> usize {
         self.poll.as_ref().map_or(0, |poll| poll.peers.len())
     }
@@ -108,14 +115,16 @@ impl PeerRepair {
             (self.rebuilder, self.failures, self.progress_at) = (None, 0, now);
         }
         let has_progressed = rebuilt.segments.len() > before;
-        if has_fetched && !has_progressed {
+        let mut has_failed = has_fetched && !has_progressed;
+        while core::mem::take(&mut has_failed) || self.rebuilder.is_some() && self.is_peer_silent()
+        {
             self.failures += 1;
             self.peer = (self.peer + 1) % self.peer_count();
             if self.failures.is_multiple_of(self.peer_count()) {
                 self.request_states(sender, fx);
                 // The poll wakes the node.
                 self.fetch_at = now + RETRY_INTERVAL / 2;
-                return false;
+                return has_progressed;
             }
         }
         let url = self.poll.as_ref().and_then(|poll| poll.peers.keys().nth(self.peer));
