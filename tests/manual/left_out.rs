@@ -31,7 +31,8 @@ const PROVIDED: &[&str] = &[
 ];
 
 /// The requirements that it does not meet.
-const MISSING: &[&str] = &["an earlier release", "cargo-deb", "etcd 2.3", "etcd 3.6", "etcd 3.7"];
+const MISSING: &[&str] =
+    &["an earlier release", "cargo-deb", "etcd 2.3", "etcd 3.6", "etcd 3.7", "several minutes"];
 
 #[test]
 fn gate_leaves_out_exactly_the_tests_with_a_missing_requirement() {

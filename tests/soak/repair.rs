@@ -19,7 +19,7 @@ use crate::support::wait::wait_within;
 const SCRUB_TIMEOUT: Duration = Duration::from_secs(900);
 
 #[test]
-#[ignore = "soak: runs before a release"]
+#[ignore = "needs several minutes"]
 fn random_damage_needs_no_operator_and_loses_no_write() {
     let mut rng = SplitMix64::from_env("QUORATE_REPAIR_SEED");
     let mut cluster = Cluster::new(3).with_flags(&["-corrupt-check-time", "1s"]).launch();

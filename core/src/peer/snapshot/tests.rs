@@ -57,7 +57,7 @@ fn snapshot_is_marked_when_the_database_has_v3_data() {
 }
 
 #[test]
-fn database_is_streamed_only_from_etcd_3_5_and_3_6() {
+fn database_is_streamed_only_from_etcd_3_5_to_3_7() {
     let body = encode_snapshot_body(&snapshot());
     let take = |intro| {
         let mut decoder = SnapshotDecoder::new();
@@ -69,7 +69,10 @@ fn database_is_streamed_only_from_etcd_3_5_and_3_6() {
     let from =
         |minor| Introduction { server: Some(Version::new(3, minor, 9)), ..Default::default() };
     let streamed = Some((snapshot(), body.slice(end_of_message(&body)..)));
-    assert_eq!([4, 5, 6, 7].map(from).map(take), [None, streamed.clone(), streamed, None]);
+    assert_eq!(
+        [4, 5, 6, 7, 8].map(from).map(take),
+        [None, streamed.clone(), streamed.clone(), streamed, None]
+    );
     assert_eq!(take(Introduction { nonce: Some(Nonce::new(&[1; 32])), ..from(5) }), None);
 }
 

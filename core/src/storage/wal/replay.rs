@@ -241,6 +241,9 @@ impl WalReader {
             self.discard_log();
         } else if gap.is_some() {
             log.state = LogState { last: log.state.last, ..next.state.clone() };
+        } else {
+            // The writer may have skipped a mark, after a read that failed only once.
+            log.state.marks.clone_from(&next.state.marks);
         }
     }
 

@@ -221,6 +221,16 @@ impl HostStates {
                 true
             }
             Exit::Refused(refusal) if files.can_undo_loss() => !refusal.hints.is_empty(),
+            // An interrupted reset leaves no log. Only a quorum can continue it, and no forced start.
+            Exit::Refused(refusal)
+                if host_state.data_lost
+                    && files.may_refuse_start()
+                    && refusal.message.starts_with("the log of this member is missing") =>
+            {
+                std::mem::take(&mut host_state.has_force_flag)
+                    || refusal.hints.iter().any(|hint| hint.contains("have no quorum"))
+                    || reasons.cause(host_state, files).is_some()
+            }
             // All members run the same release, so a version mismatch explains nothing.
             Exit::Refused(refusal)
                 if refusal.hints.iter().any(|hint| hint.contains(" reports 3.")) =>
