@@ -3,6 +3,7 @@
 //! option.
 
 use sim::report::Report;
+use sim::report::branches::Branch;
 use sim::report::stats::MIGRATION_COUNTERS;
 use sim::rng::parse_seed;
 use sim::runner::{FailedRun, run_checked};
@@ -74,5 +75,8 @@ fn swarm_finds_no_violation_and_reaches_each_phase_with_each_release() {
             too_rare.extend((seen < RUNS / 30).then_some((minor, name, seen)));
         }
     }
+    let refused =
+        reports.iter().filter(|it| it.stats.branches.get(Branch::RefuseWithoutSnapshot) > 0);
+    assert!(refused.count() as u64 >= RUNS / 100, "too few starts lacked a snapshot");
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
 }

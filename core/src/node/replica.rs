@@ -513,6 +513,7 @@ impl Replica {
             && self.corruption.is_copyable()
             && self.cx.exit.is_none()
             && self.deferred_exit.is_none()
+            && self.cx.damage.suspects.is_empty()
             && !self.cx.state.keys.as_image().needs_sweep()
     }
 

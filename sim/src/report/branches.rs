@@ -148,8 +148,6 @@ branches! {
     RefuseDamagedLogHeader,
     /// A start is refused: a durable record of the log is damaged.
     RefuseDamagedLog,
-    /// A start is refused: no snapshot that the log needs can be read.
-    RefuseWithoutSnapshot,
     /// A start is refused: a file of the log, its end, or the identity file is missing.
     RefuseLostFiles,
     /// A member exits: it runs on another member's directory.
@@ -170,6 +168,8 @@ branches! {
     RefuseAfterSrvTimeout: "members wait for records longer than a run lasts",
     /// A member takes over a directory of etcd.
     TakeOver: "only the world `migration` has such directories",
+    /// A start is refused: no snapshot that the log needs can be read.
+    RefuseWithoutSnapshot: "peers repair that, except in the world `migration`",
     /// A start is refused: files are misnamed, or from different directories.
     RefuseMixedFiles: "faults damage or delete files, or replace whole directories",
     /// A join is refused: the cluster has an unsupported version, or reports none.

@@ -76,8 +76,10 @@ impl Operator<'_> {
         if is_stopped {
             self.interrupt_repair()?;
         }
-        self.await_repair(Some(&expected))?;
+        // At a running member, reads from a truncated segment fail until the repair.
+        self.await_repair(is_stopped.then_some(&expected))?;
         self.sleep(LISTING_TIME)?;
+        self.await_repair(None)?;
         self.await_repair(Some(&expected))?;
         self.start_apart()?;
         self.await_repair(Some(&expected))
@@ -152,7 +154,9 @@ impl Operator<'_> {
             self.world.files(host).corrupt(&Rot { file, age, place_ppm, damage })
         } else {
             let age = (self.rng.below(4) > 0).then_some(age);
-            let kept_ppm = self.rng.coin().then_some(place_ppm);
+            // A corruption check would read the truncated values.
+            let is_hashed = file == FileKind::Segment && finds_rot && self.view(host).is_ok();
+            let kept_ppm = (self.rng.coin() && !is_hashed).then_some(place_ppm);
             self.world.files(host).lose_files(FileLoss { file, age, kept_ppm })
         };
         self.world.stats.rotten += u64::from(is_hit);
