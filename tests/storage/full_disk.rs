@@ -240,7 +240,8 @@ fn follower_with_a_full_disk_refuses_writes_and_linearizable_reads() {
     sandbox::sh(&format!("mount -o remount,size=400m {}", disk.display()));
     wait_until("the follower serves reads again", || call("range").status == 200);
     assert!(call("range").at("/kvs").is_null(), "a refused write is not applied");
-    call("put").ok();
+    // The reserve for checkpoints has its own retry.
+    wait_until("the follower takes writes again", || call("put").status == 200);
 }
 
 /// A start on a disk that has no room for a log is refused, and succeeds once there is room.
