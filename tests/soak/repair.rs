@@ -7,11 +7,11 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::cluster::Cluster;
-use crate::support::corruption::{
-    assert_verified, await_repaired, files_in, overwrite, written_len,
-};
+use crate::support::binary;
+use crate::support::cluster::{Cluster, clean_command};
+use crate::support::corruption::{await_repaired, files_in, overwrite, written_len};
 use crate::support::dataset::{self, Dataset, PacedWriter};
+use crate::support::refusal::run;
 use crate::support::rng::{SplitMix64, env_number};
 
 /// The member lists its files within this time.
@@ -57,7 +57,17 @@ fn random_damage_needs_no_operator_and_loses_no_write() {
         await_repaired(&cluster);
     }
     let written = writer.stop();
-    assert_verified(&mut cluster);
+    cluster.kill_all();
+    // Files that no start needs may still await the scrubber.
+    for member in 0..3 {
+        let mut verify = clean_command(binary());
+        verify.arg("verify").arg(cluster.data_dir(member));
+        let exit = run(verify);
+        assert!(
+            exit.status == Some(0) || exit.output.contains("starts with all its data"),
+            "{exit:?}"
+        );
+    }
     cluster.start_and_await_all();
     data.assert_stored(&cluster.url(0, ""));
     written.assert_stored(&cluster.url(0, ""));
