@@ -45,6 +45,13 @@ fn values(view: &View) -> Values {
     kvs.filter(|kv| kv.lease == 0).map(|kv| (kv.key, kv.value)).collect()
 }
 
+impl World {
+    /// Whether a watcher must wait. The daemon would close its connection at a damaged value.
+    pub(in crate::worlds::lockstep) fn may_have_damaged_values(&self, view: &View) -> bool {
+        self.stats.all_damaged > 0 && view.activity().has_damaged_files
+    }
+}
+
 impl Operator<'_> {
     pub(super) fn survive_damaged_files(&mut self) -> Result<(), Failure> {
         if self.voters().len() < self.hosts.len().max(2) || !self.view(self.hosts[0])?.has_v3 {

@@ -88,6 +88,7 @@ impl World {
         let stream = stream.filter(|stream| stream.process == process);
         let running = self.hosts[host].running.as_ref().filter(|running| running.paused.is_none());
         let view = running.and_then(|running| running.view.clone());
+        let view = view.filter(|view| !self.may_have_damaged_values(view));
         let Some(view) = view.filter(|view| view.ready && view.has_v3) else {
             self.v3.streams.open[number] = stream;
             return;

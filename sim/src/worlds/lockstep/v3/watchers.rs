@@ -87,6 +87,9 @@ impl World {
         let running = self.hosts[process.host].process(*process);
         let running = running.filter(|running| running.paused.is_none());
         let Some(view) = running.and_then(|running| running.view.clone()) else { return true };
+        if self.may_have_damaged_values(&view) {
+            return true;
+        }
         oracle.on_view(&view.keys);
         if limit == 1 && self.v3.rng.coin() {
             watches.request_progress(&view.keys);
