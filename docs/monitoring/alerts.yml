@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Each cluster must be a job of its own, with "quorate" in its name.
-# docs/monitoring.md lists them.
+# docs/operate/monitoring.md lists them.
 groups:
   - name: quorate
     rules:
@@ -19,7 +19,7 @@ groups:
           severity: critical
         annotations:
           summary: "Only {{ $value }} members of {{ $labels.job }} respond. The cluster accepts no writes."
-          description: "Start the members that are down. If their data is lost for good, see docs/membership.md: Recover from a lost quorum."
+          description: "Start the members that are down. If their data is lost for good, see docs/operate/membership.md: Recover from a lost quorum."
 
       - alert: QuorateNoLeader
         expr: etcd_server_has_leader{job=~".*quorate.*"} == 0
@@ -114,7 +114,7 @@ groups:
           severity: critical
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} cannot repair its damaged files."
-          description: "Do not stop it. Its log names the files and keys; docs/repair.md has the remedy."
+          description: "Do not stop it. Its log names the files and keys; docs/operate/repair.md has the remedy."
 
       - alert: QuorateFilesRepaired
         expr: increase(quorate_repairs_total{job=~".*quorate.*"}[1h]) > 0
@@ -130,7 +130,7 @@ groups:
           severity: critical
         annotations:
           summary: "The members of {{ $labels.job }} have different data."
-          description: "Run quorate status, which names the member that differs. docs/corruption.md has the remedy."
+          description: "Run quorate status, which names the member that differs. docs/operate/corruption.md has the remedy."
 
       - alert: QuorateMigrationUnconfirmed
         # Members compare at least hourly. The timestamp is 0 until the first match after a start.
@@ -168,7 +168,7 @@ groups:
           severity: warning
         annotations:
           summary: "No member of {{ $labels.job }} has served a backup for 26 hours."
-          description: "Read the log of the job that takes the backups. docs/backups.md shows how to schedule one."
+          description: "Read the log of the job that takes the backups. docs/operate/backups.md shows how to schedule one."
 
       - alert: QuorateBackupLagging
         # The gauge is 0 without a continuous backup, and after a restart.

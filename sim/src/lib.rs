@@ -1,9 +1,10 @@
 //! Deterministic simulation of Quorate clusters.
 //!
-//! `docs/simulation.md` has the commands. This page lists what the simulator models and what it omits.
-//! There are three *worlds*: [`lockstep`](worlds::lockstep) drives the core alone, `world` also runs the driver, and
-//! `migration` adds models of etcd members to `lockstep`. The faults of a run come from a random
-//! [`plan`](scenario::plan), or from a [`script`](worlds::script).
+//! `docs/internals/simulation.md` has the commands. This page lists what the simulator models and
+//! what it omits. There are three *worlds*: [`lockstep`](worlds::lockstep) drives the core alone,
+//! `world` also runs the driver, and `migration` adds models of etcd members to `lockstep`. The
+//! faults of a run come from a random [`plan`](scenario::plan), or from a
+//! [`script`](worlds::script).
 //!
 //! Each folder imports only from those above it:
 //!
@@ -60,8 +61,8 @@
 //!   member whose data is damaged.
 //!
 //! # Excuses
-//! `docs/failures.md` lists these limits for operators. Each excuses only its own consequences, and
-//! has a [ceiling](report::stats::CEILINGS) in the swarm of `lockstep`.
+//! `docs/operate/failures.md` lists these limits for operators. Each excuses only its own
+//! consequences, and has a [ceiling](report::stats::CEILINGS) in the swarm of `lockstep`.
 //! - `stranded`: no quorum remains, because a majority has lost its data, or only members that have
 //!   left knew of the last removal. Only liveness is excused.
 //! - `untold`: a member runs on an older copy of its directory, and no remaining peer can detect

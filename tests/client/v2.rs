@@ -1,6 +1,7 @@
 //! Tests that `quorate ctl` has the same output and exit status as `etcdctl` with the v2 API.
 //!
-//! `docs/client-v2.md` names the differences that [`CtlOutcome::without_differences`] leaves out.
+//! `docs/reference/client-v2.md` names the differences that [`CtlOutcome::without_differences`]
+//! leaves out.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -53,7 +54,7 @@ impl CtlOutcome {
         Self { line: line.to_owned(), status: output.status.code(), stdout, stderr }
     }
 
-    /// Removes the differences that `docs/client-v2.md` documents.
+    /// Removes the differences that `docs/reference/client-v2.md` documents.
     fn without_differences(mut self) -> Self {
         let rename = |text: &str| text.replace("etcdctl", "quorate ctl");
         if self.stdout.contains("GLOBAL OPTIONS:") {

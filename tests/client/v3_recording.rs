@@ -159,7 +159,7 @@ fn mask(command: &str, output: &str) -> String {
     masked
 }
 
-/// Removes the differences that `docs/client.md` documents.
+/// Removes the differences that `docs/start/client.md` documents.
 fn without_differences(transcript: &str) -> String {
     let ascii_frame = |c| match c {
         '│' => '|',

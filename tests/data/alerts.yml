@@ -36,7 +36,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Only 1 members of quorate respond. The cluster accepts no writes."
-              description: "Start the members that are down. If their data is lost for good, see docs/membership.md: Recover from a lost quorum."
+              description: "Start the members that are down. If their data is lost for good, see docs/operate/membership.md: Recover from a lost quorum."
       - {alertname: QuorateNoLeader, eval_time: 30m}
       - alertname: QuorateNoLeader
         eval_time: 40m
@@ -312,7 +312,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate, instance: a, problem: damaged_files}
             exp_annotations:
               summary: "Member a of quorate cannot repair its damaged files."
-              description: "Do not stop it. Its log names the files and keys; docs/repair.md has the remedy."
+              description: "Do not stop it. Its log names the files and keys; docs/operate/repair.md has the remedy."
   - interval: 1m
     input_series:
       - {series: 'quorate_repairs_total{job="quorate", instance="a"}', values: 0x20 1x20}

@@ -45,25 +45,25 @@ macro_rules! page_tests {
 
 page_tests! {
     readme_commands_work: "README.md", "needs root";
-    bootstrap_page_commands_work: "docs/bootstrap.md", "needs root";
-    client_page_commands_work: "docs/client.md", "needs root";
-    configuration_page_commands_work: "docs/configuration.md", "needs root";
-    status_page_commands_work: "docs/status.md", "needs root";
-    keys_page_commands_work: "docs/keys.md", "needs root";
-    client_v2_page_commands_work: "docs/client-v2.md", "needs root";
-    keys_v2_page_commands_work: "docs/keys-v2.md", "needs root";
-    discovery_page_commands_work: "docs/discovery.md", "needs root";
-    import_page_commands_work: "docs/migration-import.md", "needs etcd 3.4, root";
-    operations_page_commands_work: "docs/operations.md", "needs root";
-    networking_page_commands_work: "docs/networking.md", "needs root";
-    security_page_commands_work: "docs/security.md", "needs root";
-    authentication_page_commands_work: "docs/authentication.md", "needs root";
-    backups_page_commands_work: "docs/backups.md", "needs root";
-    undo_page_commands_work: "docs/undo.md", "needs root";
-    continuous_backups_page_commands_work: "docs/continuous-backups.md", "needs root";
-    salvage_page_commands_work: "docs/salvage.md", "needs root";
-    membership_page_commands_work: "docs/membership.md", "needs root";
-    storage_page_commands_work: "docs/storage.md", "needs root";
+    bootstrap_page_commands_work: "docs/reference/bootstrap.md", "needs root";
+    client_page_commands_work: "docs/start/client.md", "needs root";
+    configuration_page_commands_work: "docs/reference/configuration.md", "needs root";
+    status_page_commands_work: "docs/operate/status.md", "needs root";
+    keys_page_commands_work: "docs/start/keys.md", "needs root";
+    client_v2_page_commands_work: "docs/reference/client-v2.md", "needs root";
+    keys_v2_page_commands_work: "docs/reference/keys-v2.md", "needs root";
+    discovery_page_commands_work: "docs/operate/discovery.md", "needs root";
+    import_page_commands_work: "docs/migrate/import.md", "needs etcd 3.4, root";
+    operations_page_commands_work: "docs/start/cluster.md", "needs root";
+    networking_page_commands_work: "docs/operate/networking.md", "needs root";
+    security_page_commands_work: "docs/operate/security.md", "needs root";
+    authentication_page_commands_work: "docs/operate/authentication.md", "needs root";
+    backups_page_commands_work: "docs/operate/backups.md", "needs root";
+    undo_page_commands_work: "docs/operate/undo.md", "needs root";
+    continuous_backups_page_commands_work: "docs/operate/continuous-backups.md", "needs root";
+    salvage_page_commands_work: "docs/operate/salvage.md", "needs root";
+    membership_page_commands_work: "docs/operate/membership.md", "needs root";
+    storage_page_commands_work: "docs/operate/sizing.md", "needs root";
 }
 
 fn run_page(page: &str) {
@@ -335,8 +335,9 @@ fn packages_and_tests_named_in_the_docs_exist() {
 /// All pages, by their paths from the root of the repository.
 fn pages() -> BTreeSet<String> {
     let mut pages = BTreeSet::from(["README.md", "CONTRIBUTING.md"].map(str::to_owned));
-    for dir in ["docs", "docs/generated"] {
-        let files = fs::read_dir(root().join(dir)).expect("a directory can be listed");
+    for folder in ["", "/generated", "/internals", "/migrate", "/operate", "/reference", "/start"] {
+        let dir = format!("docs{folder}");
+        let files = fs::read_dir(root().join(&dir)).expect("a directory can be listed");
         let names =
             files.map(|file| file.expect("listed").file_name().to_string_lossy().into_owned());
         pages

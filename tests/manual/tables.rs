@@ -122,7 +122,8 @@ fn troubleshooting_messages_exist_in_the_source() {
     for dir in ["core/src", "shell/driver/src", "shell/daemon/src"] {
         read_sources(&root().join(dir), &mut sources);
     }
-    let page = fs::read_to_string(root().join("docs/troubleshooting.md")).expect("a page is text");
+    let page =
+        fs::read_to_string(root().join("docs/operate/troubleshooting.md")).expect("a page is text");
     let messages = page.lines().filter_map(|line| line.strip_prefix("| `")?.split(" | ").next());
     for message in messages.flat_map(|cell| cell.split('`').step_by(2)) {
         for fragment in message.split('…').map(str::trim).filter(|fragment| fragment.len() > 3) {

@@ -42,7 +42,7 @@ fn unit_lets_its_group_use_the_documented_socket() {
     let unit = read(packaged("debian/quorate.service"));
     let setting = |key| unit.lines().find_map(|line| line.strip_prefix(key)).expect(key);
     let url = format!("unix:///run/{}/", setting("RuntimeDirectory="));
-    assert!(read("docs/networking.md").contains(&url));
+    assert!(read("docs/operate/networking.md").contains(&url));
     assert_eq!(u32::from_str_radix(setting("UMask="), 8), Ok(0o007));
 }
 

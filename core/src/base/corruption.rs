@@ -12,12 +12,12 @@ use super::time::{Duration, WallTime};
 
 /// How to bring back a member that differs from the majority.
 pub const REMEDY: &str = "unless the member repairs itself, stop it, move its data directory away, and run quorate join \
-                          -replace on its machine; see docs/corruption.md";
+                          -replace on its machine; see docs/operate/corruption.md";
 
 /// How to resolve a mismatch without a majority.
 pub const DISPUTE_REMEDY: &str = "start any stopped members. If there is still no majority, decide \
                                   which member is right, and replace the others; see \
-                                  docs/corruption.md";
+                                  docs/operate/corruption.md";
 
 /// The parts of the replicated state that differ. Displayed as `keys and leases`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

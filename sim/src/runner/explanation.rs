@@ -13,7 +13,7 @@ use crate::report::record::{Actor, TraceEntry, TraceLine, Traced};
 use crate::report::{Kind, Report, Violation};
 use crate::worlds::WorldKind;
 
-const ORACLE_TABLES: &str = include_str!("../../../docs/simulation-oracles.md");
+const ORACLE_TABLES: &str = include_str!("../../../docs/internals/simulation-oracles.md");
 
 const LINE_CHARS: usize = 150;
 const MAX_MESSAGE_LINES: usize = 4;

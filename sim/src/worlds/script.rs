@@ -1,8 +1,8 @@
 //! Scripts: runs whose faults wait for events instead of times, with hosts named by role.
 //!
 //! A script describes a situation, not one run. So it works for any seed, and survives changes of
-//! timing in the core and the simulator. `docs/simulation-scripts.md` describes the language, and
-//! `lockstep/script.rs` executes it.
+//! timing in the core and the simulator. `docs/internals/simulation-scripts.md` describes the
+//! language, and `lockstep/script.rs` executes it.
 
 mod parse;
 #[cfg(test)]

@@ -99,7 +99,7 @@ problems! {
     DamagedFiles = "damaged_files",
         "has damaged files, and is repairing them",
         "check its disk. Its log names the files, and any keys without an intact copy; see \
-         docs/repair.md";
+         docs/operate/repair.md";
 }
 
 impl HealthProblem {

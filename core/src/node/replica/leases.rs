@@ -10,7 +10,7 @@
 //!   entries, and are rare in an idle log. Every member measures the time since the last one.
 //!
 //! A new leader continues from the log and its own measurement. So no lease expires early, and time
-//! without a leader does not count against clients that could not renew. `docs/lease-internals.md`
+//! without a leader does not count against clients that could not renew. `docs/internals/leases.md`
 //! has the argument.
 //!
 //! While the cluster is migrating from etcd, the leader writes no checkpoints, because a later etcd

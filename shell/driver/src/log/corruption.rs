@@ -51,11 +51,11 @@ pub(super) fn log(event: &CheckEvent, names: MemberNames<'_>) {
                 Some(equal) => error!(
                     "corruption check: the other members differ among themselves at revision \
                      {revision}: this member has the hash of {equal}, but not that of {members}. It \
-                     stays in service; see docs/corruption.md"
+                     stays in service; see docs/operate/corruption.md"
                 ),
                 None => error!(
                     "corruption check: the hash of this member differs from that of {members} at \
-                     revision {revision}; see docs/corruption.md"
+                     revision {revision}; see docs/operate/corruption.md"
                 ),
             }
         }

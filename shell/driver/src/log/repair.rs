@@ -12,7 +12,7 @@ pub(super) fn log(event: &RepairEvent) {
         RepairEvent::Fetched { url, bytes } => info!("repair: fetched {bytes} bytes from {url}"),
         RepairEvent::NoIntactCopy { keys } => error!(
             "repair: no reachable member has an intact value of {}. Start any stopped members; \
-             otherwise stop this one, and run quorate salvage. See docs/repair.md",
+             otherwise stop this one, and run quorate salvage. See docs/operate/repair.md",
             keys.join(", ")
         ),
         RepairEvent::Waiting { cause } => error!(

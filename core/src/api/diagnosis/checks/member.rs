@@ -123,7 +123,8 @@ pub(super) fn check_condition(
         let at = rfc3339::parse(&refused.at).unwrap_or_default() / 1_000_000_000;
         if now_s - at < RECENT_REFUSAL_S {
             found.warn(format!("{name} refuses a peer: {}", refused.cause),
-                "compare the flags and the data directory of that peer with docs/troubleshooting.md",
+                "compare the flags and the data directory of that peer with \
+                 docs/operate/troubleshooting.md",
             );
         }
     }
