@@ -5,6 +5,7 @@
 //!
 //! - `<!-- run: COMMAND -->` sets up the next block, or checks the result of the last one
 //! - `<!-- same on: infra1 infra2 -->` repeats the last block on other machines
+//! - `<!-- restart after: COMMAND -->` kills the last server, runs the command, and starts it again
 //! - `<!-- stop -->` stops all servers
 //! - `<!-- not run: REASON -->` skips the block below it
 
@@ -54,16 +55,15 @@ page_tests! {
     keys_v2_page_commands_work: "docs/reference/keys-v2.md", "needs root";
     discovery_page_commands_work: "docs/operate/discovery.md", "needs root";
     import_page_commands_work: "docs/migrate/import.md", "needs etcd 3.4, root";
-    operations_page_commands_work: "docs/start/cluster.md", "needs root";
+    cluster_page_commands_work: "docs/start/cluster.md", "needs root";
     networking_page_commands_work: "docs/operate/networking.md", "needs root";
-    security_page_commands_work: "docs/operate/security.md", "needs root";
     authentication_page_commands_work: "docs/operate/authentication.md", "needs root";
     backups_page_commands_work: "docs/operate/backups.md", "needs root";
     undo_page_commands_work: "docs/operate/undo.md", "needs root";
     continuous_backups_page_commands_work: "docs/operate/continuous-backups.md", "needs root";
     salvage_page_commands_work: "docs/operate/salvage.md", "needs root";
     membership_page_commands_work: "docs/operate/membership.md", "needs root";
-    storage_page_commands_work: "docs/operate/sizing.md", "needs root";
+    sizing_page_commands_work: "docs/operate/sizing.md", "needs root";
 }
 
 fn run_page(page: &str) {
@@ -79,6 +79,7 @@ fn run_page(page: &str) {
         for step in &steps {
             match step {
                 PageStep::Run(example) => runner.run(example),
+                PageStep::RestartAfter(example) => runner.restart_after(example),
                 PageStep::Stop => runner.stop_servers(),
             }
         }
@@ -88,6 +89,7 @@ fn run_page(page: &str) {
 
 enum PageStep {
     Run(Example),
+    RestartAfter(Example),
     Stop,
 }
 
@@ -111,11 +113,9 @@ fn steps(page: &str) -> Vec<PageStep> {
             steps.extend(block.iter().cloned().map(PageStep::Run));
         }
         match comment.map(|comment| comment.split_once(": ").unwrap_or((comment, ""))) {
-            Some(("run", command)) => {
-                steps.push(PageStep::Run(Example {
-                    command: command.to_owned(),
-                    ..Example::default()
-                }));
+            Some(("run", command)) => steps.push(PageStep::Run(Example::new(command))),
+            Some(("restart after", command)) => {
+                steps.push(PageStep::RestartAfter(Example::new(command)));
             }
             Some(("same on", machines)) => {
                 let repeated = machines
@@ -136,9 +136,7 @@ fn commands(block: &str) -> Vec<Example> {
     let mut commands: Vec<Example> = Vec::new();
     for line in block.replace("\\\n", "").lines() {
         match (line.strip_prefix("$ "), commands.last_mut()) {
-            (Some(command), _) => {
-                commands.push(Example { command: command.to_owned(), ..Example::default() });
-            }
+            (Some(command), _) => commands.push(Example::new(command)),
             (None, Some(last)) => last.output.push_str(&format!("{line}\n")),
             (None, None) => panic!("a block begins with a command, and not with {line:?}"),
         }
@@ -147,6 +145,10 @@ fn commands(block: &str) -> Vec<Example> {
 }
 
 impl Example {
+    fn new(command: &str) -> Self {
+        Self { command: command.to_owned(), ..Self::default() }
+    }
+
     /// The command for another machine. `infra0` and that machine swap places, also in the member
     /// list, whose order does not matter.
     fn for_machine(&self, machine: &str) -> Self {
@@ -171,6 +173,8 @@ fn matches_output(pattern: &str, printed: &str) -> bool {
 }
 
 fn is_server(command: &str) -> bool {
+    let with_variable = command.strip_prefix("env ").and_then(|rest| rest.split_once(' '));
+    let command = with_variable.map_or(command, |(_, command)| command);
     (SERVER_COMMANDS.iter().any(|server| command.starts_with(server))
         || command.contains(" -follow"))
         && !PRINT_FLAGS.iter().any(|flag| command.contains(flag))
@@ -180,6 +184,9 @@ fn is_server(command: &str) -> bool {
 struct PageRunner {
     /// Dropped before the directory: a failing test still shows the logs.
     servers: Vec<Process>,
+    last_server: Example,
+    /// The variables that the page has exported.
+    variables: Vec<(String, String)>,
     dir: TempDir,
 }
 
@@ -192,11 +199,16 @@ impl PageRunner {
         let dir = tempfile::tempdir().expect("a directory for the test");
         symlink(QUORATE, dir.path().join("quorate")).expect("a link is made");
         fs::write(dir.path().join(".curlrc"), CURLRC).expect("a file is written");
-        Self { servers: Vec::new(), dir }
+        Self { servers: Vec::new(), last_server: Example::default(), variables: Vec::new(), dir }
     }
 
     fn run(&mut self, example: &Example) {
         let text = &example.command;
+        if let Some((name, value)) = text.strip_prefix("export ").and_then(|it| it.split_once('='))
+        {
+            self.variables.push((name.to_owned(), value.to_owned()));
+            return;
+        }
         let dir = self.dir.path();
         let path = format!("{}:{}", dir.display(), std::env::var("PATH").expect("there is a path"));
         let run = |program: &str| {
@@ -209,10 +221,12 @@ impl PageRunner {
             shell.args(["-c", &format!("exec {text}")]);
             let log = dir.join(format!("server{}.log", self.servers.len()));
             self.servers.push(Process::start(shell, &log));
+            self.last_server.clone_from(example);
             return;
         }
         let mut shell = run("timeout");
         shell.args(["--kill-after=5", TIMEOUT_SECS, "sh", "-ec", text]);
+        shell.envs(self.variables.iter().cloned());
         let output = shell.output().expect("there is a shell");
         let [printed, stderr] = [output.stdout, output.stderr]
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
@@ -230,6 +244,13 @@ impl PageRunner {
         );
     }
 
+    fn restart_after(&mut self, example: &Example) {
+        self.servers.pop().expect("a server runs").kill();
+        self.run(example);
+        let server = self.last_server.clone();
+        self.run(&server);
+    }
+
     /// Stops all servers. If one was refused earlier, its exit status shows that here.
     fn stop_servers(&mut self) {
         for server in &self.servers {
@@ -243,8 +264,9 @@ impl PageRunner {
 }
 
 #[test]
-fn links_resolve_and_readme_links_to_every_page() {
+fn links_resolve_and_index_links_to_every_page() {
     let pages = pages();
+    let index = read("docs/README.md");
     for page in &pages {
         let path = root().join(page);
         let text = read(page);
@@ -257,11 +279,10 @@ fn links_resolve_and_readme_links_to_every_page() {
             let resolves = anchor.is_empty() || headings.any(|heading| heading == anchor);
             assert!(resolves, "{page}: {link}: there is no such heading");
         }
-        let is_linked = page == "README.md" || page.contains("/generated/") || {
-            let readme = read("README.md");
-            links(&readme).any(|link| link == page)
-        };
-        assert!(is_linked, "README.md has no link to {page}");
+        let is_linked = page.ends_with("README.md")
+            || page.contains("/generated/")
+            || links(&index).any(|link| *page == format!("docs/{link}").replace("docs/../", ""));
+        assert!(is_linked, "docs/README.md has no link to {page}");
         let is_tested = steps(&text).is_empty() || TESTED_PAGES.contains(&page.as_str());
         assert!(is_tested, "{page} shows commands, and no test runs them");
     }
@@ -334,7 +355,8 @@ fn packages_and_tests_named_in_the_docs_exist() {
 
 /// All pages, by their paths from the root of the repository.
 fn pages() -> BTreeSet<String> {
-    let mut pages = BTreeSet::from(["README.md", "CONTRIBUTING.md"].map(str::to_owned));
+    let mut pages =
+        BTreeSet::from(["README.md", "CONTRIBUTING.md", "SECURITY.md"].map(str::to_owned));
     for folder in ["", "/generated", "/internals", "/migrate", "/operate", "/reference", "/start"] {
         let dir = format!("docs{folder}");
         let files = fs::read_dir(root().join(&dir)).expect("a directory can be listed");
