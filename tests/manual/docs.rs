@@ -214,6 +214,7 @@ impl PageRunner {
         let run = |program: &str| {
             let mut command = clean_command(program);
             command.current_dir(dir).env("PATH", &path).env("CURL_HOME", dir).stdin(Stdio::null());
+            command.envs(self.variables.iter().cloned());
             command
         };
         if is_server(text) {
@@ -226,7 +227,6 @@ impl PageRunner {
         }
         let mut shell = run("timeout");
         shell.args(["--kill-after=5", TIMEOUT_SECS, "sh", "-ec", text]);
-        shell.envs(self.variables.iter().cloned());
         let output = shell.output().expect("there is a shell");
         let [printed, stderr] = [output.stdout, output.stderr]
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
