@@ -19,7 +19,7 @@ groups:
           severity: critical
         annotations:
           summary: "Only {{ $value }} members of {{ $labels.job }} respond. The cluster accepts no writes."
-          description: "Start the members that are down. If their data is lost for good, see docs/operate/membership.md: Recover from a lost quorum."
+          description: "Start the members that are down. If their data is permanently lost, see docs/operate/membership.md: Recover from a lost quorum."
 
       - alert: QuorateNoLeader
         expr: etcd_server_has_leader{job=~".*quorate.*"} == 0
@@ -54,7 +54,7 @@ groups:
           severity: critical
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} has no space left, or no file descriptors."
-          description: "It refuses writes, and tries again every second. Free space on the disk of its data directory."
+          description: "It refuses writes, and retries every second. Free space on the disk of its data directory."
 
       - alert: QuorateDiskStalled
         expr: quorate_health_problem{job=~".*quorate.*", problem="disk_stalled"} == 1
@@ -63,7 +63,7 @@ groups:
           severity: critical
         annotations:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} has a stalled disk."
-          description: "A write of its log takes longer than the election timeout. Check the device and the kernel log."
+          description: "Its fsync latency exceeds the election timeout. Check the device and the kernel log."
 
       - alert: QuorateDirectoryLost
         expr: quorate_health_problem{job=~".*quorate.*", problem="directory_lost"} == 1
@@ -104,7 +104,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }} has raised the alarm NOSPACE. It refuses writes."
+          summary: "{{ $labels.job }} has raised the NOSPACE alarm. It refuses writes."
           description: "Delete keys and compact the history, or raise -quota-backend-bytes or the memory. The log names the limit and the largest prefixes."
 
       - alert: QuorateDamagedFiles
@@ -178,7 +178,7 @@ groups:
           severity: warning
         annotations:
           summary: "The continuous backup of {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
-          description: "Read the output of quorate backup -follow. If it was stopped for good, the alert ends a day after the members restart."
+          description: "Read the output of quorate backup -follow. If it was stopped permanently, the alert ends a day after the members restart."
 
       - alert: QuorateSlowDisk
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*quorate.*"}[5m])) > 0.5
@@ -186,8 +186,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Member {{ $labels.instance }} of {{ $labels.job }} needs {{ $value | humanizeDuration }} to sync its log (p99)."
-          description: "Another program may use the same disk. -wal-dir moves the log to a disk of its own."
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} has a p99 fsync latency of {{ $value | humanizeDuration }}."
+          description: "Another program may use the same disk. -wal-dir moves the WAL to a dedicated disk."
 
       - alert: QuorateSlowNetwork
         expr: histogram_quantile(0.99, rate(etcd_network_peer_round_trip_time_seconds_bucket{job=~".*quorate.*"}[5m])) > 0.15
@@ -204,7 +204,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Member {{ $labels.instance }} of {{ $labels.job }} lacks {{ $value | humanize }} entries of the log."
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} is {{ $value | humanize }} log entries behind."
           description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate status."
 
       - alert: QuorateLearnerStays
@@ -213,7 +213,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Member {{ $labels.instance }} of {{ $labels.job }} has no vote yet."
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} is still a learner."
           description: "It does not count for the quorum. /quorate/members on the leader says what it waits for."
 
       - alert: QuorateWritesFail

@@ -90,7 +90,7 @@ fn quorum_loss_is_logged_once_with_the_missing_members() {
         assert!(line.contains(text), "{text}: {line}");
     }
     cluster.start(2);
-    cluster.await_log(0, "there is a quorum again");
+    cluster.await_log(0, "the quorum is restored");
     let log = cluster.process(0).log();
     assert_eq!(log.matches("no quorum: ").count(), 1, "{log}");
     assert!(!log.contains("starting a pre-vote"), "{log}");
@@ -99,7 +99,7 @@ fn quorum_loss_is_logged_once_with_the_missing_members() {
 #[test]
 fn restart_does_not_log_replayed_events() {
     let mut cluster = Cluster::started(1);
-    cluster.await_log(0, "the cluster version is");
+    cluster.await_log(0, "of etcd's peer protocol");
     cluster.await_log(0, "all members are Quorate");
     assert_eq!(cluster.terminate(0).code(), Some(0));
     cluster.start(0);
@@ -107,7 +107,7 @@ fn restart_does_not_log_replayed_events() {
     let log = cluster.process(0).log();
     assert!(log.contains("restarting member infra0 ("), "{log}");
     assert_eq!(log.matches(" has started").count(), 1, "only this start is logged: {log}");
-    for old in ["the cluster version is", "all members are Quorate"] {
+    for old in ["of etcd's peer protocol", "all members are Quorate"] {
         assert!(!log.contains(old), "{log}");
     }
 }
@@ -153,7 +153,7 @@ fn single_member_cluster_warns_about_other_listed_members() {
     cluster.await_member(0);
     assert_eq!(cluster.terminate(0).code(), Some(0));
     cluster.start(0);
-    let line = cluster.await_log(0, "is a cluster by itself");
+    let line = cluster.await_log(0, "is a single-member cluster");
     let data_dir = cluster.data_dir(0).display().to_string();
     for text in ["WARN", &cluster.peer_list(&[1]), &cluster.peer_list(&[2]), &data_dir] {
         assert!(line.contains(text), "{text}: {line}");

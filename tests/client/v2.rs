@@ -277,7 +277,7 @@ fn status_reports_problems_even_without_a_quorum() {
         let first = &report["findings"][0];
         code == Some(5)
             && first["severity"] == "warning"
-            && first["what"].as_str().is_some_and(|what| what.starts_with("infra0 does not answer"))
+            && first["what"].as_str().is_some_and(|what| what.starts_with("infra0 is unreachable"))
     });
     cluster.kill(1);
     wait_until("the lost quorum is an error", || {
@@ -289,7 +289,7 @@ fn status_reports_problems_even_without_a_quorum() {
             && remedy.starts_with("start infra0 and infra1")
     });
     let text = CtlOutcome::run(ctl(&cluster), &cluster, "status").stdout;
-    assert!(text.starts_with("The cluster does not work: 1 of 3 members answer."), "{text}");
+    assert!(text.starts_with("The cluster does not work: 1 of 3 members reachable."), "{text}");
     cluster.kill(2);
     let (code, report) = status(&cluster);
     assert_eq!((code, &report["members"]), (Some(5), &Value::Array(vec![])));

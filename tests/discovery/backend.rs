@@ -152,7 +152,7 @@ fn discovery_service_reaches_its_backend_over_https() {
     assert_eq!(without_ca.get("/health").status, 503);
     let message = wait_for("the log gives the cause", || {
         let log = without_ca.log();
-        log.contains("authority").then_some(log)
+        log.contains("unknown CA").then_some(log)
     });
     assert!(message.contains("-discovery-ca-file"), "{message}");
 }

@@ -59,7 +59,7 @@ fn member_does_not_register_with_an_untrusted_service() {
     TestCa::new("somebody else").write(&other_ca);
     let command = with_ca_file(&cluster, 0, &url, &other_ca);
     cluster.start_with(0, command);
-    cluster.await_log(0, "it is not signed by an authority that is trusted here");
+    cluster.await_log(0, "it is signed by an unknown CA");
     assert_eq!(registrations_at(&service.client, &url), [""; 0]);
     assert_eq!(dir_contents(&cluster.data_dir(0)), []);
     cluster.kill(0);

@@ -158,7 +158,7 @@ fn wrong_token_name_or_certificate_neither_joins_nor_replaces() {
     let before = list_members(&cluster, 0);
     wipe(&mut cluster, 2);
     for (flags, cause) in [
-        (&["-initial-cluster-token=other"][..], "another -initial-cluster-token"),
+        (&["-initial-cluster-token=other"][..], "a different -initial-cluster-token"),
         (&[&cert, &key], "not valid for the advertised URLs"),
     ] {
         for member in [2, 3] {

@@ -63,7 +63,7 @@ fn check_join(cluster: Cluster) {
     let mut second = replace_command(1);
     second.args(["-data-dir", &format!("{}.other", cluster.data_dir(1).display())]);
     let exit = run(second);
-    assert!(exit.output.contains(" is running: it answers at "), "{exit:?}");
+    assert!(exit.output.contains(" is running: it responds at "), "{exit:?}");
     let replacement = replace_command(2);
     cluster.start_with(2, replacement);
     cluster.await_member(2);
@@ -111,7 +111,10 @@ fn member_joins_and_is_replaced_with_the_root_password() {
 fn refused_join_reports_the_cause() {
     let mut cluster = Cluster::new(2).with_initial(&[0]);
     let exit = run(join_command(&cluster, 1, "http://127.0.0.1:1"));
-    exit.assert_refused(1, "cannot join the cluster: no URL in -endpoints gave a usable answer");
+    exit.assert_refused(
+        1,
+        "cannot join the cluster: no URL in -endpoints returned a usable response",
+    );
     assert!(exit.hints()[0].starts_with("http://127.0.0.1:1: "), "{exit:?}");
     cluster.start(0);
     cluster.await_ready();

@@ -230,7 +230,7 @@ fn lagging_member_alone_cannot_admit_a_joining_member() {
     cluster.await_log(3, waiting);
     let log = cluster.process(3).log();
     let line = log.lines().find(|line| line.contains(waiting)).expect("the line is logged");
-    assert!(line.contains("infra2 (no quorum has confirmed its answer"), "{line}");
+    assert!(line.contains("infra2 (no quorum has confirmed the response"), "{line}");
     assert!(line.contains("infra0 (") && line.contains("infra1 ("), "{line}");
     assert!(!cluster.member_file(3, "").exists(), "no data is written while waiting");
     cluster.start(0);

@@ -60,7 +60,7 @@ fn learner_is_not_promoted_until_asked() {
 
     // Only the leader knows that the learner is down.
     cluster.kill(learner);
-    await_learner(&cluster, "the leader does not hear from it");
+    await_learner(&cluster, "it must be reachable from the leader");
     let follower = (cluster.leader() + 1) % 3;
     for via in [cluster.leader(), follower] {
         assert_not_in_sync(&promote(&cluster, via, id));

@@ -6,20 +6,42 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use serde_json::Value;
 
 use crate::support::cluster::Cluster;
+use crate::support::generated::root;
 use crate::support::wait::wait_until;
 
 #[test]
 fn json_log_has_the_keys_of_etcd_and_reports_peer_streams() {
-    let mut cluster = Cluster::new(2).with_flags(&["-log-format=json"]);
+    let mut cluster = Cluster::new(2).with_flags(&["-log-format=json", "-log-level=debug"]);
     cluster.start_all();
     cluster.await_log(0, "established TCP streaming connection with remote peer");
     let log = cluster.process(0).log();
     // The member may be writing the last line.
     for line in log.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
         let object: Value = serde_json::from_str(line).expect("each line is JSON");
-        let has_keys = ["level", "ts", "caller", "msg"].iter().all(|key| object[key].is_string());
+        let has_keys =
+            ["level", "ts", "caller", "msg", "event"].iter().all(|key| object[key].is_string());
         assert!(has_keys, "{line}");
     }
+}
+
+#[test]
+fn every_log_statement_names_its_event() {
+    let mut paths = vec![root().join("shell/daemon/src"), root().join("shell/driver/src")];
+    let mut statements = 0;
+    while let Some(path) = paths.pop() {
+        if let Ok(entries) = fs::read_dir(&path) {
+            paths.extend(entries.flatten().map(|entry| entry.path()));
+            continue;
+        }
+        let source = fs::read_to_string(&path).expect("a source file is text");
+        for call in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
+            for arguments in source.split(call).skip(1).map(str::trim_start) {
+                assert!(arguments.starts_with("event = \""), "{path:?}: {call}{arguments:.80}");
+                statements += 1;
+            }
+        }
+    }
+    assert!(statements > 100, "only {statements} statements were found");
 }
 
 #[test]

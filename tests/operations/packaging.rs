@@ -201,7 +201,7 @@ fn packaged_backup_unit_logs_in_without_a_password_in_its_arguments() {
         command.output().expect("the command runs")
     };
     let settings = read(packaged("debian/quorate-backup.default"));
-    assert_refused(&back_up(&settings), "no member gave a backup");
+    assert_refused(&back_up(&settings), "no member sent a backup");
     let settings = settings.replace("#QUORATE_", "QUORATE_").replace("PASSWORD", "p@ss: w%rd");
     let settings = settings.replace("#BACKUP_KEEP=7", "BACKUP_KEEP=1");
     for is_second in [false, true] {

@@ -225,6 +225,8 @@ fn sigusr1_starts_and_stops_a_recording() {
     assert!(output.status.success(), "{output:?}");
     let page = fs::read_to_string(page).expect("a page");
     assert!(page.contains("1 recorded members") && page.contains("infra0"));
+    let by_data_dir = replay(&[cluster.data_dir(0).to_str().expect("a path in ASCII")]);
+    assert_eq!(by_data_dir.stdout, output.stdout, "{by_data_dir:?}");
 
     // The member still restarts from its data directory.
     cluster.kill(0);
@@ -260,6 +262,7 @@ fn timeline_shows_a_killed_leader_as_down() {
     assert!(replay(&[first, second, "-timeline", page]).status.success());
 
     let page = fs::read_to_string(page).expect("a page");
+    assert!(page.contains("INFO ready to serve client requests") && !page.contains("{ term: "));
     let data = page.split_once(r#"id="data">"#).and_then(|(_, rest)| rest.split_once("</script>"));
     let chart: serde_json::Value = serde_json::from_str(data.expect("data").0).expect("JSON");
     let lane = |member: usize| {
@@ -295,7 +298,7 @@ fn replay_refuses_invalid_recordings_without_panicking() {
     refused(&["/absent"], "cannot read");
     let file = dir.path().join("0000000001.recording");
     fs::write(&file, "something else").expect("a file is written");
-    refused(&[path], "it is no recording");
+    refused(&[path], "the file is not a recording");
 
     // A recording with a flipped bit is refused or ends early, but never causes a panic.
     let mut cluster = Cluster::new(1);

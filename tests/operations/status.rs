@@ -99,7 +99,7 @@ fn full_store_refuses_writes_until_the_named_compaction() {
     .map(|name| metric(&cluster, name));
     assert!(live + history == total && history > 900_000, "{live} {history} {total}");
 
-    let remedy = text.split("quorate ctl compaction ").nth(1).expect("the remedy is a compaction");
+    let remedy = text.split("quorate compaction ").nth(1).expect("the remedy is a compaction");
     let revision = remedy.split('.').next();
     cluster.post_v3(0, "kv/compaction", &json!({"revision": revision})).ok();
     await_status(&cluster, &[], &["The cluster is healthy"]);
@@ -142,7 +142,7 @@ fn slow_requests_of_each_protocol_are_logged_as_text_and_rate_limited() {
     };
     await_logged(&call, &["Put \"grpc\"", "request 6 bytes"]);
     let burst = |cluster: &Cluster| (0..20).for_each(|_| drop(cluster.get_local(0, "/a")));
-    await_logged(&burst, &["slow request", "similar lines were left out"]);
+    await_logged(&burst, &["slow request", "similar lines were suppressed"]);
     let log = cluster.process(0).log();
     assert!(!log.contains("\nforged") && !log.contains("\x1b[2J") && !log.contains("_token"));
     assert!(log.lines().all(|line| line.len() < 1000), "{log}");
@@ -253,7 +253,8 @@ fn assert_status_lists_members(etcd: &Path) {
         command.args(["--initial-cluster", &cluster.initial_cluster(), "--bcrypt-cost=4"]);
         cluster.start_with(member, command);
     }
-    let healthy = ["The cluster is healthy: 3 of 3 members answer", "quota of 2.0 GiB", "leader"];
+    let healthy =
+        ["The cluster is healthy: 3 of 3 members reachable", "quota of 2.0 GiB", "leader"];
     await_status(&cluster, &[], &healthy);
     for (path, body) in [
         ("auth/user/add", json!({"name": "root", "password": "pw"})),
@@ -263,6 +264,6 @@ fn assert_status_lists_members(etcd: &Path) {
         cluster.post_v3(0, path, &body).ok();
     }
     cluster.kill(2);
-    let parts = ["2 of 3 members answer", "infra2 does not answer"];
+    let parts = ["2 of 3 members reachable", "infra2 is unreachable"];
     await_status(&cluster, &["--username", "root:pw"], &parts);
 }

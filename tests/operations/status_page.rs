@@ -89,7 +89,7 @@ fn status_page_escapes_names_and_reports_quorum_loss() {
         let causes =
             page.matches("Connection refused").count() + page.matches("connection refused").count();
         page.contains("<h1>The cluster does not work</h1>")
-            && page.contains("1 of 3 members answers. Writes need 2.")
+            && page.contains("1 of 3 members reachable. Writes need 2.")
             && page.contains("waits for")
             && page.contains("<b>No quorum</b> for")
             && !page.contains("has led for")

@@ -80,7 +80,7 @@ const RECIPES: &[Recipe] = &[
         "authority ca; request; extended subjectAltName=IP:$HOST basicConstraints=CA:TRUE",
     ),
     works(
-        "an intermediate authority with a key usage",
+        "an intermediate CA with a key usage",
         r#"authority ca; request; mv own.key middle.key
            extended basicConstraints=critical,CA:TRUE,pathlen:0 keyUsage=critical,keyCertSign,cRLSign
            mv own.pem middle.pem; mv ca.pem root.pem; mv middle.pem ca.pem; mv middle.key ca.key

@@ -256,12 +256,12 @@ fn curl_is_accepted_only_with_a_client_certificate() {
 
     let (succeeded, stdout) = curl(&[], &version);
     assert!(!succeeded && stdout.is_empty(), "{stdout}");
-    tls.await_log(0, "it sent no certificate, but -client-cert-auth");
+    tls.await_log(0, "the client sent no certificate, but -client-cert-auth");
 
     let (succeeded, stdout) = curl(&[], &version.replace("https", "http"));
     assert!(succeeded);
     assert_eq!(stdout, "Client sent an HTTP request to an HTTPS server.\n");
-    tls.await_log(0, "it sent a plain HTTP request to a port with TLS");
+    tls.await_log(0, "the client sent a plain HTTP request to a port with TLS");
 }
 
 /// Starts two members. The second presents the certificate from `issue` instead of a valid one.
@@ -276,9 +276,9 @@ fn start_with_bad_cert(issue: impl FnOnce(&TlsCluster) -> IssuedCert) -> TlsClus
 #[test]
 fn certificate_from_an_unknown_ca_is_logged_by_both_peers() {
     let mut tls = start_with_bad_cert(|tls| TestCa::new("other").issue(&[tls.cluster.host()]));
-    let local =
-        "its certificate was refused here: it is not signed by an authority that is trusted";
-    let remote = "it refused the handshake: the certificate sent to it is not signed by";
+    let local = "its certificate was refused here: it is signed by an unknown CA";
+    let remote =
+        "it refused the handshake: the certificate sent to it is signed by a CA that it does not";
     tls.await_log(0, local);
     tls.await_log(1, remote);
 }
@@ -348,11 +348,14 @@ fn missing_peer_certificate_is_logged_by_both_peers() {
     command.args(["-listen-client-urls", &client_url, "-advertise-client-urls", &client_url]);
     command.args(["-initial-cluster", &tls.cluster.initial_cluster()]);
     tls.cluster.start_with(1, command);
-    tls.await_log(0, "it sent no certificate, but -client-cert-auth or -peer-client-cert-auth");
+    tls.await_log(
+        0,
+        "the client sent no certificate, but -client-cert-auth or -peer-client-cert-auth",
+    );
     tls.await_log(1, "it requires a certificate, and none was sent");
     // The other way round: one side uses TLS, and the other does not.
-    tls.await_log(0, "it does not speak TLS");
-    tls.await_log(1, "it began a TLS handshake on a port without TLS");
+    tls.await_log(0, "the server does not speak TLS");
+    tls.await_log(1, "the client began a TLS handshake on a port without TLS");
 }
 
 #[test]

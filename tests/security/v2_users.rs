@@ -230,7 +230,7 @@ fn reset_root_replaces_the_root_password_at_the_next_start() {
         command.args(["reset-root", "-data-dir"]).arg(&absent);
         command
     });
-    let message = format!("the data directory {} holds no member of Quorate", absent.display());
+    let message = format!("the data directory {} contains no Quorate data", absent.display());
     refused.assert_refused(1, &message);
     assert!(!absent.exists());
 }

@@ -241,12 +241,12 @@ fn unusable_jwt_keys_are_refused_with_the_file_name() {
     let empty = path("empty");
     for (options, cause) in [
         ("RS256,priv-key=/none".to_owned(), "cannot read /none: No such file".to_owned()),
-        (format!("ES256,priv-key={rsa}"), format!("{rsa} does not fit sign-method ES256")),
-        (format!("ES256,priv-key={ec}"), format!("{ec} does not fit sign-method ES256")),
+        (format!("ES256,priv-key={rsa}"), format!("{rsa} does not match sign-method ES256")),
+        (format!("ES256,priv-key={ec}"), format!("{ec} does not match sign-method ES256")),
         (format!("RS256,pub-key={rsa}"), format!("{rsa} holds no public key in PEM")),
         (
             format!("RS256,priv-key={rsa},pub-key={other}"),
-            format!("the keys in {rsa} and {other} do not belong together"),
+            format!("private key {rsa} does not match public key {other}"),
         ),
         (format!("HS256,priv-key={empty}"), format!("{empty} is empty")),
     ] {

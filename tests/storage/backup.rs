@@ -8,13 +8,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
+use quorate_core::base::units::format_bytes;
 use serde_json::Value;
 
+use crate::operations::status::put;
 use crate::support::backup::{backup_command, restore_command};
 use crate::support::cluster::Cluster;
 use crate::support::interrupt::kill_while_staging;
 use crate::support::refusal::{assert_refused, is_absent};
-use crate::support::wait::wait_until;
+use crate::support::wait::{wait_for, wait_until};
 use crate::support::{QUORATE, binary};
 
 /// Runs `quorate backup` with these members as endpoints.
@@ -43,6 +45,20 @@ fn cluster_with_backup() -> (Cluster, PathBuf) {
     let file = cluster.dir().join("backup");
     backup_ok(&cluster, 0, &file);
     (cluster, file)
+}
+
+#[test]
+fn backup_reports_its_keys_revision_and_size() {
+    let cluster = Cluster::started(1);
+    let revision = wait_for("a v3 key is written", || {
+        let response = put(&cluster, 0, "", b"key", 1);
+        (response.status == 200).then(|| response.at("/header/revision"))
+    });
+    let file = cluster.dir().join("backup");
+    let output = backup_ok(&cluster, 0, &file);
+    let size = format_bytes(fs::metadata(file).expect("the backup exists").len());
+    let revision = revision.as_str().expect("a revision");
+    assert!(output.contains(&format!(", 1 v3 key at revision {revision}, {size}\n")), "{output}");
 }
 
 /// Writes consecutive numbers to the members in turn while `during` runs. Returns the index of each
@@ -250,7 +266,7 @@ fn backup_never_overwrites_or_leaves_partial_files() {
     // The only endpoint is dead. Then a second, live endpoint is added.
     let dead_url = format!("http://{}:1", cluster.host());
     let other = cluster.dir().join("other");
-    assert_refused(&backup(&dead_url, &other, &[]), "no member gave a backup");
+    assert_refused(&backup(&dead_url, &other, &[]), "no member sent a backup");
     assert!(is_absent(&other));
     let output = backup(&format!("{dead_url},{url}"), &other, &[]);
     assert!(output.status.success() && other.exists(), "{output:?}");
@@ -273,7 +289,7 @@ fn local_backup_works_without_a_quorum() {
     cluster.kill(1);
     let file = cluster.dir().join("backup");
     let url = cluster.url(0, "");
-    assert_refused(&backup(&url, &file, &[]), "no member gave a backup");
+    assert_refused(&backup(&url, &file, &[]), "no member sent a backup");
     assert!(is_absent(&file));
     let output = backup(&url, &file, &["-local"]);
     assert!(output.status.success(), "{output:?}");

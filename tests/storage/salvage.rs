@@ -118,7 +118,7 @@ fn running_member_and_wrong_paths_are_refused() {
     for command in ["verify", "salvage"] {
         assert_prints(command, &dir, 1, &["a member is running"]);
         assert_prints(command, &absent, 1, &["there is no directory"]);
-        assert_prints(command, &empty, 1, &["holds no member"]);
+        assert_prints(command, &empty, 1, &["contains no Quorate data"]);
     }
     cluster.kill(0);
     assert_prints("salvage -wal-dir empty", &dir, 1, &["there is no log in -wal-dir"]);
@@ -155,7 +155,7 @@ fn restarted_survivor_gives_a_backup_only_to_root() {
     }
     let url = url_of_survivor(&mut cluster);
     let file = cluster.dir().join("backup");
-    assert_refused(&backup(&url, &file, &["-local"]), "no member gave a backup");
+    assert_refused(&backup(&url, &file, &["-local"]), "no member sent a backup");
     let output = backup(&url.replace("://", "://root:old@"), &file, &["-local"]);
     assert!(output.status.success(), "{output:?}");
     for (token, text) in [("", "user name is empty"), (&token, "blob")] {
@@ -170,5 +170,5 @@ fn restarted_survivor_refuses_a_password_that_its_last_entry_has_changed() {
     let change = json!({"name": "root", "password": "new"});
     cluster.post_v3_as(0, &token, "auth/user/changepw", &change).ok();
     let url = url_of_survivor(&mut cluster).replace("://", "://root:old@");
-    assert_refused(&backup(&url, &cluster.dir().join("backup"), &["-local"]), "no member gave");
+    assert_refused(&backup(&url, &cluster.dir().join("backup"), &["-local"]), "no member sent");
 }

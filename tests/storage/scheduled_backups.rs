@@ -94,7 +94,7 @@ fn failed_backup_deletes_nothing() {
         assert_eq!(backup(&cluster.url(0, ""), &dir.join("x"), &flags).status.code(), Some(2));
     }
     cluster.kill(0);
-    assert_refused(&backup_into(&cluster, &dir, "1"), "no member gave a backup");
+    assert_refused(&backup_into(&cluster, &dir, "1"), "no member sent a backup");
     assert_eq!(names(&dir), before);
 }
 

@@ -176,7 +176,7 @@ fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
 }
 
 /// No crash corrupts the middle of a WAL, so the start is refused with the offset and a remedy, if
-/// the member does not know whom to ask. The other members keep serving, and the remedy works.
+/// the member has no list of its peers. The other members keep serving, and the remedy works.
 #[test]
 #[ignore = "slow: runs in CI"]
 fn member_with_a_corrupt_wal_is_refused_and_replaced() {

@@ -309,19 +309,19 @@ impl BudgetExhausted {
     fn cause(&self) -> alloc::string::String {
         let Self { needed, share, .. } = self;
         let (holder, login) = if self.is_anonymous {
-            ("a client without a login", "log in, ")
+            ("an unauthenticated client", "log in, ")
         } else {
             ("one connection", "")
         };
         if self.is_permanent() {
             format!(
-                "the request needs at least {needed} bytes of memory, and {holder} may use {share}; \
-                 {login}ask for less at a time, or raise -max-client-memory-bytes"
+                "the request needs at least {needed} bytes of memory, and {holder} may use \
+                 {share}; {login}request less data, or raise -max-client-memory-bytes"
             )
         } else {
             format!(
-                "the memory for clients is in use, and {needed} more bytes are too much for \
-                 {holder}; {login}retry later, or raise -max-client-memory-bytes"
+                "the client memory budget is exhausted, and {needed} more bytes are not available \
+                 to {holder}; {login}retry later, or raise -max-client-memory-bytes"
             )
         }
     }

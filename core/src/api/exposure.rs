@@ -38,7 +38,7 @@ impl Exposure {
     /// Lists the settings that admit more clients than the operator may expect.
     pub fn openings(&self, view: &View) -> Vec<OpenAccess> {
         let certificates = self.optional_certificates.iter().map(|prefix| OpenAccess {
-            what: format!("has -{prefix}trusted-ca-file, but demands no certificate"),
+            what: format!("has -{prefix}trusted-ca-file, but does not require client certificates"),
             remedy: format!("set -{prefix}client-cert-auth, or remove -{prefix}trusted-ca-file"),
         });
         let is_open = self.is_v2_unprotected(view) && view.store.has_children(KEYS_DIR);

@@ -40,7 +40,7 @@ pub fn head_too_long(limit: usize) -> Reply {
 /// The reply to a request head that was not completed in time.
 pub fn head_timeout() -> Reply {
     let hint = "send it faster, or raise -header-timeout";
-    with_close(hinted(408, "the request header did not arrive in time", hint))
+    with_close(hinted(408, "timed out reading the request header", hint))
 }
 
 /// The reply to a path and query of more than `limit` bytes.
@@ -63,7 +63,7 @@ pub fn body_too_long(limit: usize) -> Reply {
 /// The reply to a body that did not arrive in time.
 pub fn body_timeout() -> Reply {
     let hint = "send it faster, or raise -body-timeout";
-    with_close(hinted(408, "the body did not arrive in time", hint))
+    with_close(hinted(408, "timed out reading the request body", hint))
 }
 
 /// etcd's reply to a body that ends early, due to a closed connection or malformed chunks.
@@ -84,22 +84,22 @@ pub fn too_many_watches(limit: usize) -> String {
 
 /// The reply to a new client connection when `limit` are already open.
 pub fn too_many_connections(limit: usize) -> Reply {
-    let hint = "close idle connections, or raise -max-client-connections and the limit of open \
-                files (LimitNOFILE=)";
+    let hint = "close idle connections, or raise -max-client-connections and the file descriptor \
+        limit (LimitNOFILE=)";
     connections_exhausted(limit, hint)
 }
 
 /// The reply to a new peer connection when `limit` are already open. No flag sets this limit.
 pub fn too_many_peer_connections(limit: usize) -> Reply {
     let hint = "only members should connect to this port; if they need more connections, raise the \
-                limit of open files (LimitNOFILE=)";
+        file descriptor limit (LimitNOFILE=)";
     connections_exhausted(limit, hint)
 }
 
 /// The reply to a new connection when the client memory budget is exhausted.
 pub fn no_memory_for_connections() -> Reply {
     let hint = "close idle connections, or raise -max-client-memory-bytes";
-    with_close(hinted(503, "the memory for clients is in use", hint))
+    with_close(hinted(503, "the client memory budget is exhausted", hint))
 }
 
 fn connections_exhausted(limit: usize, hint: &str) -> Reply {

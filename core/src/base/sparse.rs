@@ -19,7 +19,7 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D
         return Ok(content);
     }
     if !(content.len()..=MAX_LEN).contains(&len) {
-        return Err(serde::de::Error::custom("the length does not fit the content"));
+        return Err(serde::de::Error::custom("the length does not match the content"));
     }
     let mut bytes = BytesMut::zeroed(len);
     bytes[..content.len()].copy_from_slice(&content);

@@ -31,19 +31,24 @@ pub enum TlsRole {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HandshakeError {
     /// A TLS port received a plain HTTP request.
-    #[error("it sent a plain HTTP request to a port with TLS: it must use an https:// URL")]
+    #[error("the client sent a plain HTTP request to a port with TLS: it must use an https:// URL")]
     PlainRequest,
     /// A plain port received a TLS handshake.
     #[error(
-        "it began a TLS handshake on a port without TLS: it must use an http:// URL, or this \
-         member must listen on an https:// URL"
+        "the client began a TLS handshake on a port without TLS: it must use an http:// URL, or \
+         this member must listen on an https:// URL"
     )]
     TlsHello,
     /// The server does not speak TLS.
-    #[error("it does not speak TLS: use an http:// URL, or make it listen on an https:// URL")]
+    #[error(
+        "the server does not speak TLS: use an http:// URL, or make it listen on an https:// URL"
+    )]
     NotTls,
     /// The remote side presented no certificate, but one is required.
-    #[error("it sent no certificate, but -client-cert-auth or -peer-client-cert-auth requires one")]
+    #[error(
+        "the client sent no certificate, but -client-cert-auth or -peer-client-cert-auth requires \
+         one"
+    )]
     NoCertificate,
     /// The local side rejected the remote certificate.
     #[error("its certificate was refused here: {0}")]

@@ -44,7 +44,9 @@ pub(super) fn check(settings: &Settings) -> Result<(), Refusal> {
     match conflict.or_else(|| is_majority.then_some("initial-cluster-form majority")) {
         Some(flag) if settings.is_on("auto-join") => {
             Err(flag_error(&format!("-auto-join cannot be combined with -{flag}"))
-                .hint("a member without data must ask all founders whether the cluster exists")
+                .hint(
+                    "a member without data must ask all initial members whether the cluster exists",
+                )
                 .hint(format!(
                     "remove -{flag}, and list them in -initial-cluster or -discovery-srv"
                 )))

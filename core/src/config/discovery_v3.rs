@@ -124,7 +124,7 @@ fn endpoint(settings: &Settings, text: &str) -> Result<ServerUrl, Refusal> {
     // This is checked first, because a password may contain a comma.
     if settings.value("discovery-endpoints").contains('@') {
         return Err(refuse("-discovery-endpoints must not contain credentials")
-            .hint("give them in -discovery-user and -discovery-password"));
+            .hint("set them in -discovery-user and -discovery-password"));
     }
     let requires_tls = !settings.is_on("discovery-insecure-transport");
     let implies_tls = requires_tls
@@ -169,7 +169,7 @@ fn credentials(settings: &Settings) -> Result<Option<(String, Secret)>, Refusal>
         _ => return Ok(Some((name.into(), Secret::new(password.into())))),
     };
     Err(flag_error(cause)
-        .hint(format!("set -{flag} too, or give both as -discovery-user NAME:PASSWORD"))
+        .hint(format!("set -{flag} too, or set both as -discovery-user NAME:PASSWORD"))
         .hint("a member never prompts for a password"))
 }
 

@@ -38,7 +38,7 @@ pub(super) const ALL_ALPHA: &str = "AllAlpha";
 pub(super) const ALL_BETA: &str = "AllBeta";
 
 const CHECKPOINTS: Scope =
-    Scope::NoEffect { why: "the remaining time of long leases is always kept" };
+    Scope::NoEffect { why: "the remaining TTL of long leases is always kept" };
 
 /// All gates. Source: etcd's `server/features/etcd_features.go`.
 pub(super) const GATES: [GateSpec; 9] = [

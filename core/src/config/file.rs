@@ -60,7 +60,7 @@ impl ParseError {
         let mut lines = (1..).zip(text.lines()).skip(line.saturating_sub(1));
         // The parser reports a tab at the end of the preceding value.
         if let Some((line, _)) = lines.clone().take(2).find(|(_, text)| text.starts_with('\t')) {
-            return read_error(path, &format!("line {line}: it begins with a tab"))
+            return read_error(path, &format!("line {line}: the line begins with a tab"))
                 .hint("indent the line with spaces: YAML does not allow tabs there");
         }
         let at = redact(lines.next().map_or("", |(_, text)| text.trim()));
@@ -83,7 +83,7 @@ impl Settings {
     /// The file is not YAML, or a value is invalid for its key. The refusal names the line.
     pub fn from_file(&self, path: &str, bytes: &[u8]) -> Result<(Self, Vec<String>), Refusal> {
         let text = decode(bytes).ok_or_else(|| {
-            read_error(path, "it is neither UTF-8 nor UTF-16").hint("save it as UTF-8")
+            read_error(path, "the encoding is neither UTF-8 nor UTF-16").hint("save it as UTF-8")
         })?;
         let read = entries(&text).and_then(|entries| ConfigFile::from_entries(&entries));
         let mut contents = read.map_err(|error| error.into_refusal(path, &text))?;
@@ -130,7 +130,7 @@ impl ConfigFile {
                 }
                 (Some(_), YamlValue::Text(text, ScalarStyle::Plain)) if is_null(text) => {}
                 (Some((name, _)), _) => {
-                    let cause = format!("{name} must have keys of its own below it");
+                    let cause = format!("{name} must be a mapping");
                     return Err(ParseError { cause, line: entry.line });
                 }
                 (None, _) if entry.key.eq_ignore_ascii_case(discovery::SECTION) => {
@@ -162,9 +162,7 @@ impl ConfigFile {
                 Err(format!("the names in {key} must not contain a comma"))
             }
             YamlValue::List(items) => Ok(Some(items.join(","))),
-            YamlValue::Section(_) => {
-                Err(format!("{key} takes a single value, and no keys below it"))
-            }
+            YamlValue::Section(_) => Err(format!("{key} takes a single value, not a mapping")),
         };
         let line = *line;
         let text = text.map_err(|cause| ParseError { cause, line })?;
@@ -294,10 +292,10 @@ fn mapping<'a>(
                 YamlValue::Section(mapping(parser, depth + 1, max_depth)?)
             }
             (Event::Alias(_), at) => {
-                let cause = "references (*) are not supported: write the value itself";
+                let cause = "YAML aliases (*) are not supported: write the value itself";
                 return Err(error_at(cause, at));
             }
-            (_, at) => return Err(error_at("there are too many levels", at)),
+            (_, at) => return Err(error_at("the nesting is too deep", at)),
         };
         entries.push(YamlEntry { key, line, value });
     }
@@ -309,7 +307,7 @@ fn sequence<'a>(parser: &mut Events<'a>) -> Result<Vec<Cow<'a, str>>, ParseError
         match next(parser)? {
             (Event::SequenceEnd, _) => return Ok(items),
             (Event::Scalar(text, ..), _) => items.push(text),
-            (_, at) => return Err(error_at("a list must consist of single values", at)),
+            (_, at) => return Err(error_at("a list must consist of scalar values", at)),
         }
     }
 }

@@ -163,7 +163,7 @@ impl Config {
     /// # Errors
     /// There is no endpoint, or one is not a URL.
     pub fn joining(mut self, endpoints: &str, replaces: bool) -> Result<Self, Refusal> {
-        let remedy = "give client URLs of running members: -endpoints http://10.0.1.10:2379";
+        let remedy = "specify client URLs of running members: -endpoints http://10.0.1.10:2379";
         self.endpoints = grammar::urls(endpoints)
             .map_err(|cause| flag_error(&format!("-endpoints: {cause}")).hint(remedy))?;
         if self.endpoints.is_empty() {
@@ -182,16 +182,16 @@ impl Config {
     /// # Errors
     /// The password is missing, or an endpoint cannot have a user.
     pub fn joining_as(mut self, user: &str) -> Result<Self, Refusal> {
-        let (name, password) = user
-            .split_once(':')
-            .ok_or_else(|| flag_error("-user has no password").hint("give it as NAME:PASSWORD"))?;
+        let (name, password) = user.split_once(':').ok_or_else(|| {
+            flag_error("-user has no password").hint("use the form NAME:PASSWORD")
+        })?;
         let [name, password] = [name, password].map(|it| utf8_percent_encode(it, NON_ALPHANUMERIC));
         for endpoint in &mut self.endpoints {
             let plain = endpoint.without_userinfo();
             let url = Url::parse(&plain.replacen("://", &format!("://{name}:{password}@"), 1));
             *endpoint = url.ok().filter(|_| endpoint.socket_path().is_none()).ok_or_else(|| {
                 flag_error(&format!("-user cannot be used with {plain}"))
-                    .hint("give an http or https URL in -endpoints")
+                    .hint("use an http or https URL in -endpoints")
             })?;
         }
         Ok(self)

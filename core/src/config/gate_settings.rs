@@ -121,7 +121,7 @@ mod tests {
              perhaps LeaseCheckpoint",
             "\"PriorityRequest\" in -feature-gates is ignored: write PriorityRequest=true or \
              PriorityRequest=false",
-            "the feature gate LeaseCheckpoint has no effect: the remaining time of long leases is \
+            "the feature gate LeaseCheckpoint has no effect: the remaining TTL of long leases is \
              always kept",
         ];
         assert_eq!(settings.notices(), expected);

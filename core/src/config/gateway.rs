@@ -42,8 +42,8 @@ pub static FLAGS: [Flag; 7] = [
     Flag::text(
         "trusted-ca-file",
         "FILE",
-        "Path to the certificate authorities. An endpoint from DNS is then used only if it has a \
-         certificate for the domain.",
+        "Path to the CAs. An endpoint from DNS is then used only if it has a certificate for the \
+         domain.",
     ),
     Flag::new(
         "retry-delay",
@@ -104,7 +104,7 @@ impl GatewayConfig {
         }
         let address_of = |name: &str, text: &str| {
             let remedy = || format!("-{name} takes HOST:PORT, such as 127.0.0.1:2379");
-            address(text).ok_or_else(|| invalid(name, "it is not HOST:PORT", remedy()))
+            address(text).ok_or_else(|| invalid(name, "expected HOST:PORT", remedy()))
         };
         let domain = given("discovery-srv").map(String::from);
         let list = if domain.is_some() { given("endpoints") } else { Some(value("endpoints")) };

@@ -188,14 +188,14 @@ pub(super) fn boolean(value: &str) -> Option<bool> {
 pub(super) fn address(value: &str) -> Result<Url, String> {
     let error = |cause: &str| format!("address {value}: {cause}");
     if value.contains(',') {
-        return Err(error("it must be one address, not a list"));
+        return Err(error("expected one address, not a list"));
     }
     if !value.contains(':') {
         return Err(error("missing port in address"));
     }
     match Url::parse(&format!("http://{value}")) {
         Ok(url) if url.host().is_empty() => Err("bad IP in address specification".to_owned()),
-        Ok(url) if url.userinfo_and_tail() != ("", "") => Err(error("it is not HOST:PORT")),
+        Ok(url) if url.userinfo_and_tail() != ("", "") => Err(error("expected HOST:PORT")),
         Ok(url) => Ok(url),
         Err(_) if value.matches(':').count() > 1 && !value.starts_with('[') => {
             Err(error("too many colons in address"))
@@ -226,7 +226,7 @@ fn origin(value: &str) -> Result<(), String> {
 
 fn socket(value: &str) -> Result<(), String> {
     let parsed: Result<SocketAddr, _> = value.parse();
-    parsed.map(drop).map_err(|_| format!("address {value}: it is not IP:PORT"))
+    parsed.map(drop).map_err(|_| format!("address {value}: expected IP:PORT"))
 }
 
 /// Checks a domain name: labels of up to 63 letters, digits, hyphens and underscores, at most 253

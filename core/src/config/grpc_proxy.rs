@@ -115,7 +115,7 @@ pub fn config<'a>(
         match grammar::urls(&text) {
             Ok(urls) if !urls.is_empty() => Ok((text, urls)),
             _ => Err(flag_error(&format!("-{} has an invalid address", flag.name))
-                .hint(format!("give it as {}, such as {}", flag.value, flag.default))),
+                .hint(format!("use the form {}, such as {}", flag.value, flag.default))),
         }
     };
     let [listen_addr, endpoints, ..] = &FLAGS;

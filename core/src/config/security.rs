@@ -233,11 +233,11 @@ impl TlsFlags {
             let authorities = self.ca;
             return Err(flag_error(&format!("-{demand} needs -{authorities}"))
                 .hint(format!(
-                    "-{demand} is set; without -{authorities}, certificates from all authorities \
-                     of this system would be accepted"
+                    "-{demand} is set; without -{authorities}, certificates from all system CAs \
+                     would be accepted"
                 ))
                 .hint(format!(
-                    "set -{authorities} to a file with the authorities that sign the certificates"
+                    "set -{authorities} to a file with the CAs that sign the certificates"
                 )));
         }
         Ok(TlsConfig { own, authorities, demand, revoked: revoked.map(String::from), allowed })

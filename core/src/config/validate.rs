@@ -38,7 +38,7 @@ impl Config {
         let name = settings.value("name");
         if name.is_empty() {
             return Err(flag_error("-name must not be empty")
-                .hint("give a name, or remove -name to use \"default\""));
+                .hint("set -name, or omit it to use \"default\""));
         }
         let heartbeat_ms = settings.number("heartbeat-interval");
         let election_ms = settings.number("election-timeout");

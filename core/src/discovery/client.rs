@@ -149,7 +149,7 @@ impl DiscoveryClient {
                     "a registration has the form NAME=URL,…, so a name must not contain a comma or \
                      \"=\"",
                 )
-                .hint("give this member another -name"));
+                .hint("set a different -name for this member"));
         }
         let may_own_key = recorded.as_ref() == Some(&registration);
         self.local = Some(Registrant { name, registration, recorded, may_own_key });
@@ -349,9 +349,10 @@ impl DiscoveryClient {
             }
             DiscoveryStatus::Register if just_created => {
                 self.step = NextCall::Create;
-                return Ok(
-                    self.handle_failure(now, "it does not list what it has accepted".to_string())
-                );
+                return Ok(self.handle_failure(
+                    now,
+                    "the service does not list the registration that it accepted".to_string(),
+                ));
             }
             DiscoveryStatus::Register => self.schedule(NextCall::Create, now),
             DiscoveryStatus::Wait => {

@@ -84,7 +84,7 @@ pub(super) fn bad_size(token: &DiscoveryToken, value: &str) -> Refusal {
 
 pub(super) fn bad_endpoint(token: &DiscoveryToken, url: &str, cause: &str) -> Refusal {
     let refusal = Refusal::new("discovery: bad discovery endpoint")
-        .hint(format!("{url} does not answer like a discovery service: {cause}"));
+        .hint(format!("{url} does not respond like a discovery service: {cause}"));
     if token.url("").contains("/v2/keys/") {
         refusal.hint(format!("the server at {} does not have the v2 API of etcd", token.server()))
     } else {

@@ -84,9 +84,9 @@ impl ServiceResponse {
         let raw = serde_json::from_slice::<RawResponse>(&response.body).ok();
         let detail = raw.as_ref().and_then(|raw| raw.message.clone()).unwrap_or_default();
         let description = if detail.is_empty() {
-            format!("it answered with status {status}")
+            format!("unexpected status {status}")
         } else {
-            format!("it answered with status {status}: {detail}")
+            format!("unexpected status {status}: {detail}")
         };
         // 408 and 429 mean that the same request may succeed later.
         if status >= 500 || matches!(status, 408 | 429) {
@@ -110,7 +110,7 @@ impl ServiceResponse {
             }
             // A server that shuts down ends a long poll like this.
             None if status == 200 && response.body.is_empty() => {
-                Err(ServiceError::Transient("its answer is empty".to_string()))
+                Err(ServiceError::Transient("the response is empty".to_string()))
             }
             _ => Err(ServiceError::NotDiscovery(description)),
         }
@@ -178,27 +178,25 @@ mod tests {
     fn errors_are_classified_as_transient_or_permanent() {
         let leader = r#"{"errorCode":300,"message":"Raft Internal Error","cause":"","index":0}"#;
         for (status, body, error) in [
-            (503, "", ServiceError::Transient("it answered with status 503".to_owned())),
+            (503, "", ServiceError::Transient("unexpected status 503".to_owned())),
             (
                 500,
                 leader,
-                ServiceError::Transient(
-                    "it answered with status 500: Raft Internal Error".to_owned(),
-                ),
+                ServiceError::Transient("unexpected status 500: Raft Internal Error".to_owned()),
             ),
-            (429, "", ServiceError::Transient("it answered with status 429".to_owned())),
-            (200, "", ServiceError::Transient("its answer is empty".to_owned())),
-            (200, "<html>", ServiceError::NotDiscovery("it answered with status 200".to_owned())),
-            (200, "{}", ServiceError::NotDiscovery("it answered with status 200".to_owned())),
+            (429, "", ServiceError::Transient("unexpected status 429".to_owned())),
+            (200, "", ServiceError::Transient("the response is empty".to_owned())),
+            (200, "<html>", ServiceError::NotDiscovery("unexpected status 200".to_owned())),
+            (200, "{}", ServiceError::NotDiscovery("unexpected status 200".to_owned())),
             (
                 404,
                 "404 page not found\n",
-                ServiceError::NotDiscovery("it answered with status 404".to_owned()),
+                ServiceError::NotDiscovery("unexpected status 404".to_owned()),
             ),
             (
                 401,
                 r#"{"message":"no"}"#,
-                ServiceError::Denied("it answered with status 401: no".to_owned()),
+                ServiceError::Denied("unexpected status 401: no".to_owned()),
             ),
         ] {
             assert_eq!(

@@ -45,10 +45,10 @@ impl PromotionBlocker {
     /// Tells an operator what has to happen before the promotion.
     pub const fn description(self) -> &'static str {
         match self {
-            Self::Mixed => "all members must be Quorate, and must have told the leader so",
+            Self::Mixed => "the leader must confirm that all members run Quorate",
             Self::NotStarted => "it must be started, and reachable at its peer URLs",
-            Self::Lags(LagReason::Silent) => "it must answer: the leader does not hear from it",
-            Self::Lags(LagReason::Uncounted) => "it must get back entries that it has lost",
+            Self::Lags(LagReason::Silent) => "it must be reachable from the leader",
+            Self::Lags(LagReason::Uncounted) => "it must recover its lost log entries",
             Self::Lags(LagReason::Snapshot) => "it must install a snapshot",
             Self::Lags(LagReason::Unmatched) => "its log must be compared with the leader's",
             Self::Lags(LagReason::Behind) => "it must catch up with the log",

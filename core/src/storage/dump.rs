@@ -189,7 +189,7 @@ impl StateSnapshot {
         let mut alarms = None;
         while !rest.is_empty() {
             let (name, content, after) =
-                split_section(rest).ok_or_else(|| corrupt("a section of the dump is cut off"))?;
+                split_section(rest).ok_or_else(|| corrupt("a section of the dump is truncated"))?;
             rest = after;
             let invalid = |version, message| section_error(content, version, message);
             match name {

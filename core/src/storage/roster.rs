@@ -1,4 +1,4 @@
-//! The file that tells a member whom to ask for a repair, if its log and snapshots are unreadable.
+//! The file that lists the peers that can repair a member whose log and snapshots are unreadable.
 //!
 //! It exists only while the member has peers, and all of them run Quorate. It may be outdated.
 

@@ -94,13 +94,13 @@ impl core::fmt::Display for BackupHeader {
         if self.is_from_etcd() {
             let name = self.name();
             let index = last.index;
-            return write!(f, "snapshot {name} of etcd: v3 keys, and all entries up to {index}");
+            return write!(f, "snapshot {name} of etcd: log index {index}");
         }
         let taken = Rfc3339(taken.unix_nanos());
         write!(
             f,
-            "backup {} of cluster {cluster}, taken at {taken} from member {member}: all entries \
-             up to {}, X-Etcd-Index {store_index}",
+            "backup {} of cluster {cluster}, taken at {taken} from member {member}: log index {}, \
+             X-Etcd-Index {store_index}",
             self.name(),
             last.index
         )
@@ -110,6 +110,16 @@ impl core::fmt::Display for BackupHeader {
 /// The HTTP headers of a response that carries a backup.
 pub fn headers() -> Vec<(&'static str, String)> {
     vec![("Content-Type", "application/octet-stream".into())]
+}
+
+/// The response header that has [`describe_keys`] of a backup, which its receiver does not decode.
+pub const KEYS_HEADER: &str = "x-quorate-backup-keys";
+
+/// Describes the v3 keys of a backup, such as `12 v3 keys at revision 40`.
+pub fn describe_keys(state: &StateSnapshot) -> String {
+    let Some(v3) = &state.v3 else { return "no v3 keys".into() };
+    let (count, revision) = (v3.keys.len(), v3.keys.revision());
+    format!("{count} v3 key{} at revision {revision}", if count == 1 { "" } else { "s" })
 }
 
 /// The response while this member has no ID.
@@ -130,7 +140,7 @@ pub fn requests_local_state(request: &RequestHead) -> bool {
 
 /// The response while this member is at its limit of concurrent backups.
 pub fn busy_response() -> Reply {
-    reply::text(503, "another backup is being taken from this member\n")
+    reply::text(503, "another backup is in progress on this member\n")
 }
 
 /// The state to back up. Auth sessions are omitted: anyone with the file could use their tokens.

@@ -90,7 +90,7 @@ pub fn no_endpoints(config: &GatewayConfig) -> Refusal {
     let refusal = match (&config.domain, &config.ca_file) {
         (None, _) => return refusal.hint("list the members in -endpoints"),
         (Some(domain), Some(file)) if !config.is_insecure => refusal.hint(format!(
-            "no target of {names} presented a certificate for {domain} from an authority in {file}"
+            "no target of {names} presented a certificate for {domain} from a CA in {file}"
         )),
         (Some(_), _) => refusal.hint(format!("there are no SRV records {names}")),
     };

@@ -124,15 +124,15 @@ pub(crate) const fn group(
 pub(crate) static COMMANDS: [Command; 23] = [
     command(
         "status",
-        "tell whether the cluster is healthy, and if not, why",
+        "show whether the cluster is healthy, and if not, why",
         " ",
         &[],
         &[
-            flag(&["watch", "w"], FlagKind::Switch, "show it again every 2 seconds until CTRL+C"),
-            flag(&["json"], FlagKind::Switch, "print all facts as JSON"),
+            flag(&["watch", "w"], FlagKind::Switch, "refresh every 2 seconds until CTRL+C"),
+            flag(&["json"], FlagKind::Switch, "print the full report as JSON"),
         ],
     ),
-    command("backup", "tell how to back up the cluster", " ", &[], &[]),
+    command("backup", "show how to back up the cluster", " ", &[], &[]),
     Command {
         aliases: &["health"],
         ..command(
@@ -280,7 +280,7 @@ pub(crate) static COMMANDS: [Command; 23] = [
         &[File],
         &[
             flag(&["into"], FlagKind::Text(""), "put the keys below this directory"),
-            flag(&["new"], FlagKind::Switch, "leave the keys alone that exist already"),
+            flag(&["new"], FlagKind::Switch, "skip keys that already exist"),
         ],
     ),
     group(

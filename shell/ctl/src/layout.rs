@@ -73,7 +73,7 @@ pub(crate) fn migrating_members(members: &[MigratingMember], now: WallTime) -> S
     };
     let row = |member: &MigratingMember| {
         let role = match member {
-            MigratingMember { responds: false, .. } => "silent",
+            MigratingMember { responds: false, .. } => "unreachable",
             MigratingMember { is_learner: true, .. } => "learner",
             MigratingMember { is_leader: true, .. } => "leader",
             _ => "follower",

@@ -100,7 +100,7 @@ impl From<ServerUrl> for Server {
 /// Parses a JSON response body.
 pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, RequestError> {
     serde_json::from_slice(body).map_err(|error| {
-        RequestError::new(format!("the endpoint is probably no member of a cluster: {error}"))
+        RequestError::new(format!("the endpoint is probably not a cluster member: {error}"))
     })
 }
 

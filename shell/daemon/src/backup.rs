@@ -15,10 +15,11 @@ use std::time::Duration;
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::{Call, CallResponse};
+use quorate_core::base::units::format_bytes;
 use quorate_core::tools::backup::continuous::BackupFollower;
 use quorate_core::tools::backup::fetch::BackupSources;
 use quorate_core::tools::backup::{self, BackupError, BackupHeader, BackupReader, BackupWriter};
-use quorate_shell::{FetchResult, fetch};
+use quorate_shell::{FetchResult, fetch_with_head};
 use rustix::fs::{Advice, fadvise};
 use tempfile::NamedTempFile;
 
@@ -119,12 +120,14 @@ pub(crate) struct BackupFile<'a> {
     /// The value of `-to` or `-to-dir`, for messages.
     target: &'a str,
     file: NamedTempFile,
+    /// The member's description of the keys. Releases before 0.3.0 send none.
+    keys: Option<String>,
 }
 
 impl<'a> BackupFile<'a> {
     fn new(target: &'a str, created: io::Result<NamedTempFile>) -> Result<Self, Refusal> {
         let file = created.map_err(|error| backup::unwritable(target, &error.to_string()))?;
-        Ok(Self { target, file })
+        Ok(Self { target, file, keys: None })
     }
 
     /// Begins the file `to`, which must not exist.
@@ -184,7 +187,10 @@ impl<'a> BackupFile<'a> {
         file.set_len(0).and_then(|()| file.rewind()).map_err(unwritable)?;
         let mut reader = BackupReader::checking();
         let bar = progress_bar("receiving", 0);
-        let fetched = fetch(platform, call, |bytes| {
+        let on_head = |head: CallResponse| {
+            self.keys = head.header(backup::KEYS_HEADER).map(str::to_owned);
+        };
+        let fetched = fetch_with_head(platform, call, on_head, |bytes| {
             bar.inc_length(bytes.len() as u64);
             bar.inc(bytes.len() as u64);
             reader.push(bytes).map_err(AbortReason::Damaged)?;
@@ -212,15 +218,18 @@ impl<'a> BackupFile<'a> {
         header: &BackupHeader,
         path: &Path,
     ) -> Result<Vec<String>, Refusal> {
-        let Self { target, file } = self;
+        let Self { target, file, keys } = self;
         let unwritable = |error: &Error| backup::unwritable(target, &error.to_string());
         sync_and_verify(file.as_file()).map_err(|error| unwritable(&error))?;
+        let size = file.as_file().metadata().map_err(|error| unwritable(&error))?.len();
         file.persist_noclobber(path).map_err(|failure| match failure.error.kind() {
             ErrorKind::AlreadyExists => backup::exists(&path.display().to_string()),
             _ => unwritable(&failure.error),
         })?;
         sync_dir(parent_dir(path)).map_err(|error| unwritable(&error))?;
-        Ok(vec![header.to_string(), format!("it was saved to {}", path.display())])
+        let keys = keys.map(|keys| format!(", {keys}")).unwrap_or_default();
+        let summary = format!("{header}{keys}, {}", format_bytes(size));
+        Ok(vec![summary, format!("it was saved to {}", path.display())])
     }
 }
 

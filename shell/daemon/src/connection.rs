@@ -104,7 +104,7 @@ fn login(
     }
     let password = password.or_else(prompt_on_terminal).ok_or_else(|| {
         Refusal::new("the user of --user or ETCDCTL_USER has no password")
-            .hint("give it as NAME:PASSWORD")
+            .hint("use the form NAME:PASSWORD")
     })?;
     Ok(Some([name, password]))
 }

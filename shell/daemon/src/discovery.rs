@@ -70,13 +70,19 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
     let (service, manager) = match backend {
         None => {
             let dir = &config.data_dir;
-            info!("a discovery service at {public_url} with data directory {dir}");
+            info!(
+                event = "discovery_service_starting",
+                "starting a discovery service at {public_url} with data directory {dir}"
+            );
             let mut member = MemberRunner::for_discovery(&runtime, &config, service_config);
             let manager = member.attach_service_manager();
             (DiscoveryServer::Embedded(Box::new(member)), manager)
         }
         Some(backend) => {
-            info!("a discovery service at {public_url} with its tokens in {backend}");
+            info!(
+                event = "discovery_service_starting",
+                "starting a discovery service at {public_url} with its tokens in {backend}"
+            );
             config.security.check_listeners(&[], &config.listen_client_urls)?;
             let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
             let resources = Resources::of(&config);

@@ -35,7 +35,7 @@ pub(crate) fn print_exit(exit: &Exit) -> ExitCode {
     match exit {
         Exit::Stopped { lines } => {
             for line in lines {
-                info!("{line}");
+                info!(event = "stopped", "{line}");
             }
         }
         Exit::Refused(fatal) | Exit::Fault(fatal) => print_fatal(fatal),
@@ -47,7 +47,7 @@ fn print_fatal(fatal: &Refusal) {
     if logging::bypasses_stderr() {
         // The log goes elsewhere, so it needs its own copy of the reason.
         let hints: String = fatal.hints.iter().map(|hint| format!("; {hint}")).collect();
-        error!("{}{hints}", fatal.message);
+        error!(event = "fatal_error", "{}{hints}", fatal.message);
     }
     console::error(format_args!("quorate: {}", fatal.message));
     for hint in &fatal.hints {

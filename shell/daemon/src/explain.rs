@@ -27,7 +27,7 @@ use crate::{console, logging, serve};
 pub(crate) fn run(mut cli: CommandLine) -> ExitCode {
     let log = logging::capture(LevelFilter::INFO);
     for notice in &cli.notices {
-        warn!("{notice}");
+        warn!(event = "config_warning", "{notice}");
     }
     serve::probe_host(&mut cli.settings);
     let findings = dry_run(&cli).unwrap_or_else(Findings::refused);

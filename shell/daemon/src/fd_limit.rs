@@ -16,7 +16,7 @@ pub(crate) fn raise_and_assign<'a>(configs: impl IntoIterator<Item = &'a mut Con
     for config in &mut configs {
         let before = config.limits;
         config.limits.fit_to_descriptors(limit / members);
-        info!("{}", config.limits.describe(limit, &before));
+        info!(event = "connection_limit", "{}", config.limits.describe(limit, &before));
     }
 }
 
@@ -31,7 +31,10 @@ fn raise_limit(wanted: u64) -> u64 {
     match setrlimit(Resource::Nofile, Rlimit { current: Some(target), maximum }) {
         Ok(()) => target,
         Err(error) => {
-            warn!("cannot raise the limit of open files from {soft} to {target}: {error}");
+            warn!(
+                event = "fd_limit_unchanged",
+                "cannot raise the file descriptor limit from {soft} to {target}: {error}"
+            );
             soft
         }
     }

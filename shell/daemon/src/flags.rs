@@ -278,7 +278,7 @@ fn parse_replay(args: &[String]) -> Result<CommandLine, Refusal> {
     if dirs.is_empty() && matches!(parsed.command, Command::Replay(_)) {
         return Err(syntax_error("quorate replay needs the directory of a recording".to_owned())
             .hint("name it first: quorate replay DIR")
-            .hint("a member records if it has -record, or gets SIGUSR1"));
+            .hint("to record a member, set -record or send it SIGUSR1"));
     }
     Ok(parsed)
 }

@@ -91,7 +91,7 @@ impl KeyMaterial {
             return Ok(Self::Secret(hmac::Key::new(hmac, &secret)));
         }
         let name = algorithm.name();
-        let mismatch = |file: &str| format!("the key in {file} does not fit sign-method {name}");
+        let mismatch = |file: &str| format!("the key in {file} does not match sign-method {name}");
         let pair = private.as_deref().map(|file| {
             scheme.parse_private(&read_private_key(file)?).ok_or_else(|| mismatch(file))
         });
@@ -104,7 +104,7 @@ impl KeyMaterial {
         if let (Some(pair), Some(private), Some(public)) = (&pair, private, public) {
             let signature = pair.sign(&[]).ok_or_else(|| mismatch(private))?;
             if !verifiers.iter().any(|public| public.verify_sig(&[], &signature).is_ok()) {
-                return Err(format!("the keys in {private} and {public} do not belong together"));
+                return Err(format!("private key {private} does not match public key {public}"));
             }
         }
         Ok(Self::Pair { public: verifiers, private: pair })
@@ -236,11 +236,11 @@ fn keygen_hint(algorithm: JwtAlgorithm) -> String {
     };
     let make = match algorithm.family {
         KeyFamily::Hmac => {
-            return "make a secret with openssl rand -hex -out PRIV-KEY 64".to_owned();
+            return "generate a secret with openssl rand -hex -out PRIV-KEY 64".to_owned();
         }
         KeyFamily::Rsa | KeyFamily::RsaPss => "openssl genrsa -out PRIV-KEY 2048".to_owned(),
         KeyFamily::Ed25519 => "openssl genpkey -algorithm ed25519 -out PRIV-KEY".to_owned(),
         KeyFamily::Ecdsa => format!("openssl ecparam -name {curve} -genkey -noout -out PRIV-KEY"),
     };
-    format!("make a pair of keys with {make} and openssl pkey -in PRIV-KEY -pubout -out PUB-KEY")
+    format!("generate a key pair with {make} and openssl pkey -in PRIV-KEY -pubout -out PUB-KEY")
 }

@@ -93,7 +93,7 @@ const EXIT_FAULT: u8 = 70;
 fn start_log(cli: &CommandLine) -> Result<(), Refusal> {
     logging::start(&cli.settings)?;
     for notice in &cli.notices {
-        tracing::warn!("{notice}");
+        tracing::warn!(event = "config_warning", "{notice}");
     }
     Ok(())
 }

@@ -41,9 +41,14 @@ fn lock(mapping: &Mmap) -> Option<LockedBytes> {
                 let Err(error) = mapping.lock() else { return Some(locked) };
                 format!("{error}; raise LimitMEMLOCK= in the systemd unit, or ulimit -l")
             }
-            Err(_) => "they exceed a quarter of the usable memory".to_owned(),
+            Err(_) => "the files exceed a quarter of the usable memory".to_owned(),
         };
-    WARNING.call_once(|| tracing::warn!("-memory-mlock cannot lock all files in RAM: {cause}"));
+    WARNING.call_once(|| {
+        tracing::warn!(
+            event = "mlock_failed",
+            "-memory-mlock cannot lock all files in RAM: {cause}"
+        );
+    });
     None
 }
 

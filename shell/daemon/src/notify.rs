@@ -49,7 +49,9 @@ impl ServiceManager {
         let path = std::env::var_os("NOTIFY_SOCKET").filter(|path| !path.is_empty())?;
         let connected = address(&path).and_then(|to| Ok((UnixDatagram::unbound()?, to)));
         let (socket, to) = connected
-            .inspect_err(|error| warn!("NOTIFY_SOCKET={}: {error}", path.display()))
+            .inspect_err(|error| {
+                warn!(event = "notify_failed", "NOTIFY_SOCKET={}: {error}", path.display());
+            })
             .ok()?;
         let number = |variable| std::env::var(variable).ok()?.parse::<u64>().ok();
         let is_this_process =

@@ -127,7 +127,7 @@ impl TokioPlatform {
             .await
         {
             Some(addresses) => addresses.map_err(|cause| format!("cannot resolve {host}: {cause}")),
-            None => Err(format!("cannot resolve {host}: no answer from the name server")),
+            None => Err(format!("cannot resolve {host}: no response from the name server")),
         };
         let addresses = addresses.map_err(io::Error::other)?;
         let remaining = limit.saturating_sub(started.elapsed());

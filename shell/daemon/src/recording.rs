@@ -28,7 +28,7 @@ use crate::platform::TokioPlatform;
 pub(crate) use files::{SUFFIX, list};
 
 /// The default of `-record`, as the path of a disk operation.
-const DEFAULT_DIR: &str = "quorate/recording";
+pub(crate) const DEFAULT_DIR: &str = "quorate/recording";
 
 /// Events are handed to the writer thread once they reach this size, or after this interval.
 const FLUSH_BYTES: usize = 256 << 10;
@@ -129,7 +129,11 @@ impl RecordedNode {
                 self.flush(now);
                 self.recorder = None;
                 self.files = None;
-                info!("the recording in {} has ended", self.dir.display());
+                info!(
+                    event = "recording_stopped",
+                    "the recording in {} has ended",
+                    self.dir.display()
+                );
             }
             (Some(files), true) if files.has_failed() => {
                 // The writer thread has logged the reason.
@@ -155,6 +159,7 @@ impl RecordedNode {
             return true;
         }
         warn!(
+            event = "recording_failed",
             bytes,
             limit,
             "cannot record this member: each file begins with a copy of the store and the recent log, \
@@ -168,12 +173,20 @@ impl RecordedNode {
     fn open_writer(&mut self) -> bool {
         match RecordingWriter::open(&self.dir, self.limit, self.redactor.clone()) {
             Ok(files) => {
-                info!("recording this member in {}; SIGUSR1 ends it", self.dir.display());
+                info!(
+                    event = "recording_started",
+                    "recording this member in {}; SIGUSR1 ends it",
+                    self.dir.display()
+                );
                 self.files = Some(files);
                 true
             }
             Err(cause) => {
-                warn!("cannot record this member in {}: {cause}", self.dir.display());
+                warn!(
+                    event = "recording_failed",
+                    "cannot record this member in {}: {cause}",
+                    self.dir.display()
+                );
                 self.toggle.set(false);
                 false
             }
@@ -226,7 +239,7 @@ impl RecordedNode {
         self.last_flush = now.mono;
         self.written += recorder.buffered_bytes() as u64;
         if !files.write(recorder.take()) {
-            warn!("the recording has a gap, because its disk is too slow");
+            warn!(event = "recording_gap", "the recording has a gap, because its disk is too slow");
             self.recorder = None;
         }
     }
@@ -276,7 +289,7 @@ impl StateMachine for RecordedNode {
             && out[before..].iter().any(|output| matches!(output, Output::Route(_)))
         {
             // Only a proxy emits routes.
-            warn!("a proxy cannot be recorded");
+            warn!(event = "recording_failed", "a proxy cannot be recorded");
             self.toggle.set(false);
         }
         if is_wake {

@@ -104,7 +104,7 @@ pub(crate) fn request_restart() -> bool {
 
 /// Replaces the process by a new one with the same arguments. For the files, that is like a kill.
 pub(crate) fn restart(cause: &str) -> ! {
-    tracing::error!("restarting for a repair: {}", for_any_layout(cause));
+    tracing::error!(event = "repair_restart", "restarting for a repair: {}", for_any_layout(cause));
     // An upgrade may have replaced the file. Its path is preferred, because it names the process.
     let binary = env::current_exe().ok().filter(|path| path.exists());
     let mut command = Command::new(binary.unwrap_or_else(|| "/proc/self/exe".into()));

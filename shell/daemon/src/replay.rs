@@ -9,7 +9,6 @@ use std::process::ExitCode;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::member::display_name;
 use quorate_core::base::time::rfc3339::{self, Rfc3339};
-use quorate_core::interface::Output;
 use quorate_core::node::Inspection;
 use quorate_core::tools::recording::{
     Divergence, RecordedEvent, Recording, RecordingError, RecordingHeader, Replayer,
@@ -19,6 +18,7 @@ use tracing::level_filters::LevelFilter;
 
 use crate::flags::CommandLine;
 use crate::logging::CapturedLog;
+use crate::platform::layout_of;
 use crate::{EXIT_FAULT, console, logging, recording};
 use timeline::TimelineBuilder;
 
@@ -73,9 +73,7 @@ pub(crate) fn run(cli: &CommandLine, dirs: &[String]) -> Result<ExitCode, Refusa
             Err(ReplayStop::ConditionMet) => {}
             Ok(()) => {
                 if let Some(until) = cli.subcommand_flag("until") {
-                    console::error(format_args!(
-                        "quorate: {dir} ends before it comes to {until:?}"
-                    ));
+                    console::error(format_args!("quorate: {dir} ends before it reaches {until:?}"));
                 }
             }
             Err(ReplayStop::Unreadable(refusal)) => return Err(refusal),
@@ -98,17 +96,20 @@ pub(crate) fn run(cli: &CommandLine, dirs: &[String]) -> Result<ExitCode, Refusa
     Ok(status)
 }
 
-/// Lists the files of a recording. `path` is its directory, or a single file.
+/// Lists the files of a recording. `path` is its directory, a data directory, or a single file.
 fn files(path: &Path) -> Result<Vec<PathBuf>, Refusal> {
     if path.is_file() {
         return Ok(vec![path.into()]);
     }
+    let in_data_dir = path.join(layout_of(path).path(recording::DEFAULT_DIR));
+    let has_own_files = recording::list(path).is_ok_and(|files| !files.is_empty());
+    let path = if !has_own_files && in_data_dir.is_dir() { &in_data_dir } else { path };
     let files = recording::list(path).map_err(|cause| {
         Refusal::new(format!("cannot read the recording in {}: {cause}", path.display()))
     })?;
     if files.is_empty() {
         return Err(Refusal::new(format!("{} has no recording", path.display())).hint(format!(
-            "the files of a recording end with {}; a member records if it has -record, or gets \
+            "the files of a recording end with {}; to record a member, set -record or send it \
              SIGUSR1",
             recording::SUFFIX
         )));
@@ -172,7 +173,7 @@ impl Player<'_> {
         }
         // `cut` counts the trailing bytes that do not form a valid frame.
         if recording.cut > 0 {
-            console::line(format_args!("{} ends with an incomplete part", path.display()));
+            console::line(format_args!("{} ends with an incomplete frame", path.display()));
         }
         Ok(())
     }
@@ -180,8 +181,8 @@ impl Player<'_> {
     /// Ends the current session, if any: prints a summary and returns the replayed member.
     fn finish(&mut self) -> Option<Replayer> {
         let replayer = self.session.take()?.replayer;
-        let turns = replayer.iterations();
-        console::line(format_args!("replayed {} inputs in {turns} turns", replayer.inputs()));
+        let count = replayer.iterations();
+        console::line(format_args!("replayed {} inputs in {count} iterations", replayer.inputs()));
         if let Some(Inspection { raft, cluster, ready, .. }) = replayer.node().inspect() {
             let leader =
                 raft.leader().map_or_else(|| "none".to_owned(), |id| cluster.display_name(id));
@@ -233,15 +234,15 @@ impl ReplaySession {
             timeline.input(self.header.owner.member, self.replayer.now(), input);
         }
         let result = self.replayer.play(event);
-        let mut has_note = false;
+        let mut lines = Vec::new();
         for output in self.replayer.outputs() {
-            has_note |= matches!(output, Output::Note(_));
             self.logger.log(output);
+            let logged = log.take();
             if let Some(timeline) = timeline {
-                timeline.output(self.header.owner.member, self.replayer.now(), output);
+                timeline.output(self.header.owner.member, self.replayer.now(), output, &logged);
             }
+            lines.extend(logged);
         }
-        let lines = if has_note { log.take() } else { Vec::new() };
         let time = Rfc3339(self.replayer.now().wall.unix_nanos());
         for line in &lines {
             console::line(format_args!("{time} #{next} {line}"));

@@ -21,7 +21,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let config = Config::validate(locate_data(cli.settings.clone()), TokioPlatform::random())?;
     let dir = &config.data_dir;
     let Ok(identity) = fs::metadata(config.real_path(IDENTITY)) else {
-        return Err(Refusal::new(format!("the data directory {dir} holds no member of Quorate"))
+        return Err(Refusal::new(format!("the data directory {dir} contains no Quorate data"))
             .hint("use the -data-dir of a member of the cluster; nothing was changed")
             .hint("if the directory exists but cannot be read, run this as its owner or as root"));
     };
@@ -38,7 +38,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         format!("it takes effect in the whole cluster once the member in {dir} is restarted"),
         "if the v3 API has a user root too, it gets the same password".to_owned(),
         "once its log reports that, set passwords of your own: with PUT /v2/auth/users/root, and \
-         with 'etcdctl user passwd root' for the v3 API"
+         with 'quorate user passwd root' for the v3 API"
             .to_owned(),
     ])
 }

@@ -47,7 +47,12 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     start_log(&cli)?;
     fd_limit::raise_and_assign([&mut config]);
     mmap::lock_up_to(cli.settings.lockable_bytes());
-    info!("quorate {} with data directory {}", env!("CARGO_PKG_VERSION"), config.data_dir);
+    info!(
+        event = "process_starting",
+        "quorate {} with data directory {}",
+        env!("CARGO_PKG_VERSION"),
+        config.data_dir
+    );
     let command_line = flags::command_line(&cli.settings);
     let recording = cli.settings.recording();
     let mut member = MemberRunner::new(&runtime, &config, command_line, &recording, None)?;
@@ -83,8 +88,8 @@ fn run_successors(
     while let Some(config) = Node::successor(config, &exit, TokioPlatform::random()) {
         if let Exit::Refused(damage) = &exit {
             warn!(
-                "{}; -auto-join replaces this member once a quorum runs without it",
-                damage.message
+                event = "awaiting_replacement",
+                "{}; -auto-join replaces this member once a quorum runs without it", damage.message
             );
         }
         let command_line = flags::command_line(settings);
@@ -317,7 +322,7 @@ pub(crate) fn run_all(runtime: &Arc<Runtime>, members: Vec<MemberRunner>) -> Vec
             exit
         }));
     }
-    let fault = || Exit::Fault(Refusal::new("a member ended because of a bug"));
+    let fault = || Exit::Fault(Refusal::new("a member exited because of a bug"));
     threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| fault())).collect()
 }
 

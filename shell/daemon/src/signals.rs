@@ -44,8 +44,14 @@ pub(crate) fn install(
     runtime.spawn(async move {
         tokio::select! {
             biased;
-            _ = interrupt.recv() => info!("received SIGINT, stopping; a second one exits at once"),
-            _ = terminate.recv() => info!("received SIGTERM, stopping; a second one exits at once"),
+            _ = interrupt.recv() => info!(
+                event = "stopping",
+                "received SIGINT, stopping; a second one exits at once"
+            ),
+            _ = terminate.recv() => info!(
+                event = "stopping",
+                "received SIGTERM, stopping; a second one exits at once"
+            ),
         }
         IS_STOPPING.store(true, Ordering::SeqCst);
         if let Some(manager) = manager {

@@ -128,7 +128,7 @@ impl<P: Platform, T, A: Future<Output = Result<T>>> Attempts<'_, P, A> {
             let failed = self.failed.iter().find(|(other, _)| other == address);
             let message: &dyn Display = match &failed {
                 Some((_, error)) => error,
-                None => &"no answer",
+                None => &"no response",
             };
             format!("{}: {message}", address.ip())
         };
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(cause(&["10.0.0.9"]).await, "connection timed out");
         assert_eq!(
             cause(&["10.0.0.9", "10.0.0.2"]).await,
-            "10.0.0.9: no answer, 10.0.0.2: connection refused"
+            "10.0.0.9: no response, 10.0.0.2: connection refused"
         );
     }
 }

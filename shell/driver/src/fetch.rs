@@ -25,6 +25,16 @@ pub enum FetchResult<E> {
 pub async fn fetch<P: Platform, E>(
     platform: &P,
     call: &Call,
+    on_chunk: impl FnMut(&[u8]) -> Result<(), E>,
+) -> FetchResult<E> {
+    fetch_with_head(platform, call, drop, on_chunk).await
+}
+
+/// Like [`fetch`], but passes the response without its body to `on_head` before the first chunk.
+pub async fn fetch_with_head<P: Platform, E>(
+    platform: &P,
+    call: &Call,
+    on_head: impl FnOnce(CallResponse),
     mut on_chunk: impl FnMut(&[u8]) -> Result<(), E>,
 ) -> FetchResult<E> {
     let (tasks, _shutdown) = TaskGroup::new();
@@ -42,6 +52,7 @@ pub async fn fetch<P: Platform, E>(
             None => timed_out(),
         };
     }
+    on_head(pending.head());
     loop {
         match with_timeout(platform, timeout, pending.next_chunk()).await {
             Some(None) => return FetchResult::Whole,

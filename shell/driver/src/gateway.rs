@@ -134,7 +134,7 @@ async fn start<P: Platform>(
     relay.spawn(Arc::clone(&relay).monitor());
     let endpoints: Vec<&str> = endpoints.iter().map(|endpoint| address(&endpoint.url)).collect();
     let (listen, endpoints) = (address(&config.listen), endpoints.join(","));
-    info!(listen, endpoints, "ready to proxy client requests");
+    info!(event = "gateway_ready", listen, endpoints, "ready to proxy client requests");
     Ok(())
 }
 
@@ -148,7 +148,11 @@ async fn resolve(platform: &impl Platform, endpoint: &GatewayEndpoint) -> Vec<Ip
         Ok(DnsRecords::Addresses(addresses)) => addresses,
         Ok(DnsRecords::Services(_)) => Vec::new(),
         Err(error) => {
-            warn!("cannot resolve the endpoint {}: {error}", address(url));
+            warn!(
+                event = "endpoint_unresolved",
+                "cannot resolve the endpoint {}: {error}",
+                address(url)
+            );
             Vec::new()
         }
     }
@@ -172,7 +176,7 @@ impl<P: Platform> Relay<P> {
             let pending = match listener.accept().await {
                 Ok(pending) => pending,
                 Err(error) => {
-                    warn!("cannot accept a connection: {error}");
+                    warn!(event = "accept_failed", "cannot accept a connection: {error}");
                     self.platform.sleep(ACCEPT_RETRY_DELAY).await;
                     continue;
                 }
@@ -181,7 +185,7 @@ impl<P: Platform> Relay<P> {
             let relay = Arc::clone(&self);
             self.spawn(async move {
                 if let Err(cause) = relay.serve(pending).await {
-                    debug!(%cause, "connection ended");
+                    debug!(event = "connection_ended", %cause, "connection ended");
                 }
                 drop(permit);
             });
@@ -236,7 +240,10 @@ impl<P: Platform> Relay<P> {
             match checking.await {
                 Ok(()) => self.record(at, None),
                 Err(error) => {
-                    warn!("the endpoint {}:{} stays inactive: {error}", to.host, to.port);
+                    warn!(
+                        event = "endpoint_inactive",
+                        "the endpoint {}:{} stays inactive: {error}", to.host, to.port
+                    );
                 }
             }
         }
@@ -258,10 +265,15 @@ impl<P: Platform> Relay<P> {
         };
         let address = address(&balancer.endpoints()[at].url);
         match error {
-            None if has_changed => info!("activated endpoint {address}"),
+            None if has_changed => {
+                info!(event = "endpoint_activated", "activated endpoint {address}");
+            }
             Some(error) if has_changed => {
                 let delay = self.retry_delay;
-                warn!("deactivated endpoint {address}, which is checked every {delay:?}: {error}");
+                warn!(
+                    event = "endpoint_deactivated",
+                    "deactivated endpoint {address}, which is checked every {delay:?}: {error}"
+                );
             }
             _ => {}
         }

@@ -152,9 +152,15 @@ impl Admission {
     fn log_handshake_failure(&self, now: Instant, origin: &str, failure: &HandshakeError) {
         let port = self.limits.name;
         if self.log_limiter.should_log(now, origin, failure) {
-            warn!(port, "refused a connection from {origin}: {failure}");
+            warn!(
+                event = "tls_handshake_failed",
+                port, "refused a connection from {origin}: {failure}"
+            );
         } else {
-            debug!(port, "refused a connection from {origin}: {failure}");
+            debug!(
+                event = "tls_handshake_failed",
+                port, "refused a connection from {origin}: {failure}"
+            );
         }
     }
 }

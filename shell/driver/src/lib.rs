@@ -54,7 +54,7 @@ pub use control::{LivenessProbe, Stopper};
 pub use dialer::Dialer;
 pub use discovery_service::DiscoveryFrontend;
 pub use disk::{DiskExecutor, DiskStep, FileOps};
-pub use fetch::{FetchResult, fetch};
+pub use fetch::{FetchResult, fetch, fetch_with_head};
 pub use gateway::Gateway;
 pub use platform::{
     ConnectInfo, Disk, DiskReporter, Endpoint, Listener, PendingConnection, Platform, ProcessStats,

@@ -37,26 +37,32 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         // Flags that contradict the data directory. The first message is quoted from etcd's
         // Clustering Guide.
         Note::FlagIgnored { flag: flag @ ("discovery" | "discovery-token"), data_dir } => warn!(
+            event = "flag_ignored",
             flag,
             "discovery token ignored since a cluster has already been initialized. Valid log \
              found at {data_dir}"
         ),
         Note::FlagIgnored { flag: flag @ "force-new-cluster", data_dir } => warn!(
+            event = "flag_ignored",
             flag,
             "-{flag} is ignored, and no member is removed: the flag has been set ever since an \
              earlier start forced {data_dir}. Remove it. To force again, first start once without it"
         ),
         Note::FlagIgnored { flag, data_dir } => {
-            info!(flag, "-{flag} is ignored: the data directory {data_dir} already holds a member");
+            info!(
+                event = "flag_ignored",
+                flag, "-{flag} is ignored: the data directory {data_dir} already holds a member"
+            );
         }
         Note::PeerUrlsDiffer(mismatch) => log_url_mismatch(mismatch),
         // A single-member cluster whose `-initial-cluster` names members that it never had.
         Note::AloneDespiteList { listed, data_dir } => warn!(
-            "this member is a cluster by itself: -initial-cluster also lists {}, which were never \
-             members of it. If each machine was started before it was configured, each has its own \
-             cluster. To get one cluster, stop all members, delete their data directories (here \
-             {data_dir}) and start them again. To keep the data of one member, delete only the \
-             other data directories, and add those members to it with quorate join",
+            event = "single_member_cluster",
+            "this member is a single-member cluster: -initial-cluster also lists {}, which were \
+             never members of it. If each machine was started before it was configured, each has \
+             its own cluster. To get one cluster, stop all members, delete their data directories \
+             (here {data_dir}) and start them again. To keep the data of one member, delete only \
+             the other data directories, and add those members to it with quorate join",
             listed.join(", ")
         ),
         Note::ListDiffers { listed, known, quorum } => {
@@ -65,9 +71,14 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
                  {known}",
                 listed.join(", ")
             );
-            if *quorum { info!("{line}") } else { warn!("{line}") }
+            if *quorum {
+                info!(event = "initial_cluster_mismatch", "{line}");
+            } else {
+                warn!(event = "initial_cluster_mismatch", "{line}");
+            }
         }
         Note::ProxyNotUsed { variable, url } => warn!(
+            event = "http_proxy_ignored",
             variable,
             "{variable} is set, but members do not use it: they connect to {url} directly"
         ),
@@ -75,13 +86,24 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         // Startup, discovery and proxying.
         Note::BootDecided { member, cluster, restart: true } => {
             let label = names.self_label(*member);
-            info!(%member, %cluster, "restarting member {label} in cluster {cluster}");
+            info!(
+                event = "member_restarting",
+                %member,
+                %cluster,
+                "restarting member {label} in cluster {cluster}"
+            );
         }
         Note::BootDecided { member, cluster, restart: false } => {
             let label = names.self_label(*member);
-            info!(%member, %cluster, "starting member {label} in cluster {cluster}");
+            info!(
+                event = "member_starting",
+                %member,
+                %cluster,
+                "starting member {label} in cluster {cluster}"
+            );
         }
         Note::TakingOver { members, revision, kept_as, .. } => info!(
+            event = "takeover",
             revision,
             members = members.len(),
             "taking over etcd's data at revision {revision}: etcd's files are kept as {kept_as} in \
@@ -89,93 +111,143 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
              can be deleted once this member serves"
         ),
         Note::PlainPeers { url } => warn!(
-            "the peer port {url} has no TLS: anybody who can connect can act as a member; see \
+            event = "peer_tls_off",
+            "the peer port {url} has no TLS: anyone who can connect can act as a member; see \
              -peer-cert-file, -peer-trusted-ca-file and -peer-client-cert-auth"
         ),
         Note::NameIsLoopback { url, address, flag } => warn!(
+            event = "loopback_address",
             "{url} resolves to {address}, so no other machine can connect to it: use the machine's \
              own address in {flag}, or 0.0.0.0 for all addresses, or correct the name in /etc/hosts"
         ),
         Note::CertificateUnused { flag, url } => {
-            warn!(flag, "{url} has no TLS: -{flag} has no effect there");
+            warn!(
+                event = "certificate_unused",
+                flag, "{url} has no TLS: -{flag} has no effect there"
+            );
         }
         Note::Discovered { registered, missing: 0 } => {
             info!(
+                event = "discovery_complete",
                 "discovery: found {} needed peer(s): {}",
                 registered.len(),
                 registered.join(", ")
             );
         }
-        Note::Discovered { missing, .. } => info!(missing, "{description}"),
-        Note::DiscoveryFailed { cause, .. } => warn!(cause, "{description}"),
-        Note::WaitingForRecords { domain, .. } => info!(domain, "{description}"),
-        Note::DiscoveryFull => warn!("discovery cluster full, falling back to proxy"),
+        Note::Discovered { missing, .. } => {
+            info!(event = "discovery_waiting", missing, "{description}");
+        }
+        Note::DiscoveryFailed { cause, .. } => {
+            warn!(event = "discovery_failed", cause, "{description}");
+        }
+        Note::WaitingForRecords { domain, .. } => {
+            info!(event = "dns_waiting", domain, "{description}");
+        }
+        Note::DiscoveryFull => {
+            warn!(event = "discovery_full", "discovery cluster full, falling back to proxy");
+        }
         // The data directory belongs to a proxy.
         Note::ProxyAgain { data_dir } => warn!(
-            "a proxy has used the data directory {data_dir} before: starting as a proxy, whatever \
-             the flags say"
+            event = "proxy_restarting",
+            "a proxy has used the data directory {data_dir} before: starting as a proxy, \
+             regardless of the flags"
         ),
-        Note::ProxyPeers { peers } => info!("proxy: using peer urls {}", join_urls(peers, " ")),
-        Note::ProxyEndpoints { found } => info!("proxy: endpoints found {}", join_urls(found, " ")),
+        Note::ProxyPeers { peers } => {
+            info!(event = "proxy_peers", "proxy: using peer urls {}", join_urls(peers, " "));
+        }
+        Note::ProxyEndpoints { found } => {
+            info!(event = "proxy_endpoints", "proxy: endpoints found {}", join_urls(found, " "));
+        }
         // No member returned a member list, or the advertised client URLs do not reach the members.
-        Note::ProxySilence { cause } | Note::ProxyMisled { cause } => warn!(cause, "{description}"),
+        Note::ProxySilence { cause } | Note::ProxyMisled { cause } => {
+            warn!(event = "proxy_unavailable", cause, "{description}");
+        }
         // `WaitingToComeLate`: the other initial members formed the cluster without this one.
         Note::WaitingToForm { .. }
         | Note::WaitingToComeLate { .. }
-        | Note::WaitingToJoin { .. } => info!("{description}"),
+        | Note::WaitingToJoin { .. } => info!(event = "bootstrap_waiting", "{description}"),
         Note::RootChanged { enabled } => {
             let suffix = if *enabled { "" } else { "; auth is off, so clients need no password" };
-            warn!("the user root now has the password set with 'quorate reset-root'{suffix}");
+            warn!(
+                event = "root_password_reset",
+                "the user root now has the password set with 'quorate reset-root'{suffix}"
+            );
         }
         Note::RootUnchanged { cause } => {
             warn!(
+                event = "root_password_reset_failed",
                 cause,
                 "the password of the user root was not changed: cannot read the new one: {cause}"
             );
         }
         Note::AdvertisedLocally { urls } => warn!(
+            event = "loopback_advertised",
             "clients and proxies on other machines cannot use {}, which this member advertises: \
              correct -advertise-client-urls",
             join_urls(urls, " ")
         ),
-        Note::Formed => info!("all listed members are up: the cluster has formed"),
-        Note::Joined => info!("joining the cluster: waiting for its log"),
+        Note::Formed => {
+            info!(event = "cluster_formed", "all listed members are up: the cluster has formed");
+        }
+        Note::Joined => info!(event = "cluster_joined", "joining the cluster: waiting for its log"),
         Note::Forced { removed } => {
             let ids: Vec<_> = removed.iter().map(|id| names.label(*id)).collect();
             warn!(
+                event = "cluster_forced",
                 "forcing a new cluster with this member alone; removed members: {}",
                 ids.join(", ")
             );
         }
         Note::Published { member, name } => {
-            info!(%member, name, "member {} has started", display_name(name, *member));
+            info!(
+                event = "member_published",
+                %member,
+                name,
+                "member {} has started",
+                display_name(name, *member)
+            );
         }
-        Note::ClusterVersion { version } => info!(version, "the cluster version is {version}"),
+        Note::ClusterVersion { version } => info!(
+            event = "peer_protocol",
+            version, "negotiated version {version} of etcd's peer protocol"
+        ),
         Note::AllQuorate => info!(
-            "all members are Quorate: from now on, new members join as learners, and get a vote \
+            event = "all_members_quorate",
+            "all members are Quorate: from now on, new members join as learners, and are promoted \
              once they have caught up"
         ),
-        Note::Ready => info!("ready to serve client requests"),
+        Note::Ready => info!(event = "ready", "ready to serve client requests"),
 
         // Storage.
         Note::SnapshotSaved { last } => {
-            info!(index = last.index, term = last.term, "saved a snapshot at index {}", last.index);
+            info!(
+                event = "snapshot_saved",
+                index = last.index,
+                term = last.term,
+                "saved a snapshot at index {}",
+                last.index
+            );
         }
         Note::SnapshotFailed { cause } => {
-            warn!(cause, "could not save a snapshot, will retry: {cause}");
+            warn!(
+                event = "snapshot_failed",
+                cause, "could not save a snapshot, will retry: {cause}"
+            );
         }
         Note::SnapshotSkipped { last } => {
             let index = last.index;
             warn!(
+                event = "snapshot_skipped",
                 index,
                 "the snapshot at index {index}, or one of its segments, is missing or damaged: \
                  using an older one"
             );
         }
         Note::SegmentDamaged { path } => {
-            warn!(path, "{path} is missing or damaged: check the disk");
+            warn!(event = "file_damaged", path, "{path} is missing or damaged: check the disk");
         }
         Note::SnapshotInstalled { last } => info!(
+            event = "snapshot_installed",
             index = last.index,
             term = last.term,
             "installed a snapshot from the leader at index {}",
@@ -183,6 +255,7 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         ),
         Note::TornTail { file, at, cut } => {
             warn!(
+                event = "wal_truncated",
                 file,
                 at,
                 cut,
@@ -192,6 +265,7 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         }
         Note::DiskFull { cause } => {
             error!(
+                event = "disk_full",
                 cause,
                 "the disk is full, so writes are refused until space is freed: {cause}; free space, \
                  or delete keys and compact the history"
@@ -199,74 +273,132 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         }
         // File descriptors are exhausted.
         Note::NoFiles { cause } => error!(
+            event = "fd_limit_reached",
             cause,
             "this process has no file descriptors left, so writes are refused until one is free: \
              {cause}; raise LimitNOFILE= in the systemd unit, or ulimit -n"
         ),
-        Note::DiskRecovered => info!("the log has space again: writes are accepted"),
+        Note::DiskRecovered => {
+            info!(event = "disk_recovered", "the log has space again: writes are accepted");
+        }
         Note::StoreFull { bytes, limit } => error!(
+            event = "store_full",
             bytes,
             limit,
             "the store holds {bytes} bytes, and the limit is {limit}: writes that would make it \
              larger are refused; delete keys, or raise -quota-backend-bytes on all members"
         ),
         Note::StoreFilling { bytes, limit, largest } => warn!(
+            event = "store_filling",
             bytes,
             limit,
             "the store holds {}% of its limit, -quota-backend-bytes; most space is taken by {}",
             bytes.saturating_mul(100) / (*limit).max(1),
             format_prefixes(largest)
         ),
-        Note::StoreHasRoom => info!("the store has room again: writes are accepted"),
+        Note::StoreHasRoom => {
+            info!(event = "store_recovered", "the store has room again: writes are accepted");
+        }
         Note::CheckpointTransfer { direction, peer, status } => {
             log_transfer(*direction, *peer, status, names);
         }
 
         // Raft and membership.
         Note::BecameFollower { term, leader: Some(leader) } => {
-            info!(term, %leader, "following leader {} at term {term}", names.label(*leader));
+            info!(
+                event = "became_follower",
+                term,
+                %leader,
+                "following leader {} at term {term}",
+                names.label(*leader)
+            );
         }
         // Without a quorum, these repeat with every election timeout.
         Note::BecameFollower { term, leader: None } => {
-            debug!(term, "became a follower at term {term}, no leader known yet");
+            debug!(
+                event = "became_follower",
+                term, "became a follower at term {term}, no leader known yet"
+            );
         }
-        Note::Campaigned { term, pre: true } => debug!(term, "starting a pre-vote for term {term}"),
-        Note::Campaigned { term, pre: false } => debug!(term, "campaigning for term {term}"),
+        Note::Campaigned { term, pre: true } => {
+            debug!(event = "pre_vote_started", term, "starting a pre-vote for term {term}");
+        }
+        Note::Campaigned { term, pre: false } => {
+            debug!(event = "election_started", term, "campaigning for term {term}");
+        }
         Note::Voted { term, candidate } => {
-            info!(term, %candidate, "voted for {} at term {term}", names.label(*candidate));
+            info!(
+                event = "voted",
+                term,
+                %candidate,
+                "voted for {} at term {term}",
+                names.label(*candidate)
+            );
         }
         Note::BecameLeader { term, last } => {
-            info!(term, last = last.index, "became the leader at term {term}");
+            info!(
+                event = "became_leader",
+                term,
+                last = last.index,
+                "became the leader at term {term}"
+            );
         }
         Note::QuorumLost { term } => {
-            warn!(term, "stepped down as the leader at term {term}: no quorum answered");
+            warn!(
+                event = "stepped_down",
+                term, "stepped down as the leader at term {term}: lost the quorum"
+            );
         }
-        Note::NoQuorum { served: true, .. } => warn!("{description}"),
+        Note::NoQuorum { served: true, .. } => warn!(event = "no_quorum", "{description}"),
         // The other members may not have started yet.
-        Note::NoQuorum { .. } => info!("{description}"),
-        Note::QuorumBack => info!("there is a quorum again"),
-        Note::Transferring { to } => info!(%to, "transferring leadership to {}", names.label(*to)),
-        Note::Committed { last } => trace!(index = last.index, term = last.term, "committed"),
+        Note::NoQuorum { .. } => info!(event = "no_quorum", "{description}"),
+        Note::QuorumBack => info!(event = "quorum_restored", "the quorum is restored"),
+        Note::Transferring { to } => info!(
+            event = "leadership_transfer",
+            %to,
+            "transferring leadership to {}",
+            names.label(*to)
+        ),
+        Note::Committed { last } => {
+            trace!(event = "committed", index = last.index, term = last.term, "committed");
+        }
         Note::Applied { last, store_index } => {
-            trace!(index = last.index, term = last.term, store_index, "applied");
+            trace!(event = "applied", index = last.index, term = last.term, store_index, "applied");
         }
         Note::PeerRefused { peer: Some(peer), cause } => {
-            warn!(%peer, cause, "refused peer {}: {cause}", names.label(*peer));
+            warn!(
+                event = "peer_refused",
+                %peer,
+                cause,
+                "refused peer {}: {cause}",
+                names.label(*peer)
+            );
         }
-        Note::PeerRefused { peer: None, cause } => warn!(cause, "refused a peer: {cause}"),
+        Note::PeerRefused { peer: None, cause } => {
+            warn!(event = "peer_refused", cause, "refused a peer: {cause}");
+        }
         // This member has lost acknowledged data. `BroughtBack` reports its recovery.
         Note::Behind { cause } => {
             warn!(
+                event = "data_lost",
                 cause,
                 "the data directory is an older copy, or was truncated: {cause}; this member does \
                  not vote until the leader has restored its data"
             );
         }
         Note::CorruptionCheck(event) => corruption::log(event, names),
-        Note::BroughtBack => info!("the leader has restored this member's data: it votes again"),
+        Note::BroughtBack => info!(
+            event = "data_restored",
+            "the leader has restored this member's data: it votes again"
+        ),
         Note::ChangeRefused { member, cause } => {
             let label = names.label(*member);
-            warn!(%member, cause, "ignored a membership change for {label}: {cause}");
+            warn!(
+                event = "membership_change_ignored",
+                %member,
+                cause,
+                "ignored a membership change for {label}: {cause}"
+            );
         }
     }
 }
@@ -284,9 +416,24 @@ fn log_transfer(
         TransferDirection::Receiving => format!("fetching a snapshot from {label}"),
     };
     match failure {
-        None => info!(%peer, index, received, total, "{subject}: {status}"),
+        None => info!(
+            event = "snapshot_progress",
+            %peer,
+            index,
+            received,
+            total,
+            "{subject}: {status}"
+        ),
         Some(cause) => {
-            warn!(%peer, index, received, total, cause, "{subject}: {status}; will retry");
+            warn!(
+                event = "snapshot_transfer_failed",
+                %peer,
+                index,
+                received,
+                total,
+                cause,
+                "{subject}: {status}; will retry"
+            );
         }
     }
 }
@@ -300,6 +447,7 @@ fn log_url_mismatch(mismatch: &PeerUrlMismatch) {
         let urls: Vec<String> = flags.iter().map(|url| format!("\"{url}\"")).collect();
         let client = client.as_ref().map_or_else(|| "http://CLIENT-URL".into(), Url::to_string);
         warn!(
+            event = "peer_url_mismatch",
             "other members connect to {label} at {registered}, but the flags set {given}. The \
              flags apply only at the first start. If this member has moved, tell the \
              cluster: curl {client}/v2/members/{} -XPUT -H 'Content-Type: \
@@ -309,6 +457,7 @@ fn log_url_mismatch(mismatch: &PeerUrlMismatch) {
         );
     } else {
         warn!(
+            event = "peer_url_mismatch",
             "other members connect to {label} at {registered}, but the flags set {given}. Only a \
              quorum can change addresses. If all members have moved, add the old addresses \
              to the machines until the change is made, or start this member alone with \

@@ -48,7 +48,7 @@ pub(crate) async fn call<P: Platform>(
 }
 
 fn no_response(timeout: Duration) -> String {
-    format!("no answer within {timeout:?}")
+    format!("no response within {timeout:?}")
 }
 
 /// A response whose head has arrived.
@@ -90,7 +90,7 @@ impl PendingResponse {
         match collect_body_sized(body, MAX_RESPONSE_BYTES, announced).await {
             CollectedBody::Bytes(body) => Ok(CallResponse { body, ..head }),
             CollectedBody::TooLong(_) => {
-                Err(format!("the answer is longer than {MAX_RESPONSE_BYTES} bytes"))
+                Err(format!("the response exceeds {MAX_RESPONSE_BYTES} bytes"))
             }
             CollectedBody::Failed(cause) => Err(cause),
         }

@@ -119,7 +119,7 @@ impl<P: Platform> Forwarder<P> {
             ClientConnection::open(&self.platform, &self.tasks, &endpoint, timeouts.dial_timeout)
                 .await;
         let (Ok(mut connection), Ok(host)) = (connected, host) else {
-            debug!(%url, "cannot connect to a member");
+            debug!(event = "upstream_unreachable", %url, "cannot connect to a member");
             return AttemptResult::NotSent;
         };
         let (sender, body) = if let Some(body) = &outgoing.checked_body {
@@ -160,9 +160,9 @@ impl<P: Platform> Forwarder<P> {
             result = connection.send(upstream) => result.map_err(String::from),
             stopped = forwarding => match stopped {
                 ForwardError::ClientAborted => return AttemptResult::Truncated,
-                _ => Err("the request could not be sent in time".to_owned()),
+                _ => Err("timed out sending the upstream request".to_owned()),
             },
-            () = timeout => Err("no answer came in time".to_owned()),
+            () = timeout => Err("upstream request timed out".to_owned()),
         };
         match result {
             Ok(response) if response.status() == StatusCode::SWITCHING_PROTOCOLS => {
@@ -182,7 +182,7 @@ impl<P: Platform> Forwarder<P> {
                 AttemptResult::Responded(relay_response(&head, body, long_poll))
             }
             Err(cause) => {
-                debug!(%url, cause, "a member gave no answer");
+                debug!(event = "upstream_failed", %url, cause, "request to a member failed");
                 AttemptResult::Lost
             }
         }

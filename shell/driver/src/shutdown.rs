@@ -96,7 +96,7 @@ impl ShutdownHandle {
             self.phase.set(ShutdownPhase::Aborted);
             // Aborted tasks finish at their next poll. This timeout only guards against a bug.
             if with_timeout(platform, DRAIN_TIMEOUT, self.alive.recv()).await.is_none() {
-                error!("tasks are still running after the stop");
+                error!(event = "shutdown_incomplete", "tasks are still running after shutdown");
             }
         }
     }

@@ -66,7 +66,7 @@ impl Certificates {
             None => Ok(certificate_of(host)),
             Some(CertFault::Of { host }) => Ok(certificate_of(*host)),
             Some(CertFault::Expired) => Err("it has expired".to_owned()),
-            Some(CertFault::Unknown) => Err("it is not signed by an authority".to_owned()),
+            Some(CertFault::Unknown) => Err("it is signed by an unknown CA".to_owned()),
         }
     }
 

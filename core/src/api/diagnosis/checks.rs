@@ -85,12 +85,20 @@ fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &
         let Ok(Responses { list_error, version, .. }) = outcome else { continue };
         if !list_error.is_empty() {
             let problem = format!("{url} is etcd {}, but {list_error}", version.etcdserver);
-            found.add(Severity::Error, problem, "if it has auth on, give a user with --username");
+            found.add(
+                Severity::Error,
+                problem,
+                "if auth is enabled, log in with --user (in quorate ctl, --username)",
+            );
         }
     }
     for waiting in &report.waiting {
         let problem = format!("{} waits for {}", waiting.url, waiting.cause);
-        found.add(Severity::Error, problem, "start what it waits for, or correct its flags");
+        found.add(
+            Severity::Error,
+            problem,
+            "start the missing members or services, or correct its flags",
+        );
     }
     if !found.0.is_empty() {
         return;
@@ -99,9 +107,9 @@ fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &
         report.silent.iter().map(|silent| format!("{}: {}", silent.url, silent.cause)).collect();
     let problem = match causes.as_slice() {
         [] => "no endpoint is a member of a cluster".to_string(),
-        causes => format!("no member answers. {}", causes.join("; ")),
+        causes => format!("no member is reachable. {}", causes.join("; ")),
     };
-    let remedy = "start the members, or name their client URLs with --endpoints";
+    let remedy = "start the members, or list their client URLs with --endpoints";
     found.add(Severity::Error, problem, remedy);
 }
 
@@ -125,13 +133,13 @@ fn check_topology(report: &ClusterReport, found: &mut FindingList) {
     if let [one, other, ..] = report.clusters.as_slice() {
         found.warn(
             format!("the endpoints belong to different clusters: {one} and {other}"),
-            "name only members of one cluster with --endpoints",
+            "list only members of one cluster with --endpoints",
         );
     }
     let voters = report.members.iter().filter(|member| member.votes).count();
     if voters.is_multiple_of(2) && voters > 0 {
         found.advise(
-            format!("{voters} voters bear no more failures than {} would", voters - 1),
+            format!("{voters} voters tolerate no more failures than {} would", voters - 1),
             "add a member, or remove one",
         );
     }
@@ -139,8 +147,8 @@ fn check_topology(report: &ClusterReport, found: &mut FindingList) {
         let silent = report.silent.iter().find(|silent| member.client_urls.contains(&silent.url));
         let Some(UnavailableUrl { url, cause }) = silent else { continue };
         found.advise(
-            format!("{} advertises {url}, which does not answer here: {cause}", member.label()),
-            "correct its -advertise-client-urls. Until then, use --no-sync",
+            format!("{} advertises {url}, which is unreachable from here: {cause}", member.label()),
+            "correct its -advertise-client-urls. Until then, v2 clients need --no-sync",
         );
     }
 }
@@ -153,7 +161,7 @@ fn check_releases(report: &ClusterReport, is_migrating: bool, found: &mut Findin
     if releases.len() > 1 {
         found.advise(
             format!("the members run different releases: {}", Vec::from_iter(releases).join(", ")),
-            "finish the upgrade, one member after the other",
+            "finish the upgrade, one member at a time",
         );
     }
 }
@@ -169,7 +177,7 @@ fn check_quorum(report: &ClusterReport, has_disk_fault: bool, found: &mut Findin
         false => ("there is no quorum, so writes fail", present < majority),
     };
     if writes_fail {
-        let mut problem = format!("{problem}: {present} of {} voters are there", voters.len());
+        let mut problem = format!("{problem}: {present} of {} voters are reachable", voters.len());
         for member in &report.members {
             let waits_for = member.condition.iter().flat_map(|condition| &condition.waits_for);
             let waits_for: Vec<&str> = waits_for.map(String::as_str).collect();
@@ -197,11 +205,11 @@ fn check_quorum(report: &ClusterReport, has_disk_fault: bool, found: &mut Findin
             None if member.url.is_empty() => continue,
             None => "another member responds there",
         };
-        let problem = format!("{} does not answer at {}: {cause}", member.label(), member.url);
+        let problem = format!("{} is unreachable at {}: {cause}", member.label(), member.url);
         if member.heard {
             // The leader is in contact with the member, so only this client cannot reach it.
             found.advise(
-                format!("{problem}. The leader hears from it"),
+                format!("{problem}. The leader can reach it"),
                 "look for a firewall between this machine and its client port",
             );
             continue;
@@ -209,11 +217,11 @@ fn check_quorum(report: &ClusterReport, has_disk_fault: bool, found: &mut Findin
         let impact = match present.saturating_sub(majority) {
             _ if writes_fail || !member.votes => String::new(),
             0 => ". If one more voter fails, writes stop".to_string(),
-            spare => format!(". {spare} more voters may fail before writes stop"),
+            spare => format!(". If {} more voters fail, writes stop", spare + 1),
         };
         found.warn(
             problem + &impact,
-            "start it, or look into its log. If its data is lost, run quorate join -replace on its \
+            "start it, or check its log. If its data is lost, run quorate join -replace on its \
              machine",
         );
     }
@@ -227,11 +235,11 @@ fn quorum_remedy(report: &ClusterReport, missing: &[&str], too_few: bool) -> Str
             format!("start {missing}. All members need the same -initial-cluster")
         }
         (true, true) => format!(
-            "start {missing}. If a majority has lost its data for good, one member can go on \
+            "start {missing}. If a majority has permanently lost its data, one member can continue \
              alone: quorate -force-new-cluster"
         ),
-        _ => "the members cannot reach each other: check their peer URLs (quorate ctl member \
-              list), and firewalls between them"
+        _ => "the members cannot reach each other: check their peer URLs (quorate member list), \
+            and firewalls between them"
             .to_string(),
     }
 }

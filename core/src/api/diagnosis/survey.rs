@@ -13,6 +13,7 @@ use super::report::{ClusterReport, MemberReport, MemberRole, Severity, Unavailab
 use super::responses::{EndpointResult, FollowerStatus, ListedMember, NO_MEMBER, Responses};
 use super::status::{ClusterStatus, merge_usage};
 use crate::api::capacity::Capacity;
+use crate::api::health::HealthProblem;
 use crate::api::usage;
 use crate::base::http::CallResponse;
 use crate::base::release::UNREPORTED_RELEASE;
@@ -65,14 +66,14 @@ impl Survey {
     /// count as reachable.
     pub fn answered(&mut self, url: &str, replies: Vec<Result<CallResponse, String>>) {
         let mut responses: Option<Responses> = None;
-        let mut cause = "no answer".to_owned();
+        let mut cause = "no response".to_owned();
         for (path, reply) in STATUS_PATHS.iter().zip(replies) {
             if let ("/health", Err(error), Some(responses)) = (*path, &reply, &mut responses) {
                 responses.health_failure = Some(error.clone());
             }
             match reply {
                 Ok(response) => responses.get_or_insert_default().record(path, &response),
-                Err(error) if cause == "no answer" => cause = error,
+                Err(error) if cause == "no response" => cause = error,
                 Err(_) => {}
             }
         }
@@ -292,6 +293,8 @@ fn member_report(
     let reported_lag = commit.map(|commit| commit.saturating_sub(responses.vars.raft.applied));
     report.behind = report.behind.or(reported_lag);
     let disk = metrics.timing("etcd_disk_wal_fsync_duration_seconds", "");
+    // The metric has only the syncs that have completed.
+    let disk = disk.filter(|_| !responses.verdict().has(HealthProblem::DiskStalled));
     report.disk_ms = disk.map(|timing| timing.mean);
     report.slow_disk_ms = disk.map(|timing| timing.p99).filter(|p99| p99.is_finite());
     let to = format!("To=\"{}\"", listed.id);

@@ -144,14 +144,15 @@ fn unreachable_member_is_a_warning_with_remaining_tolerance() {
     assert!(!report.well);
     assert_eq!(
         report.findings[0].what,
-        "infra3 does not answer at http://10.0.0.3:2379: connection refused. If one more voter \
+        "infra3 is unreachable at http://10.0.0.3:2379: connection refused. If one more voter \
          fails, writes stop"
     );
 }
 
 #[test]
 fn quorum_loss_is_reported_first_with_missing_members() {
-    let waits = json!({"version": "0.1.0", "waitsFor": ["infra2 (2): no answer at its peer URLs"]});
+    let waits =
+        json!({"version": "0.1.0", "waitsFor": ["infra2 (2): no response at its peer URLs"]});
     let report = survey(|member| match member {
         1 => Ok(responses(member, 0, &waits)),
         _ => Err("connection refused".to_string()),
@@ -159,7 +160,7 @@ fn quorum_loss_is_reported_first_with_missing_members() {
     assert_eq!(severities(&report), [Severity::Error, Severity::Warning, Severity::Warning]);
     let first = &report.findings[0];
     assert!(
-        first.what.contains("1 of 3 voters are there. infra1 waits for infra2 (2)"),
+        first.what.contains("1 of 3 voters are reachable. infra1 waits for infra2 (2)"),
         "{first:?}"
     );
     assert!(first.remedy.starts_with("start infra2 and infra3. "), "{first:?}");
@@ -231,10 +232,10 @@ fn election_reason_comes_from_the_winner() {
         {"at": NOW, "term": 7, "leader": "1", "reason": reason}]})
     };
     let report = survey(|member| {
-        let reason = ["", "the leader did not answer", "", "another reason"][member];
+        let reason = ["", "the leader did not respond", "", "another reason"][member];
         Ok(responses(member, 1, &election(reason)))
     });
-    assert_eq!(report.election.unwrap().reason, "the leader did not answer");
+    assert_eq!(report.election.unwrap().reason, "the leader did not respond");
 }
 
 #[test]
@@ -244,7 +245,7 @@ fn member_reachable_only_by_the_leader_is_advice() {
         member => Ok(responses(member, 1, &healthy_condition())),
     });
     assert_eq!(severities(&report), [Severity::Advice]);
-    assert!(report.findings[0].what.ends_with("The leader hears from it"), "{report:?}");
+    assert!(report.findings[0].what.ends_with("The leader can reach it"), "{report:?}");
 }
 
 #[test]

@@ -113,7 +113,7 @@ impl core::fmt::Display for Backend {
 /// credentials, the client is not at fault and gets a 503.
 pub fn forward_response(response: CallResponse) -> Reply {
     if matches!(response.status, 401 | 403) {
-        return unavailable("the cluster with the tokens rejects this service's credentials");
+        return unavailable("the discovery backend rejects this service's credentials");
     }
     let header = |name: &&'static str| {
         let value = response.header(&name.to_ascii_lowercase())?;

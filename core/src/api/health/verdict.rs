@@ -59,17 +59,17 @@ problems! {
          quorum, run quorate join -replace on its machine; otherwise restore that backup";
     /// A write of the log takes longer than an election timeout.
     DiskStalled = "disk_stalled",
-        "has a stalled disk: a write of its log takes longer than the election timeout",
-        "check the device and the kernel log, or give the log a faster disk (-wal-dir). The member \
-         resumes once the disk responds";
+        "has a stalled disk: its fsync latency exceeds the election timeout",
+        "check the device and the kernel log, or move the WAL to a faster disk (-wal-dir). The \
+         member resumes once the disk responds";
     /// The log cannot grow, for lack of space or of file descriptors.
     DiskFull = "disk_full",
         "has a full disk or no file descriptors, and refuses writes",
         "free space on its disk, or raise LimitNOFILE= if it lacks file descriptors";
     /// The alarm `CORRUPT` is active.
     AlarmCorrupt = "alarm_corrupt",
-        "has raised the alarm CORRUPT",
-        "replace the members with damaged data; then run etcdctl alarm disarm";
+        "has raised the CORRUPT alarm",
+        "replace the members with damaged data; then run quorate alarm disarm";
     /// The alarm `NOSPACE` is active.
     AlarmNospace = "alarm_nospace",
         "has a full store, and refuses writes",
@@ -77,7 +77,7 @@ problems! {
     /// The member knows no leader, or has not heard from it for two election timeouts.
     NoLeader = "no_leader",
         "has no leader, so its writes and linearizable reads fail",
-        "check its log, its peer URLs (quorate ctl member list), and firewalls between the members";
+        "check its log, its peer URLs (quorate member list), and firewalls between the members";
     /// The member has not caught up since its start.
     Starting = "starting",
         "is still starting, and serves no clients yet",
@@ -88,13 +88,13 @@ problems! {
         "the leader restores it automatically. Find out what has changed its data directory";
     /// The wall clock differs from that of a peer.
     ClockSkew = "clock_skew",
-        "has another time than a peer",
+        "has clock skew against a peer",
         "synchronize the clocks with NTP. Clock skew makes JWTs and certificates expire early or \
          late";
     /// A certificate has expired, or expires within a week.
     CertificateExpiring = "certificate_expiring",
         "has a certificate that expires within a week",
-        "replace the file; the member reads it by itself";
+        "replace the file; the member reloads it automatically";
     /// A file is missing or damaged, and not repaired yet.
     DamagedFiles = "damaged_files",
         "has damaged files, and is repairing them",

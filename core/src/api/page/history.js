@@ -48,10 +48,13 @@ function chart({ title, of, text }, { report, recent, at }) {
   );
 }
 
+// An election without a reason had no witness, so it may be older than the members know.
+const tenure = ({ seconds, reason }) => `${reason ? "" : "at least "}${duration(seconds * 1000)}`;
+
 // Lists the periods with and without a leader, newest first.
 function leadership({ report }) {
   const items = report.leadership.map(({ leader, term, since, seconds, ongoing, noQuorum, reason }) => {
-    const length = duration(seconds * 1000);
+    const length = leader ? tenure({ seconds, reason }) : duration(seconds * 1000);
     const start = new Date(since).toLocaleString();
     if (!leader) {
       const what = element("b", {}, noQuorum ? "No quorum" : "No leader");

@@ -4,7 +4,13 @@ const responds = (member) => !["silent", "unstarted"].includes(member.role);
 
 const shortened = (name) => (name.length > 16 ? `${name.slice(0, 15)}…` : name);
 
-const MARKS = { leader: "M-7 1l5 5 9-11", silent: "M-5-5L5 5M5-5L-5 5" };
+// Whether a member responds, but is the subject of a warning or an error.
+const isUnhealthy = (report, member) =>
+  responds(member) && report.findings.some(({ severity, what }) => severity !== "advice" && what.startsWith(`${label(member)} `));
+
+const appearance = (report, member) => (isUnhealthy(report, member) ? "unhealthy" : member.role);
+
+const MARKS = { unhealthy: "M0-8V2M0 7V8", leader: "M-7 1l5 5 9-11", silent: "M-5-5L5 5M5-5L-5 5" };
 
 // Places the members on a ring, sorted by name, with the leader at the top.
 function map(report) {
@@ -34,15 +40,15 @@ function map(report) {
   });
   const nodes = positions.map(({ member, x, y }, at) => {
     const above = at === 0;
-    const silent = member.heard ? "no answer here" : "no answer";
-    const known = report.formed ? member.role : "waits";
+    const silent = member.heard ? "unreachable from here" : "unreachable";
+    const known = report.formed ? member.role : "waiting";
     const role = member.role === "silent" ? silent : known;
     return shape(
       "g",
-      { class: member.role, transform: `translate(${x.toFixed(1)} ${y.toFixed(1)})` },
+      { class: appearance(report, member), transform: `translate(${x.toFixed(1)} ${y.toFixed(1)})` },
       shape("title", {}, label(member)),
       shape("circle", { r: 17 }),
-      shape("path", { d: MARKS[member.role] ?? "" }),
+      shape("path", { d: MARKS[appearance(report, member)] ?? "" }),
       shape("text", { y: above ? -38 : 34 }, shortened(label(member))),
       shape("text", { y: above ? -24 : 48, class: "role" }, role),
     );
@@ -54,7 +60,7 @@ function map(report) {
 // The table's columns, each with the function that formats its cell.
 const COLUMNS = {
   "Entries behind": (member) => member.behind?.toLocaleString("en") ?? (member.role === "silent" ? "unknown" : "–"),
-  Disk: (member) => milliseconds(member.diskMs),
+  Disk: (member) => (member.illness === "DISK STALLED" ? "stalled" : milliseconds(member.diskMs)),
   Network: (member) => (member.role === "leader" ? "–" : milliseconds(member.networkMs)),
   "Free space": (member) => {
     const disks = member.condition?.disks ?? [];
@@ -71,7 +77,7 @@ function table(report) {
   const rows = report.members.map((member) =>
     element(
       "tr",
-      { class: member.role },
+      { class: appearance(report, member) },
       element("td", {}, element("b", {}, label(member)), address(member)),
       ...Object.entries(COLUMNS).map(([name, of]) => element("td", { "data-name": name }, of(member))),
     ),

@@ -7,13 +7,13 @@ const ICONS = { good: "M13 25l8 8 15-17", warning: "M24 13v15m0 6v1", bad: "M16 
 function summarize({ report }) {
   const present = report.members.filter((member) => responds(member) || member.heard).length;
   const all = report.members.length;
-  const reached = all ? `${present} of ${plural(all, "member")} answer${present === 1 ? "s" : ""}. ` : "";
+  const reached = all ? `${present} of ${plural(all, "member")} reachable. ` : "";
   if (!report.formed) return ["warning", "The cluster has not formed yet", reached];
   const needed = Math.floor(report.members.filter((member) => member.votes).length / 2) + 1;
   if (!report.leader || present < needed) return ["bad", report.headline, `${reached}Writes need ${needed}.`];
   const leader = plain(memberName(report, report.leader));
   const [last] = report.leadership;
-  const leads = last?.leader === report.leader ? `${leader} has led for ${duration(last.seconds * 1000)}.` : `${leader} leads.`;
+  const leads = last?.leader === report.leader ? `${leader} has led for ${tenure(last)}.` : `${leader} leads.`;
   const hasError = report.findings.some(({ severity }) => severity === "error");
   return [hasError ? "bad" : report.well ? "good" : "warning", report.headline, reached + leads];
 }
@@ -57,8 +57,8 @@ function draw(data) {
   const cluster = report.clusterId ? ` Cluster ${plain(report.clusterId)}.` : "";
   update(
     "footer",
-    `${plain(memberName(report, asked))} asked the members at ${time}.${cluster} `,
-    element("code", {}, "quorate ctl status"),
+    `${plain(memberName(report, asked))} queried the members at ${time}.${cluster} `,
+    element("code", {}, "quorate status"),
     " shows the same in a terminal.",
   );
   document.getElementById("migration").hidden = !report.migration;
@@ -97,11 +97,11 @@ async function refresh() {
   loading = true;
   try {
     const response = await fetch("quorate/status", { signal: AbortSignal.timeout(15000) });
-    if (!response.ok) throw new Error(`it answered with status ${response.status}`);
+    if (!response.ok) throw new Error(`unexpected status ${response.status}`);
     draw(await response.json());
     showError("");
   } catch (error) {
-    showError(`This member gives no report: ${error.message}. What is below may be old.`);
+    showError(`Cannot load the status: ${error.message}. The data below may be stale.`);
   }
   loading = false;
   timer = setTimeout(refresh, POLL_INTERVAL_MS);

@@ -19,7 +19,7 @@ function activity({ usage }) {
   const period = `the last ${duration(seconds * 1000)}`;
   if (!methods.length) return [element("p", { class: "quiet" }, `There were no requests in ${period}.`)];
   return [
-    element("p", { class: "quiet" }, `Means over ${period}, from a sample of the requests.`),
+    element("p", { class: "quiet" }, `Averages over ${period}, from a sample of the requests.`),
     ...busiest("Client", clients),
     ...busiest("Prefix", prefixes),
     ...busiest("Method", methods),
@@ -31,7 +31,7 @@ function withheld({ usage, usageWithheld, members }) {
   if (!usageWithheld.length) return [];
   if (!usage) return ["Only root may see prefixes and clients. ", element("a", { href: "?login" }, "Log in")];
   const names = members.filter(({ id }) => usageWithheld.includes(id)).map(label).join(", ");
-  const command = element("code", {}, "quorate ctl --username root status");
+  const command = element("code", {}, "quorate status --user root");
   return [`The requests of ${plain(names)} are missing, because auth is on. Open their pages, or run `, command, "."];
 }
 

@@ -76,7 +76,7 @@ impl HashQuery {
         let hash = match hashed {
             TaskResult::HashedKeys(Ok(hash)) => hash,
             TaskResult::HashedKeys(Err(error)) => return error_reply(error),
-            _ => return reply::text_error(500, "the server has computed something else\n"),
+            _ => return reply::text_error(500, "internal error: unexpected result\n"),
         };
         let mut body = JsonWriter::default();
         body.object(|fields| {

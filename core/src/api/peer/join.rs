@@ -21,8 +21,8 @@ use crate::peer::members::CONFIRMED_BY_QUORUM;
 use crate::state::cluster::learner::needs_manual_promotion;
 
 const NO_LEADER: &str = "it has data, but no leader. Start the other members that have data. If a \
-    majority has lost its data for good, restart the member with the newest data once with \
-    -force-new-cluster, which gives up the writes that it lacks";
+    majority has permanently lost its data, restart the member with the newest data once with \
+    -force-new-cluster, which discards the writes that it lacks";
 
 /// The settings that decide which processes a member admits. By default, it admits none.
 #[derive(Clone, Debug, Default)]
@@ -80,13 +80,13 @@ impl JoinPolicy {
         let request = self.token.as_ref().map(|token| JoinRequest::decode(&head.query, token));
         let request = match request {
             Some(Some(request)) if request.process == self.process => {
-                return Err(error(STATUS_OWN_REQUEST, "this URL leads to the sender"));
+                return Err(error(STATUS_OWN_REQUEST, "this URL points to the requesting member"));
             }
             _ if !view.formed => return Err(error(503, "it is starting, or has no data")),
             None => {
                 return Err(error(403, "it runs without -auto-join: restart it with that flag"));
             }
-            Some(None) => return Err(error(403, "it has another -initial-cluster-token")),
+            Some(None) => return Err(error(403, "it has a different -initial-cluster-token")),
             Some(Some(request)) => request,
         };
         match certificate {

@@ -97,7 +97,7 @@ impl LeaseQuery {
                 });
                 LeaseInternalResponse { response }.encode_to_vec()
             }
-            _ => return reply::text_error(503, "this member does not lead\n"),
+            _ => return reply::text_error(503, "this member is not the leader\n"),
         };
         protobuf_reply(body)
     }

@@ -63,7 +63,7 @@ pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply
     let offered = offered.filter(|_| !view.is_out_of_service());
     let file = offered.and_then(|files| files.get(name)).ok_or_else(not_offered)?;
     let range = requested_range(&head.query).filter(|range| range.end <= file.len());
-    let range = range.ok_or_else(|| reply::text(416, "offset and length do not fit the file\n"))?;
+    let range = range.ok_or_else(|| reply::text(416, "offset and length are out of range\n"))?;
     let headers = vec![
         ("Content-Type", "application/octet-stream".into()),
         (APPLIED_BYTES_HEADER, transfers.applied_bytes.to_string()),

@@ -382,7 +382,7 @@ impl Continuation {
 
 /// The error for a result that does not match the step: a bug in the node or the driver.
 fn unexpected() -> Status {
-    Status::new(GrpcCode::Internal, "the server has answered another question")
+    Status::new(GrpcCode::Internal, "internal error: unexpected response type")
 }
 
 /// Returns the range of the keys of all contenders for a lock or an election.

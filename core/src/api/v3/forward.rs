@@ -115,7 +115,8 @@ pub fn unreachable(routes: &Routes, tried: usize) -> Status {
 /// The error if a call broke off after it was sent. It may have taken effect, so it is not sent to
 /// another member.
 pub fn interrupted(member: &Url, cause: &str) -> Status {
-    let text = format!("proxy: the call to {member} broke off, and may have taken effect: {cause}");
+    let text =
+        format!("proxy: the call to {member} was interrupted, and may have taken effect: {cause}");
     Status::new(GrpcCode::Unavailable, text)
 }
 

@@ -71,7 +71,8 @@ impl OriginPolicy {
         let is_read = head.method.is_safe() && !websocket::is_upgrade(head);
         if allow_origin.is_none() && !is_read && !is_same_origin(origin, host) {
             let message = format!(
-                "pages of {origin} may not write here: add the origin to -cors to allow them"
+                "cross-origin writes from {origin} are not allowed: add the origin to -cors to \
+                 allow them"
             );
             return Err(reply::message(403, &message));
         }

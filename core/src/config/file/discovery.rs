@@ -51,7 +51,7 @@ impl ConfigFile {
             }
             (Some(_), YamlValue::Text(text, ScalarStyle::Plain)) if is_null(text) => {}
             (Some(_), _) => {
-                let cause = format!("{path} must have keys of its own below it");
+                let cause = format!("{path} must be a mapping");
                 return Err(ParseError { cause, line: entry.line });
             }
         }

@@ -189,11 +189,11 @@ fn malformed_file_is_refused_with_its_line() {
         ("name: 'a\n", 1, ""),
         ("a: [b\nname: c", 2, ""),
         ("name: a\nsnapshot-count: 010\n", 2, "octal"),
-        ("name:\n  first: a\n", 1, "no keys below it"),
-        ("client-transport-security: on\n", 1, "keys of its own"),
+        ("name:\n  first: a\n", 1, "not a mapping"),
+        ("client-transport-security: on\n", 1, "must be a mapping"),
         ("name: &n a\ndata-dir: *n\n", 2, "references"),
-        ("cors: [[a]]", 1, "single values"),
-        ("a: {b: {c: d}}", 1, "too many levels"),
+        ("cors: [[a]]", 1, "scalar values"),
+        ("a: {b: {c: d}}", 1, "nesting is too deep"),
         ("[a]: b", 1, ""),
     ] {
         let refusal = read(text).unwrap_err();

@@ -45,7 +45,7 @@ pub const CLUSTERING: &[Flag] = &[
         "FORM",
         Grammar::OneOf(&["unanimous", "majority"]),
         "unanimous",
-        "When to form the cluster: 'unanimous' once all listed members have answered, 'majority' \
+        "When to form the cluster: 'unanimous' once all listed members have responded, 'majority' \
          without waiting for them.",
     )
     .with_scope(Scope::FirstStart),
@@ -87,8 +87,8 @@ pub const CLUSTERING: &[Flag] = &[
     Flag::text(
         "discovery-ca-file",
         "FILE",
-        "Path to the trusted certificate authorities for an https discovery service, in PEM \
-         (default: those of the system).",
+        "Path to the trusted CAs for an https discovery service, in PEM (default: those of the \
+         system).",
     )
     .with_scope(Scope::FirstStart),
     Flag::text(
@@ -209,7 +209,7 @@ pub const CLUSTERING: &[Flag] = &[
     Flag::duration(
         "raft-read-timeout",
         "5s",
-        "Silence after which a stream from another member is dialed again; at least 5s.",
+        "Idle time after which a stream from another member is dialed again; at least 5s.",
     ),
     Flag::duration(
         "raft-write-timeout",

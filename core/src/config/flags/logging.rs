@@ -61,7 +61,8 @@ pub const LOGGING: &[Flag] = &[
     Flag::duration(
         "warning-unary-request-duration",
         "300ms",
-        "Log a request that takes longer than this, with where its time went. 0 selects the default.",
+        "Log a request that takes longer than this, with a breakdown of its latency. 0 selects the \
+         default.",
     ),
     Flag::duration(
         "warning-apply-duration",
@@ -88,7 +89,7 @@ pub const LOGGING: &[Flag] = &[
     ),
     Flag::switch_on(
         "record-values",
-        "Record keys and values. With -record-values=false, other letters replace them, and only their \
+        "Record keys and values. With -record-values=false, they are redacted, and only their \
          lengths stay. Passwords and tokens are never recorded.",
     ),
 ];

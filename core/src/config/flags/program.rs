@@ -8,7 +8,7 @@ pub const UNSAFE: &[Flag] = &[
     Flag::switch(
         "force-new-cluster",
         "Force this member to continue as a cluster of one, with its data. Use it only if the \
-         other members are lost for good.",
+         other members are permanently lost.",
     ),
     Flag::switch("unsafe-no-fsync", "Acknowledge writes before they are on disk.").with_scope(
         Scope::NoEffect { why: "a write is acknowledged only once a quorum has it on disk" },

@@ -22,7 +22,7 @@ pub const SECURITY: &[Flag] = &[
     file("client-key-file", "Path to the private key of -client-cert-file."),
     Flag::switch(
         "client-cert-auth",
-        "Require clients to present a certificate from an authority in -trusted-ca-file.",
+        "Require clients to present a certificate from a CA in -trusted-ca-file.",
     ),
     file(
         "client-crl-file",
@@ -41,8 +41,8 @@ pub const SECURITY: &[Flag] = &[
     ),
     file(
         "trusted-ca-file",
-        "Path to the trusted certificate authorities for clients. With settings or data of etcd 3, \
-         clients must present a certificate.",
+        "Path to the trusted CAs for clients. With settings or data of etcd 3, clients must \
+         present a certificate.",
     ),
     file(
         "ca-file",
@@ -62,8 +62,8 @@ pub const SECURITY: &[Flag] = &[
     file("peer-client-key-file", "Path to the private key of -peer-client-cert-file."),
     Flag::switch(
         "peer-client-cert-auth",
-        "Require other members to present a certificate from an authority in -peer-trusted-ca-file \
-         that is valid for one of their peer URLs.",
+        "Require other members to present a certificate from a CA in -peer-trusted-ca-file that is \
+         valid for one of their peer URLs.",
     ),
     file(
         "peer-crl-file",
@@ -82,8 +82,8 @@ pub const SECURITY: &[Flag] = &[
     ),
     file(
         "peer-trusted-ca-file",
-        "Path to the trusted certificate authorities for members (default: those of the system). With \
-         settings or data of etcd 3, members must present a certificate.",
+        "Path to the trusted CAs for members (default: those of the system). With settings or data \
+         of etcd 3, members must present a certificate.",
     ),
     file(
         "peer-ca-file",

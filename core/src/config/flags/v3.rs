@@ -44,7 +44,7 @@ pub const V3: &[Flag] = &[
     Flag::count(
         "auth-token-ttl",
         "300",
-        "Lifetime of the authentication tokens of the v3 API after their last use, in seconds.",
+        "TTL of the authentication tokens of the v3 API after their last use, in seconds.",
     ),
     Flag::count("max-txn-ops", "128", "Maximum number of operations in a transaction."),
     time(
@@ -74,7 +74,7 @@ pub const V3: &[Flag] = &[
     ),
     Flag::switch_on(
         "enable-grpc-gateway",
-        "Serve the v3 API as JSON. 'quorate ctl' needs that for v3 keys.",
+        "Serve the v3 API as JSON. 'quorate ctl --api 3' needs it.",
     ),
     time(
         "grpc-keepalive-min-time",
@@ -85,7 +85,7 @@ pub const V3: &[Flag] = &[
     time(
         "grpc-keepalive-interval",
         "2h",
-        "Silence after which an HTTP/2 client gets a keepalive ping. With 0, never.",
+        "Idle time after which an HTTP/2 client gets a keepalive ping. With 0, never.",
     ),
     time("grpc-keepalive-timeout", "20s", "Timeout for the response to a keepalive ping."),
     Flag::count(

@@ -57,7 +57,7 @@ impl JwtConfig {
         }
         let method = method.ok_or("sign-method is missing")?;
         let algorithm = JwtAlgorithm::named(&method).ok_or_else(|| {
-            format!("sign-method {method:?} is none of EdDSA, RS, PS, ES and HS (256, 384, 512)")
+            format!("sign-method {method:?} is not one of EdDSA, RS, PS, ES and HS (256, 384, 512)")
         })?;
         if private_key.is_none() && (algorithm.family == KeyFamily::Hmac || public_key.is_none()) {
             return Err("priv-key is missing".to_owned());
@@ -78,7 +78,7 @@ fn parse_ttl(ttl: &str) -> Result<Duration, String> {
     let has_unit = ttl.ends_with(|last: char| last.is_ascii_alphabetic());
     match duration(ttl) {
         Ok(ttl) if has_unit && ttl >= Duration::from_secs(1) => Ok(ttl),
-        _ => Err(format!("ttl {ttl:?} is no duration of at least 1s, such as 10m")),
+        _ => Err(format!("ttl {ttl:?} is not a duration of at least 1s, such as 10m")),
     }
 }
 
@@ -112,9 +112,9 @@ mod tests {
             ("jwt,ttl=5m,ttl=6m", "ttl is given twice"),
             ("jwt,sign-method=RS256", "priv-key is missing"),
             ("jwt,sign-method=HS256,pub-key=a", "priv-key is missing"),
-            ("jwt,sign-method=none,priv-key=a", "sign-method \"none\" is none of"),
-            ("jwt,sign-method=HS256,priv-key=a,ttl=300", "ttl \"300\" is no duration"),
-            ("jwt,sign-method=HS256,priv-key=a,ttl=0s", "ttl \"0s\" is no duration"),
+            ("jwt,sign-method=none,priv-key=a", "sign-method \"none\" is not one of"),
+            ("jwt,sign-method=HS256,priv-key=a,ttl=300", "ttl \"300\" is not a duration"),
+            ("jwt,sign-method=HS256,priv-key=a,ttl=0s", "ttl \"0s\" is not a duration"),
         ] {
             let error = JwtConfig::parse(value).unwrap_err();
             assert!(error.starts_with(cause), "{value}: {error}");

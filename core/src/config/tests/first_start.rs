@@ -122,7 +122,7 @@ const MALFORMED: [(&str, &str, &str); 10] = [
     ("initial-advertise-peer-urls", "%%%", "URL scheme must be http or https: %%%"),
     ("discovery", "%%%", "URL scheme must be http or https: %%%"),
     ("discovery-srv", "%%%", "not a domain name"),
-    ("discovery-srv-resolver", "localhost:53", "address localhost:53: it is not IP:PORT"),
+    ("discovery-srv-resolver", "localhost:53", "address localhost:53: expected IP:PORT"),
     ("discovery-srv-timeout", "1s", "parse error"),
     ("discovery-fallback", "%%%", "invalid value"),
 ];

@@ -90,12 +90,12 @@ fn advertised_address_sets_the_listener_unless_overridden() {
 fn legacy_address_must_be_host_and_port() {
     let table = [
         ("10.0.1.10", "address 10.0.1.10: missing port in address"),
-        ("a:1,b:1", "address a:1,b:1: it must be one address, not a list"),
+        ("a:1,b:1", "address a:1,b:1: expected one address, not a list"),
         ("http://10.0.1.10:1", "address http://10.0.1.10:1: too many colons in address"),
         ("2001:db8::1:1", "address 2001:db8::1:1: too many colons in address"),
         (":1", "bad IP in address specification"),
-        ("a@h:1", "address a@h:1: it is not HOST:PORT"),
-        ("h:1?x", "address h:1?x: it is not HOST:PORT"),
+        ("a@h:1", "address a@h:1: expected HOST:PORT"),
+        ("h:1?x", "address h:1?x: expected HOST:PORT"),
         ("h:1/", "URL must not contain a path: http://h:1/"),
         ("h:x", "parse \"http://h:x\": invalid port \":x\" after host"),
         ("", "address : missing port in address"),

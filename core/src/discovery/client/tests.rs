@@ -234,11 +234,7 @@ fn permanent_errors_are_not_retried() {
         ),
         (404, "404 page not found\n", "discovery: bad discovery endpoint"),
         (200, "<html>", "discovery: bad discovery endpoint"),
-        (
-            403,
-            "{}",
-            "discovery: the service http://h has refused access: it answered with status 403",
-        ),
+        (403, "{}", "discovery: the service http://h has refused access: unexpected status 403"),
         (
             400,
             r#"{"errorCode":209,"message":"Invalid field"}"#,

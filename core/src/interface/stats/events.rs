@@ -38,16 +38,16 @@ impl EventHistory {
         match note {
             Note::Campaigned { term, pre: true } => self.pre_vote = Some(*term),
             Note::QuorumLost { .. } => {
-                self.step_down_reason = Some("the leader did not reach a quorum, and stepped down");
+                self.step_down_reason = Some("the leader lost its quorum, and stepped down");
             }
-            Note::Transferring { .. } => self.step_down_reason = Some("the leader handed over"),
+            Note::Transferring { .. } => self.step_down_reason = Some("leadership was transferred"),
             Note::BecameLeader { term, .. } => {
                 let reason = if !self.had_leader {
-                    "the member had just been started"
+                    "the member had just started"
                 } else if self.pre_vote == Some(*term) {
-                    "the leader did not answer"
+                    "the leader did not respond"
                 } else {
-                    "the leader handed over"
+                    "leadership was transferred"
                 };
                 self.record_election(now, *term, local.unwrap_or_default(), reason);
             }
@@ -132,7 +132,10 @@ impl EventHistory {
             Note::DiscoveryFailed { service, cause, .. } => [format!("{service}: {cause}")].into(),
             Note::NoQuorum { missing, .. } => {
                 let describe = |member: &Member| {
-                    format!("{}: no answer at its peer URLs", display_name(&member.name, member.id))
+                    format!(
+                        "{}: no response at its peer URLs",
+                        display_name(&member.name, member.id)
+                    )
                 };
                 missing.iter().map(describe).collect()
             }

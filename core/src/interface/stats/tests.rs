@@ -144,11 +144,11 @@ fn elections_are_kept_with_their_reasons() {
     lead(&mut stats, 5, false);
     follow(&mut stats, 6);
     let expected = [
-        (1, "the member had just been started"),
-        (2, "the leader did not reach a quorum, and stepped down"),
-        (3, "the leader did not answer"),
-        (4, "the leader handed over"),
-        (5, "the leader handed over"),
+        (1, "the member had just started"),
+        (2, "the leader lost its quorum, and stepped down"),
+        (3, "the leader did not respond"),
+        (4, "leadership was transferred"),
+        (5, "leadership was transferred"),
         (6, ""),
     ];
     assert_eq!(reasons(&stats), expected.map(|(term, reason)| (term, reason.to_string())));

@@ -240,8 +240,10 @@ impl PlaceSearch {
             || !self.has_applied()
         {
             let place = replaces.map(|old| format!(", in place of member {old}"));
-            let cause =
-                format!("it leads, and agrees to add a learner{}", place.unwrap_or_default());
+            let cause = format!(
+                "it is the leader, and agrees to add a learner{}",
+                place.unwrap_or_default()
+            );
             fx.log(Note::WaitingToJoin { missing: Vec::from([(leader.to_string(), cause)]) });
         }
         self.admission = Some(self.send(leader, Method::Post, ADMISSION_TIMEOUT, fx));

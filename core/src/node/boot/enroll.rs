@@ -217,7 +217,7 @@ impl Enrollment {
                 Err(self.request_refusal(action, kind, &cause))
             }
             (Failure::Rejected(_, cause), _) => {
-                self.try_next_endpoint(&format!("it answered with {cause}"), fx)
+                self.try_next_endpoint(&format!("unexpected response: {cause}"), fx)
             }
             (Failure::Unclear(cause), _) => self.try_next_endpoint(&cause, fx),
         }
@@ -278,7 +278,7 @@ impl Enrollment {
                     other.id,
                     redact(&other.peer_urls.join(","))
                 ))
-                .hint("give this member another -name"));
+                .hint("set a different -name for this member"));
         }
         self.attempts += 1;
         self.call = fx.http(self.api.add(&self.endpoint, &self.urls));
@@ -312,7 +312,7 @@ impl Enrollment {
         let ListedMember { id, name, peer_urls } = local;
         let removal = match self.api {
             MembersApi::V2 => format!("DELETE /v2/members/{id}"),
-            MembersApi::V3(_) => format!("etcdctl member remove {id}"),
+            MembersApi::V3(_) => format!("quorate member remove {id}"),
         };
         Refusal::new(format!("member {id} has already been bootstrapped"))
             .hint(format!(
@@ -337,7 +337,10 @@ impl Enrollment {
                     "only root may change the member list: put its name and password into each URL \
                      of -endpoints, before the host, or into -user",
                 )
-                .hint("with client certificates, give root's in -client-cert-file and -client-key-file"),
+                .hint(
+                    "with client certificates, set root's certificate in -client-cert-file and \
+                     -client-key-file",
+                ),
             Rejection::UrlTaken => refusal.hint(format!(
                 "another member already has one of {}; the member list shows which one",
                 self.urls.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
@@ -351,14 +354,14 @@ impl Enrollment {
 
 fn still_running(old: &ListedMember) -> Refusal {
     let urls = old.peer_urls.join(",");
-    Refusal::new(format!("member {} is running: it answers at {}", old.id, redact(&urls)))
+    Refusal::new(format!("member {} is running: it responds at {}", old.id, redact(&urls)))
         .hint("only a member that has stopped can be replaced; nothing was changed")
         .hint("check whether another process on this machine uses these URLs")
 }
 
 fn no_usable_endpoint(errors: &[String]) -> Refusal {
     let refusal =
-        Refusal::new("cannot join the cluster: no URL in -endpoints gave a usable answer");
+        Refusal::new("cannot join the cluster: no URL in -endpoints returned a usable response");
     let refusal = errors.iter().fold(refusal, Refusal::hint);
     refusal.hint("set -endpoints to client URLs of running members, such as http://10.0.1.10:2379")
 }

@@ -69,7 +69,7 @@ pub(super) fn check_end(
         return Err(refusal);
     }
     Err(refusal.hint(format!(
-        "as a last resort, the only member of a cluster can give up those writes: keep a copy of \
+        "as a last resort, the only member of a cluster can discard those writes: keep a copy of \
          its data, run 'rm {}/*.{}', and start it again",
         config.real_path(ROOT),
         end_marker::EXTENSION

@@ -52,9 +52,10 @@ impl MembersResponse {
     /// Parses a response, or returns why it is unusable.
     pub(crate) fn parse(response: &CallResponse) -> Result<Self, String> {
         if response.status != 200 {
-            return Err(format!("it answered with {}", response.summary()));
+            return Err(format!("unexpected response: {}", response.summary()));
         }
-        let header = response.header("x-etcd-cluster-id").ok_or("its answer has no cluster ID")?;
+        let header =
+            response.header("x-etcd-cluster-id").ok_or("the response has no cluster ID")?;
         let cluster = ClusterId::parse_hex(header);
         let cluster = cluster.ok_or_else(|| format!("its cluster ID {header:?} is invalid"))?;
         let responder = response.header(MEMBER_HEADER).and_then(MemberId::parse_hex);

@@ -19,8 +19,8 @@ use crate::storage::layout::{DirLayout, TWO_LAYOUTS};
 use crate::storage::origin::{self, DuplicateCluster};
 
 /// A member can be replaced only while its cluster has a quorum.
-const NO_QUORUM_HINT: &str = "if that cluster has lost its quorum for good, first restart one of \
-                              its members with -force-new-cluster";
+const NO_QUORUM_HINT: &str = "if that cluster has permanently lost its quorum, first restart one \
+    of its members with -force-new-cluster";
 
 /// `-force-new-cluster` is set, but the `running` peers show that `members` have a quorum.
 pub(super) fn peers_have_quorum(
@@ -251,8 +251,8 @@ pub(crate) fn disk(dir: &str, error: &DiskError) -> Refusal {
         }
         DiskErrorKind::NoSpace => refusal.hint("the disk is full: free space and start again"),
         DiskErrorKind::NoFiles => refusal.hint(
-            "the limit on open files is too low: raise LimitNOFILE= in the systemd unit, or ulimit \
-             -n",
+            "the file descriptor limit is too low: raise LimitNOFILE= in the systemd unit, or \
+             ulimit -n",
         ),
         DiskErrorKind::NotFound | DiskErrorKind::Other => {
             refusal.hint("use a -data-dir on a working disk; it is created if it is missing")

@@ -206,7 +206,7 @@ fn parse_versions(response: &CallResponse) -> Result<VersionResponse, String> {
         404 => {
             return Ok(VersionResponse { cluster: Some(DEFAULT_VERSION), server: DEFAULT_VERSION });
         }
-        status => return Err(format!("it answered with status {status}")),
+        status => return Err(format!("unexpected status {status}")),
     }
     let body: Body = serde_json::from_slice(&response.body).map_err(|error| format!("{error}"))?;
     let server = Version::parse(&body.etcdserver)

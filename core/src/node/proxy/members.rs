@@ -175,7 +175,7 @@ impl MemberPoller {
 /// Parses a member list, which must have at least one client URL.
 fn parse_members(response: &CallResponse) -> Result<Vec<Member>, String> {
     if response.status != 200 {
-        return Err(format!("it answered with status {}", response.status));
+        return Err(format!("unexpected status {}", response.status));
     }
     let members = json::decode_members(&response.body).map_err(|error| format!("{error}"))?;
     if members.is_empty() {

@@ -206,7 +206,7 @@ impl DataLossDetector {
             });
         }
         let name = cx.state.cluster.display_name(peer);
-        Some(format!("member {name} remembers that {cause}"))
+        Some(format!("member {name} has recorded that {cause}"))
     }
 
     /// Takes this member out of the quorum. Returns false if its data loss was already known.

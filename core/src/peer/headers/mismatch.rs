@@ -92,8 +92,8 @@ impl LocalMember<'_> {
              -initial-cluster or -initial-cluster-token",
         );
         Some(format!(
-            "it answered with status {status}: cluster ID mismatch: it belongs to cluster \
-             {remote}{}, and this member to cluster {} with the members {}; {reason}",
+            "unexpected status {status}: cluster ID mismatch: it belongs to cluster {remote}{}, \
+             and this member to cluster {} with the members {}; {reason}",
             members_clause.unwrap_or_default(),
             self.cluster_id,
             self.member_list()
@@ -112,8 +112,8 @@ impl LocalMember<'_> {
                  of another cluster, or with another -initial-cluster or -initial-cluster-token",
                 member.name
             ),
-            None => "its -initial-cluster lists an address of this cluster, or its data \
-                     directory remembers one"
+            None => "its -initial-cluster lists an address of this cluster, or its data directory \
+                contains one"
                 .into(),
         }
     }

@@ -46,7 +46,7 @@ impl MsgAppStreamEncoder {
     /// If the message is of another type.
     pub fn encode(&mut self, message: &Message, out: &mut BytesMut) {
         let Body::Append { prev, entries, commit } = &message.body else {
-            panic!("only appends go over the stream of appends");
+            panic!("the msgapp stream carries only appends");
         };
         if *prev == self.end && prev.term == message.term {
             out.reserve(entries.iter().map(|entry| entry.data.len() + MAX_ENTRY_OVERHEAD).sum());

@@ -25,7 +25,7 @@ const BUCKET_HEADER_LEN: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum BoltError {
     /// No meta page is valid.
-    #[error("it has no intact meta page, so it is not a database of bbolt, or its start is lost")]
+    #[error("no valid meta page: the file is not a bbolt database, or its start is damaged")]
     NoMeta,
     /// A page is corrupt.
     #[error("page {page}: {what}")]
@@ -129,7 +129,7 @@ impl<'a> Database<'a> {
     }
 
     fn decode_bucket(&self, value: &'a [u8]) -> Result<Bucket<'a>, BoltError> {
-        let truncated = BoltError::Page { page: self.root, what: "a bucket is cut off" };
+        let truncated = BoltError::Page { page: self.root, what: "truncated bucket" };
         let (mut header, inline) = value.split_at_checked(BUCKET_HEADER_LEN).ok_or(truncated)?;
         let root = match header.get_u64_le() {
             0 => BucketRoot::Inline(Page::read(0, inline)?),
@@ -142,18 +142,21 @@ impl<'a> Database<'a> {
     fn page(&self, id: u64) -> Result<Page<'a>, BoltError> {
         let damaged = |what| BoltError::Page { page: id, what };
         if id < 2 || id >= self.pages {
-            return Err(damaged("it is used, but the file has no such page"));
+            return Err(damaged("page ID out of range"));
         }
         let start = usize::try_from(id).ok().and_then(|id| id.checked_mul(self.page_size));
         let bytes = start.and_then(|start| self.file.get(start..)).unwrap_or_default();
-        let header = PageHeader::read(bytes).ok_or_else(|| damaged("the file ends before it"))?;
+        let header = PageHeader::read(bytes).ok_or_else(|| damaged("unexpected end of file"))?;
         if header.id != id {
-            return Err(damaged("it has the number of another page"));
+            return Err(damaged("page ID mismatch"));
         }
         let overflow_pages = usize::try_from(header.overflow).unwrap_or(usize::MAX);
         let len = overflow_pages.checked_add(1).and_then(|pages| pages.checked_mul(self.page_size));
         let bytes = len.and_then(|len| bytes.get(..len));
-        Page::read(id, bytes.ok_or_else(|| damaged("it goes on after the end of the file"))?)
+        Page::read(
+            id,
+            bytes.ok_or_else(|| damaged("overflow pages extend past the end of the file"))?,
+        )
     }
 }
 
@@ -202,18 +205,18 @@ impl<'a> Page<'a> {
     fn read(id: u64, bytes: &'a [u8]) -> Result<Self, BoltError> {
         let damaged = |what| BoltError::Page { page: id, what };
         let PageHeader { flags, count, .. } =
-            PageHeader::read(bytes).ok_or_else(|| damaged("it is cut off"))?;
+            PageHeader::read(bytes).ok_or_else(|| damaged("truncated page"))?;
         let is_leaf = match flags {
             LEAF => true,
             BRANCH => false,
-            _ => return Err(damaged("it is of another kind than it should be")),
+            _ => return Err(damaged("unexpected page type")),
         };
         let count = usize::from(count);
         if HEADER_LEN + count * ELEMENT_LEN > bytes.len() {
-            return Err(damaged("it has more elements than fit into it"));
+            return Err(damaged("element count exceeds the page size"));
         }
         if !is_leaf && count == 0 {
-            return Err(damaged("it leads to no other page"));
+            return Err(damaged("empty branch page"));
         }
         Ok(Self { id, bytes, is_leaf, count })
     }
@@ -238,13 +241,13 @@ impl<'a> Page<'a> {
             let (key, value) = pair.split_at_checked(key)?;
             Some(LeafElement { key, value, is_bucket: flags & BUCKET != 0 })
         };
-        parts().ok_or_else(|| self.damaged("an element is not within it"))
+        parts().ok_or_else(|| self.damaged("element out of bounds"))
     }
 
     /// Returns the page that a branch element points to. Its key is redundant, and is ignored.
     fn child(&self, at: usize) -> Result<u64, BoltError> {
         let mut page = self.element(at).get(8..).unwrap_or_default();
-        page.try_get_u64_le().map_err(|_| self.damaged("an element is cut off"))
+        page.try_get_u64_le().map_err(|_| self.damaged("truncated element"))
     }
 }
 
@@ -271,7 +274,7 @@ impl<'a> Cursor<'a> {
     }
 
     fn visit(&mut self, id: u64) -> Result<(), BoltError> {
-        let cycle = BoltError::Page { page: id, what: "it is in the tree more than once" };
+        let cycle = BoltError::Page { page: id, what: "multiple references to the page" };
         self.pages_left = self.pages_left.checked_sub(1).ok_or(cycle)?;
         if self.path.len() == MAX_DEPTH {
             return Err(cycle);
@@ -295,7 +298,7 @@ impl<'a> Cursor<'a> {
             } else if page.is_leaf {
                 let pair = page.pair(at)?;
                 if self.last.is_some_and(|last| last >= pair.key) {
-                    return Err(page.damaged("its keys are out of order"));
+                    return Err(page.damaged("keys are out of order"));
                 }
                 self.last = Some(pair.key);
                 return Ok(Some(pair));

@@ -75,7 +75,7 @@ impl<'a> FieldReader<'a> {
     }
 }
 
-const TRUNCATED: ProtoError = ProtoError("it is truncated");
+const TRUNCATED: ProtoError = ProtoError("unexpected end of data");
 
 pub(super) struct FieldWriter(Vec<u8>);
 

@@ -75,7 +75,7 @@ pub(crate) mod as_bytes {
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Proposal, D::Error> {
         let request = RaftRequest::decode(Bytes::deserialize(from)?).map_err(D::Error::custom)?;
-        request.proposal.ok_or_else(|| D::Error::custom("a request of no kind"))
+        request.proposal.ok_or_else(|| D::Error::custom("empty request"))
     }
 }
 

@@ -37,7 +37,7 @@ impl BackupSources {
     pub fn parse(endpoints: &str, local: bool) -> Result<Self, Refusal> {
         let addresses = ServerUrl::parse_all(endpoints).map_err(|cause| {
             Refusal::new(format!("invalid value for flag -endpoints: {cause}"))
-                .hint("give client URLs of members: http://[USER:PASSWORD@]HOST:PORT,...")
+                .hint("specify client URLs of members: http://[USER:PASSWORD@]HOST:PORT,...")
                 .into_syntax_error()
         })?;
         Ok(Self { addresses, local, causes: Vec::new() })

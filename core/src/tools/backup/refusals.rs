@@ -83,10 +83,10 @@ pub(super) fn same_cluster(cluster: ClusterId) -> Refusal {
 
 /// No member delivered a backup; `causes` has one line for each member.
 pub(super) fn all_members_failed(causes: impl IntoIterator<Item = String>) -> Refusal {
-    let refusal = Refusal::new("no member gave a backup");
+    let refusal = Refusal::new("no member sent a backup");
     let refusal = causes.into_iter().fold(refusal, Refusal::hint);
     refusal.hint(
-        "give client URLs of running members with -endpoints; if the quorum is lost, use -local to \
-         back up what one of them has",
+        "specify client URLs of running members with -endpoints; if the quorum is lost, use -local \
+         to back up what one of them has",
     ).hint("if that fails too, stop a member, and run 'quorate salvage DIR' on its data directory")
 }

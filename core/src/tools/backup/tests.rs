@@ -260,7 +260,7 @@ fn header_is_displayed_as_one_line() {
     assert_eq!(
         text,
         "backup b5b5b5b5b5b5b5b5b5b5b5b5b5b5b5b5 of cluster 9, taken at 2014-05-13T16:53:20.5Z \
-         from member 7: all entries up to 40, X-Etcd-Index 12"
+         from member 7: log index 40, X-Etcd-Index 12"
     );
 }
 

@@ -254,7 +254,7 @@ impl Findings {
 
     /// Records that the node runs as a proxy.
     pub(super) fn mark_proxy(&mut self) {
-        self.observed.proxy.get_or_insert("-proxy asks for that");
+        self.observed.proxy.get_or_insert("-proxy is set");
     }
 
     /// Whether a started node has all findings. A proxy must first poll the members.
@@ -271,11 +271,11 @@ impl Findings {
         } else if state == BootState::Waiting {
             (StartDecision::Wait, format!("{EMPTY_DIR}, and others are missing"))
         } else if forced {
-            (StartDecision::Force, "-force-new-cluster asks for that".into())
+            (StartDecision::Force, "-force-new-cluster is set".into())
         } else if joined {
-            (StartDecision::Join, format!("{EMPTY_DIR}, and the cluster has a place for it"))
+            (StartDecision::Join, format!("{EMPTY_DIR}, and the cluster lists this member"))
         } else if formed {
-            (StartDecision::Form, format!("{EMPTY_DIR}, and all members on its list are ready"))
+            (StartDecision::Form, format!("{EMPTY_DIR}, and all initial members are ready"))
         } else {
             let reason = "its data directory holds it. The flags for a first start do not count";
             (StartDecision::Restart, reason.into())
@@ -291,7 +291,7 @@ impl Findings {
     pub(super) fn mark_removed(&mut self) {
         if self.decision == Some(StartDecision::Restart) {
             self.hints = Vec::from([
-                "the cluster has removed this member, so it would stop by itself".into(),
+                "the cluster has removed this member, so it would exit".into(),
                 "to use the machine again, remove the data directory, and add it as a new member"
                     .into(),
                 "with -auto-join or -initial-cluster-state existing, adding it again is enough"

@@ -114,7 +114,7 @@ impl Survey {
 
 fn parse_members(peer: &mut PeerReport, response: &CallResponse) -> Result<Vec<Member>, String> {
     if response.status != 200 {
-        return Err(format!("it answered with {}", response.summary()));
+        return Err(format!("unexpected response: {}", response.summary()));
     }
     peer.cluster = response.header("x-etcd-cluster-id").unwrap_or_default().into();
     let members = json::decode_members(&response.body).map_err(|error| error.to_string())?;

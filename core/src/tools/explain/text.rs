@@ -35,12 +35,12 @@ impl Findings {
                     _ => "take over the restored data",
                 }
             }
-            Some(StartDecision::Restart) => "go on as the member that it was",
+            Some(StartDecision::Restart) => "restart with its existing data",
             Some(StartDecision::Form) => "form a new cluster",
             Some(StartDecision::Join) => "join a running cluster",
             Some(StartDecision::Register) => "register with the discovery service",
             Some(StartDecision::Proxy) => "run as a proxy",
-            Some(StartDecision::Force) => "become a cluster of its own",
+            Some(StartDecision::Force) => "force a new single-member cluster",
             Some(StartDecision::Wait) | None => "wait",
             Some(StartDecision::Refuse) => {
                 return format!("{name} would refuse to start: {}", self.refusal);
@@ -74,14 +74,30 @@ impl PeerReport {
             lines.push(format!("  {problem}"));
         }
         if !cluster.is_empty() {
-            let program = if self.is_quorate { "Quorate" } else { "etcd" };
+            // On the peer port, Quorate reports the version of the protocol, not its own.
+            let program =
+                if self.is_quorate { "Quorate".into() } else { format!("etcd {version}") };
             let state = if self.is_forming { "waits to form" } else { "runs in" };
-            lines.push(format!("  {program} {version}, {state} cluster {cluster}"));
-            lines.push(format!("  knows {}", members.join(", ")));
+            lines.push(format!("  {program}, {state} cluster {cluster}"));
+            lines.push(format!("  members: {}", members.join(", ")));
         }
         if !certificate.is_empty() {
             lines.push(format!("  certificate: {certificate}"));
         }
         lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peer_protocol_is_not_shown_as_the_version_of_quorate() {
+        let (version, cluster) = ("3.4.45".into(), "1f".into());
+        let etcd = PeerReport { version, cluster, ..PeerReport::default() };
+        assert_eq!(etcd.lines()[1], "  etcd 3.4.45, runs in cluster 1f");
+        let quorate = PeerReport { is_quorate: true, ..etcd };
+        assert_eq!(quorate.lines()[1], "  Quorate, runs in cluster 1f");
     }
 }

@@ -42,10 +42,10 @@ pub struct Recording {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RecordingError {
     /// The file does not start with the magic line.
-    #[error("it is no recording")]
+    #[error("the file is not a recording")]
     Foreign,
     /// The file ends before its first event.
-    #[error("it ends before its first event")]
+    #[error("the file ends before its first event")]
     Short,
     /// The file was written by another release.
     #[error("it was written by another release of quorate: {0}")]

@@ -29,7 +29,7 @@ pub struct Replayer {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Divergence {
     /// The outputs of a loop iteration (a "turn" in the messages) differ.
-    #[error("in turn {turn}, the outputs have the digest {found:08x} and not {recorded:08x}")]
+    #[error("in iteration {turn}, the outputs have the digest {found:08x} and not {recorded:08x}")]
     Outputs {
         /// The loop iteration, counted from the start of the replay.
         turn: u64,
@@ -39,7 +39,7 @@ pub enum Divergence {
         found: u32,
     },
     /// The replayed member differs from the copy at the start of the next file.
-    #[error("after turn {turn}, the member differs from the recorded one: {part}")]
+    #[error("after iteration {turn}, the member differs from the recorded one: {part}")]
     Member {
         /// The loop iteration, counted from the start of the replay.
         turn: u64,
@@ -93,7 +93,7 @@ impl Replayer {
         if keys_are_redacted {
             // Redacted keys sort differently, which changes the encoding of the state.
             let recorded = StateSnapshot::decode(&recording.state);
-            let recorded = recorded.map_err(|_| differs("the recorded one is damaged"))?;
+            let recorded = recorded.map_err(|_| differs("the recorded state is damaged"))?;
             let recorded = state_summary(&recorded);
             let found = state_summary(&state);
             if recorded != found {
@@ -105,7 +105,7 @@ impl Replayer {
         replayed.zero_pending_writes();
         if replayed.encode() != recording.member {
             let recorded =
-                decode_member(recording).map_err(|_| differs("the recorded one is damaged"))?;
+                decode_member(recording).map_err(|_| differs("the recorded state is damaged"))?;
             return Err(differs(&first_difference(&recorded, &replayed)));
         }
         Ok(())

@@ -43,7 +43,7 @@ pub fn find_wal_dir(
 ) -> Result<Option<String>, Refusal> {
     let has_own_log = location::has_wal(&list(location::IN_DATA_DIR)?);
     if list(ROOT)?.is_empty() {
-        let refusal = Refusal::new(format!("{dir} holds no member of Quorate"))
+        let refusal = Refusal::new(format!("{dir} contains no Quorate data"))
             .hint("name the member's -data-dir, not a directory above or below it");
         return Err(match disk_state::classify(&list("")?, &[]) {
             DiskState::Etcd(_) => refusal.hint("if it belongs to etcd, use 'quorate import'"),
@@ -163,7 +163,7 @@ impl MemberFiles {
                 let segment = CheckedSegment::new(id, content);
                 match segment.damaged.len() {
                     _ if segment.is_intact => {}
-                    _ if !segment.is_verified => report("it does not match its checksum".into()),
+                    _ if !segment.is_verified => report("checksum mismatch".into()),
                     0 => report("it is damaged outside its keys and values".into()),
                     count => report(format!("it is damaged in {count} of its values")),
                 }

@@ -17,12 +17,12 @@ const END = Math.max(data.end, 1);
 const MOST_MESSAGES = 6000;
 
 const kinds = {
-  append: ["append", "#2563eb"], answer: ["answers to appends", "#93b4f5"],
+  append: ["append", "#2563eb"], answer: ["append responses", "#93b4f5"],
   vote: ["votes", "#b4237a"], heartbeat: ["heartbeats", "#9aa4b2"],
   snapshot: ["snapshots", "#0d9488"], other: ["other messages", "#7c5cff"],
 };
 const marks = {
-  campaign: ["campaign", "#b4237a", "▲"], vote: ["vote given", "#d694bb", "△"],
+  campaign: ["campaign", "#b4237a", "▲"], vote: ["vote granted", "#d694bb", "△"],
   leader: ["elected", "#1b7f3b", "★"], follower: ["follows", "#9aa4b2", "▽"],
   snapshot: ["snapshot", "#0d9488", "◆"], fault: ["fault", "#c62828", "⚡"],
   end: ["process ends", "#c62828", "✖"], halt: ["halts", "#c62828", "◼"],
@@ -35,8 +35,8 @@ const spans = {
   isolated: ["isolated", "#e9a8a2"], heard: ["up, but not recorded", "#a9b8a7"],
 };
 const ends = {
-  done: ["answered", "#3b9a5b"], failed: ["refused by the store", "#c9a227"],
-  refused: ["not carried out", "#b8c0cc"], unknown: ["unknown", "#c66a62"],
+  done: ["succeeded", "#3b9a5b"], failed: ["refused by the store", "#c9a227"],
+  refused: ["not executed", "#b8c0cc"], unknown: ["unknown", "#c66a62"],
   watch: ["watches", "#8fa6c9"], open: ["open", "#8e99a8"],
 };
 const off = new Set(["heartbeat", "follower", "note", "answer"]);

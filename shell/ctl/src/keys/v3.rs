@@ -252,7 +252,7 @@ impl<'a, P: Platform> V3Client<'a, P> {
 }
 
 fn no_directories() -> RequestError {
-    RequestError::new("the v3 API has no directories: set the key itself, or leave out --api 3")
+    RequestError::new("the v3 API has no directories: set the key itself, or omit --api 3")
 }
 
 fn conditions(key: &str, previous: &Precondition) -> Vec<Value> {

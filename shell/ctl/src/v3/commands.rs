@@ -115,7 +115,7 @@ pub(crate) static COMMANDS: [Command; 20] = [
 /// Unlike in `quorate ctl status`, `-w` selects the format, as it does for the other commands.
 static STATUS: Command = command(
     "status",
-    "tell whether the cluster is healthy, and if not, why",
+    "show whether the cluster is healthy, and if not, why",
     " ",
     &[],
     &flags::STATUS,

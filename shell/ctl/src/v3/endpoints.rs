@@ -117,7 +117,7 @@ async fn query<P: Platform, R: Message + Default>(
 pub(super) async fn defragment<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
     if context.line.flags.value("data-dir").is_some_and(|dir| !dir.is_empty()) {
         return Err(error(FAILED, "quorate does not support defrag --data-dir").hint(
-            "Quorate reclaims space by itself; for a directory of etcd, use 'etcdutl defrag'",
+            "Quorate reclaims space automatically; for a directory of etcd, use 'etcdutl defrag'",
         ));
     }
     let mut result = Ok(());

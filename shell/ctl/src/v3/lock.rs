@@ -171,7 +171,7 @@ impl<'a, P: Platform> Contender<'a, P> {
     async fn release(&self) -> Result<(), CliError> {
         match self.client.call_repeatable::<HeaderResponse>(&lease::revocation(self.lease)).await {
             Err(error) if !error.is(RpcError::LeaseNotFound) => {
-                Err(CliError::from(error).hint("the lease expires by itself after its TTL"))
+                Err(CliError::from(error).hint("the lease expires after its TTL"))
             }
             _ => Ok(()),
         }

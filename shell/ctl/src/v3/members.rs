@@ -76,7 +76,7 @@ async fn find_member<P: Platform>(context: &Context<'_, P>, text: &str) -> Resul
         }
         (_, [member]) => Ok(member.id),
         _ => Err(bad_arguments(format!("several members have the name {text}"))
-            .hint("give an ID from 'member list'")),
+            .hint("use an ID from 'member list'")),
     }
 }
 

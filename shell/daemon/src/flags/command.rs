@@ -276,8 +276,7 @@ static DISCOVERY_FLAGS: [Flag; 5] = [
         "FILE",
         Grammar::Text,
         "",
-        "Path to the trusted certificate authorities for https -endpoints, in PEM (default: those \
-         of the system).",
+        "Path to the trusted CAs for https -endpoints, in PEM (default: those of the system).",
     ),
 ];
 
@@ -305,8 +304,8 @@ static JOIN_FLAGS: [Flag; 2] = [
         "URLS",
         Grammar::Text,
         "",
-        "List of client URLs of members of the cluster, http://[USER:PASSWORD@]HOST:PORT, separated \
-         by commas. One that answers is enough.",
+        "List of client URLs of members of the cluster, http://[USER:PASSWORD@]HOST:PORT, \
+         separated by commas. One reachable member is enough.",
     ),
     Flag::new(
         "replace",
@@ -314,7 +313,7 @@ static JOIN_FLAGS: [Flag; 2] = [
         Grammar::Bool,
         "false",
         "Replace the member that the cluster lists with the same peer URLs. The data directory \
-         must be empty, and the old member must not answer.",
+         must be empty, and the old member must be stopped.",
     ),
 ];
 
@@ -337,7 +336,7 @@ static REPLAY_FLAGS: [Flag; 3] = [
         "",
         "HTML file to write, which draws the recordings for a browser.",
     ),
-    Flag::new("state", "", Grammar::Bool, "false", "Print all that the member knows at the end."),
+    Flag::new("state", "", Grammar::Bool, "false", "Print the member's full state at the end."),
 ];
 
 /// The shells that `quorate completions` supports.
@@ -465,9 +464,9 @@ pub(super) static GRPC_PROXY: Subcommand = Subcommand {
 
 pub(super) static EXPLAIN: Subcommand = Subcommand {
     name: "explain",
-    about: "Say what a member with these flags would do if it was started now, and why. Takes the \
-            flags and variables of a member. Opens no port, writes no file, and registers nothing. \
-            The exit status is 0 if the member would start, and 1 if it would refuse.",
+    about: "Show what a member with these flags would do if it was started now, and why. Takes the \
+        flags and variables of a member. Opens no port, writes no file, and registers nothing. The \
+        exit status is 0 if the member would start, and 1 if it would refuse.",
     own_flags: &EXPLAIN_FLAGS,
     // These two flags start no member.
     accepts: |name| !matches!(name, "print-config" | "version"),

@@ -103,6 +103,7 @@ impl AuditFile {
             queue.count_dropped(lines[..len].split_inclusive(|byte| *byte == b'\n').count() as u64);
             if !std::mem::replace(&mut has_failed, true) {
                 tracing::warn!(
+                    event = "audit_log_failed",
                     "the audit log drops lines: cannot write {}: {cause}",
                     self.path.display()
                 );

@@ -64,7 +64,10 @@ impl RotatingFile {
             for rotated in rotations {
                 if let Err(cause) = rotated.and_then(|()| cleaned.clean(now_millis())) {
                     let path = cleaned.path.display();
-                    tracing::warn!("cannot rotate {path}, or clean up its backups: {cause}");
+                    tracing::warn!(
+                        event = "log_rotation_failed",
+                        "cannot rotate {path}, or clean up its backups: {cause}"
+                    );
                 }
             }
         })?;

@@ -16,7 +16,8 @@ use super::{NODE_FIELD, sanitize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ZapFormat {
     /// One object, which begins with the keys `level`, `ts`, `caller` and `msg`. For parsers of
-    /// earlier releases, `level` is in capitals, and `timestamp` and `message` follow.
+    /// earlier releases, `level` is in capitals, and `timestamp` and `message` follow. The key
+    /// `event` is a constant name for the kind of line.
     Json,
     /// Time, level, caller, message and an object of the other fields, separated by tabs.
     Console,
@@ -42,6 +43,8 @@ where
             fields.extend(node.map(|node| (NODE_FIELD.to_owned(), node.as_str().into())));
         }
         let message = fields.remove("message").unwrap_or_else(|| "".into());
+        // Only the lines of libraries lack a name.
+        fields.entry("event").or_insert_with(|| "library".into());
         let mut time = String::new();
         SystemTime.format_time(&mut Writer::new(&mut time))?;
         let (level, caller) = (level_name(*event.metadata().level()), caller(event.metadata()));
@@ -144,7 +147,7 @@ mod tests {
         let layer = layer.fmt_fields(text_fields()).event_format(format);
         tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), || {
             let _span = tracing::info_span!("member", node = %"infra0").entered();
-            tracing::warn!(term = 7_u64, cause = FORGERY, "key {FORGERY}");
+            tracing::warn!(event = "test", term = 7_u64, cause = FORGERY, "key {FORGERY}");
         });
         let [line] = captured.lines().try_into().unwrap();
         line
@@ -160,6 +163,7 @@ mod tests {
         }
         assert!(rfc3339::parse(object.remove("ts").unwrap().as_str().unwrap()).is_some());
         assert!(object.remove("caller").unwrap().as_str().unwrap().starts_with("logging/zap.rs:"));
+        assert_eq!(object.remove("event").unwrap(), "test");
         let message = format!("key {FORGERY}");
         assert_eq!(
             Value::Object(object),

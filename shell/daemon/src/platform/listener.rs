@@ -164,11 +164,10 @@ impl ListenerSet {
             return Ok(bound);
         }
         let ips: Vec<String> = addresses.iter().map(|at| at.ip().to_string()).collect();
-        Err(ListenError::Address(format!(
-            "listen {url}: not an address of this machine: {} is {}",
-            url.host(),
-            ips.join(", ")
-        )))
+        let (host, ips) = (url.host().to_string(), ips.join(", "));
+        let resolved =
+            if host.contains(&ips) { String::new() } else { format!(": {host} resolves to {ips}") };
+        Err(ListenError::Address(format!("listen {url}: not an address of this machine{resolved}")))
     }
 }
 

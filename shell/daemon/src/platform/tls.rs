@@ -217,13 +217,9 @@ impl SystemRoots {
             }
             match (roots.is_empty(), found.errors.first()) {
                 (false, _) => Ok(Arc::new(roots)),
-                (true, Some(error)) => {
-                    Err(format!("cannot read the system's certificate authorities: {error}"))
-                }
+                (true, Some(error)) => Err(format!("cannot read the system's CAs: {error}")),
                 (true, None) => {
-                    Err("the system has no certificate authorities: set SSL_CERT_FILE to a file \
-                         that has some"
-                        .into())
+                    Err("the system has no CAs: set SSL_CERT_FILE to a file that has some".into())
                 }
             }
         };

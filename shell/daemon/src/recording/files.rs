@@ -44,7 +44,11 @@ impl RecordingWriter {
         let shared = Arc::clone(&state);
         let thread = thread::Builder::new().name("recording".to_owned()).spawn(move || {
             if let Err(cause) = write_all(&receiver, &redactor, &mut ring, &shared) {
-                warn!("the recording in {} has ended: {cause}", ring.dir.display());
+                warn!(
+                    event = "recording_failed",
+                    "the recording in {} has ended: {cause}",
+                    ring.dir.display()
+                );
                 shared.failed.store(true, Ordering::Relaxed);
             }
         })?;

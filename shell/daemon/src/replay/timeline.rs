@@ -117,13 +117,24 @@ impl TimelineBuilder {
         }
     }
 
-    /// Draws a log event, or records the send time of a message.
-    pub(super) fn output(&mut self, member_id: MemberId, now: Now, output: &Output) {
+    /// Draws a log event with its `logged` lines, or records the send time of a message.
+    pub(super) fn output(
+        &mut self,
+        member_id: MemberId,
+        now: Now,
+        output: &Output,
+        logged: &[String],
+    ) {
         let at = self.time(member_id, now);
         match output {
             Output::Note(note) => {
                 let lane = self.lane(member_id, &member_id.to_string());
-                self.lanes().note(lane, at, note);
+                let lanes = self.lanes();
+                let next = lanes.chart.members[lane].marks.len();
+                lanes.note(lane, at, note);
+                if let Some(mark) = lanes.chart.members[lane].marks.get_mut(next) {
+                    mark.text = logged.join("\n");
+                }
             }
             Output::Send(message) => self.record_sent(member_id, at, message),
             _ => {}

@@ -123,11 +123,13 @@ impl<P: Platform> ClientPort<P> {
         let header = BackupHeader::of(&view, 0, self.platform.entropy(), taken_at);
         let header = header.ok_or_else(backup::no_id_response)?;
         let to = caller.address.map(|address| address.to_string()).unwrap_or_default();
-        info!(to, "sending {header}");
+        info!(event = "backup_started", to, "sending {header}");
+        let mut headers = backup::headers();
+        headers.push((backup::KEYS_HEADER, backup::describe_keys(&state)));
         let chunks =
             self.platform.run_blocking(move || BackupWriter::streaming(header, state)).await;
         let chunks = ReadAhead::new(self.platform.clone(), chunks);
-        let head = Reply { status: 200, headers: backup::headers(), body: Bytes::new() };
+        let head = Reply { status: 200, headers, body: Bytes::new() };
         let metrics = Arc::clone(&self.shared.metrics);
         Ok(ServerResponse::streaming(head, BackupBody { chunks, pinned, metrics, _permit: permit }))
     }

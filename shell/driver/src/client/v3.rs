@@ -166,9 +166,8 @@ impl<P: Platform> ClientPort<P> {
         request: impl Future<Output = Result<T, Status>> + Unpin,
     ) -> Result<T, Status> {
         let received = with_body_timeout(&self.platform, &self.shared.options, request).await;
-        received.map_err(|_| {
-            Status::new(GrpcCode::DeadlineExceeded, "the request did not arrive in time")
-        })?
+        received
+            .map_err(|_| Status::new(GrpcCode::DeadlineExceeded, "timed out reading the request"))?
     }
 
     /// Converts the value of the `grpc-timeout` header to a deadline.

@@ -53,14 +53,18 @@ impl<P: Platform> RemoteStore<P> {
                     self.preferred.store(member % self.backend.members(), Ordering::Relaxed);
                     if matches!(response.status, 401 | 403) {
                         warn!(
-                            "the cluster that keeps the tokens refused access: check the user and \
-                             password in -endpoints"
+                            event = "backend_access_denied",
+                            "the discovery backend refused access: check the user and password in \
+                             -endpoints"
                         );
                     }
                     return response;
                 }
                 Ok(response) => failed = Some(response),
-                Err(cause) => warn!("no answer from the cluster that keeps the tokens: {cause}"),
+                Err(cause) => warn!(
+                    event = "backend_read_failed",
+                    "read from the discovery backend failed: {cause}"
+                ),
             }
         }
         failed.unwrap_or_else(no_response)
@@ -75,7 +79,7 @@ impl<P: Platform> TokenStore for RemoteStore<P> {
     async fn write(&self, request: Command) -> CallResponse {
         let member = self.preferred.load(Ordering::Relaxed);
         self.call(self.backend.write(member, &request)).await.unwrap_or_else(|cause| {
-            warn!("no answer to a write from the cluster that keeps the tokens: {cause}");
+            warn!(event = "backend_write_failed", "write to the discovery backend failed: {cause}");
             no_response()
         })
     }
@@ -108,5 +112,5 @@ impl<P: Platform> TokenStore for RemoteStore<P> {
 }
 
 fn no_response() -> CallResponse {
-    service::to_response(service::unavailable("the cluster that keeps the tokens does not answer"))
+    service::to_response(service::unavailable("the discovery backend is unreachable"))
 }

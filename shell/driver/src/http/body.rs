@@ -32,7 +32,7 @@ pub(crate) struct BodyError(String);
 
 impl BodyError {
     pub(crate) fn timed_out() -> Self {
-        Self("no data arrived in time".to_owned())
+        Self("read timed out".to_owned())
     }
 
     pub(crate) fn truncated() -> Self {

@@ -109,7 +109,12 @@ pub(super) async fn serve_http1<P: Platform, S: Service>(
             }
             Ok(AfterResponse::Abort) => return None,
             Err(error) => {
-                debug!(port = server.admission.limits.name, %error, "connection ended");
+                debug!(
+                    event = "connection_ended",
+                    port = server.admission.limits.name,
+                    %error,
+                    "connection ended"
+                );
                 return None;
             }
         }
@@ -178,7 +183,11 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
             if !has_partial_head {
                 return Poll::Ready(NextRequest::Closed);
             }
-            debug!(port = port_limits.name, "timed out while reading the head of a request");
+            debug!(
+                event = "header_timeout",
+                port = port_limits.name,
+                "timed out reading the request header"
+            );
             return Poll::Ready(NextRequest::Refused(limits::head_timeout()));
         }
     }
@@ -291,7 +300,12 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
                     if chunked { write_chunk(&chunk, out) } else { out.extend_from_slice(&chunk) }
                 }
                 Poll::Ready(Some(Err(cause))) => {
-                    debug!(port = self.server.admission.limits.name, %cause, "an answer breaks off");
+                    debug!(
+                        event = "response_interrupted",
+                        port = self.server.admission.limits.name,
+                        %cause,
+                        "response interrupted"
+                    );
                     return Poll::Ready(BatchEnd::End(AfterResponse::Abort));
                 }
                 Poll::Ready(None) => {

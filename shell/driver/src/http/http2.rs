@@ -116,7 +116,12 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
         .await
     };
     if let Err(error) = served.await {
-        debug!(port = admission.limits.name, %error, "connection ended");
+        debug!(
+            event = "connection_ended",
+            port = admission.limits.name,
+            %error,
+            "connection ended"
+        );
     }
 }
 

@@ -77,11 +77,15 @@ impl Overflow {
         let limit = self.limit.load(Ordering::Relaxed);
         match shortage {
             Shortage::Connections => {
-                warn!(port, "all {limit} connections are in use: refused {count} more");
+                warn!(
+                    event = "connection_limit_reached",
+                    port, "all {limit} connections are in use: refused {count} more"
+                );
             }
             Shortage::Memory => warn!(
+                event = "client_memory_exhausted",
                 port,
-                "the memory for clients is in use: refused {count} connections; \
+                "the client memory budget is exhausted: refused {count} connections; \
                  -max-client-memory-bytes sets the limit"
             ),
         }
@@ -116,11 +120,21 @@ impl Overflow {
     /// Handles a failed accept. Returns when the accept should be retried.
     pub(super) async fn handle_accept_error<P: Platform>(&self, platform: &P, error: &io::Error) {
         if is_connection_error(error) {
-            debug!(port = self.port, %error, "a connection was closed before it was accepted");
+            debug!(
+                event = "connection_aborted",
+                port = self.port,
+                %error,
+                "a connection was closed before it was accepted"
+            );
             return;
         }
         if let Some(count) = self.failed.count(platform.mono()) {
-            warn!(port = self.port, %error, "cannot accept connections, failed {count} times");
+            warn!(
+                event = "accept_failed",
+                port = self.port,
+                %error,
+                "cannot accept connections, failed {count} times"
+            );
         }
         platform.sleep(ACCEPT_BACKOFF).await;
     }

@@ -17,11 +17,15 @@ pub(crate) fn view_changes(before: &View, after: &View) {
     for problem in [HealthProblem::DiskStalled, HealthProblem::DirectoryLost] {
         if new.has(problem) && !old.has(problem) {
             let (description, remedy) = (problem.description(), problem.remedy());
-            error!(problem = problem.name(), "this member {description}; {remedy}");
+            error!(
+                event = "unhealthy",
+                problem = problem.name(),
+                "this member {description}; {remedy}"
+            );
         }
     }
     if old.has(HealthProblem::DiskStalled) && !new.has(HealthProblem::DiskStalled) {
-        info!("the disk is no longer stalled");
+        info!(event = "disk_stall_ended", "the disk is no longer stalled");
     }
     // A start loads the membership, which is no change.
     if before.applied > 0 && !Arc::ptr_eq(&before.cluster, &after.cluster) {
@@ -33,9 +37,18 @@ fn membership_changes(before: &Cluster, after: &Cluster) {
     for member in after.removed.difference(&before.removed) {
         if let Some(old) = before.members.get(member) {
             let (label, urls) = (before.display_name(*member), join(&old.peer_urls));
-            info!(%member, urls, "removed member {label} with the peer URLs {urls}");
+            info!(
+                event = "member_removed",
+                %member,
+                urls,
+                "removed member {label} with the peer URLs {urls}"
+            );
         } else {
-            info!(%member, "member {member} was added and removed while this member lagged");
+            info!(
+                event = "member_removed",
+                %member,
+                "member {member} was added and removed while this member lagged"
+            );
         }
     }
     for new in after.iter() {
@@ -43,15 +56,30 @@ fn membership_changes(before: &Cluster, after: &Cluster) {
         let label = display_name(&new.name, member);
         let Some(old) = before.members.get(&member) else {
             let role = if new.learner { "learner" } else { "voter" };
-            info!(%member, urls, "added member {label} as a {role} with the peer URLs {urls}");
+            info!(
+                event = "member_added",
+                %member,
+                urls,
+                "added member {label} as a {role} with the peer URLs {urls}"
+            );
             continue;
         };
         if old.peer_urls != new.peer_urls {
             let old = join(&old.peer_urls);
-            info!(%member, urls, "updated the peer URLs of member {label} from {old} to {urls}");
+            info!(
+                event = "member_updated",
+                %member,
+                urls,
+                "updated the peer URLs of member {label} from {old} to {urls}"
+            );
         }
         if old.learner && !new.learner {
-            info!(%member, urls, "promoted member {label} with the peer URLs {urls} to a voter");
+            info!(
+                event = "member_promoted",
+                %member,
+                urls,
+                "promoted member {label} with the peer URLs {urls} to a voter"
+            );
         }
     }
 }

@@ -3,26 +3,42 @@
 use quorate_core::base::repair::RepairEvent;
 use tracing::{error, info, warn};
 
+/// The size of a response without records, which has only its checksum.
+const EMPTY_PAGE_BYTES: usize = 4;
+
 pub(super) fn log(event: &RepairEvent) {
     match event {
         RepairEvent::Damaged { path } => {
-            error!("{path} is missing or damaged; repairing it. The disk may be failing");
+            error!(
+                event = "file_damaged",
+                "{path} is missing or damaged; repairing it. The disk may be failing"
+            );
         }
-        RepairEvent::Repaired { path } => warn!("repaired {path}"),
-        RepairEvent::Fetched { url, bytes } => info!("repair: fetched {bytes} bytes from {url}"),
+        RepairEvent::Repaired { path } => warn!(event = "file_repaired", "repaired {path}"),
+        // Without an intact copy, these would repeat every second, and bury the error.
+        RepairEvent::Fetched { bytes: ..=EMPTY_PAGE_BYTES, .. } => {}
+        RepairEvent::Fetched { url, bytes } => {
+            info!(event = "repair_fetched", "repair: fetched {bytes} bytes from {url}");
+        }
         RepairEvent::NoIntactCopy { keys } => error!(
+            event = "repair_no_copy",
             "repair: no reachable member has an intact value of {}. Start any stopped members; \
              otherwise stop this one, and run quorate salvage. See docs/operate/repair.md",
             keys.join(", ")
         ),
         RepairEvent::Waiting { cause } => error!(
+            event = "repair_waiting",
             "waiting for the other members to repair this one: {cause}. Start them; if they are \
              lost, stop this member, and run quorate salvage"
         ),
         RepairEvent::Reset { cause } => error!(
+            event = "repair_reset",
             "repair: the leader will restore this member's data: {cause}. The disk may be failing"
         ),
-        RepairEvent::RestartNeeded => error!("restart this member, so that its peers repair it"),
-        _ => info!("repair: {event:?}"),
+        RepairEvent::RestartNeeded => error!(
+            event = "repair_needs_restart",
+            "restart this member, so that its peers repair it"
+        ),
+        _ => info!(event = "repair", "repair: {event:?}"),
     }
 }

@@ -52,8 +52,8 @@ pub(crate) fn describe_wait(note: &Note) -> Option<String> {
         // The advertised client URLs do not reach the members.
         Note::ProxyMisled { cause } => format!("proxy: cannot forward requests: {cause}"),
         Note::NoQuorum { missing, voters, .. } if missing.is_empty() => format!(
-            "no leader: a majority of the {voters} members answers, but they elect no leader; see \
-             their logs"
+            "no leader: a majority of the {voters} members is reachable, but no election succeeds; \
+             see their logs"
         ),
         Note::NoQuorum { missing, voters, .. } => {
             let up = voters.saturating_sub(missing.len());

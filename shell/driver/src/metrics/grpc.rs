@@ -67,14 +67,14 @@ pub(super) fn millisecond_buckets() -> Vec<f64> {
 impl GrpcMetrics {
     pub(super) fn new(factory: &MetricFactory<'_>) -> Self {
         let counters = |name: &str, help: &str| factory.counters(name, help, &METHOD_LABELS);
-        let started = counters("grpc_server_started_total", "Calls that clients have begun.");
+        let started = counters("grpc_server_started_total", "RPCs started.");
         let received =
             counters("grpc_server_msg_received_total", "Messages received from clients.");
         let sent = counters("grpc_server_msg_sent_total", "Messages sent to clients.");
         let [kind, service, name] = METHOD_LABELS;
         let handled = factory.counters(
             "grpc_server_handled_total",
-            "Calls that have ended, by their outcome.",
+            "RPCs completed, by status code.",
             &[kind, service, name, "grpc_code"],
         );
         let new_method_metrics = |method: &RpcMethod| {
@@ -94,7 +94,7 @@ impl GrpcMetrics {
             handled,
             seconds: factory.histograms(
                 "grpc_server_handling_seconds",
-                "Time from the beginning of a call to its end.",
+                "RPC latency.",
                 DEFAULT_BUCKETS.to_vec(),
                 &METHOD_LABELS,
             ),

@@ -153,11 +153,13 @@ impl MvccGauges {
             ),
             puts: aliased_counters("put_total", "Keys that were written."),
             deletions: aliased_counters("delete_total", "Keys that were deleted."),
-            txns: aliased_counters("txn_total", "Transactions that were carried out."),
+            txns: aliased_counters("txn_total", "Transactions that were executed."),
             grants: factory
                 .counter("etcd_debugging_lease_granted_total", "Leases that were granted."),
-            revocations: factory
-                .counter("etcd_debugging_lease_revoked_total", "Leases that have ended."),
+            revocations: factory.counter(
+                "etcd_debugging_lease_revoked_total",
+                "Leases that expired or were revoked.",
+            ),
         }
     }
 

@@ -98,7 +98,7 @@ impl MetricsRegistry {
                 .gauge("etcd_server_proposals_pending", "Proposals waiting to be committed."),
             failed: factory.counter(
                 "etcd_server_proposals_failed_total",
-                "Proposals that failed or were not answered in time.",
+                "Proposals that failed or timed out.",
             ),
             http_received: factory.counters(
                 "etcd_http_received_total",
@@ -107,7 +107,7 @@ impl MetricsRegistry {
             ),
             http_failed: factory.counters(
                 "etcd_http_failed_total",
-                "Requests for keys that were answered with an error.",
+                "Requests for keys that failed.",
                 &["method", "code"],
             ),
             http_duration: factory.histograms(
@@ -126,17 +126,15 @@ impl MetricsRegistry {
             grpc: GrpcMetrics::new(&factory),
             keys: MvccCounters::new(&factory),
             server: ServerCounters::new(&factory),
-            fsync: factory.disk_latency(
-                "etcd_disk_wal_fsync_duration_seconds",
-                "Time until data written to the log was durable.",
-            ),
+            fsync: factory
+                .disk_latency("etcd_disk_wal_fsync_duration_seconds", "Latency of WAL fsync."),
             commit: factory.disk_latency(
                 "etcd_disk_backend_commit_duration_seconds",
-                "Time until written keys were durable: that of the log.",
+                "Commit latency of keys, which equals that of WAL fsync.",
             ),
             snapshot_fsync: factory.disk_latency(
                 "etcd_snap_fsync_duration_seconds",
-                "Time until a written snapshot, or a piece of a large one, was durable.",
+                "Latency of fsync for a snapshot, or a chunk of a large one.",
             ),
             wal_bytes: factory
                 .gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log."),
@@ -304,7 +302,7 @@ impl ScrapedMetrics {
     fn new(factory: &MetricFactory<'_>) -> Self {
         Self {
             has_leader: factory.gauge("etcd_server_has_leader", "Whether a leader is known."),
-            is_leader: factory.gauge("etcd_server_is_leader", "Whether this member leads."),
+            is_leader: factory.gauge("etcd_server_is_leader", "Whether this member is the leader."),
             is_learner: factory
                 .gauge("etcd_server_is_learner", "Whether this member is a learner."),
             leader_changes: factory.counter(

@@ -109,6 +109,7 @@ impl RequestMonitor {
             if let Some(skipped) = self.limiter.admit(now) {
                 let took_ms = now.since(started).as_secs_f64() * 1000.0;
                 warn!(
+                    event = "slow_apply",
                     took_ms,
                     skipped,
                     "slow apply: the log entries {} to {last} took {}, and delayed other \
@@ -119,7 +120,12 @@ impl RequestMonitor {
                 );
             }
         } else if let Some(skipped) = self.limiter.take_unreported(now) {
-            warn!(skipped, "slow requests have stopped{}", skipped_note(skipped));
+            warn!(
+                event = "slow_requests_stopped",
+                skipped,
+                "slow requests have stopped{}",
+                skipped_note(skipped)
+            );
         }
     }
 
@@ -158,6 +164,7 @@ impl RequestMonitor {
         state.is_busy = self.progress.is_busy.load(Relaxed);
         let slow = record.describe(&lock(&self.stalls), state, now);
         warn!(
+            event = "slow_request",
             method = slow.method,
             key = slow.key,
             range_end = slow.range_end,
@@ -198,7 +205,7 @@ impl RequestMonitor {
 fn skipped_note(skipped: u64) -> String {
     match skipped {
         0 => String::new(),
-        1 => "; 1 similar line was left out".into(),
-        _ => format!("; {skipped} similar lines were left out"),
+        1 => "; 1 similar line was suppressed".into(),
+        _ => format!("; {skipped} similar lines were suppressed"),
     }
 }

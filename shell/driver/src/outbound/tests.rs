@@ -133,7 +133,7 @@ async fn failed_tunnel_error_names_the_proxy_and_cause() {
 #[tokio::test(start_paused = true)]
 async fn call_times_out_without_a_complete_response() {
     for partial in ["", "HTTP/1.1 200 OK\r\n", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nab"] {
-        assert_eq!(call_server(partial).await.0.unwrap_err(), "no answer within 2s");
+        assert_eq!(call_server(partial).await.0.unwrap_err(), "no response within 2s");
     }
 }
 

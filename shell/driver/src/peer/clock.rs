@@ -29,11 +29,16 @@ pub(super) async fn probe_loop<P: Platform>(link: LinkHandle<P>) {
         let (peer, label) = (link.peer, link.label());
         match (was_skewed, offset.is_skewed()) {
             (false, true) => warn!(
+                event = "clock_skew",
                 %peer,
                 "the clock of peer {label} is {offset} this member's; {}",
                 HealthProblem::ClockSkew.remedy()
             ),
-            (true, false) => info!(%peer, "the clock of peer {label} matches this member's again"),
+            (true, false) => info!(
+                event = "clock_skew_resolved",
+                %peer,
+                "the clock of peer {label} matches this member's again"
+            ),
             _ => {}
         }
         was_skewed = offset.is_skewed();

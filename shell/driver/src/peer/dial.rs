@@ -45,12 +45,18 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
     loop {
         let outcome = match picker.url(&link.urls.get()) {
             Some(url) => attempt(&link, kind, &url, mismatched).await.with_url(&url),
-            None => DialOutcome::Failed("it has no known URL".to_owned()),
+            None => DialOutcome::Failed("the peer has no known URL".to_owned()),
         };
         mismatched = matches!(outcome, DialOutcome::ClusterMismatch(_));
         let delay = match outcome {
             DialOutcome::PeerNotReady(cause) if errors.tolerate_not_ready() => {
-                debug!(peer = %link.peer, stream = ?kind, cause, "stream not opened yet");
+                debug!(
+                    event = "peer_stream_pending",
+                    peer = %link.peer,
+                    stream = ?kind,
+                    cause,
+                    "stream not opened yet"
+                );
                 picker.advance();
                 REDIAL_DELAY
             }
@@ -59,14 +65,31 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
             | DialOutcome::PeerNotReady(cause) => {
                 // Both streams of a peer fail for the same causes, so only one of them logs.
                 if kind == StreamKind::Message && errors.should_log(&cause) {
-                    warn!(peer = %link.peer, "cannot reach peer {}: {cause}", link.label());
+                    warn!(
+                        event = "peer_unreachable",
+                        peer = %link.peer,
+                        "cannot reach peer {}: {cause}",
+                        link.label()
+                    );
                 }
-                debug!(peer = %link.peer, stream = ?kind, cause, "stream not opened");
+                debug!(
+                    event = "peer_stream_failed",
+                    peer = %link.peer,
+                    stream = ?kind,
+                    cause,
+                    "stream not opened"
+                );
                 picker.advance();
                 REDIAL_DELAY
             }
             DialOutcome::Lost(cause) | DialOutcome::Closed(cause) => {
-                debug!(peer = %link.peer, stream = ?kind, cause, "stream ended");
+                debug!(
+                    event = "peer_stream_ended",
+                    peer = %link.peer,
+                    stream = ?kind,
+                    cause,
+                    "stream ended"
+                );
                 errors = DialErrors::default();
                 picker.advance();
                 REDIAL_DELAY
@@ -143,7 +166,7 @@ async fn attempt<P: Platform>(
         Ok((connection, response))
     };
     let opened = with_timeout(platform, read_timeout, opening).await;
-    match opened.unwrap_or_else(|| Err("no answer".to_owned())) {
+    match opened.unwrap_or_else(|| Err("no response".to_owned())) {
         Err(cause) => DialOutcome::Failed(cause),
         Ok((connection, response)) if response.status() == StatusCode::OK => {
             // The stream can last for months, and the view would keep deleted segments mapped.
@@ -152,7 +175,11 @@ async fn attempt<P: Platform>(
             if kind == StreamKind::Message {
                 // The wording is etcd's: the start scripts of container images wait for it.
                 let label = link.label();
-                info!(peer = %link.peer, "established TCP streaming connection with remote peer {label}");
+                info!(
+                    event = "peer_connected",
+                    peer = %link.peer,
+                    "established TCP streaming connection with remote peer {label}"
+                );
             }
             let decoder = StreamDecoder::new(kind, self_id, link.peer);
             let intro = read_intro(&response);
@@ -177,7 +204,7 @@ async fn attempt<P: Platform>(
             let body = collect_body(response.into_body(), MAX_REASON_BYTES);
             let body = with_timeout(platform, read_timeout, body).await;
             let detail = body.as_ref().map(reason).unwrap_or_default();
-            let cause = format!("it answered with status {status}{detail}");
+            let cause = format!("unexpected status {status}{detail}");
             if status == 404 {
                 DialOutcome::PeerNotReady(cause)
             } else {
@@ -218,7 +245,7 @@ async fn read_stream<P: Platform>(
             biased;
             frame = body.frame() => frame,
             () = poll_fn(|cx| timer.poll(platform, cx)) => {
-                return DialOutcome::Lost("no data arrived in time".to_owned());
+                return DialOutcome::Lost("read timed out".to_owned());
             }
         };
         let data = match frame.map(|frame| frame.map(Frame::into_data)) {

@@ -78,7 +78,11 @@ where
         let now = platform.mono();
         if now >= logged_at + PROGRESS_INTERVAL {
             logged_at = now;
-            info!("received {}{total} MB of the state of the cluster", bytes / MB);
+            info!(
+                event = "snapshot_progress",
+                "received {}{total} MB of the leader's snapshot",
+                bytes / MB
+            );
         }
         if decoder.is_refused() {
             break;

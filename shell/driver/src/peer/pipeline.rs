@@ -43,12 +43,22 @@ pub(super) async fn run_worker<P: Platform>(
         let Some(message) = messages.lock().await.recv().await else { return };
         let posting = post(&link, &picker, &mut connection, &message);
         let posted = with_timeout(&link.context.platform, timeout, posting).await;
-        match posted.unwrap_or_else(|| Err("no answer".to_owned())) {
+        match posted.unwrap_or_else(|| Err("no response".to_owned())) {
             Ok((StatusCode::NO_CONTENT, _)) => continue,
             Ok((_, Some(event))) => link.report(event),
-            Ok((status, None)) => debug!(peer = %link.peer, %status, "message refused"),
+            Ok((status, None)) => debug!(
+                event = "message_refused",
+                peer = %link.peer,
+                %status,
+                "message refused"
+            ),
             Err(cause) => {
-                debug!(peer = %link.peer, cause, "message not delivered");
+                debug!(
+                    event = "message_dropped",
+                    peer = %link.peer,
+                    cause,
+                    "message not delivered"
+                );
                 connection = None;
                 picker.advance();
             }

@@ -247,7 +247,7 @@ impl<P: Platform> PeerPort<P> {
         let checked = local.check_certificate(from, &sender_peer_urls(head), certificate);
         checked.inspect_err(|refusal| {
             let cause = String::from_utf8_lossy(&refusal.body);
-            debug!(%from, cause = cause.trim_end(), "refused a peer");
+            debug!(event = "peer_refused", %from, cause = cause.trim_end(), "refused a peer");
         })
     }
 

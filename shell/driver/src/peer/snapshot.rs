@@ -51,7 +51,7 @@ pub(super) async fn run_worker<P: Platform>(
         let timeout = TIMEOUT_BASE.saturating_add(Duration::from_secs(seconds));
         let posting = post(&link, &picker, &message);
         let posted = with_timeout(&link.context.platform, timeout, posting).await;
-        match posted.unwrap_or_else(|| Err("no answer".to_owned())) {
+        match posted.unwrap_or_else(|| Err("no response".to_owned())) {
             Ok((StatusCode::NO_CONTENT, _)) => {
                 link.report(LinkEvent::SnapshotDelivered);
                 continue;
@@ -59,10 +59,21 @@ pub(super) async fn run_worker<P: Platform>(
             Ok((_, Some(event))) => link.report(event),
             Ok((status, None)) => {
                 let label = link.label();
-                warn!(peer = %link.peer, %status, "snapshot refused by {label}: status {status}");
+                warn!(
+                    event = "snapshot_refused",
+                    peer = %link.peer,
+                    %status,
+                    "snapshot refused by {label}: status {status}"
+                );
             }
             Err(cause) => {
-                warn!(peer = %link.peer, cause, "snapshot not delivered to {}: {cause}", link.label());
+                warn!(
+                    event = "snapshot_transfer_failed",
+                    peer = %link.peer,
+                    cause,
+                    "snapshot not delivered to {}: {cause}",
+                    link.label()
+                );
                 picker.advance();
             }
         }

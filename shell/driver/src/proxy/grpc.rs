@@ -209,7 +209,10 @@ impl<P: Platform> Forwarder<P> {
         };
         let to = Endpoint::of(url, TlsRole::Peer);
         let connected = GrpcChannel::connect(&self.platform, &to, &options).await;
-        connected.inspect_err(|cause| debug!(%url, %cause, "cannot connect to a member")).ok()
+        if let Err(cause) = &connected {
+            debug!(event = "upstream_unreachable", %url, %cause, "cannot connect to a member");
+        }
+        connected.ok()
     }
 }
 

@@ -14,12 +14,14 @@ const REMEDY: &str = "delete keys and compact, or give all members more memory";
 pub(super) fn log(note: &Note, quota: impl Fn() -> Option<u64>) -> bool {
     match *note {
         Note::StoreFull { bytes, limit } if Some(limit) != quota() => error!(
+            event = "store_full",
             bytes,
             limit,
             "the store holds {bytes} bytes in memory, and the memory limit is {limit}: writes that \
-             would make it larger are refused, whatever -quota-backend-bytes is; {REMEDY}"
+             would make it larger are refused, regardless of -quota-backend-bytes; {REMEDY}"
         ),
         Note::StoreFilling { bytes, limit, ref largest } if Some(limit) != quota() => warn!(
+            event = "store_filling",
             bytes,
             limit,
             "the store holds {}% of its memory limit; {REMEDY}; most space is taken by {}",

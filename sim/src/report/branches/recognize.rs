@@ -43,7 +43,7 @@ const REFUSALS: &[(&str, Branch)] = &[
 /// Words in the cause of a data loss, and its branch. The first match counts.
 const LOSSES: &[(&str, Branch)] = &[
     ("start number", Branch::LoseBoot),
-    ("remembers that", Branch::LoseAcknowledgement),
+    ("has recorded that", Branch::LoseAcknowledgement),
     ("reports that", Branch::LoseCommittedEntries),
     ("it stopped before", Branch::ResumeRecovery),
 ];

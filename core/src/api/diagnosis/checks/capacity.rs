@@ -27,8 +27,8 @@ pub(super) fn check(capacity: &Capacity, source: &Responses, found: &mut Finding
     if capacity.full && percent < ROOM_PERCENT && source.has_nospace_alarm() {
         found.add(
             Severity::Error,
-            format!("the alarm NOSPACE refuses writes, although the store only {holds}"),
-            "if the alarm stays, clear it: quorate ctl alarm disarm",
+            format!("the NOSPACE alarm blocks writes, although the store only {holds}"),
+            "if the alarm persists, clear it: quorate alarm disarm",
         );
     } else if capacity.full {
         let then = if is_etcd {
@@ -69,7 +69,7 @@ fn free_space(capacity: &Capacity, source: &Responses) -> String {
     let revision = source.metrics.count("etcd_debugging_mvcc_current_revision");
     match (capacity.history_bytes(), revision) {
         (Some(history), Some(revision)) if history >= capacity.bytes / 4 => format!(
-            "free {} of history: quorate ctl compaction {revision}. To keep it short, set \
+            "free {} of history: quorate compaction {revision}. To compact automatically, set \
              -auto-compaction-retention",
             format_bytes(history)
         ),

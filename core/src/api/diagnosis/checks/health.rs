@@ -128,9 +128,9 @@ pub(super) fn check_leaders(
         found.add(
             Severity::Error,
             format!("there are {} leaders: {}", leaders.len(), leaders.join(", ")),
-            "check again in a few seconds, because a deposed leader steps down. If they stay, the \
-             cluster has split: back up each side, and stop the one that was started with an empty \
-             data directory or -force-new-cluster",
+            "check again in a few seconds, because a deposed leader steps down. If this persists, \
+             the cluster has split: back up each side, and stop the one that was started with an \
+             empty data directory or -force-new-cluster",
         );
     }
 }

@@ -28,41 +28,41 @@ pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
     if member.role == MemberRole::Unstarted {
         let urls = member.peer_urls.join(",");
         found.warn(
-            format!("the member with the peer URLs {urls} was added, but has never run"),
-            format!("start it, or remove it: quorate ctl member remove {}", member.id),
+            format!("the member with the peer URLs {urls} was added, but has never started"),
+            format!("start it, or remove it: quorate member remove {}", member.id),
         );
     }
     if let Some(mean) = member.disk_ms.filter(|mean| *mean >= SLOW_DISK_MS) {
         found.advise(
-            format!("{name} needs {mean:.0} ms to make a write durable"),
-            "give its log a faster disk (-wal-dir), or one that other programs do not use",
+            format!("{name} has an fsync latency of {mean:.0} ms"),
+            "move its WAL to a faster or dedicated disk (-wal-dir)",
         );
     }
     if let Some(mean) = member.network_ms.filter(|mean| *mean >= SLOW_NETWORK_MS) {
         found.advise(
-            format!("{name} is {mean:.0} ms away from the leader"),
+            format!("{name} has a round-trip time of {mean:.0} ms to the leader"),
             "set -heartbeat-interval above that, and -election-timeout to ten times as much, on \
              all members",
         );
     }
     if let Some(lag) = member.behind.filter(|lag| *lag > MAX_NORMAL_LAG) {
         found.advise(
-            format!("{name} lacks the last {lag} entries of the log"),
-            "it is catching up. If the number grows, its disk or network is too slow",
+            format!("{name} is {lag} log entries behind the leader"),
+            "it is catching up. If the lag grows, its disk or network is too slow",
         );
     }
     if !member.hurdle.is_empty() {
         // `hurdle` is what blocks the promotion of this learner.
         found.advise(
-            format!("{name} has no vote yet"),
-            format!("before it gets one, {}", member.hurdle),
+            format!("{name} is still a learner"),
+            format!("before its promotion, {}", member.hurdle),
         );
     }
     if let (Some(open), Some(limit)) = (member.open_files, member.open_files_limit)
         && open > limit / 10 * 8
     {
         found.warn(
-            format!("{name} has {open} of {limit} possible files open"),
+            format!("{name} uses {open} of {limit} file descriptors"),
             "raise LimitNOFILE= or ulimit -n before it refuses clients",
         );
     }
@@ -74,7 +74,7 @@ pub(super) fn check_transfer(
     found: &mut FindingList,
 ) {
     let (severity, verb, remedy) = if transfer.failure.is_some() {
-        (Severity::Warning, "cannot fetch", "fix the cause; the transfer is retried by itself")
+        (Severity::Warning, "cannot fetch", "fix the cause; the transfer is retried automatically")
     } else if member.is_reachable() {
         (Severity::Advice, "is fetching", "wait: it catches up once the transfer is complete")
     } else {
@@ -122,7 +122,8 @@ pub(super) fn check_condition(
     for refused in &condition.refused_peers {
         let at = rfc3339::parse(&refused.at).unwrap_or_default() / 1_000_000_000;
         if now_s - at < RECENT_REFUSAL_S {
-            found.warn(format!("{name} refuses a peer: {}", refused.cause),
+            found.warn(
+                format!("{name} refuses a peer: {}", refused.cause),
                 "compare the flags and the data directory of that peer with \
                  docs/operate/troubleshooting.md",
             );

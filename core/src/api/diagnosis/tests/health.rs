@@ -72,5 +72,14 @@ fn failed_or_hanging_health_check_is_a_warning() {
 #[test]
 fn member_whose_url_leads_to_another_is_not_healthy() {
     let report = survey(|member| Ok(with_health(member.min(2), json!({}))));
-    assert_only_finding(&report, Severity::Warning, "infra3 does not answer");
+    assert_only_finding(&report, Severity::Warning, "infra3 is unreachable");
+}
+
+#[test]
+fn stalled_disk_does_not_show_its_earlier_latency() {
+    let latency = |problems: Value| {
+        survey(|member| Ok(with_health(member, json!({"problems": problems})))).members[0].disk_ms
+    };
+    assert!(latency(json!([])).is_some());
+    assert_eq!(latency(json!(["disk_stalled"])), None);
 }

@@ -53,7 +53,7 @@ fn capacity_is_one_finding_with_a_remedy_that_fits() {
             full(store(990, 100)),
             "The cluster refuses writes",
             "is full",
-            "free 890 B of history: quorate ctl compaction 77.",
+            "free 890 B of history: quorate compaction 77.",
         ),
         (full(store(100, 100)), "The cluster refuses writes", "only holds 100 B", "alarm disarm"),
         (store(800, 800), "The cluster works, but needs attention", "80 %", "delete keys"),

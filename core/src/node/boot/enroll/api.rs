@@ -164,7 +164,7 @@ impl MembersApi {
             }
             Ok(members) => Ok(members),
             Err(error) => {
-                Err(Failure::Unclear(format!("its answer is not a list of members: {error}")))
+                Err(Failure::Unclear(format!("the response is not a list of members: {error}")))
             }
         }
     }
@@ -176,7 +176,7 @@ impl MembersApi {
         v2_status: u16,
     ) -> Result<Bytes, Failure> {
         let response = result.map_err(Failure::Unclear)?;
-        let unclear = || Failure::Unclear(format!("it answered with {}", response.summary()));
+        let unclear = || Failure::Unclear(format!("unexpected response: {}", response.summary()));
         if let Self::V3(_) = self {
             return call::decode_result(&response).ok_or_else(unclear)?.map_err(Failure::from);
         }

@@ -133,8 +133,8 @@ fn refusals_have_cause_and_hint() {
         refusal.message
     };
     let start = || Harness::new("http://h0:2379");
-    assert!(refused(start().respond(0, "")).contains("usable answer"));
-    assert!(refused(start().respond(200, "nonsense")).contains("usable answer"));
+    assert!(refused(start().respond(0, "")).contains("usable response"));
+    assert!(refused(start().respond(200, "nonsense")).contains("usable response"));
     let taken = MEMBERS.replace("infra0", "infra1");
     assert_eq!(refused(start().respond(200, &taken)), "the name infra1 is taken");
     let local = MEMBERS.replace("h0:2380", "h1:2380");
@@ -178,7 +178,7 @@ fn replace_removes_old_member_before_adding() {
     let mut harness = expect_pending(start());
     assert_eq!(harness.last_request(), "GET http://h1:2380/members", "probes the old member");
     let refusal = harness.respond(200, "[]").err().unwrap();
-    assert_eq!(refusal.message, "member b is running: it answers at http://h1:2380");
+    assert_eq!(refusal.message, "member b is running: it responds at http://h1:2380");
     let refusal = expect_pending(start()).respond(503, "starting").err().unwrap();
     assert!(refusal.message.starts_with("member b is running"), "{refusal:?}");
 

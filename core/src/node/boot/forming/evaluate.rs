@@ -33,7 +33,7 @@ impl LocalMember {
             (ResponseOutcome::State(PeerState::Ready) | ResponseOutcome::Late(_), Some(other))
                 if other != expected =>
             {
-                Err(format!("member {other} answers there instead of {expected}"))
+                Err(format!("member {other} responds there instead of {expected}"))
             }
             (outcome, _) => Ok(outcome),
         }
@@ -42,9 +42,10 @@ impl LocalMember {
     /// Evaluates a response, or returns why it is unusable.
     pub(super) fn evaluate(&self, response: &CallResponse) -> Result<ResponseOutcome, String> {
         if response.status != 200 {
-            return Err(format!("it answered with {}", response.summary()));
+            return Err(format!("unexpected response: {}", response.summary()));
         }
-        let header = response.header("x-etcd-cluster-id").ok_or("its answer has no cluster ID")?;
+        let header =
+            response.header("x-etcd-cluster-id").ok_or("the response has no cluster ID")?;
         let remote = ClusterId(
             u64::from_str_radix(header, 16)
                 .map_err(|_| format!("its cluster ID {header:?} is invalid"))?,
@@ -237,7 +238,7 @@ mod tests {
             };
             assert_eq!(evaluate(Some(b)), Ok(()));
             assert_eq!(evaluate(None), Ok(()), "etcd sends no member ID");
-            assert_eq!(evaluate(Some(c)), Err("member c answers there instead of b".to_owned()));
+            assert_eq!(evaluate(Some(c)), Err("member c responds there instead of b".to_owned()));
         }
     }
 

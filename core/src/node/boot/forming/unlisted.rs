@@ -28,11 +28,11 @@ pub(super) fn unlisted_cause(response: &CallResponse) -> Option<String> {
 }
 
 /// The cause and the remedies, if an unlisted member has contacted this member itself.
-const LOCAL_CONTACT_CAUSE: &str = "it contacted this member for the same cluster, but is not on the list: it was added after \
-     that cluster had formed, and may be the last member with its data. To join that cluster, \
-     start this member with -initial-cluster-state existing. If that cluster has no quorum, start \
-     the other member with -force-new-cluster. To give up its data, stop the other member and \
-     start this one again";
+const LOCAL_CONTACT_CAUSE: &str = "it contacted this member for the same cluster, but is not on \
+    the list: it was added after that cluster had formed, and may be the last member with its \
+    data. To join that cluster, start this member with -initial-cluster-state existing. If that \
+    cluster has no quorum, start the other member with -force-new-cluster. To discard its data, \
+    stop the other member and start this one again";
 
 impl ClusterFormation {
     /// Records that a member with the same cluster ID has contacted this member.

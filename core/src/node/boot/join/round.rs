@@ -94,7 +94,7 @@ impl JoinRound {
                     return true;
                 }
                 self.missing
-                    .insert(peer.into(), format!("no quorum has confirmed its answer: {cause}"));
+                    .insert(peer.into(), format!("no quorum has confirmed the response: {cause}"));
                 false
             }
             ConfirmedBy::Quorum | ConfirmedBy::Responder(_) => {
@@ -112,12 +112,12 @@ impl JoinRound {
 
     /// Counts a response for the responding member, whichever URL it came from.
     fn record_responder(&mut self, peer: &str, responder: Option<MemberId>) -> Result<(), String> {
-        let responder = responder.ok_or("its answer has no member ID")?;
+        let responder = responder.ok_or("the response has no member ID")?;
         let first_peer = self.accepted_by.entry(responder).or_insert_with(|| peer.into());
         if first_peer == peer {
             return Ok(());
         }
-        Err(format!("member {responder} answers there and at the URL of {first_peer}"))
+        Err(format!("member {responder} responds there and at the URL of {first_peer}"))
     }
 
     /// Ends a round whose responses did not suffice.
@@ -214,7 +214,7 @@ mod tests {
         assert!(!round.record_match("b", &local(false), &unconfirmed(2)), "a responded again");
         assert_eq!(round.outcome(), RoundResult::Wait);
         let missing = round.report(Instant::default()).unwrap();
-        let cause = "member 2 answers there and at the URL of a";
+        let cause = "member 2 responds there and at the URL of a";
         assert_eq!(missing, [("b".into(), cause.into())]);
         let nameless = ClusterInfo { responder: None, ..unconfirmed(3) };
         assert!(!round.record_match("b", &local(false), &nameless));

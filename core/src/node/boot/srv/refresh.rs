@@ -126,8 +126,8 @@ impl SrvRefresh {
         let refusal = refusal.hint(format!("{} (this member) has {list}", self.name));
         let refusal = differences.iter().fold(refusal, Refusal::hint);
         refusal.hint(
-            "compare the answers of these members' resolvers, and their -initial-cluster-token; no \
-             cluster was formed",
+            "compare the DNS responses of these members' resolvers, and their \
+             -initial-cluster-token; no cluster was formed",
         )
     }
 }

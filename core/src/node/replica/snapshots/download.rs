@@ -208,7 +208,7 @@ impl Download {
             Ok(response) if response.status == 404 => return Err(DownloadError::OfferWithdrawn),
             Ok(response) if response.status != 200 => Some(response.summary()),
             Ok(response) if response.body.len() as u64 != request.len => {
-                Some("a chunk has a wrong length".into())
+                Some("chunk length mismatch".into())
             }
             Ok(response) => {
                 self.handle_chunk(now, request, response);

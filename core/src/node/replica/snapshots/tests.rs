@@ -126,7 +126,7 @@ fn incomplete_or_damaged_body_is_refused_with_its_cause() {
     damaged[start + 3 * 4096..][..4096].fill(0xff);
     for (body, cause) in [
         (&body[..body.len() - 1], "its database is truncated"),
-        (&body[..start], "no intact meta page"),
+        (&body[..start], "no valid meta page"),
         (&damaged, "its database is damaged: page 3"),
     ] {
         assert_fails(member.receive(body), cause);

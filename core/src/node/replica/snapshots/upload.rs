@@ -123,7 +123,7 @@ impl UploadTarget {
 
     fn require_upgrade(&mut self, id: MemberId, fx: &mut Effects<'_>) {
         self.stage = UploadStage::NeedsUpgrade;
-        self.fail(id, "its release takes no snapshot above 512 MiB: upgrade it".into(), fx);
+        self.fail(id, "its release accepts no snapshot above 512 MiB: upgrade it".into(), fx);
     }
 
     fn fail(&mut self, id: MemberId, cause: String, fx: &mut Effects<'_>) {
@@ -322,7 +322,11 @@ impl Snapshots {
             }
             Err(cause) => {
                 follower.failures += 1;
-                return follower.fail(id, format!("the follower does not report: {cause}"), fx);
+                return follower.fail(
+                    id,
+                    format!("the follower does not report its progress: {cause}"),
+                    fx,
+                );
             }
         };
         follower.last_contact = cx.now;
@@ -505,7 +509,7 @@ fn parse_report(
     match response.status {
         200 => match serde_json::from_slice::<TransferReport>(&response.body) {
             Ok(report) if report.member == id => Ok(Some(report)),
-            Ok(report) => Err(format!("member {} answers at its URL", report.member)),
+            Ok(report) => Err(format!("member {} responds at its URL", report.member)),
             Err(error) => Err(error.to_string()),
         },
         404 => Ok(None),

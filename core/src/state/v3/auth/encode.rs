@@ -195,7 +195,7 @@ impl UsersImage {
             UsersSection::decode(message).map_err(|_| UsersDecodeError("malformed records"))?;
         let image = Self::new(message.into_state()?);
         // Re-encoding detects duplicate, unsorted and unknown records.
-        (image.encode() == section).then_some(image).ok_or(UsersDecodeError("records in disorder"))
+        (image.encode() == section).then_some(image).ok_or(UsersDecodeError("records out of order"))
     }
 }
 

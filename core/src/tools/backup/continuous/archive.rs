@@ -45,14 +45,14 @@ impl RestorePoint {
             (Some(text), None) => match text.parse() {
                 Ok(revision @ 1..) => Ok(Self::Revision(revision)),
                 _ => Err(Refusal::new(format!("invalid value {text:?} for --rev"))
-                    .hint("give a revision of 1 or more; 'quorate history' lists them")),
+                    .hint("specify a revision of 1 or more; 'quorate history' lists them")),
             },
             (None, Some(text)) => {
                 let strict = text.replace(" UTC", "Z").replacen(' ', "T", 1).replace(' ', "");
                 rfc3339::parse(&strict.replace(',', ".")).map(Self::Time).ok_or_else(|| {
                     Refusal::new(format!("invalid value {text:?} for --time")).hint(
-                        "give a time with its zone, such as 2026-01-31T12:00:00Z or \
-                         '2026-01-31 13:00:00+01:00'",
+                        "specify a time with its zone, such as 2026-01-31T12:00:00Z or '2026-01-31 \
+                         13:00:00+01:00'",
                     )
                 })
             }
@@ -284,7 +284,7 @@ impl Archive {
     pub fn notices(&self) -> impl Iterator<Item = String> {
         self.ignored
             .iter()
-            .map(|name| format!("{name} is ignored: it is no part of a continuous backup"))
+            .map(|name| format!("{name} is ignored: it is not part of a continuous backup"))
     }
 
     /// Names the files that are damaged or missing.

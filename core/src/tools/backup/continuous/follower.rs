@@ -80,7 +80,7 @@ impl BackupFollower {
         };
         parsed.filter(|time| time.as_secs() > 0).ok_or_else(|| {
             Refusal::new(format!("invalid value {text:?} for flag -keep-for"))
-                .hint("give a time with its unit, such as 12h or 7d, or 0 to keep everything")
+                .hint("specify a time with its unit, such as 12h or 7d, or 0 to keep everything")
                 .into_syntax_error()
         })
     }
@@ -183,7 +183,7 @@ impl BackupFollower {
             ));
         }
         if round.is_unauthorized {
-            return Err(refusal("no member gave a backup"));
+            return Err(refusal("no member sent a backup"));
         }
         let mut step = FollowerStep::default();
         if !core::mem::replace(&mut self.is_interrupted, true) {

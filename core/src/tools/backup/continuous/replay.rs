@@ -37,7 +37,7 @@ impl ChangeReplay {
         state: StateSnapshot,
         point: RestorePoint,
     ) -> Result<Self, String> {
-        let base = archive.base(name).ok_or("it is no base")?;
+        let base = archive.base(name).ok_or("it is not a base backup")?;
         let (header, state) = (base.header, state.into_state(base.header.last.term));
         let lineage = Lineage::of(header.cluster, &state.cluster);
         if let Some(other) = archive.lineage().and_then(|own| lineage.mismatch(own)) {

@@ -22,7 +22,7 @@ pub(super) fn status(status: &ClusterStatus, now: WallTime) -> String {
     let ClusterStatus { headline, capacity, report, leadership, .. } = status;
     let responding = report.members.iter().filter(|member| member.has_responded()).count();
     let count = report.members.len();
-    let mut summary = vec![format!("{headline}: {responding} of {count} members answer.")];
+    let mut summary = vec![format!("{headline}: {responding} of {count} members reachable.")];
     summary.extend(capacity.iter().filter(|_| report.formed).flat_map(capacity_lines));
     let leaders = leadership_lines(leadership, report);
     let mut paragraphs = vec![
@@ -86,9 +86,13 @@ fn leadership_lines(periods: &[LeadershipPeriod], report: &ClusterReport) -> Vec
         format!("There has been no {} for {}.", missing(current), length(current))
     } else {
         let LeadershipPeriod { leader, term, reason, .. } = current;
-        let colon = if reason.is_empty() { "" } else { ": " };
         let (name, ago) = (member_name(report, leader), length(current));
-        format!("{name} was elected {ago} ago, in term {term}{colon}{reason}.")
+        if reason.is_empty() {
+            // Only followers report this term, and they may have started long after its election.
+            format!("{name} has led for at least {ago}, in term {term}.")
+        } else {
+            format!("{name} was elected {ago} ago, in term {term}: {reason}.")
+        }
     }];
     let shown = match earlier {
         _ if current.leader.is_empty() => 1,
@@ -129,9 +133,10 @@ fn member_row(member: &MemberReport, now: WallTime) -> [String; 8] {
         None if member.role == MemberRole::Silent => "unknown".to_owned(),
         None => placeholder(),
     };
+    let role = if member.role == MemberRole::Silent { "unreachable" } else { member.role.as_str() };
     [
         member.label().to_owned(),
-        member.role.as_str().to_owned(),
+        role.to_owned(),
         if member.release.is_empty() { placeholder() } else { member.release.clone() },
         lag,
         ms(member.disk_ms),

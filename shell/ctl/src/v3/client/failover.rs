@@ -171,5 +171,7 @@ fn describe_connect_error(error: &io::Error) -> String {
     if !cause.contains("frame with invalid size") {
         return cause;
     }
-    "it does not respond with gRPC: this is a TLS port (use https:// and --cacert), or not a client port".to_owned()
+    "the endpoint does not respond with gRPC: this is a TLS port (use https:// and --cacert), or \
+     not a client port"
+        .to_owned()
 }

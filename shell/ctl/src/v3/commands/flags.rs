@@ -102,8 +102,8 @@ pub(super) const DEL: [Flag; 4] = [
 ];
 
 pub(super) const STATUS: [Flag; 2] = [
-    flag(&["watch"], Switch, "show it again every 2 seconds until CTRL+C"),
-    flag(&["json"], Switch, "print all facts as JSON, like -w json"),
+    flag(&["watch"], Switch, "refresh every 2 seconds until CTRL+C"),
+    flag(&["json"], Switch, "print the full report as JSON, like -w json"),
 ];
 
 pub(super) const TXN: [Flag; 1] = [flag(&["interactive", "i"], Switch, "prompt for each section")];

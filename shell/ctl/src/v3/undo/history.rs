@@ -109,7 +109,7 @@ async fn print_events<P: Platform>(
         response = loop {
             match timeout(quiet_time, stream.next()).await {
                 Ok(Ok(Some(response))) => break response,
-                Ok(Ok(None)) => return Err(incomplete("the member has ended the watch")),
+                Ok(Ok(None)) => return Err(incomplete("the member canceled the watch")),
                 Ok(Err(cause)) => return Err(incomplete(&cause.summary())),
                 Err(_) => {
                     stream

@@ -76,18 +76,13 @@ impl RevocationSet {
             for extension in extensions {
                 match extension.extn_id.to_string().as_str() {
                     DELTA_CRL_OID => {
-                        return Ok(Err(
-                            "has only the changes since another list: get the full list from the \
-                             authority",
-                        ));
+                        return Ok(Err("is a delta CRL: get the full list from the CA"));
                     }
                     DISTRIBUTION_POINT_OID => {
                         let point =
                             IssuingDistributionPoint::from_der(extension.extn_value.as_bytes())?;
                         if point.indirect_crl {
-                            return Ok(Err(
-                                "covers several authorities: get the list of each authority",
-                            ));
+                            return Ok(Err("covers several CAs: get a separate CRL from each CA"));
                         }
                     }
                     _ => {}

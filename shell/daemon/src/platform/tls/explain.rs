@@ -26,9 +26,9 @@ fn failure(error: &io::Error) -> Option<HandshakeError> {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     match inner {
         Some(error) => Some(from_tls_error(error)),
-        None if error.kind() == ErrorKind::UnexpectedEof => {
-            Some(HandshakeError::Other("it closed the TLS connection unexpectedly".to_owned()))
-        }
+        None if error.kind() == ErrorKind::UnexpectedEof => Some(HandshakeError::Other(
+            "the remote side closed the TLS connection unexpectedly".to_owned(),
+        )),
         None => None,
     }
 }
@@ -51,7 +51,7 @@ fn from_tls_error(error: &Error) -> HandshakeError {
 fn describe_certificate(error: &CertificateError) -> String {
     match error {
         CertificateError::BadSignature => {
-            "the other end does not have the private key of this certificate".to_owned()
+            "the remote side does not have the private key of this certificate".to_owned()
         }
         _ => "it cannot be used: inspect it with openssl x509 -text".to_owned(),
     }
@@ -60,14 +60,14 @@ fn describe_certificate(error: &CertificateError) -> String {
 fn describe_mismatch(cause: &PeerIncompatible) -> &'static str {
     match cause {
         PeerIncompatible::NoCipherSuitesInCommon => {
-            "the two ends have no cipher suite in common: see -cipher-suites"
+            "client and server have no cipher suite in common: see -cipher-suites"
         }
         PeerIncompatible::NoSignatureSchemesInCommon
         | PeerIncompatible::NoCertificateRequestSignatureSchemesInCommon => {
-            "the other end does not support the key type of the certificate sent to it: create \
+            "the remote side does not support the key type of the certificate sent to it: create \
              another key with openssl req -newkey rsa:2048"
         }
-        _ => "the two ends have no TLS settings in common; this end requires TLS 1.2 or later",
+        _ => "client and server have no TLS settings in common; Quorate requires TLS 1.2 or later",
     }
 }
 
@@ -75,14 +75,14 @@ fn describe_mismatch(cause: &PeerIncompatible) -> &'static str {
 fn describe_alert(alert: AlertDescription) -> String {
     let message = match alert {
         AlertDescription::UnknownCA => {
-            "the certificate sent to it is not signed by an authority that it trusts: see its \
+            "the certificate sent to it is signed by a CA that it does not trust: see its \
              -trusted-ca-file and -peer-trusted-ca-file"
         }
         AlertDescription::CertificateExpired => {
             "the certificate sent to it has expired or is not valid yet, by its clock"
         }
         AlertDescription::CertificateRevoked => {
-            "the certificate sent to it was revoked: make a new one with openssl x509 -req"
+            "the certificate sent to it was revoked: issue a new one with openssl x509 -req"
         }
         AlertDescription::AccessDenied => {
             "it does not allow the certificate sent to it: its log has the reason; see its \
@@ -104,8 +104,8 @@ fn describe_alert(alert: AlertDescription) -> String {
             "the certificate sent to it does not allow this use: check its extended key usage"
         }
         AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure => {
-            "the two ends have no TLS version or cipher suite in common; this end requires TLS 1.2 \
-             or later"
+            "client and server have no TLS version or cipher suite in common; Quorate requires TLS \
+             1.2 or later"
         }
         other => return format!("alert {other:?}"),
     };

@@ -46,16 +46,17 @@ pub(super) fn load_identity(
     let public = signing_key.public_key();
     let Some(leaf) = chain.iter().position(|one| matches_key(one, public.as_ref())) else {
         return Err(format!(
-            "the key in {key} does not belong to the certificate in {certificate} (subject {}). \
-             For a matching pair, openssl pkey -in {key} -pubout and openssl x509 -in \
-             {certificate} -noout -pubkey print the same key",
+            "the key in {key} does not match the certificate in {certificate} (subject {}). For a \
+             matching pair, openssl pkey -in {key} -pubout and openssl x509 -in {certificate} \
+             -noout -pubkey print the same key",
             subjects().join("; ")
         ));
     };
     if leaf > 0 {
         warn!(
+            event = "chain_reordered",
             "the certificates in {certificate} are in the wrong order, and are sent in the right \
-             one: first the certificate for {key}, then that of its authority, and so on"
+             one: first the certificate for {key}, then that of its CA, and so on"
         );
     }
     Ok(Arc::new(CertifiedKey::new(sort_chain(chain, leaf), Arc::clone(&signing_key))))
@@ -148,13 +149,15 @@ pub(super) fn load_trust_store(path: &str) -> Result<TrustStore, String> {
         if now.as_secs() > info.not_after {
             let expiry = info.expiry();
             warn!(
-                "the authority {subject} in {path} expired at {expiry}: certificates that it signed \
-                 are refused"
+                event = "ca_expired",
+                "the CA {subject} in {path} expired at {expiry}: certificates that it signed are \
+                 refused"
             );
         }
         if let Some(defect) = info.key_defect {
             let reason = defect.describe();
             warn!(
+                event = "ca_key_unsupported",
                 "certificates that {subject} in {path} has signed are refused: its key is {reason}"
             );
         }
@@ -178,14 +181,16 @@ pub(super) fn load_crls(path: &str, roots: &TrustStore) -> Result<RevocationSet,
         if crl.is_stale(UnixTime::now()) {
             let until = format_unix(crl.next_update.unwrap_or_default());
             warn!(
+                event = "crl_expired",
                 "the revocation list of {issuer} in {path} should have been replaced by {until}: \
                  the old list stays in use"
             );
         }
         if !roots.infos().any(|info| info.subject == *issuer) {
             warn!(
-                "the revocation list in {path} is from {issuer}, which is not a trusted authority: \
-                 the list only has an effect if that is an intermediate authority"
+                event = "crl_issuer_unknown",
+                "the revocation list in {path} is from {issuer}, which is not a trusted CA: the \
+                 list only has an effect if that is an intermediate CA"
             );
         }
     }

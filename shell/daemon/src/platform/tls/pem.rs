@@ -76,8 +76,8 @@ impl<'a> PemFile<'a> {
             None if self.has_label("CERTIFICATE REQUEST") => {
                 let sign = format!("x509 -req -in {path} -CA CA.pem -CAkey CA.key -CAcreateserial");
                 return format!(
-                    "holds a certificate request, which an authority must sign first: openssl \
-                     {sign} -out NEW"
+                    "holds a certificate request, which a CA must sign first: openssl {sign} -out \
+                     NEW"
                 );
             }
             None if self.has_label("PKCS7") || self.has_label("CMS") => {

@@ -159,7 +159,7 @@ fn cause(
     let culprit = |is_invalid: &dyn Fn(&CertInfo) -> bool| match &leaf {
         Some(leaf) if is_invalid(leaf) => "it".to_owned(),
         _ => match intermediates.iter().chain(roots.infos()).find(|info| is_invalid(info)) {
-            Some(CertInfo { subject, .. }) => format!("the authority {subject} in its chain"),
+            Some(CertInfo { subject, .. }) => format!("the CA {subject} in its chain"),
             None => "it".to_owned(),
         },
     };
@@ -167,8 +167,8 @@ fn cause(
         webpki::Error::CertExpired { time, not_after } => {
             let culprit = culprit(&|info| info.not_after == not_after.as_secs());
             format!(
-                "{culprit} expired at {}, and the time here is {}: renew it with openssl x509 -req \
-                 -days, or openssl req -x509 -days",
+                "{culprit} expired at {}, and the current time is {}: renew it with openssl x509 \
+                 -req -days, or openssl req -x509 -days",
                 format_time(*not_after),
                 format_time(*time)
             )
@@ -176,22 +176,21 @@ fn cause(
         webpki::Error::CertNotValidYet { time, not_before } => {
             let culprit = culprit(&|info| info.not_before == not_before.as_secs());
             format!(
-                "{culprit} is not valid before {}, and the time here is {}: one of the clocks may be \
-                 wrong",
+                "{culprit} is not valid before {}, and the current time is {}: one of the clocks \
+                 may be wrong",
                 format_time(*not_before),
                 format_time(*time)
             )
         }
         webpki::Error::CertRevoked => {
-            "it was revoked: see -client-crl-file and -peer-crl-file; make a new one with openssl \
+            "it was revoked: see -client-crl-file and -peer-crl-file; issue a new one with openssl \
              x509 -req"
                 .to_owned()
         }
         webpki::Error::UnknownIssuer => unknown_issuer(leaf.as_ref(), issuer, &intermediates),
         webpki::Error::InvalidSignatureForPublicKey => format!(
-            "it is not signed by an authority that is trusted here: {issuer} is known with another \
-             key, perhaps because the authority was created again. Sign the certificate again with \
-             openssl x509 -req -CA"
+            "it is signed by an unknown CA: {issuer} is known with another key, perhaps because \
+             the CA was created again. Sign the certificate again with openssl x509 -req -CA"
         ),
         #[expect(deprecated, reason = "webpki still returns it")]
         webpki::Error::RequiredEkuNotFound | webpki::Error::RequiredEkuNotFoundContext(_) => {
@@ -211,24 +210,23 @@ fn cause(
             )
         }
         webpki::Error::CaUsedAsEndEntity => {
-            "it is the certificate of an authority, and an intermediate \
-                                    authority has signed it: create it with \
-                                    basicConstraints=CA:FALSE in the -extfile of openssl x509 -req"
+            "it is the certificate of a CA, and an intermediate CA has signed it: create it with \
+             basicConstraints=CA:FALSE in the -extfile of openssl x509 -req"
                 .to_owned()
         }
         webpki::Error::UnsupportedCertVersion => {
-            "it has version 1, and an intermediate authority has signed it: create it with an \
-             -extfile for openssl x509 -req, in which subjectAltName=DNS:NAME is enough"
+            "it has version 1, and an intermediate CA has signed it: create it with an -extfile \
+             for openssl x509 -req, in which subjectAltName=DNS:NAME is enough"
                 .to_owned()
         }
         webpki::Error::PathLenConstraintViolated => {
-            "an authority in its chain may not sign other authorities: create that authority \
-             without pathlen in its basicConstraints"
+            "a CA in its chain may not sign other CAs: create that CA without pathlen in its \
+             basicConstraints"
                 .to_owned()
         }
         webpki::Error::NameConstraintViolation => {
-            "an authority in its chain may not sign these names: see its nameConstraints with \
-             openssl x509 -text"
+            "a CA in its chain may not sign these names: see its nameConstraints with openssl x509 \
+             -text"
                 .to_owned()
         }
         webpki::Error::UnsupportedCriticalExtension => {
@@ -257,13 +255,13 @@ const fn is_unsupported_signature(error: &webpki::Error) -> bool {
 }
 
 fn unknown_issuer(leaf: Option<&CertInfo>, issuer: &str, intermediates: &[CertInfo]) -> String {
-    let cause = "it is not signed by an authority that is trusted here";
+    let cause = "it is signed by an unknown CA";
     let flags = match EndpointTls::current() {
         Some(_) => "--cacert",
         None => "-trusted-ca-file, -peer-trusted-ca-file or -discovery-ca-file",
     };
     if leaf.is_some_and(|leaf| leaf.subject == leaf.issuer) {
-        return format!("{cause}, but by itself: to trust it, add it to the file of {flags}");
+        return format!("{cause} (self-signed): to trust it, add it to the file of {flags}");
     }
     // Follow the chain to the first issuer whose certificate was not presented.
     let mut missing = issuer;
@@ -273,6 +271,6 @@ fn unknown_issuer(leaf: Option<&CertInfo>, issuer: &str, intermediates: &[CertIn
     }
     format!(
         "{cause}: add the certificate of {missing} to the file of {flags}, or, if that is an \
-         intermediate authority, append it to the file of the refused certificate"
+         intermediate CA, append it to the file of the refused certificate"
     )
 }

@@ -59,7 +59,11 @@ pub(super) fn spawn_watcher(tls: &Arc<TlsManager>, stamps: FileStamps) {
         return;
     }
     let hangup = signal(SignalKind::hangup()).inspect_err(|error| {
-        error!(%error, "cannot handle SIGHUP: TLS files are read again only when they change");
+        error!(
+            event = "signal_handler_failed",
+            %error,
+            "cannot handle SIGHUP: TLS files are read again only when they change"
+        );
     });
     tokio::spawn(watch(Arc::downgrade(tls), stamps, hangup.ok()));
 }
@@ -81,9 +85,14 @@ async fn watch(tls: Weak<TlsManager>, mut loaded: FileStamps, mut hangup: Option
         }
         let error = tls.load().err();
         match &error {
-            None => info!("reloaded the TLS files: new connections use them"),
+            None => {
+                info!(event = "tls_reloaded", "reloaded the TLS files: new connections use them");
+            }
             Some(_) if error == last_error && !is_requested => {}
-            Some(cause) => error!("cannot reload TLS files, the old ones stay in use: {cause}"),
+            Some(cause) => error!(
+                event = "tls_reload_failed",
+                "cannot reload TLS files, the old ones stay in use: {cause}"
+            ),
         }
         last_error = error;
         loaded = current;

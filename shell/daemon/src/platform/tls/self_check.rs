@@ -23,19 +23,23 @@ pub(super) fn warn_about_certificate(
 ) {
     let Some((leaf, intermediates)) = chain.split_first() else { return };
     for defect in find_defects(purposes, CertChain { leaf, intermediates }, verifier) {
-        warn!("the certificate in {file} will be refused: {defect}");
+        warn!(event = "certificate_invalid", "the certificate in {file} will be refused: {defect}");
     }
 }
 
 /// Warns about flags that have less effect than they appear to.
 pub(super) fn warn_about_flags(security: &Security, exposure: &Exposure) {
     for suite in security.suites.refused() {
-        warn!("-cipher-suites: {suite} stays off, because it is no longer secure");
+        warn!(
+            event = "cipher_suite_disabled",
+            "-cipher-suites: {suite} stays off, because it is no longer secure"
+        );
     }
     for prefix in exposure.optional_certificates() {
         warn!(
-            "-{prefix}trusted-ca-file alone lets in everyone, with or without a certificate. \
-                 To require a certificate, as etcd 3 does, set -{prefix}client-cert-auth"
+            event = "client_cert_auth_off",
+            "-{prefix}trusted-ca-file alone accepts every client, with or without a certificate. \
+             To require a certificate, as etcd 3 does, set -{prefix}client-cert-auth"
         );
     }
 }

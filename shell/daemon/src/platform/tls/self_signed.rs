@@ -100,8 +100,13 @@ impl SelfSigned {
             let Some((certificate, key)) = identity.unsaved.take() else { continue };
             let dir = self.dir(*role);
             match write(&dir, &certificate, &key) {
-                Ok(()) => info!("created a self-signed certificate in {}", dir.display()),
+                Ok(()) => info!(
+                    event = "certificate_created",
+                    "created a self-signed certificate in {}",
+                    dir.display()
+                ),
                 Err(error) => warn!(
+                    event = "certificate_save_failed",
                     "cannot save the self-signed certificate in {}, so the next start creates \
                      another: {error}",
                     dir.display()
@@ -147,7 +152,12 @@ fn load(dir: &Path, provider: &CryptoProvider) -> Result<Option<Arc<CertifiedKey
             .map_err(|cause| format!("{cause}. For a new certificate, delete {}", dir.display()))?;
     let info = loaded.cert.first().and_then(CertInfo::parse);
     if let Some(expired) = info.filter(|info| info.not_after < UnixTime::now().as_secs()) {
-        warn!("{} expired at {}, and is replaced", certificate.display(), expired.expiry());
+        warn!(
+            event = "certificate_replaced",
+            "{} expired at {}, and is replaced",
+            certificate.display(),
+            expired.expiry()
+        );
         return Ok(None);
     }
     Ok(Some(loaded))

@@ -179,13 +179,16 @@ async fn invalid_server_certificate_is_reported_at_both_ends() {
 
     let (presenter_error, verifier_error) =
         handshake_errors(&server(&other.issue(&["a"])), &client, "a").await;
-    assert_contains(&verifier_error, "it is not signed by an authority that is trusted here");
+    assert_contains(&verifier_error, "it is signed by an unknown CA");
     assert_contains(&verifier_error, "(subject CN=infra, issuer CN=other)");
-    assert_contains(&presenter_error, "not signed by an authority that it trusts");
+    assert_contains(&presenter_error, "signed by a CA that it does not trust");
 
     let expired = one.issue_with(&["a"], ValidityPeriod::Expired);
     let (presenter_error, verifier_error) = handshake_errors(&server(&expired), &client, "a").await;
-    assert_contains(&verifier_error, "it expired at 2001-01-01T00:00:00Z, and the time here is 20");
+    assert_contains(
+        &verifier_error,
+        "it expired at 2001-01-01T00:00:00Z, and the current time is 20",
+    );
     assert_contains(&presenter_error, "has expired or is not valid yet");
 
     let early = one.issue_with(&["a"], ValidityPeriod::NotYetValid);
@@ -207,13 +210,13 @@ async fn invalid_client_certificate_is_reported_at_both_ends() {
     let client = || TlsPeer::new().with_ca(&one);
 
     let (verifier_error, presenter_error) = handshake_errors(&server, &client(), "a").await;
-    assert_contains(&verifier_error, "it sent no certificate");
+    assert_contains(&verifier_error, "the client sent no certificate");
     assert_contains(&presenter_error, "it requires a certificate, and none was sent");
 
     let (verifier_error, presenter_error) =
         handshake_errors(&server, &client().with_cert(&other.issue(&["a"])), "a").await;
-    assert_contains(&verifier_error, "it is not signed by an authority that is trusted here");
-    assert_contains(&presenter_error, "not signed by an authority that it trusts");
+    assert_contains(&verifier_error, "it is signed by an unknown CA");
+    assert_contains(&presenter_error, "signed by a CA that it does not trust");
 
     let expired = client().with_cert(&one.issue_with(&["a"], ValidityPeriod::Expired));
     let (verifier_error, presenter_error) = handshake_errors(&server, &expired, "a").await;
@@ -266,10 +269,7 @@ async fn unusable_file_is_named_in_the_error() {
     assert_contains(&error_with("own.pem", ""), "own.pem holds no certificate in PEM");
     assert_contains(&error_with("own.key", "x"), "own.key holds no private key in PEM");
     assert_contains(&error_with("ca.pem", &one.key), "ca.pem holds no certificate in PEM");
-    assert_contains(
-        &error_with("own.key", &two.key),
-        "own.key does not belong to the certificate in ",
-    );
+    assert_contains(&error_with("own.key", &two.key), "own.key does not match the certificate in ");
 
     assert_contains(&error_with("own.pem", &one.key), "are the certificate and key files swapped?");
     let truncated = one.certificate.replace("-----END", "----END");
@@ -425,10 +425,7 @@ async fn certificate_from_expired_ca_or_non_ca_is_rejected() {
     let client = TlsPeer::new().with_ca(&old);
     let (_, verifier_error) =
         handshake_errors(&TlsPeer::new().with_cert(&old.issue(&["a"])), &client, "a").await;
-    assert_contains(
-        &verifier_error,
-        "the authority CN=old in its chain expired at 2001-01-01T00:00:00Z",
-    );
+    assert_contains(&verifier_error, "the CA CN=old in its chain expired at 2001-01-01T00:00:00Z");
 
     // A directly trusted leaf certificate, such as another member's, must not act as a CA.
     let (holder, itself) = certificates::self_signed_leaf(&["a"]);

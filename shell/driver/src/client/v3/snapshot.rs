@@ -47,10 +47,15 @@ impl<P: Platform> ClientPort<P> {
         let Some(TaskResult::LaidOut(file)) =
             self.compute_with_permit(Task::LayOut(database)).await
         else {
-            return Err(Status::new(GrpcCode::Internal, "the snapshot could not be laid out"));
+            return Err(Status::new(GrpcCode::Internal, "cannot encode the snapshot"));
         };
         let to = metadata.address.map(|address| address.to_string()).unwrap_or_default();
-        info!(to, "sending a snapshot for etcd: revision {revision}, {} bytes", file.size());
+        info!(
+            event = "backup_started",
+            to,
+            "sending a snapshot for etcd: revision {revision}, {} bytes",
+            file.size()
+        );
         let responses = ReadAhead::new(self.platform.clone(), snapshot::SnapshotStream::new(file));
         let metrics = Arc::clone(&self.shared.metrics);
         Ok(SnapshotStream { responses, history, closer, metrics, _permit: permit })

@@ -55,7 +55,7 @@ impl<P: Platform> Throttle<P> {
 
 /// The error for a response that cannot wait any longer. Clients resume watches after this code.
 pub(super) fn out_of_memory() -> Status {
-    let text =
-        "etcdserver: the memory for clients is in use; retry, or raise -max-client-memory-bytes";
+    let text = "etcdserver: the client memory budget is exhausted; retry, or raise \
+        -max-client-memory-bytes";
     Status::new(GrpcCode::Unavailable, text)
 }

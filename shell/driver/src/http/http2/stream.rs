@@ -62,7 +62,12 @@ pub(super) fn admit<P: Platform, S: Service>(
     let future = Box::pin(async move {
         let (server, caller, state) = &*client;
         if let Err(cause) = serve(server, caller, state, call, is_grpc, respond).await {
-            debug!(port = server.admission.limits.name, %cause, "stream ended");
+            debug!(
+                event = "stream_ended",
+                port = server.admission.limits.name,
+                %cause,
+                "stream ended"
+            );
         }
     });
     Some((future, body))

@@ -160,7 +160,7 @@ impl Round {
         if compacted != self.compacted && !matches!(self.request, Some(Request::Sent { .. })) {
             self.request = None;
             let skipped = self.references.members.drain(..);
-            self.failures.extend(skipped.map(|(id, _)| (id, "a compaction came first".into())));
+            self.failures.extend(skipped.map(|(id, _)| (id, "the revision was compacted".into())));
         }
         // The first request does not wait for the local hash, so that a compaction rarely intervenes.
         let may_suffice = |hash: &u32| self.local.is_err() || self.local == Ok(*hash);

@@ -48,7 +48,7 @@ pub(super) fn decode(
     let count = input.varint()?;
     // Each change takes at least four bytes.
     let count = usize::try_from(count).ok().filter(|count| *count <= input.rest.len() / 4);
-    let count = input.expect(count, "more changes than bytes")?;
+    let count = input.expect(count, "a change count above the data size")?;
     let mut content = DecodedKeys {
         revision,
         compacted,
@@ -80,7 +80,7 @@ pub(super) fn decode(
         return Err(input.damaged("a key with an unknown lease"));
     }
     if !input.rest.is_empty() {
-        return Err(input.damaged("more than a keyspace"));
+        return Err(input.damaged("trailing data"));
     }
     let history = ChangeHistory::from_changes(changes);
     let keys = Tree::from_sorted(keys);
@@ -120,7 +120,7 @@ impl DecodedKeys {
         let Some(len) = input.varint()?.checked_sub(1) else { return Ok(false) };
         let before = self.keys.last().map_or(&b""[..], KeyRecord::key);
         let common = usize::try_from(common).ok().and_then(|common| before.get(..common));
-        let common = input.expect(common, "more in common than there is")?;
+        let common = input.expect(common, "an invalid shared prefix length")?;
         let rest = input.bytes(len)?;
         if !self.keys.is_empty() && rest <= &before[common.len()..] {
             return Err(input.damaged("keys out of order"));
@@ -150,7 +150,7 @@ impl DecodedKeys {
             };
             let slot = number.checked_sub(1).and_then(|at| self.changes.get_mut(at));
             let slot = slot.filter(|slot| slot.is_none());
-            let slot = input.expect(slot, "a change in a wrong place")?;
+            let slot = input.expect(slot, "a misplaced change")?;
             let before = latest.as_ref().filter(|before| before.is_live());
             let key_delta = i8::from(value.is_some()) - i8::from(before.is_some());
             let mut meta = RecordMeta {
@@ -245,7 +245,7 @@ impl<'a> SectionReader<'a> {
 
     fn bytes(&mut self, len: u64) -> Result<&'a [u8], KeyspaceDecodeError> {
         let parts = usize::try_from(len).ok().and_then(|len| self.rest.split_at_checked(len));
-        let (bytes, rest) = self.expect(parts, "an early end")?;
+        let (bytes, rest) = self.expect(parts, "unexpected end of data")?;
         self.rest = rest;
         Ok(bytes)
     }
@@ -258,7 +258,10 @@ impl<'a> SectionReader<'a> {
         let is_complete = len <= self.rest.len();
         self.rest = self.rest.get(len..).unwrap_or_default();
         let number = number.filter(|number| encoded_len_varint(*number) == len);
-        self.expect(number, if is_complete { "a malformed number" } else { "an early end" })
+        self.expect(
+            number,
+            if is_complete { "a malformed number" } else { "unexpected end of data" },
+        )
     }
 
     fn zigzag(&mut self) -> Result<i64, KeyspaceDecodeError> {

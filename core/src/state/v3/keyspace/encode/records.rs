@@ -20,7 +20,7 @@ use crate::state::v3::keyspace::{KeyspaceImage, Lease};
 /// The highest revision, compacted revision or version that a snapshot can encode.
 const MAX_IMPORT_REVISION: i64 = MAX_REVISION.cast_signed() - 1;
 
-const IMPOSSIBLE_REVISION: &str = "has an impossible number";
+const IMPOSSIBLE_REVISION: &str = "has a number out of range";
 
 /// An error from importing etcd's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -34,7 +34,7 @@ pub enum RecordError {
         what: &'static str,
     },
     /// The records are inconsistent as a whole.
-    #[error("the records do not fit together: {0}")]
+    #[error("the records are inconsistent: {0}")]
     Whole(KeyspaceDecodeError),
 }
 
@@ -97,7 +97,10 @@ impl RecordImporter {
     ) -> Result<(), RecordError> {
         // Only a bump is stored like that.
         if !is_tombstone && kv.key.is_empty() && kv.create_revision == 0 {
-            return Err(RecordError::Record { revision: id.0, what: "contradicts its place" });
+            return Err(RecordError::Record {
+                revision: id.0,
+                what: "does not match its position",
+            });
         }
         self.add_row(id, is_tombstone, kv)
     }
@@ -126,7 +129,7 @@ impl RecordImporter {
             || !(0..=revision).contains(&create_revision)
             || !is_tombstone && !(1..=MAX_IMPORT_REVISION).contains(&version)
         {
-            return invalid("contradicts its place");
+            return invalid("does not match its position");
         }
         let meta =
             RecordMeta { create_revision, mod_revision, version, sub, ..RecordMeta::default() };
@@ -148,7 +151,7 @@ impl RecordImporter {
         let before =
             before.map_or((revision, 0), |before| (before.create_revision, before.version));
         if !is_tombstone && (create_revision, version - 1) != before {
-            return invalid("does not follow the one before it of the same key");
+            return invalid("does not follow the previous record of the same key");
         }
         self.builder.add_change(draft);
         Ok(())

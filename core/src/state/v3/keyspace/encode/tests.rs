@@ -43,7 +43,7 @@ fn truncated_or_extended_input_is_refused() {
     let longer = [&encoded[..], &[0]].concat();
     assert_eq!(
         KeyspaceImage::decode(&longer).unwrap_err().to_string(),
-        "not a keyspace: more than a keyspace at byte 109"
+        "not a keyspace: trailing data at byte 109"
     );
 }
 

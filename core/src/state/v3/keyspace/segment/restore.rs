@@ -21,7 +21,7 @@ use crate::state::v3::keyspace::{
     DroppedRecord, KeyChange, Keyspace, KeyspaceImage, KeyspaceState, Lease,
 };
 
-const DAMAGED_SEGMENT: &str = "its checksum is wrong";
+const DAMAGED_SEGMENT: &str = "checksum mismatch";
 
 /// The state of a keyspace apart from its records, as stored in a checkpoint's manifest.
 #[derive(Clone, PartialEq, prost::Message)]

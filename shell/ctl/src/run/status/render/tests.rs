@@ -43,7 +43,7 @@ fn report_begins_with_the_capacity() {
     let mut status = healthy();
     status.report.members.push(member("c", MemberRole::Silent));
     status.leadership = vec![period("B", 60), period("", 98), period("C", 32)];
-    status.leadership[0].reason = "the leader did not answer".into();
+    status.leadership[0].reason = "the leader did not respond".into();
     let growth = json!({"bytes": 12 << 20, "seconds": 600});
     let capacity = json!({"bytes": 1 << 30, "quota": 2_u64 << 30, "liveBytes": 400 << 20,
         "growth": growth, "secondsUntilFull": 51_200});
@@ -61,18 +61,18 @@ fn report_begins_with_the_capacity() {
     });
     status.usage = from_value(usage).unwrap();
     let expected = "\
-The cluster is healthy: 2 of 3 members answer.
+The cluster is healthy: 2 of 3 members reachable.
 The store holds 1.0 GiB, 50 % of its quota of 2.0 GiB: 400 MiB of live data, 624 MiB of history.
 It grew by 12 MiB in the last 10 minutes, and will be full in 14 hours at this rate.
 
 LARGEST PREFIXES  SIZE     HISTORY
 /events/          800 MiB  600 MiB
 
-MEMBER  ROLE      RELEASE  BEHIND   DISK    NETWORK  FREE SPACE  CERTIFICATE
-a x     follower  0.1.0    0        1.2 ms  0.5 ms   -           -
-b       leader    0.1.0    0        1.2 ms  -        -           -
-c       silent    -        unknown  -       -        -           -
-b was elected 60 seconds ago, in term 3: the leader did not answer.
+MEMBER  ROLE         RELEASE  BEHIND   DISK    NETWORK  FREE SPACE  CERTIFICATE
+a x     follower     0.1.0    0        1.2 ms  0.5 ms   -           -
+b       leader       0.1.0    0        1.2 ms  -        -           -
+c       unreachable  -        unknown  -       -        -           -
+b was elected 60 seconds ago, in term 3: the leader did not respond.
 Before that, there was no quorum for 98 seconds.
 Before that, c led for 32 seconds.
 
@@ -80,7 +80,7 @@ BUSIEST  NAME             REQUESTS/S  TRAFFIC/S  LATENCY
 client   10.0.0.9 as ann  120         2.0 KiB    1.5 ms
 prefix   /events/         120         2.0 KiB    1.5 ms
 method   Put              120         2.0 KiB    1.5 ms
-Means over the last 5 minutes.
+Averages over the last 5 minutes.
 
 SLOW REQUESTS  LATENCY  MOSTLY       RESULT  CLIENT    MEMBER  AGE
 Put \"/a\"       410 ms   disk 400 ms  OK      10.0.0.9  b       30 seconds
@@ -106,4 +106,12 @@ fn text_from_a_member_stays_on_its_line_and_controls_nothing() {
     assert!(!text.contains(['\x1b', '\r', '\u{202e}']) && !text.contains("\nforged"), "{text}");
     let mut rows = text.lines().filter(|line| !line.starts_with("Before that"));
     assert!(rows.all(|line| line.chars().count() < 350), "{text}");
+}
+
+#[test]
+fn restart_of_a_follower_is_not_reported_as_an_election() {
+    let mut status = healthy();
+    status.leadership = vec![period("B", 2)];
+    let text = render(&status);
+    assert!(text.contains("b has led for at least 2 seconds, in term 3."), "{text}");
 }

@@ -41,7 +41,9 @@ pub(super) fn requests(status: &ClusterStatus, now: WallTime) -> Vec<String> {
         paragraphs.push(table(titles, usage.slow_requests.iter().take(ROWS).map(row)));
     }
     if !status.usage_withheld.is_empty() {
-        paragraphs.push("Only root may see prefixes and clients: add --username root.\n".into());
+        paragraphs.push(
+            "Only root may see prefixes and clients: run quorate status --user root.\n".into(),
+        );
     }
     paragraphs
 }
@@ -69,7 +71,7 @@ fn busiest(activity: &Activity) -> String {
             ]
         })
     });
-    let period = format!("Means over the last {}.", format_seconds(*seconds));
+    let period = format!("Averages over the last {}.", format_seconds(*seconds));
     table(["BUSIEST", "NAME", "REQUESTS/S", "TRAFFIC/S", "LATENCY"], rows) + &lines(&[period])
 }
 
