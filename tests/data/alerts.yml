@@ -36,7 +36,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Only 1 members of quorate respond. The cluster accepts no writes."
-              description: "Start the members that are down. If their data is lost for good, see docs/operate/membership.md: Recover from a lost quorum."
+              description: "Start the members that are down. If their data is permanently lost, see docs/operate/membership.md: Recover from a lost quorum."
       - {alertname: QuorateNoLeader, eval_time: 30m}
       - alertname: QuorateNoLeader
         eval_time: 40m
@@ -51,7 +51,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: quorate, instance: infra1}
             exp_annotations:
-              summary: "Member infra1 of quorate lacks 60k entries of the log."
+              summary: "Member infra1 of quorate is 60k log entries behind."
               description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate status."
       - {alertname: QuorateSnapshotsFail, eval_time: 15m}
       - {alertname: QuorateSnapshotsFail, eval_time: 100m}
@@ -77,7 +77,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: quorate, instance: b, pod: b}
             exp_annotations:
-              summary: "Member b of quorate lacks 20k entries of the log."
+              summary: "Member b of quorate is 20k log entries behind."
               description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate status."
   # The store of a fills up. b has no quota.
   - interval: 1m
@@ -103,7 +103,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
-              summary: "quorate has raised the alarm NOSPACE. It refuses writes."
+              summary: "quorate has raised the NOSPACE alarm. It refuses writes."
               description: "Delete keys and compact the history, or raise -quota-backend-bytes or the memory. The log names the limit and the largest prefixes."
   # The remaining cases have pod labels too. Each compares all firing alerts, so the others stay quiet.
   # The store of a fills up, and is compacted.
@@ -264,7 +264,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate, instance: a, problem: disk_stalled}
             exp_annotations:
               summary: "Member a of quorate has a stalled disk."
-              description: "A write of its log takes longer than the election timeout. Check the device and the kernel log."
+              description: "Its fsync latency exceeds the election timeout. Check the device and the kernel log."
   - interval: 1m
     input_series:
       - {series: 'quorate_health_problem{job="quorate", instance="a", problem="directory_lost"}', values: 0x20 1x20}

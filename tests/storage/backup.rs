@@ -58,7 +58,7 @@ fn backup_reports_its_keys_revision_and_size() {
     let output = backup_ok(&cluster, 0, &file);
     let size = format_bytes(fs::metadata(file).expect("the backup exists").len());
     let revision = revision.as_str().expect("a revision");
-    assert!(output.contains(&format!(", 1 v3 key at revision {revision}, {size}\n")), "{output}");
+    assert!(output.contains(&format!("(1 v3 key at revision {revision}, {size})\n")), "{output}");
 }
 
 /// Writes consecutive numbers to the members in turn while `during` runs. Returns the index of each

@@ -227,8 +227,8 @@ impl<'a> BackupFile<'a> {
             _ => unwritable(&failure.error),
         })?;
         sync_dir(parent_dir(path)).map_err(|error| unwritable(&error))?;
-        let keys = keys.map(|keys| format!(", {keys}")).unwrap_or_default();
-        let summary = format!("{header}{keys}, {}", format_bytes(size));
+        let keys = keys.map(|keys| format!("{keys}, ")).unwrap_or_default();
+        let summary = format!("{header} ({keys}{})", format_bytes(size));
         Ok(vec![summary, format!("it was saved to {}", path.display())])
     }
 }

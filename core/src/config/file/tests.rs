@@ -191,7 +191,7 @@ fn malformed_file_is_refused_with_its_line() {
         ("name: a\nsnapshot-count: 010\n", 2, "octal"),
         ("name:\n  first: a\n", 1, "not a mapping"),
         ("client-transport-security: on\n", 1, "must be a mapping"),
-        ("name: &n a\ndata-dir: *n\n", 2, "references"),
+        ("name: &n a\ndata-dir: *n\n", 2, "aliases"),
         ("cors: [[a]]", 1, "scalar values"),
         ("a: {b: {c: d}}", 1, "nesting is too deep"),
         ("[a]: b", 1, ""),

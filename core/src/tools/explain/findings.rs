@@ -277,7 +277,7 @@ impl Findings {
         } else if formed {
             (StartDecision::Form, format!("{EMPTY_DIR}, and all initial members are ready"))
         } else {
-            let reason = "its data directory holds it. The flags for a first start do not count";
+            let reason = "its data directory holds a member, so the bootstrap flags are ignored";
             (StartDecision::Restart, reason.into())
         };
         if decision != StartDecision::Wait {
