@@ -21,10 +21,6 @@ const FLAG: &str = "-migrate-from-etcd";
 fn start(size: usize, flags: &[&str]) -> MixedCluster {
     let cluster = Cluster::new(size + 1).with_initial(&Vec::from_iter(0..size)).with_flags(flags);
     let mut mixed = MixedCluster::start_on(cluster, &etcd::server_3(5));
-    mixed.wait_for("the cluster has its version", |mixed| {
-        let body = mixed.cluster.get(0, "/version").body;
-        if body.contains("not_decided") || body.contains("3.0.0") { Err(body) } else { Ok(()) }
-    });
     mixed.call(0, "kv/put", &json!({"key": base64("kept")}));
     mixed.await_all();
     mixed

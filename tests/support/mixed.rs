@@ -77,7 +77,22 @@ impl MixedCluster {
             mixed.restart(slot);
         }
         mixed.await_all();
+        mixed.await_stored_version();
         mixed
+    }
+
+    /// A takeover needs the cluster version in the database. etcd serves before it has decided
+    /// that version, and commits its database only periodically, or to defragment it.
+    fn await_stored_version(&mut self) {
+        for slot in self.running() {
+            self.wait_for("the cluster has its version", |mixed| {
+                let response = mixed.cluster.client.get(&mixed.cluster.url(slot, "/version"));
+                let body = response.map_err(|error| format!("{error:?}"))?.body;
+                let is_provisional = body.contains("not_decided") || body.contains("3.0.0");
+                if is_provisional { Err(body) } else { Ok(()) }
+            });
+            self.call(slot, "maintenance/defragment", &json!({}));
+        }
     }
 
     /// The slots of the members, whether they run or not.
