@@ -184,3 +184,17 @@ fn jwts_work_at_all_members() {
     assert_has(&txn(&mixed, slots[1], &token, &[put("a")]), "succeeded");
     mixed.assert_equal();
 }
+
+#[test]
+#[ignore = "needs etcd 3.7"]
+fn inverted_range_is_judged_by_the_permission_tree_of_3_7() {
+    let (mut mixed, [etcd, _]) = start_with_release(7, &[]);
+    for end in ["z", ""] {
+        mixed.call(etcd, "auth/role/grant", &permission("WRITE", "f", end));
+    }
+    let token = log_in(&mut mixed, etcd);
+    let inverted = json!({"request_delete_range": {"key": base64("g"), "range_end": base64("a")}});
+    assert_has(&txn(&mixed, etcd, &token, &[put("aa"), inverted]), "permission denied");
+    mixed.call(etcd, "kv/put", &json!({"key": base64("later")}));
+    mixed.assert_equal();
+}

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::inverted_range::TreeOrder;
 use super::role::covers_keys;
 use super::session::Sessions;
 use super::{AuthError, UserEntry, Users, UsersImage};
@@ -18,16 +19,17 @@ impl UsersImage {
         &self,
         caller: &RequestHeader,
         proposal: &Proposal,
-        strips_ranges: bool,
+        is_before_3_7: bool,
         keys_of: impl Fn(i64) -> K,
     ) -> Result<(), AuthError>
     where
         K: IntoIterator<Item: AsRef<[u8]>>,
     {
+        let order = if is_before_3_7 { TreeOrder::Key } else { TreeOrder::KeyThenEnd };
         if !self.enabled() {
             return Ok(());
         }
-        let permissions = self.permissions_in_etcd(&caller.username);
+        let permissions = self.permissions_in_etcd(&caller.username, order);
         // Any change of a user or role invalidates the requests for keys that are on their way.
         let for_keys = || match &permissions {
             Ok(_) if caller.auth_revision < self.revision() => Err(AuthError::OldAuthRevision),
@@ -35,7 +37,7 @@ impl UsersImage {
         };
         let as_root = || permissions.as_ref().map_err(|error| *error)?.may_administer();
         match proposal {
-            Proposal::Txn(txn) if strips_ranges => {
+            Proposal::Txn(txn) if is_before_3_7 => {
                 for_keys()?.may_txn_without_direct_ranges(txn, keys_of)
             }
             Proposal::Put(_) | Proposal::DeleteRange(_) | Proposal::Txn(_) => {

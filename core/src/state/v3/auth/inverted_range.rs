@@ -5,13 +5,33 @@
 //! in a red-black tree, and skips a subtree whose root lies between the end and the key. So the
 //! result depends on the shape of the tree, which the order of the insertions determines.
 //!
-//! Source: `pkg/adt/interval_tree.go` and `server/auth/range_perm_cache.go` of etcd 3.5 and 3.6.
+//! Source: `pkg/adt/interval_tree.go` and `server/auth/range_perm_cache.go` of etcd 3.5 to 3.7.
 
 use alloc::boxed::Box;
 use core::cmp::Ordering;
 
 use super::role::RangeEnd;
 use crate::proto::auth::Permission;
+
+/// How etcd orders the permissions in its tree.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TreeOrder {
+    /// Up to 3.6.
+    Key,
+    /// From 3.7 on.
+    KeyThenEnd,
+}
+
+impl TreeOrder {
+    fn is_before(self, one: &Permission, other: &Permission) -> bool {
+        let end = |Permission { key, range_end, .. }: &Permission| match **range_end {
+            [] => (false, [key, &[0][..]].concat()),
+            _ => (**range_end == [0], range_end.to_vec()),
+        };
+        one.key < other.key
+            || self == Self::KeyThenEnd && one.key == other.key && end(one) < end(other)
+    }
+}
 
 /// Whether a range is inverted.
 pub(super) fn is_inverted(key: &[u8], range_end: &[u8]) -> bool {
@@ -21,11 +41,12 @@ pub(super) fn is_inverted(key: &[u8], range_end: &[u8]) -> bool {
 /// Whether `permissions`, in the order of their roles, permit an inverted range.
 pub(super) fn is_permitted<'a>(
     permissions: impl Iterator<Item = &'a Permission>,
+    order: TreeOrder,
     key: &[u8],
     range_end: &[u8],
 ) -> bool {
     let root = permissions.fold(None, |root, permission| {
-        let mut root = Node::insert(root, permission);
+        let mut root = Node::insert(root, permission, order);
         root.is_red = false;
         Some(root)
     });
@@ -35,18 +56,18 @@ pub(super) fn is_permitted<'a>(
 struct Node<'a> {
     permission: &'a Permission,
     is_red: bool,
-    /// The lower keys, then the equal and higher keys.
+    /// The lower permissions, then the equal and higher ones.
     children: [Option<Box<Self>>; 2],
 }
 
 impl<'a> Node<'a> {
     /// The insertion of Cormen et al., *Introduction to Algorithms*, §13.3.
-    fn insert(node: Option<Box<Self>>, permission: &'a Permission) -> Box<Self> {
+    fn insert(node: Option<Box<Self>>, permission: &'a Permission, order: TreeOrder) -> Box<Self> {
         let Some(mut node) = node else {
             return Box::new(Self { permission, is_red: true, children: [None, None] });
         };
-        let side = usize::from(permission.key >= node.permission.key);
-        let mut child = Self::insert(node.children[side].take(), permission);
+        let side = usize::from(!order.is_before(permission, node.permission));
+        let mut child = Self::insert(node.children[side].take(), permission, order);
         let is_unbalanced = child.is_red && (child.has_red(0) || child.has_red(1));
         if is_unbalanced && !node.has_red(1 - side) {
             if let Some(inner) = child.children[1 - side].take_if(|inner| inner.is_red) {
@@ -101,7 +122,7 @@ mod tests {
             let point =
                 |key: &&'static str| Permission { key: (*key).into(), ..Default::default() };
             let permissions: Vec<Permission> = keys.iter().map(point).collect();
-            is_permitted(permissions.iter(), b"f", range_end.as_bytes())
+            is_permitted(permissions.iter(), TreeOrder::Key, b"f", range_end.as_bytes())
         };
         assert!(permits(&["f"], "a"));
         assert!(!permits(&["g"], "a"));
@@ -112,5 +133,16 @@ mod tests {
         assert!(permits(&["c", "f", "g"], "a"));
         assert!(permits(&["a", "b", "c", "d", "f", "g"], "da"));
         assert!(!permits(&["a", "b", "c", "d", "f", "g"], "ba"));
+    }
+
+    #[test]
+    fn etcd_3_7_orders_equal_keys_by_their_ends() {
+        let permissions = [("a", "b"), ("f", "z"), ("f", "")].map(|(key, end)| Permission {
+            key: key.into(),
+            range_end: end.into(),
+            ..Default::default()
+        });
+        assert!(is_permitted(permissions.iter(), TreeOrder::Key, b"g", b"a"));
+        assert!(!is_permitted(permissions.iter(), TreeOrder::KeyThenEnd, b"g", b"a"));
     }
 }

@@ -4,6 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use super::inverted_range::TreeOrder;
 use super::role::{KeyAccess, KeyRange, RangeEnd, RoleEntry};
 use super::{AuthError, ROOT, UserEntry, UsersImage, inverted_range};
 use crate::proto::kv::{DeleteRangeRequest, Operation, PutRequest, TxnRequest};
@@ -22,7 +23,12 @@ enum PermissionScope<'a> {
     /// Auth is enabled only for the v2 API. Its roles allow or deny all v3 keys alike.
     ByV2 { read: bool, write: bool },
     /// The user's roles decide. `as_etcd` matters only for [inverted ranges](inverted_range).
-    Limited { name: &'a str, user: Option<&'a UserEntry>, roles: Vec<&'a RoleEntry>, as_etcd: bool },
+    Limited {
+        name: &'a str,
+        user: Option<&'a UserEntry>,
+        roles: Vec<&'a RoleEntry>,
+        as_etcd: Option<TreeOrder>,
+    },
 }
 
 impl UsersImage {
@@ -43,7 +49,7 @@ impl UsersImage {
         if user.is_some_and(|user| caller.auth_revision < user.password_revision) {
             return Err(AuthError::OldAuthRevision);
         }
-        self.permissions_of_user(&caller.username, user, false)
+        self.permissions_of_user(&caller.username, user, None)
     }
 
     /// Returns a user's permissions by etcd's rules, whatever the age of the credentials. Auth must
@@ -51,15 +57,16 @@ impl UsersImage {
     pub(super) fn permissions_in_etcd<'a>(
         &'a self,
         name: &'a str,
+        order: TreeOrder,
     ) -> Result<UserPermissions<'a>, AuthError> {
-        self.permissions_of_user(name, self.state().users.get(name), true)
+        self.permissions_of_user(name, self.state().users.get(name), Some(order))
     }
 
     fn permissions_of_user<'a>(
         &'a self,
         name: &'a str,
         user: Option<&'a UserEntry>,
-        as_etcd: bool,
+        as_etcd: Option<TreeOrder>,
     ) -> Result<UserPermissions<'a>, AuthError> {
         if name.is_empty() {
             return Err(AuthError::EmptyUserName);
@@ -347,12 +354,12 @@ impl UserPermissions<'_> {
             Ok(roles) => roles,
             Err(allowed) => return allowed,
         };
-        if matches!(self.0, PermissionScope::Limited { as_etcd: true, .. })
+        if let PermissionScope::Limited { as_etcd: Some(order), .. } = self.0
             && inverted_range::is_inverted(key, range_end)
         {
             let permissions = roles.iter().flat_map(|role| role.permissions());
             let permissions = permissions.filter(|permission| access.is_granted_by(permission));
-            return inverted_range::is_permitted(permissions, key, range_end);
+            return inverted_range::is_permitted(permissions, order, key, range_end);
         }
         let range_to = RangeEnd::from_range_end(range_end);
         let mut from = key;
