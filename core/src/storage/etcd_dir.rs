@@ -60,7 +60,11 @@ impl ImportedMember {
 
 impl From<ImportedMember> for DataDirContent {
     fn from(imported: ImportedMember) -> Self {
-        let ImportedMember { owner, hard_state, snapshot, entries, cut: _, v3: _ } = imported;
+        let ImportedMember { owner, mut hard_state, snapshot, entries, cut: _, v3: _ } = imported;
+        // etcd writes a new term after its entries, so a power loss can keep only the entries.
+        if let Some(last) = entries.last().filter(|last| last.term > hard_state.term) {
+            hard_state = HardState { term: last.term, vote: None, ..hard_state };
+        }
         Self { owner, hard_state, snapshot, entries }
     }
 }

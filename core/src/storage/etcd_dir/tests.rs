@@ -331,6 +331,14 @@ fn truncated_log_is_imported_up_to_torn_tail() {
 }
 
 #[test]
+fn term_is_raised_if_only_its_entries_were_written() {
+    let mut log = SegmentBuilder::first();
+    log.entry(&normal(1, 1)).state(1, 1).entry(&normal(2, 2));
+    let hard = super::DataDirContent::from(import(&vec![log.file()]).unwrap()).hard_state;
+    assert_eq!((hard.term, hard.vote, hard.commit), (2, None, 1));
+}
+
+#[test]
 fn overwritten_entries_are_dropped_and_segments_must_chain() {
     let mut first = SegmentBuilder::first();
     first.entry(&normal(1, 1)).entry(&normal(1, 2)).entry(&normal(1, 3)).state(1, 1);
