@@ -67,7 +67,8 @@ impl RecordImporter {
     /// Creates an importer for a member that must stay equal to etcd members. It repairs nothing: a
     /// missing lease stays missing, and the row of a [bump](Self::add_bump) is kept.
     pub(crate) fn exact(compacted: i64) -> Self {
-        Self { is_exact: true, ..Self::new(compacted) }
+        // The rows do not show whether etcd has dropped deletions of the compacted revision.
+        Self { is_exact: true, lacks_compacted: compacted > 1, ..Self::new(compacted) }
     }
 
     /// Returns the heap that the records so far need. See [`KeyspaceImage::index_bytes`].
@@ -137,7 +138,7 @@ impl RecordImporter {
         };
         let draft = RecordDraft { meta, key: &key, value, lease };
         if revision <= self.compacted {
-            self.lacks_compacted |= (self.is_exact || !is_tombstone) && revision == self.compacted;
+            self.lacks_compacted |= !is_tombstone && revision == self.compacted;
             self.builder.add_base(draft);
             return Ok(());
         }
