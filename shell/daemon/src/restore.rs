@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::proto::bbolt::read::Database;
@@ -52,7 +53,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
             return archive::check(from, &spool);
         }
         let (header, _) = read_at(from, point, skips_hash, spool)?;
-        let verdict = match skips_hash && is_etcd_snapshot(from) {
+        let verdict = match skips_hash && etcd_snapshot(from).is_some() {
             true => "it is readable; its checksum was not verified",
             false if is_dir => "that state can be restored",
             false => "it is intact",
@@ -64,13 +65,27 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let dir =
         DataDirBuilder::new(&config.data_dir, config.storage.wal_dir.as_deref(), "restoring")?;
     let spool = SpoolFile::new(dir.nearest_existing_dir(), "-data-dir");
-    let (header, state) = read_at(from, point, skips_hash, spool)?;
+    let (mut header, mut state) = read_at(from, point, skips_hash, spool)?;
+    let snapshot = etcd_snapshot(from);
+    if let Some(file) = &snapshot {
+        backup::keep_way_back(&config, file, &mut header, &mut state);
+    }
+    let way_back = match state.store.is_migrating() {
+        true => Some(
+            "the way back to etcd is open: start Quorate on all members, and later run 'quorate \
+             migrate back' or 'quorate migrate finish'",
+        ),
+        false => snapshot.map(|_| {
+            "the new cluster refuses etcd members; during a migration, restore with \
+             -migrate-from-etcd instead"
+        }),
+    };
     let bump = bump.unwrap_or_else(|| RevisionBump::default_for(&header));
     let (restored, state) = backup::restore_bumped(&header, state, &config, bump)?;
     let RestoredMember { content, store_index } = restored;
     let owner = content.owner;
     let revision = bump.describe(&state);
-    let provenance = if is_etcd_snapshot(from) { Provenance::Etcd3 } else { Provenance::Current };
+    let provenance = if way_back.is_some() { Provenance::Etcd3 } else { Provenance::Current };
     dir.create(content, Some(state), provenance)?;
     let dir = &config.data_dir;
     let mut lines = vec![
@@ -81,6 +96,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         ),
     ];
     lines.extend(revision);
+    lines.extend(way_back.map(str::to_owned));
     let source = if is_dir { "files and point, so that they get this cluster ID" } else { "file" };
     lines.push(format!(
         "restore the other members of the list from the same {source}, then start them all"
@@ -215,10 +231,10 @@ impl<'a> SpoolFile<'a> {
     }
 }
 
-/// Whether the file that `read` accepted is an etcd snapshot. Those are never read from a pipe.
-fn is_etcd_snapshot(path: &str) -> bool {
-    let mapped = || File::open(path).and_then(|file| map(&file));
-    Path::new(path).is_file() && mapped().is_ok_and(|file| has_bbolt_header(&file))
+/// The file that `read` accepted, if it is an etcd snapshot. Those are never read from a pipe.
+fn etcd_snapshot(path: &str) -> Option<Bytes> {
+    let mapped = Path::new(path).is_file().then(|| map(&File::open(path)?))?;
+    mapped.ok().filter(|file| has_bbolt_header(file))
 }
 
 /// Whether a file starts like an etcd snapshot.

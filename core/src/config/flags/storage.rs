@@ -16,7 +16,7 @@ pub const STORAGE: &[Flag] = &[
         "migrate-from-etcd",
         "Take over the data directory of a stopped member of etcd 3.5 to 3.7, and take its place in \
          the running cluster. It never forms a cluster, and counts beside -config-file too. A \
-         member with its own data ignores this flag.",
+         member with its own data ignores this flag. A restore with it keeps the way back to etcd.",
     ),
     Flag::count(
         "snapshot-count",

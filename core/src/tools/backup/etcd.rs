@@ -9,10 +9,14 @@ use super::{BackupHeader, RevisionBump, refusals};
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, LogId, MemberId};
 use crate::base::time::WallTime;
+use crate::config::Config;
+use crate::state::cluster::Cluster;
+use crate::state::cluster::version::Version;
 use crate::state::v2::store::Store;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::error::DecodeError;
 use crate::storage::etcd;
+use crate::storage::etcd_snapshot::{is_supported, store_of};
 
 const HASH_LEN: usize = 32;
 /// The database size is a multiple of this, so the file size shows whether a checksum follows.
@@ -68,6 +72,26 @@ pub fn decode_etcd_unverified(
 ) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     let (database, _) = split_hash(file);
     decode_database(name, &database, &Sha256::digest(&database))
+}
+
+/// Marks the state of an etcd snapshot as migrating, if `config` has `-migrate-from-etcd`. Members
+/// of etcd can then join the restored cluster. `file` is the snapshot, which must have a cluster
+/// version from 3.5 on.
+pub fn keep_way_back(
+    config: &Config,
+    file: &Bytes,
+    header: &mut BackupHeader,
+    state: &mut StateSnapshot,
+) {
+    let version = etcd::cluster_version(&split_hash(file).0);
+    if config.migrates_from_etcd()
+        && version.as_deref().and_then(Version::parse).is_some_and(is_supported)
+    {
+        let mut store = store_of(&Cluster { version, ..Cluster::default() });
+        store.begin_migration();
+        state.store = store.image();
+        header.store_index = state.store.index();
+    }
 }
 
 /// Splits a file into the database and its checksum, which is empty if the file has none.

@@ -4,6 +4,8 @@
 //! cluster's members, removed members and nonce (its random identity) are dropped. The new members
 //! are added by the bootstrap entries of any new cluster. All members restored from one backup with
 //! the same `-initial-cluster` and token get the same result, so they need not coordinate.
+//!
+//! The backup of a migrating cluster gives a migrating cluster, so that etcd can still return.
 
 use alloc::format;
 use alloc::string::String;
@@ -104,8 +106,17 @@ fn restore_with(
         return Err(refusals::no_initial_cluster());
     };
     let list = InitialCluster::parse(&list)?;
+    let is_migrating = state.store.is_migrating();
+    if config.migrates_from_etcd() && !is_migrating {
+        return Err(Refusal::new(
+            "-migrate-from-etcd: the backup is neither of etcd 3.5 to 3.7, nor of a migrating cluster",
+        )
+        .hint("omit that flag; the restored cluster then refuses etcd members"));
+    }
+    // Members that apply entries by different rules must get different cluster IDs.
+    let rules = if is_migrating { "\nmigrating" } else { "" };
     // All IDs are derived from the token. The backup's ID makes it unique.
-    let token = format!("{}\nrestored from {}", bootstrap.token, header.name()) + variant;
+    let token = format!("{}\nrestored from {}", bootstrap.token, header.name()) + variant + rules;
     list.check(&config.name, &token)?;
     if config.first_start.given("initial-advertise-peer-urls").is_some() {
         let urls = &bootstrap.advertise_peer_urls;
@@ -116,8 +127,7 @@ fn restore_with(
         return Err(refusals::same_cluster(cluster));
     }
     let StateSnapshot { store: image, mut v3 } = state;
-    // The backup may be of a migrating cluster, which the restored one is not.
-    if let Some(v3) = &mut v3 {
+    if let Some(v3) = v3.as_mut().filter(|_| !is_migrating) {
         v3.users = v3.users.with_normalized_roles();
     }
     if image.index() != header.store_index {
@@ -144,7 +154,12 @@ fn restore_with(
 
 fn replace_members(image: StoreImage, list: &InitialCluster, token: &str) -> StoreImage {
     let mut store = Store::from_image(image);
-    store.set_identity(Bytes::new());
+    if store.as_image().is_migrating() {
+        // This drops a downgrade, which only a member of etcd could end.
+        store.begin_migration();
+    } else {
+        store.set_identity(Bytes::new());
+    }
     store.set_leader_clock(LeaderClock::default());
     for records in [MEMBERS_DIR, REMOVED_DIR] {
         // A store without such records needs no deletion.

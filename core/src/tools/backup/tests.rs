@@ -203,17 +203,23 @@ fn restore_keeps_keys_and_replaces_membership() {
 }
 
 #[test]
-fn restored_cluster_is_not_migrating() {
+fn restore_merges_permissions_unless_the_cluster_is_migrating() {
     let mut migrating = TestState::with_version("3.5.0").with_auth();
     migrating.must(permit(READ, "a", ""));
     migrating.must(permit(WRITE, "a", ""));
+    let restored = |backup: &StateSnapshot| {
+        let restored = restore(&header(backup.store.index()), &backup.encode(), &config("a", &[]));
+        let content = restored.unwrap().content;
+        let state = StateSnapshot::decode(&content.snapshot.unwrap().data).unwrap();
+        assert_eq!(state.store.is_migrating(), backup.store.is_migrating());
+        let role = state.v3.unwrap().users.role(&RoleRequest { role: "r".into() }).unwrap();
+        (content.owner.cluster, Vec::from_iter(role.perm.iter().map(|it| it.perm_type)))
+    };
     let backup = StateSnapshot::of(&migrating.state);
-    let restored = restore(&header(backup.store.index()), &backup.encode(), &config("a", &[]));
-    let state = StateSnapshot::decode(&restored.unwrap().content.snapshot.unwrap().data).unwrap();
-    assert!(!state.store.is_migrating());
-    let role = state.v3.unwrap().users.role(&RoleRequest { role: "r".into() }).unwrap();
-    let types: Vec<_> = role.perm.iter().map(|permission| permission.perm_type).collect();
-    assert_eq!(types, [READWRITE; 2], "the permissions for `a` alone are merged");
+    let kept = restored(&backup);
+    let merged = restored(&StateSnapshot { store: Store::new().image(), ..backup });
+    assert_eq!(merged.1, [READWRITE; 2], "the permissions for `a` alone are merged");
+    assert!(kept.0 != merged.0 && kept.1 != merged.1, "{kept:?}");
 }
 
 #[test]

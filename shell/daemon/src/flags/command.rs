@@ -117,13 +117,14 @@ static BACKUP_FLAGS: [Flag; 7] = [
 ];
 
 /// The member flags that `quorate restore` accepts.
-const RESTORE_MEMBER_FLAGS: [&str; 7] = [
+const RESTORE_MEMBER_FLAGS: [&str; 8] = [
     "name",
     "data-dir",
     "wal-dir",
     "initial-cluster",
     "initial-cluster-token",
     "initial-advertise-peer-urls",
+    "migrate-from-etcd",
     "help",
 ];
 
