@@ -8,7 +8,7 @@ use std::thread;
 
 use crate::support::cluster::{Cluster, dir_contents, name};
 use crate::support::etcd;
-use crate::support::refusal::{ProcessExit, run};
+use crate::support::refusal::{ProcessExit, printed_command, run, shell_command, succeed};
 use crate::support::token::{create_token, discovery_command, registrations};
 
 /// Starts members one after the other; each waits for the rest.
@@ -332,4 +332,24 @@ fn cluster_forms_through_a_token_stored_in_etcd() {
     let mut cluster = Cluster::new(3);
     join_all(&mut cluster, &url);
     assert_eq!(member_names(&cluster, 0), ["infra0", "infra1", "infra2"]);
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn printed_commands_set_the_size_and_list_the_registrations() {
+    let service = Cluster::started(1);
+    let follow =
+        |exit: ProcessExit| succeed(&mut shell_command(printed_command(&exit.output, "curl")));
+    let missing = service.url(0, "/v2/keys/discovery/nosize");
+    service.client.put(&missing, "dir=true").expect("the server responds").ok();
+    for url in [missing, create_token(&service, "bad", "abc")] {
+        let mut cluster = Cluster::new(3);
+        follow(run_refused(&cluster, 0, &url));
+        join_all(&mut cluster, &url);
+    }
+    let url = create_token(&service, "taken", "3");
+    let (namesake, cluster) = (Cluster::new(1), Cluster::new(1));
+    let value = format!("value=infra0={}", namesake.peer_url(0));
+    service.client.put(&format!("{url}/1234"), &value).expect("the server responds").ok();
+    assert!(follow(run_refused(&cluster, 0, &url)).contains(&namesake.peer_url(0)));
 }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::support::binary;
 use crate::support::cluster::{Cluster, dir_contents};
 use crate::support::etcd;
-use crate::support::refusal::{run, run_explain};
+use crate::support::refusal::{exec_command, printed_command, run, run_explain};
 use crate::support::wait::wait_for;
 
 const TOKEN: &str = "6c007a14875d53d9";
@@ -247,4 +247,34 @@ fn etcd_forms_the_same_cluster_through_quorate() {
     });
     assert_eq!(of_etcd.1.len(), 3);
     assert_eq!(of_quorate, of_etcd);
+}
+
+#[test]
+#[ignore = "needs etcd 3.4"]
+fn printed_commands_grant_access_create_the_token_and_list_it() {
+    let service = Cluster::new(1).with_flags(&["-bcrypt-cost=4"]).launch();
+    enable_auth(&service);
+    let (url, mut cluster) = (service.url(0, ""), Cluster::new(3));
+    let member = |cluster: &Cluster, member| {
+        let mut command = command(cluster, &binary(), member, &url);
+        command.arg(format!("-discovery-user=guest:{PASSWORD}"));
+        command
+    };
+    let follow = |refused, words| {
+        let line = printed_command(&run(refused).output, words).replace("ROLE", "guest");
+        let mut command = exec_command(&line);
+        command.args(["--endpoints", &url, &format!("--user=root:{PASSWORD}")]);
+        let output = wait_for(&line, || command.output().ok().filter(|it| it.status.success()));
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    follow(member(&cluster, 0), "grant-permission");
+    follow(member(&cluster, 0), " put ");
+    cluster.start_with(0, member(&cluster, 0));
+    cluster.await_log(0, "found 1 peer(s)");
+    let namesake = Cluster::new(1);
+    assert!(follow(member(&namesake, 0), " get ").contains(&cluster.peer_url(0)));
+    for next in [1, 2] {
+        cluster.start_with(next, member(&cluster, next));
+    }
+    cluster.await_ready();
 }

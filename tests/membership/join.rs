@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::support::binary;
 use crate::support::cluster::Cluster;
-use crate::support::refusal::{is_absent, run};
+use crate::support::refusal::{is_absent, printed_command, run, shell_command};
 use crate::support::wait::wait_until;
 
 /// The command of a member that adds itself through `endpoints`.
@@ -124,4 +124,22 @@ fn refused_join_reports_the_cause() {
     listed.args(["-discovery", &cluster.url(0, "/v2/keys/token")]);
     assert_eq!(run(listed).status, Some(2), "join discovers the member list itself");
     assert!(is_absent(&cluster.data_dir(1)));
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn member_without_data_joins_after_the_printed_removal() {
+    let mut cluster = Cluster::started(3);
+    cluster.put(2, "/kept", "yes");
+    cluster.kill(2);
+    fs::remove_dir_all(cluster.data_dir(2)).expect("the directory is removed");
+    cluster.put(0, "/later", "yes");
+    let exit = run(join_command(&cluster, 2, &cluster.url(0, "")));
+    wait_until("the member is removed", || {
+        shell_command(printed_command(&exit.output, "DELETE")).output().expect("there is a shell");
+        !cluster.get(0, "/v2/members").body.contains("infra2")
+    });
+    cluster.start_with(2, join_command(&cluster, 2, &cluster.url(0, "")));
+    cluster.await_member(2);
+    assert_eq!(cluster.await_converged("/kept").at("/node/value"), "yes");
 }

@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::membership::join::join_command;
 use crate::support::binary;
 use crate::support::cluster::{Cluster, dir_contents};
-use crate::support::refusal::{ProcessExit, run};
+use crate::support::refusal::{ProcessExit, exec_command, printed_command, run};
 use crate::support::wait::wait_until;
 
 fn wal_dir(cluster: &Cluster, member: usize) -> PathBuf {
@@ -61,10 +60,10 @@ fn back_up(cluster: &Cluster) {
     assert_eq!(exit.status, Some(0), "{exit:?}");
 }
 
-fn restore(cluster: &mut Cluster) {
+fn restore(cluster: &mut Cluster, line: &str) {
     shell(cluster, 0, r#"rm -rf "$WAL" "$DATA""#);
-    let mut command = Command::new(binary());
-    command.args(["restore", "-from"]).arg(cluster.dir().join("backup"));
+    let mut command =
+        exec_command(&line.replace("BACKUP", &cluster.dir().join("backup").to_string_lossy()));
     command.args(["-name", "infra0", "-initial-advertise-peer-urls", &cluster.peer_url(0)]);
     command.arg("-data-dir").arg(cluster.data_dir(0)).args(cluster.flags());
     let exit = run(command);
@@ -89,8 +88,8 @@ fn single_member_without_its_log_is_refused_and_restored() {
         assert_refused(&cluster, 0, "the log of this member is missing");
         // Earlier releases wrote no marker.
         shell(&cluster, 0, r#"rm "$DATA"/member/*.wal-end"#);
-        assert_refused(&cluster, 0, "the log of this member is missing");
-        restore(&mut cluster);
+        let exit = assert_refused(&cluster, 0, "the log of this member is missing");
+        restore(&mut cluster, printed_command(&exit.output, "restore -from"));
     }
 }
 
@@ -128,7 +127,7 @@ fn running_member_that_loses_its_files_refuses_writes_and_serves_a_backup() {
         await_refused_write(&cluster, 0, script);
         back_up(&cluster);
         assert!(cluster.terminate(0).success(), "{script}");
-        restore(&mut cluster);
+        restore(&mut cluster, "quorate restore -from BACKUP");
     }
 }
 
@@ -145,11 +144,12 @@ fn majority_serves_and_replaces_a_leader_that_loses_its_log() {
     cluster.put(other, "/kept", "yes");
     assert_eq!(cluster.get(lost, "/v2/keys/kept?quorum=true").status, 500, "its state is stale");
     cluster.terminate(lost);
-    assert_refused(&cluster, lost, "the log of this member is missing");
+    let exit = assert_refused(&cluster, lost, "the log of this member is missing");
 
     shell(&cluster, lost, r#"mv "$DATA" moved"#);
-    let mut replace = join_command(&cluster, lost, &cluster.url(other, ""));
-    replace.arg("-replace");
+    let line = printed_command(&exit.output, "join -replace");
+    let mut replace = exec_command(&line.replace("CLIENT_URL", &cluster.url(other, "")));
+    replace.args(cluster.command(lost).get_args());
     cluster.start_with(lost, replace);
     cluster.await_member(lost);
     assert_eq!(cluster.await_converged("/kept").at("/node/value"), "yes");

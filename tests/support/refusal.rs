@@ -103,6 +103,33 @@ pub(crate) fn printed<'a>(output: &'a str, hint: &str) -> &'a str {
     line.and_then(|line| line.rsplit(": ").next()).unwrap_or_else(|| panic!("{hint}: {output}"))
 }
 
+/// The first printed command that contains `words`. It is in single quotes, or ends its line.
+pub(crate) fn printed_command<'a>(output: &'a str, words: &str) -> &'a str {
+    let is_command = |text: &&str| {
+        ["quorate ", "etcdctl ", "curl "].iter().any(|program| text.starts_with(program))
+            && text.contains(words)
+    };
+    let found = output.lines().find_map(|line| {
+        let end = line.trim().rsplit(": ").take(1);
+        end.chain(line.split('\'')).find(is_command)
+    });
+    found.unwrap_or_else(|| panic!("{words}: {output}"))
+}
+
+/// Runs a command that must succeed, and returns its standard output.
+pub(crate) fn succeed(command: &mut Command) -> String {
+    let output = command.output().expect("the command starts");
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// A printed command that takes further arguments, and replaces its shell.
+pub(crate) fn exec_command(line: &str) -> Command {
+    let mut command = shell_command(&format!("exec {line} \"$@\""));
+    command.arg("sh");
+    command
+}
+
 /// A shell that runs a printed command, with the binary under test in its `PATH`.
 pub(crate) fn shell_command(line: &str) -> Command {
     let path = std::env::var("PATH").unwrap_or_default();

@@ -12,8 +12,8 @@ pub(crate) const ETCD_DEFAULT_QUOTA: u64 = 2 << 30;
 
 /// The alarms that block a move, each with its remedy.
 pub(crate) const ALARM_REMEDIES: [(&str, &str); 2] = [
-    ("NOSPACE", "compact and defragment, or raise the quota; then run: etcdctl alarm disarm"),
-    ("CORRUPT", "replace the members with damaged data; then run: etcdctl alarm disarm"),
+    ("NOSPACE", "compact and defragment, or raise the quota; then run: quorate alarm disarm"),
+    ("CORRUPT", "replace the members with damaged data; then run: quorate alarm disarm"),
 ];
 
 /// Whether a member can take over a store of `bytes` without soon raising `NOSPACE`.

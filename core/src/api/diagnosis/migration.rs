@@ -66,7 +66,14 @@ impl MigrationProgress {
         let quota_warning = responded.iter().find_map(|(_, Responses { vars, .. })| {
             vars.migration.as_ref()?.quota_warning(vars.capacity.as_ref()?.bytes)
         });
-        Some(Self { next_step: Stage::of(&members, None).next_step(""), members, quota_warning })
+        let next_step = match responded.iter().any(|(_, state)| state.has_nospace_alarm()) {
+            true => NextStep::new(
+                "free space, then clear the alarm NOSPACE: one that etcd has raised stays until then",
+                "quorate alarm disarm",
+            ),
+            false => Stage::of(&members, None).next_step(""),
+        };
+        Some(Self { next_step, members, quota_warning })
     }
 
     /// Warns of each Quorate member that has long gone without confirmation from an etcd member,

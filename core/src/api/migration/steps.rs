@@ -124,7 +124,7 @@ impl<'a> Stage<'a> {
 
     /// Describes the step. `flags` connect a client to the cluster, and begin with a blank.
     pub(crate) fn next_step(self, flags: &str) -> NextStep {
-        let status = format!("quorate ctl -3{flags} status");
+        let status = format!("quorate status{flags}");
         match self {
             Self::Restart(MigratingMember { name, .. }) => {
                 NextStep::new(format!("bring {name} back before you change another member"), status)
@@ -134,12 +134,12 @@ impl<'a> Stage<'a> {
                 status,
             ),
             Self::Promote(MigratingMember { name, id, .. }) => NextStep::new(
-                format!("give the learner {name} a vote"),
-                format!("quorate ctl -3{flags} member promote {id}"),
+                format!("promote the learner {name}"),
+                format!("quorate member promote {id}{flags}"),
             ),
             Self::Remove(MigratingMember { name, id, .. }) => NextStep::new(
                 format!("if a Quorate member has joined to replace {name}, remove {name}"),
-                format!("quorate ctl -3{flags} member remove {id}"),
+                format!("quorate member remove {id}{flags}"),
             ),
             Self::Replace(MigratingMember { name, .. }) => NextStep::new(
                 format!(
@@ -187,8 +187,8 @@ mod tests {
             ("eL qd e", "bring m1 back"),
             ("eL qu e", "wait until m1"),
             ("eL e e qlu", "wait until m3"),
-            ("eL e e ql", "quorate ctl -3 -x member promote 3"),
-            ("eL e e q", "quorate ctl -3 -x member remove 1"),
+            ("eL e e ql", "quorate member promote 3 -x"),
+            ("eL e e q", "quorate member remove 1 -x"),
             ("eL e", "Quorate on m1;"),
             ("qLu qu qu el", "member promote 3"),
             ("qLu qu qu", "quorate migrate finish -x"),

@@ -310,16 +310,13 @@ impl Enrollment {
 
     fn already_started(&self, local: &ListedMember) -> Refusal {
         let ListedMember { id, name, peer_urls } = local;
+        let endpoint = self.endpoint.without_userinfo();
         let removal = match self.api {
-            MembersApi::V2 => format!("DELETE /v2/members/{id}"),
-            MembersApi::V3(_) => format!("etcdctl member remove {id}"),
+            MembersApi::V2 => format!("curl -X DELETE {endpoint}/v2/members/{id}"),
+            MembersApi::V3(_) => format!("quorate member remove {id} --endpoints={endpoint}"),
         };
         Refusal::new(format!("member {id} has already been bootstrapped"))
-            .hint(format!(
-                "{} lists it as {name} at {}",
-                self.endpoint.without_userinfo(),
-                redact(&peer_urls.join(","))
-            ))
+            .hint(format!("{endpoint} lists it as {name} at {}", redact(&peer_urls.join(","))))
             .hint("if its data is in another directory, start it with that -data-dir")
             .hint(format!(
                 "if its data is lost, add -replace, or remove the member first: {removal}"

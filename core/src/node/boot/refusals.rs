@@ -211,7 +211,7 @@ pub(super) fn too_little_disk(dir: &str, needed: u64, free: u64) -> Refusal {
          files, but {free} are free"
     ))
     .hint("nothing was changed; free space and start again, or start etcd again")
-    .hint("'etcdctl compact' and 'etcdctl defrag' shrink etcd's files")
+    .hint("compaction and defragmentation shrink etcd's files")
 }
 
 /// `-wal-dir` has segments that an earlier takeover has renamed.

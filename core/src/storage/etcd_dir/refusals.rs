@@ -87,7 +87,7 @@ pub(super) fn pending_membership_change(entry: u64, database: u64) -> Refusal {
          {database}"
     ))
     .hint("start the etcd cluster once more, stop it with SIGTERM, and import all members again")
-    .hint("if it cannot start: quorate restore -from DIR/member/snap/db -skip-hash-check")
+    .hint("if it cannot start, restore all members from one copy: quorate restore -from DIR/member/snap/db -skip-hash-check")
 }
 
 pub(super) fn no_database() -> Refusal {

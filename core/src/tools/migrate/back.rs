@@ -108,7 +108,7 @@ impl ReturnPlan {
             return Err(Refusal::new(format!(
                 "{name} is a learner, which has replaced no etcd member"
             ))
-            .hint(format!("remove it: etcdctl member remove {}", MemberId(learner.listed.id))));
+            .hint(format!("remove it: quorate member remove {}", MemberId(learner.listed.id))));
         }
         check_program(settings, local, version)?;
         if local.is_running || own.is_some_and(|own| own.status.is_ok()) {
@@ -163,7 +163,7 @@ fn check_cluster(
     let version = statuses.clone().filter_map(|status| Version::parse(&status.version)).min();
     let Some(version) = version.filter(|_| statuses.clone().count() >= 2) else {
         return Err(Refusal::new("the cluster needs two other voters while a member returns")
-            .hint("add etcd on another machine with 'etcdctl member add --learner', and remove Quorate last"));
+            .hint("add etcd on another machine, promote it, and remove Quorate last: quorate member add NAME --learner --peer-urls PEER_URL"));
     };
     let bytes = statuses.map(|status| status.db_size_in_use.unsigned_abs()).max().unwrap_or(0);
     Ok((version.without_patch(), bytes))

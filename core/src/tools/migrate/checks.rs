@@ -76,7 +76,8 @@ pub(super) fn cluster(
         member.status.iter().flat_map(|status| &status.downgrade_info).any(|info| info.enabled)
     };
     if observation.is_downgrading || observation.members.iter().any(is_downgrading) {
-        let remedy = "complete it, or run etcdctl downgrade cancel at a member of etcd";
+        let remedy = "complete it, or run 'quorate downgrade cancel' at a member of etcd. 3.5 \
+                      reports a timeout even if that succeeds";
         found.push(finding(Severity::Error, "a downgrade of etcd is in progress", remedy));
     }
     let has_begun = members.iter().any(|member| member.software == Software::Quorate);
@@ -85,7 +86,7 @@ pub(super) fn cluster(
         found.push(finding(
             Severity::Error,
             format!("{name} is a learner, and etcd allows only one at a time"),
-            format!("run etcdctl member promote {id}, or etcdctl member remove {id}"),
+            format!("run 'quorate member promote {id}', or 'quorate member remove {id}'"),
         ));
     }
     if route == Route::Live {
@@ -112,7 +113,7 @@ fn releases(observation: &Observation, route: Route) -> Option<Finding> {
         )),
         Route::Unsupported(version) => Some(finding(
             Severity::Error,
-            format!("Quorate has never been run beside etcd {version}, and refuses to"),
+            format!("Quorate does not support peers with etcd {version}"),
             "stop all members and import their data",
         )),
         _ if minors.clone().min() != minors.max() => Some(finding(
@@ -133,10 +134,10 @@ pub(super) fn health(member: &ObservedMember) -> Option<Finding> {
         ),
         Err(cause) => (
             format!("{name} gives no status: {cause}"),
-            "bring it back, or remove it. With auth on, log in as root with --user",
+            "start it, or remove it. With auth on, log in as root with --user",
         ),
         Ok(status) if status.leader == 0 => {
-            (format!("{name} has no leader"), "find the cause with quorate ctl status")
+            (format!("{name} has no leader"), "find the cause with quorate status")
         }
         Ok(_) => return None,
     };
@@ -179,7 +180,7 @@ fn hashes(observation: &Observation) -> Option<Finding> {
     });
     let was_compacted =
         hashes.windows(2).any(|it| it[0].1.compact_revision != it[1].1.compact_revision);
-    let cause = failure.or_else(|| was_compacted.then(|| "a compaction came between".into()))?;
+    let cause = failure.or_else(|| was_compacted.then(|| "a compaction ran meanwhile".into()))?;
     Some(finding(
         Severity::Warning,
         format!("not all hashes could be compared ({cause})"),

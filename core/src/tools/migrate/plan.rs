@@ -145,6 +145,11 @@ impl Route {
                 "The cluster can move without downtime, as long as clients use only the v2 API"
                     .into()
             }
+            (Readiness::Ready, _) if all < 3 => {
+                "The cluster can move, and back. With fewer than three members, only quorate join \
+                 avoids downtime"
+                    .into()
+            }
             (Readiness::Ready, _) => "The cluster can move without downtime, and back".into(),
         }
     }
@@ -179,8 +184,9 @@ impl Plan<'_> {
             (Route::V2Only, _, Stage::Remove(_)) => stage.next_step(&flags),
             (Route::V2Only, ..) => NextStep::new(
                 "add a Quorate member, then remove an etcd member; etcd needs --enable-v2",
-                "quorate join -endpoints CLIENT_URL -name NAME -listen-peer-urls URL \
-                 -initial-advertise-peer-urls URL -listen-client-urls URL -advertise-client-urls URL",
+                "quorate join -endpoints ETCD_URL -name NAME -listen-peer-urls PEER_URL \
+                 -initial-advertise-peer-urls PEER_URL -listen-client-urls CLIENT_URL \
+                 -advertise-client-urls CLIENT_URL",
             ),
             (_, _, Stage::Replace(member)) => self.replace(&member.name),
             _ => stage.next_step(&flags),

@@ -181,7 +181,7 @@ fn hashes_after_different_compactions_are_not_compared() {
     observation.members[1].hash = Some(Ok(hash));
     let assessment = assess(&observation);
     assert_eq!((assessment.verdict, assessment.hashes_equal_at), (Readiness::Ready, None));
-    assert!(findings(&assessment, Severity::Warning)[0].contains("a compaction came between"));
+    assert!(findings(&assessment, Severity::Warning)[0].contains("a compaction ran meanwhile"));
 }
 
 #[test]

@@ -23,7 +23,8 @@ pub(super) fn check(capacity: &Capacity, source: &Responses, found: &mut Finding
     let outlook = soon
         .map(|seconds| format!(", and will be full in {} at this rate", format_seconds(seconds)));
     let remedy = free_space(capacity, source);
-    let is_etcd = source.vars.quorate.is_none();
+    // Members do not clear an alarm that etcd has raised.
+    let has_etcd_rules = source.vars.quorate.is_none() || source.vars.migration.is_some();
     if capacity.full && percent < ROOM_PERCENT && source.has_nospace_alarm() {
         found.add(
             Severity::Error,
@@ -31,8 +32,8 @@ pub(super) fn check(capacity: &Capacity, source: &Responses, found: &mut Finding
             "if the alarm stays, clear it: quorate ctl alarm disarm",
         );
     } else if capacity.full {
-        let then = if is_etcd {
-            "Then run etcdctl defrag and etcdctl alarm disarm"
+        let then = if has_etcd_rules {
+            "Then run quorate defrag and quorate alarm disarm"
         } else {
             "Reads and deletions still work, and writes resume once the store is below 90 %"
         };

@@ -168,8 +168,7 @@ impl Preflight {
         };
         match checked {
             Err(refusal) if config.strict_reconfig_check => {
-                Err(refusal
-                    .hint("to take over in spite of this, add: -strict-reconfig-check=false"))
+                Err(refusal.hint("to take over anyway, add: -strict-reconfig-check=false"))
             }
             _ => Ok(self.plan),
         }
@@ -233,11 +232,11 @@ impl Preflight {
                     "correct the peer certificates".into(),
                 ),
                 Err(cause) if can_wait => {
-                    (format!("is unreachable: {cause}"), "bring it back, or remove it".into())
+                    (format!("is unreachable: {cause}"), "start that member, or remove it".into())
                 }
                 _ if member.learner && is_first => (
                     "is a learner, and etcd allows only one at a time".into(),
-                    format!("run: etcdctl member promote {}", member.id),
+                    format!("run: quorate member promote {}", member.id),
                 ),
                 _ => continue,
             };

@@ -155,10 +155,20 @@ fn check_cluster(header: &DatabaseHeader) -> Result<Version, Refusal> {
             .hint(format!("nothing was changed; start etcd again, and {remedy}"))
     };
     if let Some(target) = &header.downgrade_target {
-        return Err(refusal(
-            format!("a downgrade of the cluster to etcd {target} is in progress"),
-            "complete the downgrade, or end it with 'etcdctl downgrade cancel'",
-        ));
+        let cause = format!("a downgrade of the cluster to etcd {target} is in progress");
+        if Version::parse(target) >= Some(OLDEST_VERSION) {
+            return Err(refusal(cause, "complete the downgrade, or run: quorate downgrade cancel"));
+        }
+        return Err(Refusal::new(format!("-migrate-from-etcd: {cause}"))
+            .hint(
+                "nothing was changed, but etcd 3.5 cannot restart during a downgrade. Cancel it at \
+                 another member, and ignore the timeout: quorate downgrade cancel",
+            )
+            .hint(
+                "then move the data directory away, and start with etcd's settings: quorate join \
+                 -replace -endpoints CLIENT_URL",
+            )
+            .hint(IMPORT_HINT));
     }
     match header.cluster_version.filter(|version| *version != PROVISIONAL_VERSION) {
         None => Err(refusal(

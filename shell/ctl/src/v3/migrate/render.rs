@@ -38,7 +38,10 @@ fn sizing(sizing: &Sizing) -> String {
     let [store, index, memory, disk] =
         [sizing.store_bytes, sizing.index_bytes, sizing.memory_bytes, sizing.disk_bytes]
             .map(format_bytes);
-    let keys = sizing.keys.map(|keys| format!(" of {keys} keys")).unwrap_or_default();
+    let keys = sizing
+        .keys
+        .map(|keys| format!(" of {keys} key{}", if keys == 1 { "" } else { "s" }))
+        .unwrap_or_default();
     let takes = if sizing.is_measured { "takes" } else { "will take about" };
     format!(
         "Each Quorate member needs {memory} of memory and {disk} of free disk space.\nThe \
