@@ -3,7 +3,7 @@
 //! Members are named by their *slot*, the number that [`Cluster`] derives ports and directories
 //! from. There is one slot more than initial members, and a removed member's slot is used again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -283,20 +283,20 @@ impl MixedCluster {
     }
 
     /// Checks that all running members have the same keys, leases, users and roles, and no alarm.
-    /// A lease may expire between two members' responses, so the comparison is repeated.
+    /// Leases come and go meanwhile, so each member is read between two reads of the first.
     pub(crate) fn assert_equal(&mut self) {
         self.assert_equal_hashes();
         let slots = self.running();
-        self.wait_for("all members have the same leases and users", |mixed| {
-            let first = mixed.leases_and_users(slots[0])?;
-            for slot in &slots[1..] {
-                let other = mixed.leases_and_users(*slot)?;
-                if other != first {
-                    return Err(format!("{}: {first}\n{}: {other}", name(slots[0]), name(*slot)));
+        for &slot in &slots[1..] {
+            self.wait_for("all members have the same leases and users", |mixed| {
+                let read = |slot| mixed.leases_and_users(slot);
+                let (before, other, after) = (read(slots[0])?, read(slot)?, read(slots[0])?);
+                if (&before & &after).is_subset(&other) && other.is_subset(&(&before | &after)) {
+                    return Ok(());
                 }
-            }
-            Ok(())
-        });
+                Err(format!("{}: {before:?}\n{}: {other:?}", name(slots[0]), name(slot)))
+            });
+        }
     }
 
     /// Checks that all running members have the same history of keys, and no alarm.
@@ -321,7 +321,7 @@ impl MixedCluster {
         assert!(alarms["alarms"].as_array().is_none_or(Vec::is_empty), "{alarms}");
     }
 
-    fn leases_and_users(&self, slot: usize) -> Result<Value, String> {
+    fn leases_and_users(&self, slot: usize) -> Result<BTreeSet<String>, String> {
         self.try_call(slot, "kv/range", &json!({"key": "AA=="}))?;
         let list = |path: &str, body: Value, field: &str| {
             let response = self.try_call(slot, path, &body)?;
@@ -336,9 +336,13 @@ impl MixedCluster {
             state.push(json!([user, list("auth/user/get", json!({"name": user}), "roles")?]));
         }
         for role in list("auth/role/list", json!({}), "roles")? {
-            state.push(json!([role, list("auth/role/get", json!({"role": role}), "perm")?]));
+            state.push(json!([
+                "role",
+                role,
+                list("auth/role/get", json!({"role": role}), "perm")?
+            ]));
         }
-        Ok(state.into())
+        Ok(state.iter().map(Value::to_string).collect())
     }
 
     /// The slots of the members that run.
