@@ -521,6 +521,7 @@ fn printed_commands_remove_learners_and_a_member_without_data() {
     eventually(&mut client(&mixed, printed_command(&output, "migrate check")), 0, "can move");
 
     let learner = mixed.add_learner(Kind::Quorate);
+    mixed.call(learner, "maintenance/status", &json!({}));
     let output = eventually(&mut back_with_flags(&mixed, learner), 3, "is a learner");
     mixed.cluster.kill(learner);
     change_members(&mixed, printed_command(&output, "member remove"));
