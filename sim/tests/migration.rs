@@ -17,7 +17,7 @@ const RUNS: u64 = 225;
 const FEW_RUNS: u64 = 8;
 
 /// The counters that this world shares with the others.
-const COMMON_COUNTERS: [&str; 20] = [
+const COMMON_COUNTERS: [&str; 22] = [
     "kills",
     "power_losses",
     "pauses",
@@ -35,6 +35,8 @@ const COMMON_COUNTERS: [&str; 20] = [
     "http_failed",
     "written_v3",
     "read_v3",
+    "watched_v3",
+    "watches_compacted",
     "compactions",
     "leases_renewed",
     "leases_expired",

@@ -5,7 +5,8 @@
 //! Where etcd panics, exits or raises the alarm `CORRUPT`, the model returns a [`Fatal`].
 //!
 //! The model differs from etcd in these points:
-//! - Its log is durable at once, a crash tears no write, and its disk never fails.
+//! - Only its log waits for the disk. Snapshots and commits of the database are durable at once,
+//!   and no stored byte is ever damaged.
 //! - Below cluster version 3.7, every member strips the reads of a transaction. In etcd, 3.7 and
 //!   the member that waits for the response keep them, and can diverge for that reason.
 //! - Under an alarm, 3.5 checks no permissions. Real members of 3.5 diverge from each other here,

@@ -6,9 +6,13 @@
 pub(crate) mod acknowledged;
 mod etcd_equality;
 pub(crate) mod etcd_survives;
+pub(crate) mod watches;
 mod way_back;
 
+use std::collections::BTreeSet;
+
 use acknowledged::Acknowledged;
+use bytes::Bytes;
 pub(crate) use etcd_equality::{Observed, Summary};
 use quorate_core::api::v3::{RpcRequest, RpcResponse};
 use quorate_core::base::id::MemberId;
@@ -17,6 +21,7 @@ use quorate_core::interface::v3::LeaseTtl;
 use quorate_core::proto::log::Proposal;
 use quorate_core::raft::{Body, Entry, Message, Raft};
 use quorate_core::state::cluster::Cluster;
+use watches::WatchHistory;
 use way_back::WayBack;
 
 use super::configurations::ConfigHistory;
@@ -49,6 +54,9 @@ pub(crate) struct MigrationOracles {
     matching: LogMatching,
     leases: LeaseOracle,
     acknowledged: Acknowledged,
+    pub(crate) watches: WatchHistory,
+    /// The contexts with which members have requested a read index.
+    read_contexts: BTreeSet<Bytes>,
 }
 
 /// The indexes up to which the process of a host was checked.
@@ -74,6 +82,8 @@ impl MigrationOracles {
             matching: LogMatching::default(),
             leases,
             acknowledged: Acknowledged::default(),
+            watches: WatchHistory::default(),
+            read_contexts: BTreeSet::new(),
         }
     }
 
@@ -140,6 +150,10 @@ impl MigrationOracles {
         self.election.on_send(node, message)?;
         match &message.body {
             Body::Append { prev, entries, .. } => self.matching.on_append(node, *prev, entries),
+            // The stale read that can follow needs a far rarer schedule.
+            Body::ReadIndex { context } if !self.read_contexts.insert(context.clone()) => {
+                Err(Violation::safety("read_contexts", node, format!("reuses {context:?}")))
+            }
             body if receiver == Some(Implementation::Etcd) => way_back::check_message(node, body),
             _ => Ok(()),
         }
@@ -172,6 +186,7 @@ impl MigrationOracles {
         self.way_back.on_commit(node, entry, state.cluster())?;
         if !self.is_finished() {
             state.apply(entry).map_err(|it| etcd_survives::violation(node, &it).at(entry.index))?;
+            self.watches.record(state.keys.as_image());
             self.reference.push(state);
         }
         Ok(())
@@ -195,6 +210,7 @@ impl MigrationOracles {
         }
         if index > self.latest.0 {
             self.latest = (index, state.summary());
+            self.watches.record(state.keys());
         }
         self.leases.on_apply(index, now, state.keys())
     }

@@ -340,6 +340,14 @@ counters! {
     takeovers_refused,
     /// Takeovers that began again after an interruption.
     takeovers_repeated,
+    /// Takeovers of a log that ends with a torn write.
+    takeovers_torn,
+    /// Members that `quorate join` has added among etcd members.
+    joined_by_command,
+    /// Exits of etcd at a disk error.
+    etcd_disk_failures,
+    /// Watches that resumed at a member of the other implementation.
+    watches_crossed,
     /// Members that the operator replaced because their data was damaged.
     damaged_replaced,
     /// Steps of the operator after which all members ran Quorate.
@@ -383,6 +391,10 @@ pub const MIGRATION_COUNTERS: &[&str] = &[
     "takeovers_failed",
     "takeovers_refused",
     "takeovers_repeated",
+    "takeovers_torn",
+    "joined_by_command",
+    "etcd_disk_failures",
+    "watches_crossed",
     "damaged_replaced",
     "all_moved",
     "etcd_returned",

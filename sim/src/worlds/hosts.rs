@@ -75,7 +75,7 @@ struct JoinInfo {
 #[derive(Debug, Default)]
 pub(crate) struct HostState {
     /// The member assigned to this host: by the initial member list, or by the log if it was added.
-    assigned: Option<MemberId>,
+    pub(crate) assigned: Option<MemberId>,
     /// How that member was added; `None` for an initial member.
     join: Option<JoinInfo>,
     /// The host whose member this impostor (a duplicate process) impersonates. Impostors run only

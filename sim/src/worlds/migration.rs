@@ -6,19 +6,20 @@
 //!
 //! Three members of etcd form a cluster. The operator then follows a route that the seed selects:
 //!
-//! 1. Replace one to three members with Quorate: by a learner, by a voter, or by a takeover. A
-//!    careless operator forgets its flag or the mount. After a refusal, etcd runs again.
+//! 1. Replace one to three members with Quorate: by a learner, a voter, `quorate join` or a takeover.
+//!    A careless operator forgets its flag or the mount. After a refusal, etcd runs again.
 //! 2. Replace some of them with etcd again.
 //! 3. In half of the runs, move all members and finish. One request to finish comes too early.
 //!
 //! The leader moves after each replacement. The clients aim at the cases in which Quorate's rules
-//! differ from etcd's. Faults last for 30 seconds, and hit the network, all processes, Quorate's
+//! differ from etcd's. Faults last for 30 seconds, and hit the network, all processes, all
 //! disks, and each step of a takeover. A file is damaged only while the cluster can spare its
-//! member, which the operator then replaces. No client watches, and no member runs `quorate join`.
+//! member, which the operator then replaces. Watchers move between the implementations.
 
 mod clients;
 mod liveness;
 mod operator;
+mod watchers;
 mod workload;
 
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
@@ -31,6 +32,7 @@ use crate::report::record::Recorder;
 use crate::scenario::Scenario;
 use clients::Client;
 use operator::Operator;
+use watchers::Watcher;
 
 /// How often the operator looks at the cluster.
 const TICK: u64 = 100 * MS;
@@ -71,6 +73,7 @@ struct Migration<'a> {
     world: &'a mut World,
     queue: EventQueue<Event>,
     clients: Vec<Client>,
+    watchers: [Watcher; 2],
     operator: Operator,
     phase: Phase,
 }
@@ -81,7 +84,7 @@ pub(crate) fn run(scenario: &Scenario, record: bool) -> Report {
     let (clients, operator) = (Client::all(options), Operator::new(options, *seed));
     World::with_etcd(scenario.clone(), Recorder::new(record)).run_with(|world| {
         let (queue, phase) = (EventQueue::new(), Phase::Safety);
-        Migration { world, queue, clients, operator, phase }.run();
+        Migration { world, queue, clients, watchers: Default::default(), operator, phase }.run();
     })
 }
 
@@ -104,6 +107,7 @@ impl Migration<'_> {
         match event {
             Event::Tick => {
                 self.schedule(TICK, Event::Tick);
+                self.poll_watchers();
                 self.operate();
                 self.advance_phase();
             }

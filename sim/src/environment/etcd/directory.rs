@@ -6,13 +6,17 @@ use prost::Message as _;
 use quorate_core::base::id::{LogId, LogOwner};
 use quorate_core::base::member::Member;
 use quorate_core::peer::state::{encode_entry, encode_hard_state, encode_snapshot};
-use quorate_core::raft::{Conf, ConfState, Entry, EntryKind, HardState, Snapshot};
+use quorate_core::raft::{Conf, ConfState, Entry, EntryKind, HardState, Snapshot, WriteBatch};
 use quorate_core::state::cluster::json::ConfChangeContext;
 use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 use super::EtcdState;
+use crate::rng::SimRng;
 
 const CASTAGNOLI: Crc<u32> = Crc::<u32>::new(&CRC_32_ISCSI);
+
+/// etcd relies on the disk to write this many bytes atomically.
+const SECTOR_BYTES: usize = 512;
 
 /// The types of the records in the WAL.
 const METADATA: i64 = 1;
@@ -28,6 +32,8 @@ pub(crate) struct EtcdStorage {
     pub(super) snapshot: Option<Snapshot>,
     /// The entries after the snapshot.
     pub(super) entries: Vec<Entry>,
+    /// The entry whose record a power loss has torn. The next start of etcd drops it.
+    pub(crate) torn: Option<Entry>,
     /// The database. It is committed in batches, so it lags behind the applied state.
     pub(crate) database: EtcdState,
     /// The configuration as of the database's last entry.
@@ -75,7 +81,27 @@ impl EtcdStorage {
         let entries: Vec<Entry> = (1..).zip(founders).map(addition).collect();
         let term = u64::from(!entries.is_empty());
         let hard = HardState { term, vote: None, commit: entries.len() as u64 };
-        Self { hard, snapshot: None, entries, database, conf: Conf::default() }
+        Self { hard, snapshot: None, entries, torn: None, database, conf: Conf::default() }
+    }
+
+    pub(super) fn save(&mut self, batch: &WriteBatch) {
+        self.append(&batch.entries);
+        self.hard = batch.hard;
+    }
+
+    /// Appends entries to the log, in place of those from the same index on.
+    fn append(&mut self, entries: &[Entry]) {
+        if let Some(first) = entries.first() {
+            self.entries.truncate((first.index - self.base().index - 1) as usize);
+            self.entries.extend_from_slice(entries);
+        }
+    }
+
+    /// Keeps a prefix of an unsynced write. The hard state comes last, so it is lost.
+    pub(super) fn tear(&mut self, entries: &[Entry], rng: &mut SimRng) {
+        let (kept, lost) = entries.split_at(rng.index(entries.len() + 1));
+        self.append(kept);
+        self.torn = lost.first().cloned();
     }
 
     /// The last entry that the snapshot covers.
@@ -110,9 +136,12 @@ impl EtcdStorage {
             .extend(self.snapshot.iter().map(|it| (SNAPSHOT, pair(it.last.index, it.last.term))));
         records.extend(self.entries.iter().map(|entry| (ENTRY, Some(encode_entry(entry)))));
         records.push((HARD_STATE, Some(encode_hard_state(&self.hard))));
+        records.extend(self.torn.iter().map(|entry| (ENTRY, Some(encode_entry(entry)))));
+        let mut last_start = 0;
         let mut digest = CASTAGNOLI.digest();
         let mut segment = Vec::new();
         for (kind, data) in records {
+            last_start = segment.len();
             digest.update(data.as_deref().unwrap_or_default());
             let record = Record { kind, crc: digest.clone().finalize(), data }.encode_to_vec();
             // The highest byte of the length has the padding to a multiple of 8 bytes.
@@ -121,6 +150,14 @@ impl EtcdStorage {
             segment.extend((mark | record.len() as u64).to_le_bytes());
             segment.extend(record);
             segment.resize(segment.len() + padding, 0);
+        }
+        if self.torn.is_some() {
+            // The last sectors of a preallocated file stay zero. A growing file ends early.
+            let boundary = (last_start + 1).next_multiple_of(SECTOR_BYTES);
+            match segment.get_mut(boundary..) {
+                Some(rest) => rest.fill(0),
+                None => segment.truncate(last_start.midpoint(segment.len())),
+            }
         }
         segment.into()
     }

@@ -2,6 +2,7 @@
 
 mod clients;
 mod leases;
+mod read_rounds;
 mod routes;
 mod tasks;
 
@@ -11,6 +12,7 @@ use bytes::Bytes;
 use clients::{PendingRead, Requester};
 use leases::Lessor;
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
+use quorate_core::base::disk::{FileId, Op, Ticket};
 use quorate_core::base::http::{Call, CallResponse, Method, RequestHead};
 use quorate_core::base::id::{CallId, ClientId, ClusterId, MemberId};
 use quorate_core::base::member::Member;
@@ -21,15 +23,23 @@ use quorate_core::base::tls::TlsRole;
 use quorate_core::interface::LinkEvent;
 use quorate_core::proto::log::RequestHeader;
 use quorate_core::raft::{
-    Body, ConfState, EntryKind, InitialState, Log, MemberChange, Message, Raft, RaftSettings,
+    Body, ConfState, EntryKind, Gate, HardState, InitialState, Log, MemberChange, Message, Raft,
+    RaftSettings, WriteBatch,
 };
+use read_rounds::ReadRounds;
 use tasks::Tasks;
 
 use super::entry::encode_entry;
 use super::state::Effect;
-use super::{EtcdState, EtcdStorage, Fatal, LoggedRequest};
+use super::{EtcdState, EtcdStorage, Fatal, LoggedRequest, Release};
+use crate::rng::SimRng;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// This file stands for the WAL on the host's disk, so that the disk's faults hit the member. It
+/// grows by a byte for each write. [`EtcdStorage`] has the content.
+const WAL_PATH: &str = "etcd.wal";
+const WAL_FILE: FileId = FileId(0);
 
 /// The flags of a member.
 #[derive(Clone, Debug)]
@@ -51,6 +61,8 @@ pub(crate) struct EtcdSettings {
 pub(crate) enum EtcdInput {
     /// The end of a batch of inputs, or a deadline.
     Wake,
+    /// The last write to the WAL is durable.
+    Synced,
     /// A Raft message. `database` is empty unless the message is a snapshot.
     Peer {
         message: Message,
@@ -101,6 +113,7 @@ pub(crate) enum EtcdOutput {
         id: ClientId,
         response: CallResponse,
     },
+    Disk(Op),
     Note(Note),
     /// The member was removed, and exits.
     Removed,
@@ -115,14 +128,25 @@ enum CallPurpose {
     Promotion(ClientId),
 }
 
+/// A write to the WAL. etcd's Raft loop is blocked until the sync, and does not even tick.
+#[derive(Debug)]
+struct PendingWrite {
+    batch: WriteBatch,
+    /// The outgoing messages that depend on it.
+    held: Vec<EtcdOutput>,
+    /// The messages that have arrived meanwhile, each with its database.
+    received: Vec<(Message, Bytes)>,
+}
+
 /// A running member.
 #[derive(Debug)]
 pub(crate) struct EtcdMember {
     settings: EtcdSettings,
     raft: Raft,
     state: EtcdState,
-    /// The snapshot and the database on disk. Raft holds the rest while the member runs.
     storage: EtcdStorage,
+    pending_write: Option<PendingWrite>,
+    wal_len: u64,
     now: Instant,
     /// The last ID of a request or call. IDs are unique in the cluster.
     last_id: u64,
@@ -131,6 +155,7 @@ pub(crate) struct EtcdMember {
     reads: BTreeMap<u64, PendingRead>,
     /// The term and the context of the newest heartbeat.
     last_round: (u64, Bytes),
+    read_rounds: ReadRounds,
     calls: BTreeMap<CallId, CallPurpose>,
     /// The user of each token. A restart loses them, and no snapshot has them.
     tokens: BTreeMap<String, String>,
@@ -147,8 +172,13 @@ impl EtcdMember {
         seed: [u8; 32],
         now: Instant,
     ) -> Self {
+        storage.torn = None;
+        // Unlike etcd's Raft, the core's needs a term that is not below that of the log.
+        if let Some(last) = storage.entries.last().filter(|last| last.term > storage.hard.term) {
+            storage.hard = HardState { term: last.term, vote: None, ..storage.hard };
+        }
         let (hard, conf, state) = (storage.hard, storage.conf.clone(), storage.database.clone());
-        let log = Log::new(storage.base(), std::mem::take(&mut storage.entries));
+        let log = Log::new(storage.base(), storage.entries.clone());
         let mut rng = Rng::new(seed, RngStream::Election);
         let last_id = rng.below(1 << 62);
         let initial = InitialState { hard, log, conf, applied: state.applied.index };
@@ -157,29 +187,34 @@ impl EtcdMember {
             settings,
             state,
             storage,
+            pending_write: None,
+            wal_len: 0,
             now,
             last_id,
             proposals: BTreeMap::new(),
             reads: BTreeMap::new(),
             last_round: Default::default(),
+            read_rounds: ReadRounds::default(),
             calls: BTreeMap::new(),
             tokens: BTreeMap::new(),
             lessor: Lessor::default(),
             tasks: Tasks::new(hard.term == 0, now),
-            outputs: Vec::new(),
+            outputs: vec![
+                EtcdOutput::Disk(Op::Remove { path: WAL_PATH.into() }),
+                EtcdOutput::Disk(Op::Create { file: WAL_FILE, path: WAL_PATH.into() }),
+            ],
         }
     }
 
-    /// Ends the process, and returns its directory.
-    pub(crate) fn stop(self) -> EtcdStorage {
-        let log = self.raft.log();
-        let entries =
-            (self.storage.base().index + 1..=log.last().index).filter_map(|at| log.get(at));
-        EtcdStorage {
-            hard: self.raft.hard_state(),
-            entries: entries.cloned().collect(),
-            ..self.storage
+    /// Ends the process, and returns its directory. `power_loss` decides what an unsynced write
+    /// leaves there.
+    pub(crate) fn stop(mut self, power_loss: Option<&mut SimRng>) -> EtcdStorage {
+        match (self.pending_write, power_loss) {
+            (Some(write), Some(rng)) => self.storage.tear(&write.batch.entries, rng),
+            (Some(write), None) => self.storage.save(&write.batch),
+            (None, _) => {}
         }
+        self.storage
     }
 
     /// The state in the database file.
@@ -201,8 +236,9 @@ impl EtcdMember {
     }
 
     /// The time of the next [`EtcdInput::Wake`].
-    pub(crate) fn deadline(&self) -> Instant {
-        self.raft.deadline().map_or(self.tasks.due, |(at, _)| at.min(self.tasks.due))
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        let due = self.raft.deadline().map_or(self.tasks.due, |(at, _)| at.min(self.tasks.due));
+        self.pending_write.is_none().then_some(due)
     }
 
     /// Handles one input, and returns the outputs.
@@ -216,8 +252,13 @@ impl EtcdMember {
     ) -> Result<Vec<EtcdOutput>, Fatal> {
         self.now = now;
         match input {
+            EtcdInput::Wake if self.pending_write.is_some() => {}
             EtcdInput::Wake => self.wake()?,
-            EtcdInput::Peer { message, database } => self.handle_message(message, &database)?,
+            EtcdInput::Synced => self.complete_write()?,
+            EtcdInput::Peer { message, database } => match &mut self.pending_write {
+                Some(write) => write.received.push((message, database)),
+                None => self.handle_message(message, &database)?,
+            },
             EtcdInput::Link { peer, event } => self.handle_link_event(peer, event),
             EtcdInput::Http { call, result } => self.handle_call_result(call, result.ok())?,
             EtcdInput::Rpc { id, token, request } => self.handle_rpc(id, token, request),
@@ -233,21 +274,25 @@ impl EtcdMember {
         Ok(std::mem::take(&mut self.outputs))
     }
 
-    fn handle_message(&mut self, message: Message, database: &[u8]) -> Result<(), Fatal> {
+    fn handle_message(&mut self, mut message: Message, database: &[u8]) -> Result<(), Fatal> {
         if matches!(&message.body, Body::Propose { entries } if entries.is_empty()) {
             return Err(Fatal::new("a proposal has no entry"));
         }
         if let Body::HeartbeatResponse { context } = &message.body
-            && self.state.release == super::Release::V3_7
+            && self.state.release == Release::V3_7
             && message.term == self.last_round.0
             && (!matches!(context.len(), 0 | 8) || *context > self.last_round.1)
         {
             return Err(Fatal::new("a heartbeat response has a context that was never sent"));
         }
+        if self.state.release < Release::V3_7 {
+            self.read_rounds.on_receive(&mut message);
+        }
         self.raft.step(self.now, message);
         if let Some(snapshot) = self.raft.take_incoming_snapshot() {
             self.state.install(&snapshot, database)?;
             self.raft.installed(self.now, &snapshot);
+            (self.storage.hard, self.storage.entries) = (self.raft.hard_state(), Vec::new());
             self.save_snapshot();
         }
         Ok(())
@@ -289,23 +334,38 @@ impl EtcdMember {
         }
         self.raft.tick(self.now);
         self.run_tasks();
-        loop {
-            self.raft.flush();
-            if let Some(batch) = self.raft.take_batch() {
-                batch.written.into_iter().for_each(|written| self.raft.written(written));
-                self.raft.hard_durable(self.now, batch.hard);
-            } else if self.raft.has_to_apply() {
-                self.apply_committed()?;
-            } else {
-                break;
-            }
+        while self.raft.has_to_apply() {
+            self.apply_committed()?;
         }
+        self.raft.flush();
+        self.begin_write();
         self.serve_reads();
         self.send_messages();
         if self.state.cluster().removed.contains(&self.raft.id()) {
             self.outputs.push(EtcdOutput::Removed);
         }
         Ok(())
+    }
+
+    fn begin_write(&mut self) {
+        let Some(batch) = self.raft.take_batch() else { return };
+        self.pending_write = Some(PendingWrite { batch, held: Vec::new(), received: Vec::new() });
+        let write = Op::Write { file: WAL_FILE, at: self.wal_len, bytes: "w".into() };
+        self.wal_len += 1;
+        let sync = Op::Sync { file: WAL_FILE, ticket: Ticket(self.wal_len) };
+        self.outputs.extend([write, sync].map(EtcdOutput::Disk));
+    }
+
+    fn complete_write(&mut self) -> Result<(), Fatal> {
+        let PendingWrite { batch, held, received } =
+            self.pending_write.take().expect("only a write is synced");
+        self.storage.save(&batch);
+        batch.written.into_iter().for_each(|written| self.raft.written(written));
+        self.raft.hard_durable(self.now, batch.hard);
+        self.outputs.extend(held);
+        received
+            .into_iter()
+            .try_for_each(|(message, database)| self.handle_message(message, &database))
     }
 
     fn commit_database(&mut self) {
@@ -315,6 +375,9 @@ impl EtcdMember {
 
     fn save_snapshot(&mut self) {
         self.commit_database();
+        let index = self.state.applied.index;
+        self.storage.hard.commit = self.storage.hard.commit.max(index);
+        self.storage.entries.retain(|entry| entry.index > index);
         self.storage.snapshot = Some(self.state.snapshot(ConfState::from(self.raft.conf())));
     }
 
@@ -355,15 +418,24 @@ impl EtcdMember {
             database = self.state.database(&snapshot.conf);
             self.raft.send_snapshot(&snapshot);
         }
-        self.outputs.extend(self.raft.take_messages().map(|outgoing| {
+        for mut outgoing in self.raft.take_messages() {
+            if self.state.release < Release::V3_7 {
+                self.read_rounds.on_send(&mut outgoing.message);
+            }
             if let Message { term, body: Body::Heartbeat { context, .. }, .. } = &outgoing.message {
                 self.last_round =
                     (*term, context.clone()).max(std::mem::take(&mut self.last_round));
             }
             let is_snapshot = matches!(outgoing.message.body, Body::Snapshot(_));
             let database = if is_snapshot { database.clone() } else { Bytes::new() };
-            EtcdOutput::Send { message: outgoing.message, database }
-        }));
+            let queue = match &mut self.pending_write {
+                Some(write) if write.batch.hard_changed || outgoing.gate == Gate::Log => {
+                    &mut write.held
+                }
+                _ => &mut self.outputs,
+            };
+            queue.push(EtcdOutput::Send { message: outgoing.message, database });
+        }
     }
 
     const fn next_id(&mut self) -> u64 {

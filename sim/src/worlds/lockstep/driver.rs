@@ -438,7 +438,10 @@ impl World {
                 let verdict = self.oracles.on_terminated(host, &*node);
                 self.check(verdict);
             }
-            Server::Etcd(member) => self.hosts[host].etcd_storage = Some(member.stop()),
+            Server::Etcd(member) => {
+                let power_loss = (by == Crash::Power).then_some(&mut self.rngs.disk);
+                self.hosts[host].etcd_storage = Some(member.stop(power_loss));
+            }
         }
         let cause = if by == Crash::Power { "power loss" } else { "killed" };
         self.recorder.record(time, Actor::Node(host), || Traced::Terminated(cause));

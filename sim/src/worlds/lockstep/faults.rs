@@ -69,8 +69,7 @@ impl Hosts for World {
     }
 
     fn arm_crash(&mut self, host: usize, moment: Moment, crash: PendingCrash) -> bool {
-        // The model of etcd has no syncs.
-        let running = self.hosts[host].running.as_mut().filter(|it| it.node().is_some());
+        let running = self.hosts[host].running.as_mut();
         running.map(|running| running.armed_crash = Some((moment, crash))).is_some()
     }
 
@@ -99,7 +98,7 @@ impl Hosts for World {
     fn stall(&mut self, host: usize, length_us: u64) {
         let Some(process) = self.process_on(host) else { return };
         let end = self.time + length_us * 1000;
-        let running = self.hosts[host].process(process).filter(|it| it.node().is_some());
+        let running = self.hosts[host].process(process);
         if running.is_some_and(|running| running.disk_free_at < end) {
             self.stats.stalls += 1;
             self.complete_disk_at(process, end);

@@ -56,6 +56,8 @@ pub(crate) struct Installation {
     /// The other members of `--initial-cluster`.
     pub(crate) peers: Vec<Member>,
     pub(crate) takeover: Option<TakeoverAttempt>,
+    /// Whether the command is `quorate join`. Until it has added the member, the ID is provisional.
+    pub(crate) adds_itself: bool,
 }
 
 /// How the operator starts Quorate in the place of a stopped etcd.
@@ -203,7 +205,7 @@ impl LiveProcess {
     pub(super) fn deadline(&self) -> Option<Instant> {
         match &self.server {
             Server::Quorate(node) => node.deadline().map(|(at, _)| at),
-            Server::Etcd(member) => Some(member.deadline()),
+            Server::Etcd(member) => member.deadline(),
         }
     }
 

@@ -8,6 +8,7 @@ use quorate_core::base::id::{CallId, ClientId};
 use quorate_core::base::time::WallTime;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Input, Request, Response};
+use quorate_core::proto::call::GrpcCall;
 
 use super::host::{PeerCall, PeerQuery};
 use crate::environment::etcd::EtcdInput;
@@ -63,7 +64,9 @@ impl World {
             let host = host_number(url.host(), host_count)?;
             // Each member of a migration has a port of its own.
             let installation = self.hosts[host].installation.as_ref();
-            let is_open = installation.is_none_or(|it| it.member.peer_urls.contains(&url));
+            let is_open = installation.is_none_or(|it| {
+                it.member.peer_urls.contains(&url) || it.member.client_urls.contains(&base)
+            });
             (is_open && self.host_states[host].is_addressable(has_host_name(&url))).then_some(host)
         });
         let rng = &mut self.rngs.network.next(process.host, to, Traffic::Call);
@@ -183,6 +186,10 @@ impl World {
             PeerCall { from, call, head, body, query }
         };
         let direct = new_call(PeerQuery::Direct);
+        if let Some(rpc) = self.mixed.as_ref().and_then(|_| GrpcCall::from_call(request)) {
+            self.serve_join_call(process, direct, rpc);
+            return Ok(None);
+        }
         if self.hosts[to].etcd().is_some() {
             let (head, body) = (direct.head.clone(), direct.body.clone());
             let id = self.suspend_peer_call(process, direct);
@@ -199,7 +206,7 @@ impl World {
         }
         let step = if let Some(lease) = lease_query(request) {
             RouteStep::Ask(Request::V3(Box::new(lease.node_request())), PeerQuery::Lease(lease))
-        } else if let Some(step) = self.serve_mixed(&direct.head, &direct.body, view) {
+        } else if let Some(step) = self.serve_mixed(&direct.head, request, view) {
             step
         } else if peer::requests_quorum_check(&direct.head, view) {
             RouteStep::Ask(Request::Confirm, PeerQuery::Members)

@@ -8,12 +8,15 @@ mod installation;
 mod routes;
 mod snapshots;
 
+use std::collections::BTreeMap;
+
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
 use quorate_core::base::id::{ClientId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::interface::migration::{FinishError, finish_request, finish_result};
 use quorate_core::interface::{Exit, Output, Response};
 
+use super::host::PeerCall;
 use super::v3::{CallOrigin, RpcClient};
 use super::{Process, World};
 use crate::environment::etcd::{EtcdInput, Implementation};
@@ -30,6 +33,8 @@ pub(crate) struct MixedCluster {
     pub(crate) oracles: MigrationOracles,
     /// The results of [`World::deliver_rpc`] that have not been sent to their clients yet.
     pub(crate) results: Vec<(ClientId, Result<RpcResponse, Status>)>,
+    /// The gRPC calls of `quorate join` that have no result yet, each with the host of its server.
+    join_calls: BTreeMap<ClientId, (PeerCall, usize)>,
     /// The hosts that the cluster can spare. A fault may damage the data of one of them.
     pub(crate) expendable: Vec<usize>,
     /// Whether the operator must repeat the last takeover.
@@ -44,6 +49,7 @@ impl World {
         world.mixed = Some(MixedCluster {
             oracles,
             results: Vec::new(),
+            join_calls: BTreeMap::new(),
             expendable: Vec::new(),
             is_takeover_refused: false,
         });
@@ -99,8 +105,10 @@ impl World {
     }
 
     pub(super) fn finish_rpc(&mut self, id: ClientId, result: Result<RpcResponse, Status>) {
-        if let Some(mixed) = &mut self.mixed {
-            mixed.results.push((id, result));
+        let Some(mixed) = &mut self.mixed else { return };
+        match mixed.join_calls.remove(&id) {
+            Some((call, server)) => self.respond_to_peer(&call, server, routes::encode_rpc(result)),
+            None => mixed.results.push((id, result)),
         }
     }
 

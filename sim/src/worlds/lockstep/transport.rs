@@ -225,7 +225,10 @@ impl World {
             let peer = PeerAddr { peer: message.to, host: to };
             self.link_event(process, peer, LinkEvent::Connected, MS);
         }
-        let never_duplicated = matches!(message.body, Body::Propose { .. } | Body::Snapshot(_));
+        // etcd relies on TCP to deliver a request for the read index at most once.
+        let never_duplicated = matches!(message.body, Body::Propose { .. } | Body::Snapshot(_))
+            || matches!(message.body, Body::ReadIndex { .. })
+                && self.runs(to, Implementation::Etcd);
         let packet = Box::new(Packet { from: process, to, sent, message, intro, attachment });
         if !reached || lost {
             self.stats.lost += u64::from(reached);

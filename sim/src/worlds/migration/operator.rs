@@ -34,6 +34,8 @@ pub(super) enum Step {
         implementation: Implementation,
         learner: bool,
     },
+    /// Runs `quorate join`, and waits until the member has promoted itself.
+    Join,
     /// Starts Quorate on the directory of a random member of etcd.
     TakeOver,
     /// Waits until that member serves clients.
@@ -101,7 +103,10 @@ fn plan_route(options: &Options, rng: &mut SimRng) -> Vec<Step> {
     let mut route = vec![Step::AwaitCluster, Step::Wait(rng.below(3000))];
     for (implementation, count) in [(Quorate, moved_in), (Etcd, moved_back), (Quorate, rest)] {
         for _ in 0..count {
-            let add = [Step::Add { implementation, learner: rng.below(3) > 0 }, Step::Promote];
+            let add = match rng.below(4) {
+                0 if implementation == Quorate => [Step::Join, Step::Promote],
+                kind => [Step::Add { implementation, learner: kind != 1 }, Step::Promote],
+            };
             let remove = [Step::Remove(implementation.other()), Step::Uninstall];
             // A smaller cluster would not survive the loss of a member.
             let removes_first = options.members > 2 && rng.below(4) == 0 || options.spares == 0;
@@ -215,6 +220,7 @@ impl Migration<'_> {
                 cluster.version.is_some() && cluster.iter().all(|it| !it.client_urls.is_empty())
             }
             Step::Add { implementation, learner } => self.add_member(implementation, learner),
+            Step::Join => self.join_member(),
             Step::TakeOver => self.take_over_member(),
             Step::AwaitReady => {
                 let host = self.operator.subject.and_then(|id| self.world.host_of(id));
@@ -292,16 +298,60 @@ impl Migration<'_> {
         }
         self.operator.serial += 1;
         self.operator.subject = Some(id);
+        self.install_member(host, implementation, Member { id, ..new }, peers);
+        true
+    }
+
+    fn install_member(
+        &mut self,
+        host: usize,
+        implementation: Implementation,
+        member: Member,
+        peers: Vec<Member>,
+    ) {
         let mut installed = self.world.hosts.iter().filter_map(|it| it.installation.as_ref());
         let cluster = installed.next().expect("the cluster has members").cluster;
-        let member = Member { id, ..new };
-        self.world
-            .install(host, Installation { implementation, member, cluster, peers, takeover: None });
-        true
+        let adds_itself = self.operator.route.front() == Some(&Step::Join);
+        self.world.install(
+            host,
+            Installation { implementation, member, cluster, peers, takeover: None, adds_itself },
+        );
+    }
+
+    fn join_member(&mut self) -> bool {
+        let mut members: Vec<_> = self.oracles().cluster().iter().cloned().collect();
+        let Some(host) = self
+            .operator
+            .subject
+            .filter(|_| self.operator.has_asked)
+            .and_then(|id| self.world.host_of(id))
+        else {
+            if let Some(host) = self.world.hosts.iter().position(|it| it.installation.is_none()) {
+                let new = new_member(host, self.operator.serial);
+                (self.operator.subject, self.operator.has_asked) = (Some(new.id), true);
+                self.operator.serial += 1;
+                self.operator.rng.shuffle(&mut members);
+                self.install_member(host, Quorate, new, members);
+            }
+            return false;
+        };
+        let urls = new_member(host, self.operator.serial - 1).peer_urls;
+        let Some(added) = members.iter().find(|it| it.peer_urls == urls) else { return false };
+        self.operator.subject = Some(added.id);
+        self.world.set_joined_id(host, added.id);
+        self.world.stats.joined_by_command += u64::from(!added.learner);
+        self.world.stats.quorate_joined += u64::from(!added.learner);
+        !added.learner
     }
 
     fn take_over_member(&mut self) -> bool {
         let Some(host) = self.choose(&self.world.hosts_with(Etcd)) else { return true };
+        // Half of the members lose power while their disk stalls, which tears a write.
+        let stop = if self.operator.choice >> 15 == 0 { Crash::Kill } else { Crash::Power };
+        if stop == Crash::Power && !std::mem::replace(&mut self.operator.has_asked, true) {
+            self.world.stall(host, 200_000);
+            return false;
+        }
         // Quorate refuses the directory of a member that has never been healthy.
         let etcd = self.world.hosts[host].etcd();
         let is_healthy = etcd.is_some_and(|it| it.database().cluster().version.is_some());
@@ -310,7 +360,7 @@ impl Migration<'_> {
                 0 => Correct,
                 _ => [Correct, Unchecked, WithoutFlag, WrongMount][self.operator.rng.index(4)],
             };
-            self.world.take_over(host, attempt);
+            self.world.take_over(host, attempt, stop);
             self.operator.subject = self.world.hosts[host].member_id();
             self.world.stats.takeovers += 1;
             self.world.stats.all_moved += u64::from(self.world.hosts_with(Etcd).is_empty());

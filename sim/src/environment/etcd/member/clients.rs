@@ -7,7 +7,7 @@ use quorate_core::base::member::Member;
 use quorate_core::base::url::Url;
 use quorate_core::proto::ResponseHeader;
 use quorate_core::proto::auth::{AuthenticateRequest, PermissionType};
-use quorate_core::proto::cluster::MemberAddRequest;
+use quorate_core::proto::cluster::{self, MemberAddRequest, MembersResponse};
 use quorate_core::proto::kv::{RangeRequest, RangeResponse};
 use quorate_core::proto::log::{LoginRequest, Proposal, RequestHeader};
 use quorate_core::proto::maintenance::HeaderResponse;
@@ -41,6 +41,7 @@ pub(super) struct PendingRead {
 pub(super) enum ReadKind {
     Range(RequestHeader, RangeRequest),
     Renewal(i64),
+    Members,
 }
 
 pub(super) fn unavailable(cause: &'static str) -> Status {
@@ -67,6 +68,7 @@ impl EtcdMember {
         let user = self.identify(token.as_deref())?;
         match request {
             RpcRequest::Range(range) => self.read(requester, ReadKind::Range(user, range)),
+            RpcRequest::MemberList(_) => self.read(requester, ReadKind::Members),
             RpcRequest::LeaseKeepAlive(renewal) => self.renew(requester, renewal.id)?,
             RpcRequest::LeaseTimeToLive(query) => self.time_to_live(requester, query.id)?,
             RpcRequest::MemberPromote(learner) => {
@@ -236,7 +238,8 @@ impl EtcdMember {
     /// Requests the read index, with an ID of 8 bytes.
     pub(super) fn read(&mut self, requester: Requester, kind: ReadKind) {
         let id = self.next_id();
-        self.raft.read(id.to_be_bytes().to_vec().into());
+        self.read_rounds.newest_request = id.to_be_bytes().to_vec().into();
+        self.raft.read(self.read_rounds.newest_request.clone());
         self.reads.insert(id, PendingRead { requester, index: None, kind });
     }
 
@@ -252,10 +255,22 @@ impl EtcdMember {
         for (_, read) in self.reads.extract_if(.., is_due).collect::<Vec<_>>() {
             let result = match read.kind {
                 ReadKind::Range(user, range) => self.range(&user, &range),
+                ReadKind::Members => Ok(self.list_members().into()),
                 ReadKind::Renewal(lease) => self.renew_confirmed(lease),
             };
             self.respond(read.requester, result);
         }
+    }
+
+    fn list_members(&self) -> MembersResponse {
+        let members = self.state.cluster().iter().map(|member| cluster::Member {
+            id: member.id.0,
+            name: member.name.clone(),
+            peer_ur_ls: member.peer_urls.iter().map(Url::to_string).collect(),
+            client_ur_ls: member.client_urls.clone(),
+            is_learner: member.learner,
+        });
+        MembersResponse { header: None, members: members.collect() }
     }
 
     fn range(&self, user: &RequestHeader, range: &RangeRequest) -> Result<RpcResponse, Status> {

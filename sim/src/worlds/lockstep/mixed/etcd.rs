@@ -1,6 +1,7 @@
 //! Runs the model of etcd as a process: translates between it and a node's inputs and outputs.
 
 use bytes::Bytes;
+use quorate_core::base::error::Refusal;
 use quorate_core::interface::{Exit, Input, Output, Peer};
 use quorate_core::peer::snapshot::encode_snapshot_body;
 use quorate_core::raft::Body;
@@ -48,6 +49,14 @@ impl World {
             Input::Peer { message, .. } => EtcdInput::Peer { message, database: Bytes::new() },
             Input::Link { peer, event } => EtcdInput::Link { peer, event },
             Input::Http { call, result } => EtcdInput::Http { call, result },
+            Input::Disk(done) => match done.result {
+                Ok(_) => EtcdInput::Synced,
+                // Unlike Quorate, etcd exits at a full disk too.
+                Err(error) => {
+                    self.stats.etcd_disk_failures += 1;
+                    return self.halt(process, &Exit::Fault(Refusal::new(error.message)));
+                }
+            },
             Input::Stop => return self.halt(process, &Exit::Stopped { lines: Vec::new() }),
             _ => return,
         };
@@ -77,6 +86,7 @@ impl World {
                 }
                 EtcdOutput::Send { message, .. } => outputs.push(Output::Send(message)),
                 EtcdOutput::Http { call, request } => outputs.push(Output::Http { call, request }),
+                EtcdOutput::Disk(op) => outputs.push(Output::Disk(op)),
                 EtcdOutput::Note(note) => outputs.push(Output::Note(note)),
                 EtcdOutput::Removed => {
                     outputs.push(Output::Halt(Exit::Stopped { lines: vec!["removed"] }));

@@ -1,7 +1,7 @@
 //! Installs members of either implementation on hosts, and removes them.
 
 use quorate_core::Config;
-use quorate_core::base::id::{ClusterId, LogOwner};
+use quorate_core::base::id::{ClusterId, LogOwner, MemberId};
 use quorate_core::base::member::Member;
 use quorate_core::base::time::Duration;
 use quorate_core::interface::Exit;
@@ -62,7 +62,12 @@ impl Installation {
         config.strict_reconfig_check &= *takeover != Some(Unchecked);
         // Short enough that sessions need renewals.
         config.v3.session_ttl = Duration::from_secs(20);
-        config
+        if !self.adds_itself {
+            return config;
+        }
+        let endpoints: Vec<_> = peers.iter().flat_map(|peer| peer.client_urls.clone()).collect();
+        let joining = config.joining(&endpoints.join(","), false);
+        joining.and_then(|config| config.joining_as("root:root")).expect("the peers have started")
     }
 }
 
@@ -72,7 +77,17 @@ impl World {
         let cluster = ClusterId::derive(listed.iter().map(|member| member.id));
         let peers = listed.iter().filter(|peer| peer.id != member.id).cloned().collect();
         let implementation = Implementation::Etcd;
-        self.install(host, Installation { implementation, member, cluster, peers, takeover: None });
+        self.install(
+            host,
+            Installation {
+                implementation,
+                member,
+                cluster,
+                peers,
+                takeover: None,
+                adds_itself: false,
+            },
+        );
         self.hosts[host].etcd_storage = Some(new_directory(&self.options, listed));
     }
 
@@ -92,9 +107,20 @@ impl World {
         self.schedule_start(host, delay_us);
     }
 
+    /// Records the ID under which `quorate join` has added the member of a host.
+    pub(crate) fn set_joined_id(&mut self, host: usize, id: MemberId) {
+        if let (Some(installed), Some(mixed)) =
+            (&mut self.hosts[host].installation, &mut self.mixed)
+        {
+            installed.member.id = id;
+            mixed.oracles.on_install(id, Implementation::Quorate);
+            self.host_states[host].assigned = Some(id);
+        }
+    }
+
     /// Stops etcd on a host, and starts Quorate on its directory.
-    pub(crate) fn take_over(&mut self, number: usize, attempt: TakeoverAttempt) {
-        self.kill_process(number, Crash::Kill);
+    pub(crate) fn take_over(&mut self, number: usize, attempt: TakeoverAttempt, stop: Crash) {
+        self.kill_process(number, stop);
         let host = &mut self.hosts[number];
         let (Some(storage), Some(etcd)) = (host.etcd_storage.clone(), host.installation.take())
         else {
@@ -157,7 +183,9 @@ impl World {
     /// Records that Quorate starts as a member, which a mistaken takeover must never do.
     pub(super) fn end_takeover(&mut self, number: usize) {
         let host = &mut self.hosts[number];
-        (host.etcd_storage, host.is_taking_over) = (None, false);
+        self.stats.takeovers_torn +=
+            u64::from(host.etcd_storage.take().is_some_and(|it| it.torn.is_some()));
+        host.is_taking_over = false;
         if let Some(mistake @ (WithoutFlag | WrongMount)) =
             host.installation.as_ref().and_then(|it| it.takeover)
         {

@@ -1,29 +1,63 @@
-//! The routes of a node's peer port that only migrations need: hashes and forwarded promotions.
+//! The routes that only migrations need: hashes, forwarded promotions, and those of `quorate join`.
 
+use bytes::BytesMut;
 use quorate_core::api::peer::leases::is_lease_path;
 use quorate_core::api::peer::promotion::PromotionQuery;
 use quorate_core::api::peer::{HASH_PATH, HashQuery};
-use quorate_core::base::http::{Reply, RequestHead};
+use quorate_core::api::router::{Route, route};
+use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse, Status};
+use quorate_core::base::http::{Call, CallResponse, Reply, RequestHead};
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Request, Response, View};
 use quorate_core::peer::members::PROMOTE_PREFIX;
+use quorate_core::proto::call::{GrpcCall, GrpcFailure, encode_result};
 
 use crate::environment::etcd::Implementation::Etcd;
+use crate::environment::members::CLIENT_PORT;
 use crate::worlds::lockstep::host::{PeerCall, PeerQuery};
 use crate::worlds::lockstep::http::{RouteStep, not_found};
 use crate::worlds::lockstep::{Process, World};
 
+const GRPC_PREFIX_BYTES: usize = 5;
+
+pub(super) fn encode_rpc(result: Result<RpcResponse, Status>) -> CallResponse {
+    let mut frame = BytesMut::new();
+    encode_result(match result.and_then(|response| response.write_frame(&mut frame)) {
+        Ok(()) => Ok(frame.freeze().slice(GRPC_PREFIX_BYTES..)),
+        Err(status) => Err(GrpcFailure::new(status.code as u32, status.message)),
+    })
+}
+
 impl World {
+    /// Passes a gRPC call of `quorate join` to a process of either implementation.
+    pub(in crate::worlds::lockstep) fn serve_join_call(
+        &mut self,
+        process: Process,
+        call: PeerCall,
+        rpc: GrpcCall,
+    ) {
+        let request = RpcMethod::of_grpc(rpc.method)
+            .and_then(|method| RpcRequest::decode(method, rpc.message));
+        let id = self.next_request_id();
+        let mixed = self.mixed.as_mut().expect("only migrations have such calls");
+        mixed.join_calls.insert(id, (call, process.host));
+        self.deliver_rpc(process, id, rpc.token, request.expect("the request is valid"));
+    }
+
     /// Begins to serve a request, if it is for one of these routes.
     pub(in crate::worlds::lockstep) fn serve_mixed(
         &self,
         head: &RequestHead,
-        body: &[u8],
+        request: &Call,
         view: &View,
     ) -> Option<RouteStep> {
         self.mixed.as_ref()?;
+        if request.url.contains(&format!(":{CLIENT_PORT}/")) {
+            let Route::Resource(resource) = route(head) else { unreachable!("{head:?}") };
+            return Some(RouteStep::Reply(resource.reply(view)));
+        }
         let step = match head.path.as_str() {
-            HASH_PATH => HashQuery::read(head, body, view)
+            HASH_PATH => HashQuery::read(head, &request.body, view)
                 .map(|query| RouteStep::Reply(query.reply(view, &query.task(view).run()))),
             path if path.starts_with(PROMOTE_PREFIX) => {
                 PromotionQuery::read(head, view).map(|_| {
