@@ -296,6 +296,9 @@ impl StateSnapshot {
             state.users = Users::from_image(users);
             state.alarms = Arc::new(alarms);
             state.enable_v3();
+            if state.is_migrating() {
+                state.keys.detect_dropped_changes();
+            }
         }
         state
     }

@@ -45,21 +45,12 @@ impl WatchHistory {
             return Ok(());
         }
         watch.next = next.max(keys.revision() + 1);
-        // A known limit: a conversion drops the events of the compacted revision. If those were all
-        // deletions, an encoded keyspace does not show that, and the watch is not canceled.
-        let only_deletes =
-            |it: &Vec<Event>| it.iter().flat_map(|it| &it.kv).all(|kv| kv.version == 0);
-        let is_dropped = next <= keys.compacted()
-            && self.0.get(&next).is_some_and(only_deletes)
-            && keys.changes(next).next().is_none_or(|change| change.revision() > next);
-        let expected = self.0.range(next + i64::from(is_dropped)..watch.next).flat_map(
-            |(revision, events)| {
-                events.iter().cloned().map(move |event| Event {
-                    prev_kv: event.prev_kv.filter(|_| *revision > compacted),
-                    ..event
-                })
-            },
-        );
+        let expected = self.0.range(next..watch.next).flat_map(|(revision, events)| {
+            events.iter().cloned().map(move |event| Event {
+                prev_kv: event.prev_kv.filter(|_| *revision > compacted),
+                ..event
+            })
+        });
         let mut found = events.iter();
         let detail = match expected
             .map(Some)

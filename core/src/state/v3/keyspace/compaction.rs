@@ -75,6 +75,15 @@ impl Keyspace {
         Ok(CompactionResponse::default())
     }
 
+    /// Cancels watches from the compacted revision if it has no changes. A conversion from etcd drops
+    /// them, and an encoded keyspace does not show that if all were deletions.
+    pub(crate) fn detect_dropped_changes(&mut self) {
+        let compacted = self.image.compacted();
+        if compacted > 1 && !self.image.has_changes_before(compacted.saturating_add(1)) {
+            self.image.state_mut().swept_revision = compacted;
+        }
+    }
+
     /// Frees at most `steps` compacted changes, and returns whether more remain. Sweeping does not
     /// affect responses or hashes.
     ///
