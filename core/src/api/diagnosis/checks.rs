@@ -234,6 +234,12 @@ fn quorum_remedy(report: &ClusterReport, missing: &[&str], too_few: bool) -> Str
         (false, _) if !missing.is_empty() => {
             format!("start {missing}. All members need the same -initial-cluster")
         }
+        // Those members are running, so forcing a new cluster would split this one.
+        (true, true) if report.silent.iter().any(|it| it.cause.contains("certificate")) => {
+            "fix the TLS errors below first, because those members may be healthy. The status page \
+             trusts the CAs in -trusted-ca-file or SSL_CERT_FILE"
+                .to_string()
+        }
         (true, true) => format!(
             "start {missing}. If a majority has permanently lost its data, one member can continue \
              alone: quorate -force-new-cluster"
