@@ -52,13 +52,14 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         if is_dir && point == RestorePoint::Latest {
             return archive::check(from, &spool);
         }
-        let (header, _) = read_at(from, point, skips_hash, spool)?;
+        let (header, state) = read_at(from, point, skips_hash, spool)?;
         let verdict = match skips_hash && etcd_snapshot(from).is_some() {
             true => "it is readable; its checksum was not verified",
             false if is_dir => "that state can be restored",
             false => "it is intact",
         };
-        return Ok(vec![format!("{from} is {header}"), verdict.to_owned()]);
+        let keys = backup::describe_keys(&state);
+        return Ok(vec![format!("{from} is {header}; it has {keys}"), verdict.to_owned()]);
     }
     let mut config = Config::validate(locate_data(cli.settings.clone()), TokioPlatform::random())?;
     resolve_wal_dir(&mut config);
