@@ -74,7 +74,9 @@ fn cluster_that_cannot_commit_violates_only_liveness() {
     let violation = |seed| {
         // The rule oracles and the operator would object before the liveness phase.
         let options = Options { rule_checks: 0, operations: 0, ..Options::draw(seed) };
-        WorldKind::Lockstep.run(&Scenario::with(seed, options), false).violation
+        let violation = WorldKind::Lockstep.run(&Scenario::with(seed, options), false).violation;
+        // The options for sick disks and damaged files bring the operator back.
+        violation.filter(|(_, it)| it.oracle != "operations")
     };
     let violations: Vec<_> =
         with_bug(Some(Bug::RequireAllVoters), || (0..30).filter_map(violation).collect());
