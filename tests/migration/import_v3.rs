@@ -195,7 +195,7 @@ fn etcd_snapshot_is_restored_with_higher_revisions() {
 
     for member in 0..3 {
         let stdout = restore_ok(&ours, member, &file);
-        assert!(stdout.contains("of etcd: v3 keys"), "{stdout}");
+        assert!(stdout.contains("of etcd: log index"), "{stdout}");
         assert!(ours.member_file(member, "from-etcd3").exists());
     }
     ours.start_and_await_all();
