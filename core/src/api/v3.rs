@@ -24,7 +24,6 @@ pub mod frame;
 pub mod gateway;
 pub mod gzip;
 pub mod json;
-pub mod large_events;
 pub mod large_range;
 pub mod method;
 pub mod observe;

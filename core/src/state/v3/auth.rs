@@ -73,7 +73,6 @@ struct UsersState {
     users: Map<UserEntry>,
     roles: Map<RoleEntry>,
     sessions: Sessions,
-    merged_roles: role::MergedRoles,
 }
 
 type Map<T> = RedBlackTreeMap<String, T, ArcTK>;
@@ -185,7 +184,6 @@ impl Default for UsersState {
             users: Map::new_with_ptr_kind(),
             roles: Map::new_with_ptr_kind(),
             sessions: Sessions::default(),
-            merged_roles: role::MergedRoles::default(),
         }
     }
 }

@@ -10,10 +10,9 @@ use core::ops::ControlFlow;
 
 use prost::Message as _;
 
-use super::prefetch::Prefetcher;
 use super::record::{KeyRecord, Payload};
 use super::write::WriteTxn;
-use super::{Keyspace, KeyspaceError, KeyspaceState, WriteResult, WriteSummary};
+use super::{Keyspace, KeyspaceError, KeyspaceState, WriteResult};
 use crate::proto::ResponseHeader;
 use crate::proto::kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, OpResponse, Operand, Operation,
@@ -27,20 +26,13 @@ impl Keyspace {
     /// # Errors
     /// One of the operations would fail. The keyspace is unchanged.
     pub fn txn(&mut self, request: &TxnRequest) -> Result<WriteResult<TxnResponse>, KeyspaceError> {
-        self.apply_txn(request).map(|summary| self.list_changes(summary))
-    }
-
-    pub(crate) fn apply_txn(
-        &mut self,
-        request: &TxnRequest,
-    ) -> Result<WriteSummary<TxnResponse>, KeyspaceError> {
         let state = self.image.state();
         let plan = TxnPlan::new(state, request);
         plan.check_puts(state)?;
         plan.check_ranges(state)?;
         let mut writer = WriteTxn::new(self.image.state_mut(), request.encoded_len());
         let response = plan.execute(&mut writer);
-        Ok(writer.finish(response))
+        Ok(WriteResult { response, changes: writer.into_changes() })
     }
 }
 
@@ -140,15 +132,10 @@ fn check_range(state: &KeyspaceState, request: &RangeRequest) -> Result<(), Keys
 
 /// Whether a compare holds for all keys in its range. An empty range is treated as one key whose
 /// fields are zero, except that a compare of the value always fails.
-pub(super) fn eval_compare(state: &KeyspaceState, compare: &Compare) -> bool {
+fn eval_compare(state: &KeyspaceState, compare: &Compare) -> bool {
     let span = KeySpan::new(&compare.key, &compare.range_end);
     let mut holds = None;
-    let mut prefetcher =
-        state.prefetch.filter(|_| compare.target() == CompareTarget::Value).map(Prefetcher::new);
     state.visit(span, i64::MAX, |record| {
-        if let Some(prefetcher) = &mut prefetcher {
-            prefetcher.request(record);
-        }
         holds = Some(compare_record(compare, Some(record)));
         if holds == Some(true) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });

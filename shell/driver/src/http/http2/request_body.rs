@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
 use quorate_core::api::budget::{Account, BudgetExhausted, Reservation};
 
@@ -19,7 +19,7 @@ pub(crate) struct RequestBody(Arc<Mutex<BodyState>>);
 struct BodyState {
     stream: RecvStream,
     /// Data that the service has not read. It still counts toward the flow-control window.
-    buffer: Vec<u8>,
+    buffer: BytesMut,
     /// Set once the body has ended or failed.
     end: Option<Result<(), h2::Error>>,
     /// Covers the stream itself and `buffer`.
@@ -30,8 +30,13 @@ struct BodyState {
 
 impl RequestBody {
     pub(super) fn new(stream: RecvStream, reservation: Reservation) -> Self {
-        let state =
-            BodyState { stream, buffer: Vec::new(), end: None, reservation, is_detached: false };
+        let state = BodyState {
+            stream,
+            buffer: BytesMut::new(),
+            end: None,
+            reservation,
+            is_detached: false,
+        };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -39,12 +44,12 @@ impl RequestBody {
         lock(&self.0).reservation.account().clone()
     }
 
-    /// Moves the stream into the budget share of anonymous clients or of logins.
+    /// Moves the stream into the budget share of anonymous clients.
     ///
     /// # Errors
     /// That share is exhausted.
-    pub(crate) fn move_to(&self, account: &Account) -> Result<(), BudgetExhausted> {
-        lock(&self.0).reservation.move_to(account)
+    pub(crate) fn make_anonymous(&self) -> Result<(), BudgetExhausted> {
+        lock(&self.0).reservation.make_anonymous()
     }
 
     /// Continues in a task of its own. A service calls this before work that may take long, because
@@ -74,7 +79,7 @@ impl RequestBody {
             ready!(state.poll_stream(cx))
         } else {
             state.reservation.release(buffer_cost(state.buffer.len()));
-            Some(std::mem::take(&mut state.buffer).into())
+            Some(std::mem::take(&mut state.buffer).freeze())
         };
         let Some(data) = data else {
             let end = state.end.replace(Ok(()));
@@ -92,10 +97,7 @@ impl RequestBody {
     pub(super) fn fill_buffer(&self, cx: &mut Context<'_>) -> Result<(), BudgetExhausted> {
         let state = &mut *lock(&self.0);
         while let Poll::Ready(Some(data)) = state.poll_stream(cx) {
-            let len = state.buffer.len();
-            let capacity = buffer_cost(len + data.len());
-            state.reservation.grow(capacity - buffer_cost(len))?;
-            state.buffer.reserve_exact(capacity - len);
+            state.reservation.grow(buffer_cost(data.len()))?;
             state.buffer.extend_from_slice(&data);
         }
         Ok(())
@@ -119,5 +121,5 @@ impl BodyState {
 
 /// The buffer doubles when it grows.
 const fn buffer_cost(len: usize) -> usize {
-    if len == 0 { 0 } else { len.next_power_of_two() }
+    2 * len
 }
