@@ -81,6 +81,7 @@ mod network {
     mod fd_limits;
     mod gateway;
     mod grpc_proxy;
+    mod isolation;
     mod listeners;
     mod malformed_requests;
     mod proxy;

@@ -13,6 +13,7 @@ pub mod capacity;
 pub mod diagnosis;
 pub mod discovery_service;
 pub mod exposure;
+pub mod fair_queue;
 pub mod health;
 pub mod limits;
 pub mod log_level;

@@ -262,6 +262,8 @@ options! {
     held_messages,
     /// The length of the driver's queues; only in `world`.
     queue,
+    /// The concurrent puts with which one connection floods a member once; only in `world`.
+    flood_puts,
     /// The share of v3 calls that use the JSON gateway instead of gRPC. This option and the next two
     /// apply only in `world`.
     v3_json_percent,

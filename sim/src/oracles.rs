@@ -12,6 +12,7 @@ pub mod durability;
 pub mod election_safety;
 mod etcd_snapshots;
 pub mod event_history;
+pub mod fairness;
 mod false_alarms;
 mod full_disk;
 pub(crate) mod health;

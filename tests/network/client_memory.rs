@@ -25,7 +25,7 @@ use crate::support::wait::wait_until;
 const MB: usize = 1_000_000;
 const NO_SPACE: &str = "8 etcdserver: mvcc: database space exceeded";
 
-fn block_on<T>(test: impl Future<Output = T>) -> T {
+pub(super) fn block_on<T>(test: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().build().expect("a runtime").block_on(test)
 }
@@ -50,34 +50,37 @@ fn metric(cluster: &Cluster, name: &str) -> usize {
     value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {name}: {text}"))
 }
 
-fn put(key: impl Into<Bytes>, len: usize) -> PutRequest {
+pub(super) fn put(key: impl Into<Bytes>, len: usize) -> PutRequest {
     PutRequest { key: key.into(), value: vec![b'x'; len].into(), ..PutRequest::default() }
 }
 
 /// All keys that begin with this letter.
-fn prefix_range(letter: u8) -> RangeRequest {
+pub(super) fn prefix_range(letter: u8) -> RangeRequest {
     let key = vec![letter].into();
     let range_end = vec![letter + 1].into();
     RangeRequest { key, range_end, ..RangeRequest::default() }
 }
 
-fn txn(operations: impl IntoIterator<Item = Operation>) -> RpcRequest {
+pub(super) fn txn(operations: impl IntoIterator<Item = Operation>) -> RpcRequest {
     let success = operations.into_iter().map(|op| RequestOp { request: Some(op) }).collect();
     RpcRequest::Txn(TxnRequest { success, ..TxnRequest::default() })
 }
 
-fn watch(create: WatchCreateRequest) -> RpcRequest {
+pub(super) fn watch(create: WatchCreateRequest) -> RpcRequest {
     RpcRequest::Watch(WatchRequest {
         request_union: Some(WatchRequestUnion::CreateRequest(create)),
     })
 }
 
-fn grant(id: i64, ttl: i64) -> RpcRequest {
+pub(super) fn grant(id: i64, ttl: i64) -> RpcRequest {
     RpcRequest::LeaseGrant(LeaseGrantRequest { ttl, id })
 }
 
 /// Makes all calls, 256 at a time. Returns the errors.
-async fn call_all(client: &GrpcClient, requests: impl Iterator<Item = RpcRequest>) -> Vec<String> {
+pub(super) async fn call_all(
+    client: &GrpcClient,
+    requests: impl Iterator<Item = RpcRequest>,
+) -> Vec<String> {
     let mut calls = JoinSet::new();
     let mut errors = Vec::new();
     for request in requests {
@@ -326,7 +329,7 @@ fn write_with_an_oversized_response_is_refused_before_apply() {
         let RangeRequest { key, range_end, .. } = prefix_range(b'b');
         for request in [
             txn([Operation::Put(put("b/new", 1)), Operation::Range(prefix_range(b'b'))]),
-            RpcRequest::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: true }),
+            txn([Operation::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: true })]),
             RpcRequest::Range(RangeRequest { sort_order: 2, ..prefix_range(b'b') }),
         ] {
             let refused = client.call(&request).await.unwrap_err();

@@ -1,12 +1,14 @@
 //! The memory budget that all client connections share.
 //!
 //! Memory for connections, requests, responses, watches and the history that a slow reader pins is
-//! reserved here before it is allocated. Three rules keep greedy clients from starving the rest:
+//! reserved here before it is allocated. These rules keep greedy clients from starving the rest:
 //!
 //! - One connection holds at most half of the budget.
 //! - The more a connection holds, the more it must leave free: 1/32 of the budget for each doubling
 //!   from 64 KiB on. Small reservations therefore still succeed when large ones are refused.
 //! - While auth is enabled, anonymous clients share an eighth, under the same two rules.
+//!   Logins have a separate pool, and so have the large requests that are being received.
+//! - Connections themselves take at most 5/8, and first borrow what the store does not use.
 //!
 //! A connection's responses are counted separately, so its watches cannot crowd out their events.
 
@@ -16,8 +18,10 @@ use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicU64, AtomicUsize};
 
 use super::limits::with_close;
+use crate::api::fair_queue::ClientKey;
 use crate::base::http::{Reply, reply};
 pub use crate::compat::api::budget::*;
+use crate::interface::View;
 
 /// A connection that holds less than this needs to leave no headroom.
 const SMALL_USAGE_BYTES: usize = 64 << 10;
@@ -25,6 +29,12 @@ const SMALL_USAGE_BYTES: usize = 64 << 10;
 const HEADROOM_DIVISOR: usize = 32;
 /// Anonymous clients share 1/8 of the budget.
 const ANONYMOUS_DIVISOR: usize = 8;
+/// Logins share 1/16 of the budget.
+const LOGIN_DIVISOR: usize = 16;
+
+/// The memory of a place in the fair queue.
+const WAITER_BYTES: usize = 128;
+
 /// The largest size that [`Account::has_room`] assumes for the next message.
 const PROBE_BYTES: usize = 512 << 10;
 
@@ -36,6 +46,14 @@ pub struct Budget(Arc<Pools>);
 struct Pools {
     all: Pool,
     anonymous: Pool,
+    logins: Pool,
+    /// Half of the budget, so that the requests which wait for it have room for their first bytes.
+    bodies: Pool,
+    /// The part of `all` that is the overhead of connections.
+    connections: AtomicUsize,
+    /// The bytes that connections may borrow from the store.
+    loan: AtomicUsize,
+    last_connection: AtomicU64,
     refusals: AtomicU64,
 }
 
@@ -51,13 +69,15 @@ pub struct Account {
     connection: Arc<ConnectionUsage>,
     kind: UsageKind,
     is_anonymous: bool,
+    is_login: bool,
 }
 
 #[derive(Debug)]
 struct ConnectionUsage {
     budget: Budget,
     /// Reserved bytes, indexed by [`UsageKind`].
-    held: [AtomicUsize; 3],
+    held: [AtomicUsize; 5],
+    key: ClientKey,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +86,10 @@ enum UsageKind {
     Overhead,
     Requests,
     Responses,
+    /// Large requests, which wait for their memory before they are received.
+    Bodies,
+    /// Places in the fair queue.
+    Waiters,
 }
 
 /// Reserved bytes. They return to the budget when this is dropped.
@@ -96,21 +120,56 @@ impl Pool {
     }
 
     /// Returns whether `more` bytes fit for a connection that would then hold `held` in total.
-    fn fits(&self, more: usize, held: usize) -> bool {
+    fn fits(&self, more: usize, held: usize, borrowed: usize) -> bool {
         let doublings =
             (held / SMALL_USAGE_BYTES).checked_ilog2().map_or(0, |log| log as usize + 1);
         let ceiling =
             self.limit - self.limit / HEADROOM_DIVISOR * doublings.min(HEADROOM_DIVISOR / 2);
-        held <= self.share() && self.used.load(Relaxed).saturating_add(more) <= ceiling
+        held <= self.share()
+            && self.used.load(Relaxed).saturating_add(more) <= ceiling.saturating_add(borrowed)
+    }
+}
+
+impl Pools {
+    fn borrowed(&self) -> usize {
+        self.connections.load(Relaxed).min(self.loan.load(Relaxed))
+    }
+
+    /// The most memory for connections. A sixth of a loan is left, because each has a stream too.
+    const fn connection_limit(&self, loan: usize) -> usize {
+        (self.all.limit / 8 * 5).saturating_add(loan / 6 * 5)
     }
 }
 
 impl Budget {
     /// Creates a budget of `limit` bytes.
     pub fn new(limit: usize) -> Self {
-        let all = Pool::new(limit);
-        let anonymous = Pool::new(limit / ANONYMOUS_DIVISOR);
-        Self(Arc::new(Pools { all, anonymous, refusals: AtomicU64::new(0) }))
+        Self(Arc::new(Pools {
+            all: Pool::new(limit),
+            anonymous: Pool::new(limit / ANONYMOUS_DIVISOR),
+            logins: Pool::new(limit / LOGIN_DIVISOR),
+            bodies: Pool::new(limit / 2),
+            connections: AtomicUsize::new(0),
+            loan: AtomicUsize::new(0),
+            last_connection: AtomicU64::new(0),
+            refusals: AtomicU64::new(0),
+        }))
+    }
+
+    /// Lends connections what the store in `view` leaves of its `lendable_bytes`.
+    pub fn update_loan(&self, lendable_bytes: u64, view: &View) {
+        let unused = lendable_bytes.saturating_sub(view.store.bytes() + view.keys.memory_bytes());
+        self.0.loan.store(usize::try_from(unused).unwrap_or(0), Relaxed);
+    }
+
+    /// Whether the open connections fit only because of the loan.
+    pub fn needs_loan(&self) -> bool {
+        self.0.connections.load(Relaxed) > self.0.connection_limit(0)
+    }
+
+    /// Whether the store has grown into the loan, so that connections must be closed.
+    pub fn is_loan_exceeded(&self) -> bool {
+        self.0.connections.load(Relaxed) > self.0.connection_limit(self.0.loan.load(Relaxed))
     }
 
     /// Admits a connection whose own buffers take `overhead` bytes.
@@ -118,9 +177,11 @@ impl Budget {
     /// # Errors
     /// The budget is nearly exhausted. The remainder is kept for open connections.
     pub fn connect(&self, overhead: usize) -> Result<Reservation, BudgetExhausted> {
+        let key = ClientKey(self.0.last_connection.fetch_add(1, Relaxed));
         let connection =
-            Arc::new(ConnectionUsage { budget: self.clone(), held: Default::default() });
-        Account { connection, kind: UsageKind::Overhead, is_anonymous: false }.reserve(overhead)
+            Arc::new(ConnectionUsage { budget: self.clone(), held: Default::default(), key });
+        Account { connection, kind: UsageKind::Overhead, is_anonymous: false, is_login: false }
+            .reserve(overhead)
     }
 
     /// The size of the budget, in bytes.
@@ -128,9 +189,9 @@ impl Budget {
         self.0.all.limit
     }
 
-    /// The reserved bytes.
+    /// The reserved bytes, without those that are borrowed from the store.
     pub fn used(&self) -> usize {
-        self.0.all.used.load(Relaxed)
+        self.0.all.used.load(Relaxed).saturating_sub(self.0.borrowed())
     }
 
     /// The number of failed reservations.
@@ -158,10 +219,39 @@ impl Account {
         Self { is_anonymous: true, ..self.clone() }
     }
 
+    /// The same account for a login, so that other anonymous requests cannot keep users out.
+    #[must_use]
+    pub fn for_login(&self) -> Self {
+        Self { is_anonymous: true, is_login: true, ..self.clone() }
+    }
+
+    /// The account for the large requests of the same connection, which wait until they fit.
+    #[must_use]
+    pub fn bodies(&self) -> Self {
+        Self { kind: UsageKind::Bodies, ..self.clone() }
+    }
+
+    /// The connection, as a client of the fair queue.
+    pub fn client_key(&self) -> ClientKey {
+        self.connection.key
+    }
+
+    /// Records that a write of this connection waits in the fair queue.
+    pub fn charge_waiter(&self) -> Reservation {
+        Self { kind: UsageKind::Waiters, ..self.clone() }.charge(WAITER_BYTES)
+    }
+
+    /// Whether to stop reading from the connection, until some of its queued writes have finished.
+    pub fn is_backlogged(&self) -> bool {
+        let held = |kind| self.connection.held[kind as usize].load(Relaxed);
+        let requests = held(UsageKind::Requests);
+        held(UsageKind::Waiters) > 0
+            && !self.pools().all.fits(self.share() / 4, 2 * requests, self.pools().borrowed())
+    }
+
     /// The most bytes that this account can ever hold.
     pub fn share(&self) -> usize {
-        let pools = self.pools();
-        if self.is_anonymous { pools.anonymous.share() } else { pools.all.share() }
+        self.inner_pools().map(Pool::share).fold(self.pools().all.share(), usize::min)
     }
 
     /// Reserves `bytes`.
@@ -182,13 +272,29 @@ impl Account {
 
     /// Returns whether a reservation of `bytes` would succeed now.
     pub fn fits(&self, bytes: usize) -> bool {
+        let pools = self.pools();
         let mut held = self.held().load(Relaxed).saturating_add(bytes);
         if self.kind == UsageKind::Overhead {
+            let total = pools.connections.load(Relaxed).saturating_add(bytes);
+            if total > pools.connection_limit(pools.loan.load(Relaxed)) {
+                return false;
+            }
             // A new connection must leave headroom for the requests of open ones.
             held = held.max(SMALL_USAGE_BYTES);
         }
-        let pools = self.pools();
-        pools.all.fits(bytes, held) && (!self.is_anonymous || pools.anonymous.fits(bytes, held))
+        pools.all.fits(bytes, held, pools.borrowed())
+            && self.inner_pools().all(|pool| pool.fits(bytes, held, 0))
+    }
+
+    /// Like [`fits`](Self::fits), for the response to a write. A connection's first one may take most
+    /// of the headroom, or requests that fill the budget would wait for each other.
+    pub fn fits_write(&self, bytes: usize) -> bool {
+        let budget = &self.connection.budget;
+        let ceiling = budget.limit() - budget.limit() / HEADROOM_DIVISOR / 2;
+        self.fits(bytes)
+            || !self.is_anonymous
+                && self.held().load(Relaxed) == 0
+                && budget.used().saturating_add(bytes) <= ceiling
     }
 
     /// Returns whether to produce another message of unknown size. Always true if nothing is held.
@@ -205,10 +311,24 @@ impl Account {
         &self.connection.held[self.kind as usize]
     }
 
+    /// The pools that limit this account besides the whole budget.
+    fn inner_pools(&self) -> impl Iterator<Item = &Pool> {
+        let pools = self.pools();
+        let anonymous = self.is_anonymous.then_some(if self.is_login {
+            &pools.logins
+        } else {
+            &pools.anonymous
+        });
+        anonymous.into_iter().chain((self.kind == UsageKind::Bodies).then_some(&pools.bodies))
+    }
+
     fn counters(&self) -> impl Iterator<Item = &AtomicUsize> {
         let pools = self.pools();
-        let anonymous = self.is_anonymous.then_some(&pools.anonymous.used);
-        [self.held(), &pools.all.used].into_iter().chain(anonymous)
+        let connections = (self.kind == UsageKind::Overhead).then_some(&pools.connections);
+        [self.held(), &pools.all.used]
+            .into_iter()
+            .chain(connections)
+            .chain(self.inner_pools().map(|pool| &pool.used))
     }
 }
 
@@ -232,7 +352,11 @@ impl Reservation {
             self.account.pools().refusals.fetch_add(1, Relaxed);
             let needed = self.bytes.saturating_add(bytes);
             let share = self.account.share();
-            return Err(BudgetExhausted { needed, share, is_anonymous: self.account.is_anonymous });
+            return Err(BudgetExhausted {
+                needed,
+                share,
+                is_anonymous: self.account.is_anonymous && !self.account.is_login,
+            });
         }
         self.charge(bytes);
         Ok(())
@@ -274,9 +398,17 @@ impl Reservation {
     /// # Errors
     /// That pool is exhausted. The reservation is then empty.
     pub fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
+        self.move_to(&self.account.anonymous())
+    }
+
+    /// Moves the reservation to another account.
+    ///
+    /// # Errors
+    /// It does not fit there. The reservation is then empty.
+    pub fn move_to(&mut self, account: &Account) -> Result<(), BudgetExhausted> {
         let bytes = self.bytes;
         self.release(bytes);
-        self.account.is_anonymous = true;
+        self.account = account.clone();
         self.grow(bytes)
     }
 }
@@ -370,8 +502,30 @@ mod tests {
     fn new_connections_leave_headroom_for_open_ones() {
         let budget = Budget::new(32 * MIB);
         let open: Vec<_> = core::iter::from_fn(|| budget.connect(1024).ok()).collect();
-        assert_eq!(open.len(), 31 * 1024);
-        assert!(open[0].account().requests().reserve(4096).is_ok());
+        assert_eq!(open.len(), 20 * 1024);
+        assert!(open[0].account().requests().reserve(4 * MIB).is_ok());
+    }
+
+    #[test]
+    fn connections_borrow_from_the_store_until_it_grows() {
+        let budget = Budget::new(32 * MIB);
+        budget.0.loan.store(60 * MIB, Relaxed);
+        let mut open: Vec<_> = core::iter::from_fn(|| budget.connect(1024).ok()).collect();
+        assert_eq!((open.len(), budget.used()), (70 * 1024, 10 * MIB));
+        assert!(budget.needs_loan() && !budget.is_loan_exceeded());
+        budget.0.loan.store(30 * MIB, Relaxed);
+        while budget.is_loan_exceeded() {
+            open.pop();
+        }
+        assert_eq!(open.len(), 45 * 1024);
+    }
+
+    #[test]
+    fn login_fits_after_anonymous_streams_have_filled_their_pool() {
+        let budget = Budget::new(32 * MIB);
+        let _held: Vec<_> =
+            core::iter::from_fn(|| connect(&budget).anonymous().reserve(4096).ok()).collect();
+        assert!(connect(&budget).for_login().reserve(8192).is_ok());
     }
 
     #[test]

@@ -24,6 +24,7 @@ pub mod frame;
 pub mod gateway;
 pub mod gzip;
 pub mod json;
+pub mod large_events;
 pub mod large_range;
 pub mod method;
 pub mod observe;

@@ -33,6 +33,9 @@ pub(crate) const fn store_memory_limit(memory: u64) -> u64 {
 pub struct Resources {
     /// `-max-client-memory-bytes`: the [budget](crate::api::budget) of all clients together.
     pub memory_bytes: usize,
+    /// The store's limit on the heap, whose unused part connections may borrow. It is 0 if
+    /// `-max-client-memory-bytes` is given.
+    pub lendable_bytes: u64,
     /// `-max-concurrent-streams`: open streams of one HTTP/2 connection, and open calls of the JSON
     /// gateway. `u32::MAX` means no limit.
     pub streams: u32,
@@ -77,6 +80,10 @@ impl Resources {
         let pings = duration("grpc-keepalive-interval").zip(duration("grpc-keepalive-timeout"));
         Self {
             memory_bytes: memory_bytes.max(MIN_BUDGET_BYTES),
+            lendable_bytes: settings
+                .memory()
+                .filter(|_| count("max-client-memory-bytes") == 0)
+                .map_or(0, store_memory_limit),
             streams: match settings.number("max-concurrent-streams") {
                 0 => u32::MAX,
                 streams => u32::try_from(streams).unwrap_or(u32::MAX),

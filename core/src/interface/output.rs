@@ -155,6 +155,22 @@ impl Task {
         }
     }
 
+    /// Whether this task applies log entries, so that all later writes wait for it.
+    pub fn applies_entries(&self) -> bool {
+        matches!(self, Self::Checkpoint(task) if matches!(*task.0, checkpoint::TaskKind::Apply(_)))
+    }
+
+    /// Lets the task request the scattered values that it will read.
+    #[must_use]
+    pub fn with_prefetch(mut self, prefetch: keyspace::Prefetch) -> Self {
+        if let Self::Checkpoint(task) = &mut self
+            && let checkpoint::TaskKind::Apply(writes) = &mut *task.0
+        {
+            writes.set_prefetch(prefetch);
+        }
+        self
+    }
+
     /// Computes the result. Drivers call this on a separate thread, or in place.
     pub fn run(self) -> TaskResult {
         match self {

@@ -18,7 +18,7 @@ use crate::proto::log::{Proposal, RequestHeader};
 use crate::proto::maintenance::AlarmMember;
 use crate::state::v3::auth;
 use crate::state::v3::auth::internal_header;
-use crate::state::v3::keyspace::{self, KeyChange};
+use crate::state::v3::keyspace;
 
 /// A v3 request to the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,10 +123,9 @@ pub struct ApplyCounters {
 
 impl ApplyCounters {
     /// Counts the changes of a request.
-    pub(crate) fn count(&mut self, changes: &[KeyChange]) {
-        let deletions = changes.iter().filter(|change| change.is_deletion()).count();
-        self.deletions += deletions as u64;
-        self.puts += (changes.len() - deletions) as u64;
+    pub(crate) const fn count<T>(&mut self, write: &keyspace::WriteSummary<T>) {
+        self.deletions += write.deletions;
+        self.puts += write.puts;
     }
 }
 

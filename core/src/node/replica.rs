@@ -285,7 +285,7 @@ impl Replica {
         // Compacting first keeps applied entries in the log for one more loop iteration, so that
         // the simulator can inspect them.
         self.snapshots.compact_log(&mut self.cx);
-        self.apply_batch(fx);
+        self.apply_brief(fx);
         migration::refuse_old_cluster(&mut self.cx);
         if planted!(NoticeSwapLate) {
             return;
@@ -453,7 +453,7 @@ impl Replica {
 
     /// Whether the next wake would apply entries.
     pub(crate) fn has_to_apply(&self) -> bool {
-        !self.is_detached() && self.cx.raft.has_to_apply()
+        !self.is_detached() && self.cx.background_apply.is_none() && self.cx.raft.has_to_apply()
     }
 
     /// When the next wake is due, and why. The first timer wins a tie.
@@ -485,7 +485,7 @@ impl Replica {
             (self.sessions.deadline(cx), Timer::Expire),
             (self.space.compactor.deadline(), Timer::Expire),
             (self.clients.v3_deadline(), Timer::Request),
-            (self.space.deadline(), Timer::Request),
+            (self.space.deadline(cx), Timer::Request),
             (self.corruption.deadline(cx), Timer::Request),
             (self.lifecycle.root_reset.deadline(cx), Timer::Request),
         ];
@@ -512,6 +512,7 @@ impl Replica {
             && self.snapshots.is_copyable()
             && self.corruption.is_copyable()
             && self.cx.exit.is_none()
+            && self.cx.background_apply.is_none()
             && self.deferred_exit.is_none()
             && self.cx.damage.suspects.is_empty()
             && !self.cx.state.keys.as_image().needs_sweep()

@@ -3,6 +3,7 @@
 //! The caller reacts to the returned [`Applied`]: it responds to clients, notifies watchers and
 //! starts timers. None of that can affect the state, so all members stay identical.
 
+mod background;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod migration;
@@ -30,8 +31,9 @@ use super::v3::alarms::Alarms;
 use super::v3::auth::Users;
 use super::v3::keyspace::{Keyspace, KeyspaceImage};
 use crate::base::id::MemberId;
-use crate::proto::log::Proposal;
+use crate::proto::log::{Proposal, RequestHeader};
 use crate::raft::{Entry, EntryKind};
+pub(crate) use background::{KeyWriteResults, KeyWrites, key_write};
 pub(crate) use migration::begins_migration;
 pub(crate) use rules::{Rules, has_put, may_grow};
 pub(crate) use v3::{Rejection, V3Change};
@@ -63,6 +65,8 @@ pub(crate) struct State {
 pub(crate) enum Applied {
     /// The entry needs no reaction.
     Nothing,
+    /// The entry was not applied, because it is not brief: see [`State::apply_if`].
+    Deferred,
     /// The cluster has left mixed mode: all members run Quorate.
     NonceAdopted,
     /// A v2 command has a method that this release does not know.
@@ -137,18 +141,33 @@ impl State {
         entry: Entry,
         wants_response: impl FnOnce(u64, &Proposal, &KeyspaceImage) -> bool,
     ) -> Result<Applied, MalformedEntry> {
-        self.term = entry.term;
-        Ok(match entry.kind {
+        self.apply_if(entry, |_, _, _| true, wants_response)
+    }
+
+    /// Like [`apply`](Self::apply), but changes nothing if `is_brief` refuses a v3 request.
+    pub(crate) fn apply_if(
+        &mut self,
+        entry: Entry,
+        is_brief: impl FnOnce(&Self, &RequestHeader, &Proposal) -> bool,
+        wants_response: impl FnOnce(u64, &Proposal, &KeyspaceImage) -> bool,
+    ) -> Result<Applied, MalformedEntry> {
+        let term = core::mem::replace(&mut self.term, entry.term);
+        let applied = match entry.kind {
             // The no-op of a new leader, or a membership change that Raft has dropped.
             EntryKind::Normal if entry.data.is_empty() => Applied::Nothing,
-            EntryKind::Normal => self.apply_request(&entry, wants_response)?,
+            EntryKind::Normal => self.apply_request(&entry, is_brief, wants_response)?,
             EntryKind::ConfChange => self.apply_conf_change(&ConfChange::decode(entry.data)?),
-        })
+        };
+        if matches!(applied, Applied::Deferred) {
+            self.term = term;
+        }
+        Ok(applied)
     }
 
     fn apply_request(
         &mut self,
         entry: &Entry,
+        is_brief: impl FnOnce(&Self, &RequestHeader, &Proposal) -> bool,
         wants_response: impl FnOnce(u64, &Proposal, &KeyspaceImage) -> bool,
     ) -> Result<Applied, CommandError> {
         let mode = self.mode();
@@ -168,6 +187,12 @@ impl State {
                 let is_read = request.proposal.as_ref().is_some_and(migration::is_read);
                 if mode == ClusterMode::Mixed && is_read {
                     return Ok(Applied::Nothing);
+                }
+                if mode.has_v3()
+                    && let (Some(header), Some(proposal)) = (&request.header, &request.proposal)
+                    && !is_brief(self, header, proposal)
+                {
+                    return Ok(Applied::Deferred);
                 }
                 self.begin_migration();
                 self.apply_v3(entry.index, request, wants_response)

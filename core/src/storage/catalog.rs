@@ -23,7 +23,7 @@ pub(crate) struct Catalog {
     /// In revision order.
     pub(super) segments: Vec<SegmentInfo>,
     /// The segments have the records up to this revision.
-    pub(super) revision: i64,
+    pub(crate) revision: i64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

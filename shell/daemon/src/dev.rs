@@ -44,7 +44,7 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     }
     let cli = &cli;
     let dir = Path::new(cli.subcommand_flag("dir").unwrap_or(DEFAULT_DIR));
-    let runtime = Arc::new(runtime()?);
+    let runtime = runtime()?;
     let mut configs = Vec::new();
     for spec in &MEMBERS {
         let settings = crate::serve::locate_data(settings(cli, spec, dir));
@@ -67,7 +67,7 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     let recorders = members.iter().map(MemberRunner::recording_toggle).collect();
     signals::install(runtime.handle(), stoppers, recorders, None)?;
     // A failing member stops the rest, so only the worst exit is reported.
-    let exits = run_all(&runtime, members);
+    let exits = run_all(members);
     Ok(exits.iter().rev().max_by_key(|exit| exit.code()).map_or(ExitCode::SUCCESS, print_exit))
 }
 

@@ -43,7 +43,7 @@ impl DiscoveryServer {
 
     fn run(self, runtime: &Runtime) -> Exit {
         match self {
-            Self::Embedded(member) => member.run(runtime),
+            Self::Embedded(member) => member.run(),
             Self::External(frontend) => runtime.block_on(frontend.run()),
         }
     }
@@ -74,7 +74,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
                 event = "discovery_service_starting",
                 "starting a discovery service at {public_url} with data directory {dir}"
             );
-            let mut member = MemberRunner::for_discovery(&runtime, &config, service_config);
+            let mut member = MemberRunner::for_discovery(&runtime, &config, service_config)?;
             let manager = member.attach_service_manager();
             (DiscoveryServer::Embedded(Box::new(member)), manager)
         }

@@ -79,6 +79,24 @@ pub(crate) fn map(file: &File) -> io::Result<Bytes> {
     Ok(Bytes::from_owner(MappedFile(Some((mapping, locked)))))
 }
 
+/// Returns whether mapped bytes are in memory. Otherwise starts reading just their pages.
+pub(crate) fn prefetch(bytes: &[u8]) -> bool {
+    // SAFETY: `sysconf` has no preconditions.
+    let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
+    let offset = bytes.as_ptr().addr() % page;
+    let (start, len) =
+        (bytes.as_ptr().wrapping_sub(offset).cast_mut().cast(), offset + bytes.len());
+    let mut pages = vec![1_u8; len.div_ceil(page)];
+    // SAFETY: `pages` has a byte for each page of the range. After an error, it is unchanged.
+    unsafe { libc::mincore(start, len, pages.as_mut_ptr()) };
+    let is_resident = pages.iter().all(|page| page & 1 == 1);
+    if !is_resident {
+        // SAFETY: this advice changes no content.
+        unsafe { libc::madvise(start, len, libc::MADV_WILLNEED) };
+    }
+    is_resident
+}
+
 /// Whether the device fails to read a part of a file. Kernels before 5.14 cannot tell.
 pub(crate) fn is_unreadable(file: &File) -> bool {
     // SAFETY: the mapped bytes are never accessed.

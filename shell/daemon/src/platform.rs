@@ -61,13 +61,18 @@ const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(2);
 /// the p99.9 write latency on two cores. The core enlarges the chunks if the snapshot falls behind.
 const SNAPSHOT_CHUNK_DELAY: Duration = Duration::from_millis(3);
 
+const MAX_SCAN_THREADS: usize = 16;
+
 /// How long a task waits for the repair of a value that it needs, in seconds.
 const REPAIR_WAIT_S: u32 = 30;
 
 /// The operating system resources of one member.
 #[derive(Clone, Debug)]
 pub(crate) struct TokioPlatform {
+    /// Runs the tasks that this platform spawns.
     runtime: Handle,
+    /// Serves the clients, and has the threads for blocking work.
+    workers: Handle,
     data_dir: Arc<PathBuf>,
     layout: DirLayout,
     wal_dir: Option<Arc<str>>,
@@ -87,6 +92,7 @@ impl TokioPlatform {
     /// Creates the platform. `span` marks this member's log lines if several share a process.
     pub(crate) fn new(runtime: Handle, config: &Config, span: Option<Span>) -> Self {
         Self {
+            workers: runtime.clone(),
             runtime,
             data_dir: Arc::new(PathBuf::from(&config.data_dir)),
             layout: config.layout(),
@@ -100,6 +106,11 @@ impl TokioPlatform {
             span,
             is_dry_run: false,
         }
+    }
+
+    /// Moves the event loop and the peer links to `runtime`.
+    pub(crate) fn with_loop_runtime(self, runtime: Handle) -> Self {
+        Self { runtime, ..self }
     }
 
     /// Makes the platform only check whether it could bind ports and lock directories.
@@ -211,7 +222,12 @@ impl Platform for TokioPlatform {
     }
 
     async fn bind(&self, url: &Url, role: TlsRole) -> Result<Vec<BoundListener>, ListenError> {
-        self.tls.ensure_loaded().map_err(ListenError::Certificate)?;
+        // The task that reloads the files must not block the event loop.
+        let loaded = {
+            let _workers = self.workers.enter();
+            self.tls.ensure_loaded()
+        };
+        loaded.map_err(ListenError::Certificate)?;
         let tls = (url.scheme() == Scheme::Https).then(|| PortTls {
             manager: Arc::clone(&self.tls),
             role,
@@ -278,7 +294,7 @@ impl Platform for TokioPlatform {
                 .with_wal_dir(self.wal_dir.as_deref());
             let attempt = task.clone();
             let run = move || attempt.run_with_files(|path, len| dir.read_uncached(path, len));
-            let panic = match self.runtime.spawn_blocking(run).await {
+            let panic = match self.workers.spawn_blocking(run).await {
                 Ok(result) => {
                     // It may hold the last reference to a large state.
                     mmap::drop_in_background(task);
@@ -300,13 +316,25 @@ impl Platform for TokioPlatform {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Pin<Box<dyn Future<Output = T> + Send>> {
-        let handle = self.runtime.spawn_blocking(work);
+        let handle = self.workers.spawn_blocking(work);
         Box::pin(async {
             match handle.await {
                 Ok(result) => result,
                 Err(error) => resume_unwind(damage_panic(error).await),
             }
         })
+    }
+
+    fn for_clients(&self) -> Self {
+        Self { runtime: self.workers.clone(), ..self.clone() }
+    }
+
+    fn scan_threads(&self) -> usize {
+        self.workers.metrics().num_workers().clamp(2, MAX_SCAN_THREADS)
+    }
+
+    fn prefetch(bytes: &[u8]) -> bool {
+        mmap::prefetch(bytes)
     }
 
     fn vitals(&self) -> Option<ProcessStats> {

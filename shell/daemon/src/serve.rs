@@ -32,10 +32,15 @@ use crate::recording::{RecordedNode, RecordingToggle};
 use crate::repair;
 use crate::{console, fd_limit, memory, mmap, signals, start_log};
 
+/// How many tasks run on the loop's thread before it polls the sockets again.
+const LOOP_EVENT_INTERVAL: u32 = 8;
+
 /// One member in this process.
 pub(crate) struct MemberRunner {
     driver: Driver<TokioPlatform, RecordedNode>,
     recording: RecordingToggle,
+    /// Runs the event loop and the peer links, on the thread that calls [`Self::run`].
+    runtime: Runtime,
     span: Option<Span>,
 }
 
@@ -73,7 +78,7 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     }
     let recorders = vec![member.recording_toggle()];
     signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
-    let exit = member.run(&runtime);
+    let exit = member.run();
     Ok(print_exit(&run_successors(&runtime, &config, &cli.settings, audit.as_ref(), exit)?))
 }
 
@@ -102,7 +107,7 @@ fn run_successors(
         if signals::is_stopping() {
             break;
         }
-        match member.run(runtime) {
+        match member.run() {
             Exit::Stopped { lines } if lines.is_empty() && !signals::is_stopping() => break,
             // A disk that damages the new files too needs an operator.
             refused @ Exit::Refused(_) => return Ok(refused),
@@ -215,7 +220,7 @@ impl MemberRunner {
         let add_signer = load_signer(config)?;
         let customize =
             |options| DriverOptions { command_line: command_line.into(), ..add_signer(options) };
-        Ok(Self::build(config, platform, customize, recording, span))
+        Self::build(config, platform, customize, recording, span)
     }
 
     /// Creates the embedded member of a public discovery service.
@@ -223,7 +228,7 @@ impl MemberRunner {
         runtime: &Runtime,
         config: &Config,
         service: ServiceConfig,
-    ) -> Self {
+    ) -> Result<Self, Refusal> {
         let platform = TokioPlatform::new(runtime.handle().clone(), config, None);
         let customize = |options| DriverOptions { tokens: Some(Arc::new(service)), ..options };
         Self::build(config, platform, customize, &RecordingConfig::default(), None)
@@ -235,12 +240,18 @@ impl MemberRunner {
         customize: impl FnOnce(DriverOptions) -> DriverOptions,
         recording: &RecordingConfig,
         span: Option<Span>,
-    ) -> Self {
+    ) -> Result<Self, Refusal> {
+        let runtime = start(
+            Builder::new_current_thread()
+                .event_interval(LOOP_EVENT_INTERVAL)
+                .global_queue_interval(LOOP_EVENT_INTERVAL),
+        )?;
+        let platform = platform.with_loop_runtime(runtime.handle().clone());
         let node = Node::new(config.clone(), platform.entropy(), platform.now());
         let recorded = RecordedNode::new(node, config, recording);
         let recording = recorded.toggle();
         let driver = Driver::from_config(platform, recorded, config, customize);
-        Self { driver, recording, span }
+        Ok(Self { driver, recording, runtime, span })
     }
 
     /// Gives this member the repairs and the audit log of the process.
@@ -278,12 +289,13 @@ impl MemberRunner {
         Some(manager)
     }
 
-    /// Runs the member until it exits. The driver loop is a task on the same runtime as the
-    /// connections, so that a request wakes no other thread.
-    pub(crate) fn run(self, runtime: &Runtime) -> Exit {
+    /// Runs the member until it exits.
+    pub(crate) fn run(self) -> Exit {
         let span = self.span.unwrap_or_else(Span::none);
-        let task = runtime.spawn(self.driver.run().instrument(span));
-        runtime.block_on(task).unwrap_or_else(|error| {
+        let exit = self.runtime.block_on(self.runtime.spawn(self.driver.run().instrument(span)));
+        // A name lookup may still block one of its threads.
+        self.runtime.shutdown_background();
+        exit.unwrap_or_else(|error| {
             let panic = error.into_panic();
             match repair::damage_in(&*panic) {
                 Some(cause) => repair::restart(cause),
@@ -308,14 +320,13 @@ pub(crate) fn load_signer(
 }
 
 /// Runs several members, and returns their exits in order. The first to exit stops the rest.
-pub(crate) fn run_all(runtime: &Arc<Runtime>, members: Vec<MemberRunner>) -> Vec<Exit> {
+pub(crate) fn run_all(members: Vec<MemberRunner>) -> Vec<Exit> {
     let stoppers: Vec<Stopper> = members.iter().map(MemberRunner::stopper).collect();
     let mut threads = Vec::new();
     for member in members {
-        let runtime = Arc::clone(runtime);
         let stoppers = stoppers.clone();
         threads.push(thread::spawn(move || {
-            let exit = member.run(&runtime);
+            let exit = member.run();
             for stopper in &stoppers {
                 stopper.stop();
             }
@@ -328,7 +339,11 @@ pub(crate) fn run_all(runtime: &Arc<Runtime>, members: Vec<MemberRunner>) -> Vec
 
 /// Starts the tokio runtime.
 pub(crate) fn runtime() -> Result<Runtime, Refusal> {
-    Builder::new_multi_thread()
+    start(&mut Builder::new_multi_thread())
+}
+
+fn start(builder: &mut Builder) -> Result<Runtime, Refusal> {
+    builder
         .enable_all()
         .build()
         .map_err(|error| Refusal::new(format!("cannot start the runtime: {error}")))

@@ -13,11 +13,16 @@ mod migration;
 mod observe;
 mod page;
 mod pinned;
+mod scans;
+mod throttle;
 mod trace;
+mod turns;
 mod usage;
 mod v3;
 mod watch;
 
+use self::throttle::{LARGE_BODY_BYTES, reserve_body};
+use self::turns::Turns;
 use std::future::poll_fn;
 use std::ops::Deref;
 use std::pin::{Pin, pin};
@@ -86,6 +91,9 @@ const BODY_COPY_FACTOR: usize = 3;
 /// Maximum number of concurrent computations over the whole store. Each occupies a thread.
 const MAX_COMPUTATIONS: usize = 2;
 
+/// The window of the log for each place in the loop's queue, in bytes. That gives 1 MiB.
+const WINDOW_BYTES_PER_INPUT: usize = 256;
+
 /// The service that handles client requests.
 pub(crate) struct ClientPort<P: Platform> {
     state: Arc<PortState<P>>,
@@ -104,6 +112,8 @@ pub(crate) struct PortState<P: Platform> {
     backups: Arc<Semaphore>,
     snapshots: Arc<Semaphore>,
     computations: Arc<Semaphore>,
+    writes: Turns,
+    scans: Turns,
     tasks: TaskGroup,
     rng: IdRng,
     sessions: ActiveSessions,
@@ -188,6 +198,8 @@ impl<P: Platform> ClientPort<P> {
         let rng = IdRng::new(&platform.entropy());
         let forwarder = Forwarder { platform: platform.clone(), tasks: tasks.clone(), mailbox };
         let state = PortState {
+            writes: Turns::new(shared.options.queues.inputs * WINDOW_BYTES_PER_INPUT),
+            scans: Turns::new(platform.scan_threads()),
             gateway_limit: GatewayLimit::new(shared.resources.streams),
             platform,
             shared,
@@ -479,18 +491,30 @@ pub(crate) async fn read_request<P: Platform>(
     body: &mut Incoming<'_>,
     limit: usize,
 ) -> Result<Bytes, ReadBodyError> {
-    with_body_timeout(platform, options, read_reserved(body, limit)).await?
+    with_body_timeout(platform, options, read_reserved(platform, body, limit)).await?
 }
 
-/// Reads a body, reserving memory as it arrives.
-async fn read_reserved(body: &mut Incoming<'_>, limit: usize) -> Result<Bytes, ReadBodyError> {
+/// Reads a body. A large one first waits for its memory, and others reserve it as they arrive.
+async fn read_reserved(
+    platform: &impl Platform,
+    body: &mut Incoming<'_>,
+    limit: usize,
+) -> Result<Bytes, ReadBodyError> {
+    let announced = body.size_hint().exact().and_then(|len| usize::try_from(len).ok());
+    if let Some(len) = announced.filter(|len| (LARGE_BODY_BYTES..=limit).contains(len)) {
+        let reserving = reserve_body(platform, body.reservation.account(), BODY_COPY_FACTOR * len);
+        body.prepaid = Some(Box::pin(reserving).await);
+    }
+    let mut prepaid = body.prepaid.as_ref().map_or(0, |it| it.bytes());
     let mut buffer = Vec::new();
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await {
         let data = frame.map_err(|_| ReadBodyError::Truncated)?.into_data().unwrap_or_default();
         if data.len() > limit - buffer.len() {
             return Err(ReadBodyError::TooLong(limit));
         }
-        body.reservation.grow(BODY_COPY_FACTOR * data.len()).map_err(ReadBodyError::NoMemory)?;
+        let cost = BODY_COPY_FACTOR * data.len();
+        body.reservation.grow(cost.saturating_sub(prepaid)).map_err(ReadBodyError::NoMemory)?;
+        prepaid = prepaid.saturating_sub(cost);
         if buffer.is_empty() && body.is_end_stream() {
             return Ok(data);
         }

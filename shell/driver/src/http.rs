@@ -29,7 +29,7 @@ use quorate_core::base::http::Reply;
 use quorate_core::base::time::Instant;
 use quorate_core::base::tls::HandshakeError;
 use quorate_core::config::Resources;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tracing::{debug, warn};
 
 use crate::platform::{ConnectInfo, Listener as _, PendingConnection as _, Platform};
@@ -128,6 +128,8 @@ pub(crate) struct Admission {
     budget: Budget,
     overflow: Arc<Overflow>,
     log_limiter: Arc<LogLimiter>,
+    /// Wakes the newest connection that uses memory of the store, when the store needs it.
+    pub(crate) eviction: Arc<Notify>,
 }
 
 impl Admission {
@@ -140,7 +142,14 @@ impl Admission {
     pub(crate) fn with_budget(limits: PortLimits, budget: Budget) -> Self {
         let permits = Arc::new(Semaphore::new(limits.connections));
         let overflow = Arc::new(Overflow::new(&limits));
-        Self { limits, permits, budget, overflow, log_limiter: Arc::default() }
+        Self {
+            limits,
+            permits,
+            budget,
+            overflow,
+            log_limiter: Arc::default(),
+            eviction: Arc::default(),
+        }
     }
 
     pub(crate) fn lower_limit(&self, connections: usize) {
@@ -204,8 +213,31 @@ pub(crate) async fn listen<P: Platform, S: Service>(
             admission.overflow.reject(platform, tasks, pending, Shortage::Memory).await;
             continue;
         };
-        tasks.spawn(platform, serve(Arc::clone(&server), pending, permit, overhead));
+        let serving = serve(Arc::clone(&server), pending, permit, overhead);
+        tasks.spawn(platform, serve_until_evicted(Arc::clone(&server), Box::pin(serving)));
     }
+}
+
+/// Closes a connection if the store needs the memory that it has borrowed.
+async fn serve_until_evicted<P: Platform, S>(
+    server: Arc<Server<P, S>>,
+    serving: impl Future<Output = ()>,
+) {
+    let Admission { budget, eviction, overflow, .. } = &server.admission;
+    if !budget.needs_loan() {
+        return serving.await;
+    }
+    let evicted = async {
+        while !budget.is_loan_exceeded() {
+            eviction.notified().await;
+        }
+    };
+    tokio::select! {
+                biased;
+                () = serving => return,
+                () = evicted => overflow.log(&server.platform, Shortage::Memory),
+    }
+    eviction.notify_last();
 }
 
 /// Performs the TLS handshake, if any. The idle timeout applies until the client's first byte, and

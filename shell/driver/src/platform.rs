@@ -102,6 +102,25 @@ pub trait Platform: Clone + Send + Sync + 'static {
         Box::pin(async { work() })
     }
 
+    /// Returns the platform for the tasks that serve clients. It should have threads of its own, so that
+    /// no client delays the event loop or the peer links.
+    #[must_use]
+    fn for_clients(&self) -> Self {
+        self.clone()
+    }
+
+    /// Returns how many scans of one client [run](Self::run_blocking) at a time. All clients together
+    /// get twice that.
+    fn scan_threads(&self) -> usize {
+        2
+    }
+
+    /// Returns whether bytes of a file that the [`Disk`] has read are in memory. Otherwise it starts
+    /// reading them, without waiting.
+    fn prefetch(_bytes: &[u8]) -> bool {
+        true
+    }
+
     /// Returns the statistics of this process, if the system provides them.
     fn vitals(&self) -> Option<ProcessStats> {
         None

@@ -195,7 +195,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         let metrics = Arc::new(NodeMetrics::new(platform.now(), monitoring));
         let node = NodeClient::new(mailbox.clone());
         let published = Arc::new(PublishedView::new());
-        tasks.spawn(&platform, {
+        tasks.spawn(&platform.for_clients(), {
             let (published, tasks) = (Arc::clone(&published), tasks.clone());
             async move {
                 tokio::select! {
@@ -213,6 +213,7 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
             peer_links,
             join_policy,
             budget,
+            eviction: Arc::default(),
             mailbox,
             node,
             published,

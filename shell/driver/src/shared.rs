@@ -34,6 +34,8 @@ pub(crate) struct Shared {
     pub(crate) join_policy: Arc<JoinPolicy>,
     /// The memory budget of all clients.
     pub(crate) budget: Budget,
+    /// Closes connections whose memory the store needs.
+    pub(crate) eviction: Arc<tokio::sync::Notify>,
     pub(crate) mailbox: Mailbox,
     pub(crate) node: NodeClient,
     pub(crate) published: Arc<PublishedView>,

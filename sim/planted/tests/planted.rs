@@ -33,8 +33,9 @@ const PREEMPTED: &[(&str, Bug)] = &[
     ("quorum_check", Bug::LeadWithoutQuorum),
 ];
 
-/// `repetition` needs more seeds than fit here, so its unit tests prove that it fires.
-const PROVEN_ELSEWHERE: [&str; 1] = ["repetition"];
+/// Unit tests prove that these fire. `repetition` needs more seeds than fit here, and `fairness` needs
+/// the real driver.
+const PROVEN_ELSEWHERE: [&str; 2] = ["fairness", "repetition"];
 
 /// The oracles without a file of their own.
 const BUILT_IN_ORACLES: [&str; 7] = [

@@ -318,6 +318,8 @@ counters! {
     watches_compacted,
     /// Responses of the JSON gateway to v3 clients. Only `world` counts these and the next three.
     gateway_responses,
+    /// Floods during which another client's write was checked for fairness.
+    floods,
     /// v3 watches that their clients canceled.
     watch_cancels,
     /// Progress notifications that v3 watchers received.
@@ -416,7 +418,7 @@ pub const MIGRATION_COUNTERS: &[&str] = &[
 
 /// The counters that only `world` increases.
 pub const WORLD_COUNTERS: &[&str] =
-    &["gateway_responses", "watch_cancels", "progress_responses", "watcher_stalls"];
+    &["gateway_responses", "floods", "watch_cancels", "progress_responses", "watcher_stalls"];
 
 /// The counters of all that an oracle excuses or cannot decide, each with the highest percentage of
 /// the `lockstep` swarm's runs in which it may happen.

@@ -2,6 +2,7 @@
 
 mod failover;
 mod growth;
+mod isolation;
 mod kubernetes;
 mod large;
 mod paired;
@@ -88,6 +89,7 @@ pub(crate) fn select(
     all.extend(v3::all(settings));
     all.extend(kubernetes::all(settings));
     all.extend([
+        isolation::experiment(settings),
         watch::experiment(settings),
         store::experiment(settings),
         failover::experiment(),

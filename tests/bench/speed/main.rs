@@ -14,8 +14,8 @@
 //! |---|---|---|
 //! | `QUORATE_BENCH_ROUNDS` | measurements per server | 5 |
 //! | `QUORATE_BENCH_SECONDS` | length of a measurement | 3 |
-//! | `QUORATE_BENCH_KEYS` | keys of the largest store | 1000000 |
-//! | `QUORATE_BENCH_MEGABYTES` | size of the store in `large-store`; `kubernetes` has half | 2000 |
+//! | `QUORATE_BENCH_KEYS` | keys of the largest store; the lease in `isolation` has 30 % | 1000000 |
+//! | `QUORATE_BENCH_MEGABYTES` | size of the store in `large-store`; `kubernetes` has half, `isolation` an eighth | 2000 |
 //! | `QUORATE_BENCH_WATCHERS` | open watch streams | 1000 |
 //! | `QUORATE_BENCH_ETCD` | etcd binaries, separated by colons | `etcd` on the path |
 //! | `QUORATE_BENCH_QUORATE` | another `quorate` binary | the one that cargo built |

@@ -12,6 +12,13 @@ function busiest(title, rows) {
   return [element("table", { class: "listing" }, ...listing([title, "Requests/s", "Traffic/s", "Latency"], rows.map(cells)))];
 }
 
+function throttled({ name, user, throttledRequests, requestsPerSecond }) {
+  const ms = (1000 * throttledRequests) / requestsPerSecond;
+  if (!(ms >= 1)) return [];
+  const client = element("bdi", {}, user ? `${name} as ${user}` : name);
+  return [element("p", {}, "Slowed down: ", client, `, by ${milliseconds(ms)} a request.`)];
+}
+
 function activity({ usage }) {
   if (!usage) return [];
   if (!usage.activity) return [element("p", { class: "quiet" }, "The members run with -trace-requests=false.")];
@@ -21,6 +28,7 @@ function activity({ usage }) {
   return [
     element("p", { class: "quiet" }, `Averages over ${period}, from a sample of the requests.`),
     ...busiest("Client", clients),
+    ...clients.flatMap(throttled),
     ...busiest("Prefix", prefixes),
     ...busiest("Method", methods),
   ];

@@ -58,6 +58,8 @@ pub struct ActivityRow {
     pub bytes_per_second: f64,
     /// The mean latency in milliseconds; `None` for locks and streams, which wait on purpose.
     pub mean_ms: Option<f64>,
+    /// The mean number of requests that waited for their turn in the fair queue, or for memory.
+    pub throttled_requests: f64,
 }
 
 impl ActivityRow {
@@ -75,6 +77,7 @@ impl ActivityRow {
         };
         self.requests_per_second += other_rate;
         self.bytes_per_second += other.bytes_per_second;
+        self.throttled_requests += other.throttled_requests;
     }
 }
 
@@ -229,6 +232,7 @@ impl ActivitySampler {
                 user: String::new(),
                 requests_per_second,
                 bytes_per_second: requests_per_second * bytes as f64,
+                throttled_requests: requests_per_second * record.throttled.as_secs_f64(),
                 mean_ms: record.has_latency().then(|| record.duration().as_secs_f64() * 1000.0),
             }
         };

@@ -92,6 +92,8 @@ pub struct RequestRecord {
     pub(super) started: Instant,
     /// When the whole request had arrived; `None` until then.
     pub received: Option<Instant>,
+    /// The time spent waiting for a turn in the fair queue, or for memory.
+    pub throttled: Duration,
     /// The start of the current wait for the node.
     waiting_since: Option<Instant>,
     /// The longest wait for the node. Few requests have more than one.
@@ -114,6 +116,7 @@ impl RequestRecord {
             outcome: RequestOutcome::Canceled,
             started,
             received: None,
+            throttled: Duration::ZERO,
             waiting_since: None,
             wait: None,
             sending_since: None,

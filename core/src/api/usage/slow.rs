@@ -108,7 +108,8 @@ impl RequestRecord {
     /// The time in which the request waited neither for its client nor for the node.
     fn work_time(&self) -> Duration {
         let wait = self.wait.map_or(Duration::ZERO, Interval::duration);
-        self.duration().saturating_sub(self.receive_time() + wait + self.send_time())
+        self.duration()
+            .saturating_sub(self.receive_time() + self.throttled + wait + self.send_time())
     }
 
     /// Describes this request, which has finished `now`.
@@ -133,7 +134,7 @@ impl RequestRecord {
             total_ms: millis(self.duration()),
             parts: LatencyBreakdown {
                 receive_ms: millis(self.receive_time()),
-                queue_ms: millis(wait.queue),
+                queue_ms: millis(wait.queue + self.throttled),
                 disk_ms: millis(wait.disk),
                 peers_ms: millis(wait.peers),
                 apply_ms: millis(wait.apply + self.work_time()),

@@ -36,8 +36,8 @@ impl Iterator for KeyBatches {
             return None;
         }
         let mut bytes = 0;
-        let batch = self.image.range_while(&self.request, |kv| {
-            bytes += kv.key.len() + kv.value.len() + KV_OVERHEAD_BYTES;
+        let batch = self.image.range_while(&self.request, |len| {
+            bytes += len + KV_OVERHEAD_BYTES;
             self.remaining -= 1;
             self.remaining > 0 && bytes < BATCH_BYTES
         });

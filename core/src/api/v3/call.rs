@@ -98,6 +98,10 @@ pub struct Continuation(Awaiting);
 enum Awaiting {
     /// An up-to-date view, to serve a linearizable read.
     ViewForRead(ViewRead),
+    /// The client's turn for a read that is not brief, and this much free memory.
+    Scan(Box<ViewRead>, usize),
+    /// The outcome of the deletion of this range, with its previous values.
+    Deleted(Box<RangeRequest>),
     /// An up-to-date view, to authorize a call that a possibly stale view has denied.
     ViewForCall(Box<RpcRequest>),
     /// An up-to-date view, to authorize a denied write again, and the state in which it continues.
@@ -170,6 +174,11 @@ fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, S
             None => propose(Proposal::Txn(request), WriteKind::Outcome),
         },
         RpcRequest::Put(request) => propose(Proposal::Put(request), WriteKind::Outcome),
+        RpcRequest::DeleteRange(request) if request.prev_kv && !request.range_end.is_empty() => {
+            let (key, range_end) = (request.key.clone(), request.range_end.clone());
+            let range = Box::new(RangeRequest { key, range_end, ..RangeRequest::default() });
+            write(Proposal::DeleteRange(request), Awaiting::Deleted(range), context)
+        }
         RpcRequest::DeleteRange(request) => {
             propose(Proposal::DeleteRange(request), WriteKind::Outcome)
         }
@@ -253,6 +262,17 @@ pub fn header(view: &View, revision: i64) -> ResponseHeader {
 }
 
 impl Continuation {
+    /// Returns the bytes of memory to wait for, if this step is a scan. The driver then need not ask the
+    /// node, and calls [`scanned`](Self::scanned) on a thread that may block.
+    pub const fn scan_memory(&self) -> Option<usize> {
+        if let Awaiting::Scan(_, bytes) = self.0 { Some(bytes) } else { None }
+    }
+
+    /// Runs a scan.
+    pub fn scanned(self, context: CallContext<'_>) -> CallStep {
+        self.answered(Response::V3(NodeResponse::Latest), context)
+    }
+
     /// Continues the call with the node's response.
     pub fn answered(self, response: Response, context: CallContext<'_>) -> CallStep {
         self.handle_response(response, context).unwrap_or_else(refuse)
@@ -284,6 +304,20 @@ impl Continuation {
         };
         match (self.0, reply) {
             (Awaiting::ViewForRead(read), NodeResponse::Latest) => read.step(context),
+            (Awaiting::Scan(read, _), NodeResponse::Latest) => {
+                read.serve(&view.keys.with_prefetch(context.caller.prefetch), context)
+            }
+            (Awaiting::Deleted(range), NodeResponse::Written { outcome, revision }) => {
+                let header = header(view, revision);
+                // The node omits values that exceed the budget, but the history has them.
+                if matches!(outcome, WriteOutcome::Done)
+                    && let keys = view.keys.with_prefetch(context.caller.prefetch)
+                    && let Some(listing) = LargeRange::of_deletion(*range, header, &keys)
+                {
+                    return Ok(CallStep::List(Box::new(listing)));
+                }
+                WriteKind::Outcome.response(outcome, header).map(done)
+            }
             (Awaiting::ViewForCall(request), NodeResponse::Latest) => {
                 access::check(&request, context)?;
                 dispatch(*request, context)

@@ -19,6 +19,7 @@ use crate::proto::watch::WatchCreateRequest;
 use crate::state::v2::auth::{Auth, PasswordClaim, V2Credentials, V2Identity};
 use crate::state::v3::auth::jwt::Claims;
 use crate::state::v3::auth::{self, AuthError, UserPermissions, login_index};
+use crate::state::v3::keyspace::Prefetch;
 use crate::state::v3::keyspace::watch::WatchStream;
 
 static ANONYMOUS: RequestHeader = RequestHeader::ANONYMOUS;
@@ -44,6 +45,8 @@ pub struct Caller {
     token: Option<CallerToken>,
     /// The account for responses; `None` if the driver has no memory budget.
     account: Option<Account>,
+    /// Set if the driver schedules scans.
+    pub(super) prefetch: Option<Prefetch>,
 }
 
 #[derive(Clone, Debug)]
@@ -93,7 +96,13 @@ impl Credentials<'_> {
                 }
                 None => text.map(CallerToken::Session),
             };
-            let caller = Caller { user, v2_identity: self.v2.identity(), token, account: None };
+            let caller = Caller {
+                user,
+                v2_identity: self.v2.identity(),
+                token,
+                account: None,
+                prefetch: None,
+            };
             Identification { caller, is_early: false, renews: None }
         };
         let Some(token) = self.token else {
@@ -136,6 +145,13 @@ impl Caller {
         Self { account: Some(account), ..self }
     }
 
+    /// Makes each read that is not brief a [step of its own](super::call::Continuation::scan_memory),
+    /// which waits for memory instead of failing.
+    #[must_use]
+    pub fn with_scans(self, prefetch: Prefetch) -> Self {
+        Self { prefetch: Some(prefetch), ..self }
+    }
+
     /// Returns whether the client's rights end at some keys. Authorizing it to use a lease then
     /// takes a check of each attached key.
     pub fn is_limited(&self, view: &View) -> bool {
@@ -175,15 +191,17 @@ impl Caller {
         self.account.as_ref().is_none_or(|account| account.fits(bytes))
     }
 
-    /// Reserves memory for a response. `cost` may stop counting above its argument.
+    /// The most memory that a response can get. Without a budget, no response is measured.
+    pub(super) fn share(&self) -> Option<usize> {
+        self.account.as_ref().map(Account::share)
+    }
+
+    /// Reserves memory for a response.
     ///
     /// # Errors
     /// The budget is exhausted.
-    pub(super) fn reserve(
-        &self,
-        cost: impl FnOnce(usize) -> usize,
-    ) -> Result<Option<Reservation>, BudgetExhausted> {
-        self.account.as_ref().map(|account| account.reserve(cost(account.share()))).transpose()
+    pub(super) fn reserve(&self, bytes: usize) -> Result<Option<Reservation>, BudgetExhausted> {
+        self.account.as_ref().map(|account| account.reserve(bytes)).transpose()
     }
 
     /// Returns the header that names the caller in log entries.
@@ -238,6 +256,7 @@ impl Default for Caller {
             v2_identity: V2Identity::Guest,
             token: None,
             account: None,
+            prefetch: None,
         }
     }
 }

@@ -8,8 +8,9 @@ use crate::api::budget::BudgetExhausted;
 use crate::interface::View;
 use crate::interface::v3::NodeRequest;
 use crate::proto::kv::{Operation, RequestOp};
+use crate::proto::log::Proposal;
 use crate::proto::watch::WatchCreateRequest;
-use crate::state::v3::keyspace::{KEY_OVERHEAD, KeyspaceImage};
+use crate::state::v3::keyspace::{KEY_OVERHEAD, KeyspaceImage, Prefetch, WorkLimit};
 
 /// The cost of a list element, which may take only two bytes on the wire. A transaction operation
 /// is the worst case: it is decoded into a growing vector, checked, and gets a response.
@@ -77,10 +78,27 @@ pub fn watch(request: &WatchCreateRequest) -> usize {
 
 /// The cost of the response to a node request. Counting stops above `limit`.
 pub fn response(request: &NodeRequest, view: &View, limit: usize) -> usize {
-    match request {
-        NodeRequest::Write(write) => view.keys.write_cost(&write.proposal, limit),
-        _ => 0,
-    }
+    let NodeRequest::Write(write) = request else { return 0 };
+    let cost = view.keys.write_cost(&write.proposal, limit);
+    // Previous values that can never fit are streamed.
+    let is_streamed = matches!(&write.proposal, Proposal::DeleteRange(it) if cost > limit && !it.range_end.is_empty());
+    if is_streamed { 0 } else { cost }
+}
+
+/// Whether computing the cost of the [`response`] may take long.
+pub fn needs_scan(request: &NodeRequest, view: &View, prefetch: Prefetch) -> bool {
+    let NodeRequest::Write(write) = request else { return false };
+    !matches!(&write.proposal, Proposal::DeleteRange(it) if !it.prev_kv)
+        && !WorkLimit::for_client(prefetch).allows_write(&view.keys, &write.proposal, true)
+}
+
+/// Returns the length of a request that must pass the [fair queue](crate::api::fair_queue). Reads,
+/// renewals, logins and administration go first.
+pub fn queued_len(request: &NodeRequest) -> Option<usize> {
+    use Proposal::{DeleteRange, LeaseGrant, LeaseRevoke, Put, Txn};
+    let NodeRequest::Write(write) = request else { return None };
+    matches!(write.proposal, Put(_) | DeleteRange(_) | Txn(_) | LeaseGrant(_) | LeaseRevoke(_))
+        .then(|| write.proposal.encoded_len())
 }
 
 /// The cost of encoding a message. JSON is longer than protobuf, and buffers grow in steps.

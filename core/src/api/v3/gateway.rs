@@ -20,6 +20,10 @@ pub use crate::compat::api::v3::gateway::*;
 /// The gateway's path prefixes; the second is that of etcd 3.3.
 const PATH_PREFIXES: [&[u8]; 2] = [b"/v3/", b"/v3beta/"];
 
+/// The text around each message of a streamed reply.
+pub(super) const LINE_START: &[u8] = b"{\"result\":";
+pub(super) const LINE_END: &[u8] = b"}\n";
+
 /// Returns the method at a decoded path, or `None` if the path is not the gateway's.
 ///
 /// # Errors
@@ -101,7 +105,7 @@ pub fn stream() -> Reply {
 
 /// Renders one message of a streamed reply.
 pub fn line(response: &RpcResponse) -> Bytes {
-    [b"{\"result\":", &response.to_json()[..], b"}\n"].concat().into()
+    [LINE_START, &response.to_json(), LINE_END].concat().into()
 }
 
 /// Renders the last line of a failed stream. If it is also the first, the reply can carry the

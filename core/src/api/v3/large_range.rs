@@ -13,20 +13,23 @@ use prost::Message as _;
 use super::batches::KeyBatches;
 use super::check::has_revision_filter;
 use super::cost::PinnedHistory;
-use super::{Status, frame, json};
+use super::{RpcResponse, Status, frame, json};
 use crate::proto::ResponseHeader;
-use crate::proto::kv::{KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget};
+use crate::proto::kv::{
+    DeleteRangeResponse, KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget,
+};
 use crate::state::v3::keyspace::{KeyspaceError, KeyspaceImage};
 
 /// Responses with more keys are streamed.
 const MAX_BUFFERED_KEYS: usize = if cfg!(test) { 5 } else { 2000 };
 
-/// A range response that is read and encoded in batches.
+/// The response to a range, or to a deletion with `prev_kv`, that is read and encoded in batches.
 #[derive(Clone, Debug)]
 pub struct LargeRange {
     header: ResponseHeader,
     count: i64,
     more: bool,
+    is_deletion: bool,
     keys: KeyBatches,
     /// The keys that [`Self::measure`] has not reached yet.
     unmeasured: KeyBatches,
@@ -67,7 +70,28 @@ impl LargeRange {
         let remaining = limit.map_or(all, |limit| limit.min(all));
         let keys = KeyBatches { image: image.clone(), request: request.clone(), remaining };
         let unmeasured = keys.clone();
-        Ok(Self { header, count, more: remaining < all, keys, unmeasured, measured_bytes: 0 })
+        Ok(Self {
+            header,
+            count,
+            more: remaining < all,
+            is_deletion: false,
+            keys,
+            unmeasured,
+            measured_bytes: 0,
+        })
+    }
+
+    /// Starts the response to a deletion of `range` at the revision of `header`. Returns `None` if the
+    /// deleted keys are already compacted.
+    pub(super) fn of_deletion(
+        range: RangeRequest,
+        header: ResponseHeader,
+        image: &KeyspaceImage,
+    ) -> Option<Self> {
+        let range =
+            Self::new(&RangeRequest { revision: header.revision - 1, ..range }, header, image)
+                .ok()?;
+        (range.count > 0).then_some(Self { is_deletion: true, ..range })
     }
 
     /// The history that this reader pins.
@@ -78,7 +102,7 @@ impl LargeRange {
     /// Adds the next batch to the gRPC length. Returns false once all keys are measured.
     pub fn measure(&mut self) -> bool {
         let Some(kvs) = self.unmeasured.next() else { return false };
-        self.measured_bytes += batch(kvs).encoded_len();
+        self.measured_bytes += batch(kvs, self.is_deletion).encoded_len();
         true
     }
 
@@ -87,38 +111,38 @@ impl LargeRange {
     /// # Errors
     /// The response is larger than any client accepts.
     pub fn framed(self) -> Result<(usize, impl Iterator<Item = Bytes> + Send), Status> {
-        let prefix = self.response_prefix().encode_to_vec();
+        let prefix = self.head().encode_to_vec();
         let suffix = self.response_suffix().encode_to_vec();
         let len = prefix.len() + self.measured_bytes + suffix.len();
         let head = frame::head(len)?;
-        let chunks = self.keys.map(|kvs| batch(kvs).encode_to_vec());
+        let chunks = self.keys.map(move |kvs| batch(kvs, self.is_deletion).encode_to_vec());
         let chunks = once([&head[..], &prefix].concat()).chain(chunks).chain(once(suffix));
         Ok((head.len() + len, chunks.map(Bytes::from)))
     }
 
     /// Returns the chunks of the JSON response.
     pub fn json(self) -> impl Iterator<Item = Bytes> + Send {
-        const BEGIN: &[u8] = b"{\"kvs\":[";
-        const END: &[u8] = b"]}";
-        // Splice the batches' arrays together, between the fields of the prefix and the suffix.
-        let prefix = json::write(&self.response_prefix());
-        let suffix = json::write(&self.response_suffix());
-        let first = [&prefix[..prefix.len() - 1], b",", &BEGIN[1..]].concat();
-        let last = [b"],", &suffix[1..]].concat();
-        let chunks = self.keys.enumerate().map(|(index, kvs)| {
-            let text = json::write(&batch(kvs));
-            let comma: &[u8] = if index == 0 { b"" } else { b"," };
-            [comma, &text[BEGIN.len()..text.len() - END.len()]].concat()
-        });
-        once(first).chain(chunks).chain(once(last)).map(Bytes::from)
+        let (prefix, suffix) = (self.head().to_json(), json::write(&self.response_suffix()));
+        json::splice(
+            &prefix,
+            self.keys.map(move |kvs| batch(kvs, self.is_deletion).to_json()),
+            &suffix,
+        )
     }
 
-    fn response_prefix(&self) -> RangeResponse {
-        RangeResponse { header: Some(self.header), ..RangeResponse::default() }
+    /// Returns the fields of the response that precede the keys.
+    pub fn head(&self) -> RpcResponse {
+        let header = Some(self.header);
+        if self.is_deletion {
+            return DeleteRangeResponse { header, deleted: self.count, prev_kvs: Vec::new() }
+                .into();
+        }
+        RangeResponse { header, ..RangeResponse::default() }.into()
     }
 
     fn response_suffix(&self) -> RangeResponse {
-        RangeResponse { more: self.more, count: self.count, ..RangeResponse::default() }
+        let count = if self.is_deletion { 0 } else { self.count };
+        RangeResponse { more: self.more, count, ..RangeResponse::default() }
     }
 }
 
@@ -130,8 +154,11 @@ pub(super) fn is_streamable(request: &RangeRequest) -> bool {
     !range_end.is_empty() && is_sorted && !request.count_only && !has_revision_filter(request)
 }
 
-fn batch(kvs: Vec<KeyValue>) -> RangeResponse {
-    RangeResponse { kvs, ..RangeResponse::default() }
+fn batch(kvs: Vec<KeyValue>, is_deletion: bool) -> RpcResponse {
+    if is_deletion {
+        return DeleteRangeResponse { prev_kvs: kvs, ..DeleteRangeResponse::default() }.into();
+    }
+    RangeResponse { kvs, ..RangeResponse::default() }.into()
 }
 
 #[cfg(test)]

@@ -81,6 +81,13 @@ macro_rules! responses {
                 }
             }
 
+            pub(super) fn encode_to_vec(&self) -> alloc::vec::Vec<u8> {
+                match self {
+                    $(Self::$name(message) => message.encode_to_vec(),)*
+                    $(Self::$other(message) => message.encode_to_vec(),)*
+                }
+            }
+
             /// Encodes the message as JSON.
             pub fn to_json(&self) -> Bytes {
                 match self {

@@ -71,6 +71,12 @@ pub fn text(message: &[u8]) -> Bytes {
     frame(TEXT, message)
 }
 
+/// Encodes one fragment of a text message.
+pub fn text_fragment(chunk: &[u8], is_first: bool, is_last: bool) -> Bytes {
+    let opcode = if is_first { TEXT } else { CONTINUATION };
+    frame_with_flags(if is_last { FINAL | opcode } else { opcode }, chunk)
+}
+
 /// Encodes the close frame for a normal closure.
 pub fn close() -> Bytes {
     frame(CLOSE, &1000_u16.to_be_bytes())
@@ -88,8 +94,12 @@ fn is_valid_close(payload: &[u8]) -> bool {
 }
 
 fn frame(opcode: u8, payload: &[u8]) -> Bytes {
+    frame_with_flags(FINAL | opcode, payload)
+}
+
+fn frame_with_flags(first_byte: u8, payload: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(10 + payload.len());
-    frame.put_u8(FINAL | opcode);
+    frame.put_u8(first_byte);
     match u16::try_from(payload.len()) {
         Ok(len) if len <= MAX_SHORT_PAYLOAD.into() => frame.put_u8(len as u8),
         Ok(len) => {

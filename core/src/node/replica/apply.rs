@@ -2,27 +2,32 @@
 //!
 //! An entry is applied once it is committed and locally durable. Only the member that proposed it
 //! has a client to respond to.
+//!
+//! The loop applies only brief entries. From the first that visits many keys or may read from the
+//! disk, a task takes over, and the loop keeps replicating and sending heartbeats.
 
 use alloc::format;
 use alloc::vec::Vec;
 
 use super::context::Context;
+use super::context::background_apply::BackgroundApply;
 use super::{Replica, etcd_ttls, promote};
 use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeError, NodeResponse, WriteOutcome};
 use crate::interface::{Effects, Exit, RequestFailure, Response};
-use crate::proto::log::Proposal;
-use crate::raft::Entry;
+use crate::proto::log::{Proposal, RequestHeader};
 use crate::state::entry::command::ClockUpdate;
-use crate::state::machine::{Applied, MalformedEntry, Record, Rejection, State, V3Change};
+use crate::state::machine::{
+    Applied, KeyWrites, MalformedEntry, Record, Rejection, State, V3Change,
+};
 use crate::state::v3::auth::login_index;
-use crate::state::v3::keyspace::KeyspaceImage;
-use crate::storage::checkpoint::Completion;
+use crate::state::v3::keyspace::{KeyspaceImage, WorkLimit};
+use crate::storage::checkpoint::{CheckpointIo as _, Completion, TaskKind};
 
-/// A response of this size fits any memory budget.
-const SMALL_RESPONSE_BYTES: usize = 4 << 20;
+/// Visiting a key counts like this many bytes of a batch.
+const BYTES_PER_KEY: usize = 32;
 
 #[deny(clippy::wildcard_enum_match_arm)]
 impl Replica {
@@ -33,47 +38,92 @@ impl Replica {
             self.expiry.handle_clock_update(&self.cx, update);
         }
         self.expiry.restore_clock(&self.cx);
-        while self.cx.exit.is_none() && self.apply_batch(fx) {}
+        while self.cx.exit.is_none() && self.apply_batch(None, fx) {}
         self.expiry.init_clock(&self.cx, &self.peers, now);
     }
 
+    /// Applies what is brief, or adopts what the task has applied.
+    pub(super) fn apply_brief(&mut self, fx: &mut Effects<'_>) {
+        if self.cx.background_apply.as_ref().is_none_or(|task| task.results.is_some()) {
+            let keys = self.cx.config.bounds.apply_bytes / BYTES_PER_KEY;
+            self.apply_batch(Some(WorkLimit::for_node(keys, self.snapshots.saved_revision())), fx);
+        }
+    }
+
     /// Applies a bounded batch of entries. Returns whether there were any.
-    pub(super) fn apply_batch(&mut self, fx: &mut Effects<'_>) -> bool {
-        let entries = self.cx.raft.to_apply(self.cx.config.bounds.apply_bytes);
-        let Some(last) = entries.last().map(Entry::id) else { return false };
+    pub(super) fn apply_batch(
+        &mut self,
+        mut limit: Option<WorkLimit>,
+        fx: &mut Effects<'_>,
+    ) -> bool {
+        let mut entries = self.cx.raft.to_apply(self.cx.config.bounds.apply_bytes);
+        let mut results = Vec::new().into_iter();
+        // No task starts in this wake, so that the sweep has its turn.
+        if let Some(task) = self.cx.background_apply.take() {
+            entries.truncate(task.len);
+            results = task.results.unwrap_or_default().results.into_iter();
+            limit = None;
+        }
+        let mut last = None;
         for entry in entries {
             let Context { raft, state, flags, .. } = &mut self.cx;
-            let index = entry.index;
-            assert_eq!(index, raft.applied_index() + 1, "entries are applied in log order");
-            raft.applied(index);
+            let id = entry.id();
+            assert_eq!(id.index, raft.applied_index() + 1, "entries are applied in log order");
+            let responds = |id| self.clients.proposals.contains(id);
+            let is_brief = |state: &State, header: &RequestHeader, proposal: &Proposal| {
+                limit.as_mut().is_none_or(|limit| {
+                    state.is_brief(header, proposal, responds(header.id), limit)
+                })
+            };
+            // The driver has reserved memory for the response, but by a view that may be stale.
             let wants_response = |id, proposal: &Proposal, keys: &KeyspaceImage| {
-                // The driver has reserved memory for the response, but it sized the reservation
-                // from a view that may be stale.
-                let fits = |limit| keys.write_cost(proposal, limit) <= limit;
-                self.clients.proposals.contains(id)
-                    && (fits(SMALL_RESPONSE_BYTES) || fits(flags.connection_bytes))
+                responds(id)
+                    && keys.write_cost(proposal, flags.connection_bytes) <= flags.connection_bytes
             };
             self.journal.begin(&entry, state);
-            match state.apply(entry, wants_response).inspect(|it| self.journal.finish(it, state)) {
-                Ok(applied) => self.handle_applied(applied, fx),
-                Err(error) => self.cx.exit = Some(cannot_apply(&self.cx.state, index, &error)),
+            let applied = match results.next() {
+                Some(result) => Ok(state.adopt(id.term, result)),
+                None => state.apply_if(entry, is_brief, wants_response),
+            };
+            match applied.inspect(|it| self.journal.finish(it, state)) {
+                Ok(Applied::Deferred) => {
+                    self.begin_background_apply(fx);
+                    break;
+                }
+                Ok(applied) => {
+                    raft.applied(id.index);
+                    self.handle_applied(applied, fx);
+                }
+                Err(error) => self.cx.exit = Some(cannot_apply(state, id.index, &error)),
             }
+            last = Some(id);
             if self.cx.exit.is_some() {
                 return true;
             }
             // A member that joins later may replay a whole migration in one batch.
             self.data_loss.mark_if_migrating(&self.cx);
         }
+        let Some(last) = last else { return false };
         self.cx.bounds_reached.apply_bytes |= self.cx.raft.has_to_apply();
         self.cx.view_dirty = true;
         fx.log(Note::Applied { last, store_index: self.cx.state.store.as_image().index() });
         true
     }
 
+    fn begin_background_apply(&mut self, fx: &mut Effects<'_>) {
+        let cx = &mut self.cx;
+        let entries = cx.raft.to_apply(cx.config.bounds.apply_bytes);
+        let responds = |id| self.clients.proposals.contains(id);
+        let writes = KeyWrites::new(&cx.state, &entries, responds, cx.flags.connection_bytes);
+        let len = writes.len();
+        let call = fx.compute(TaskKind::Apply(writes));
+        cx.background_apply = Some(BackgroundApply { call, since: cx.now, len, results: None });
+    }
+
     fn handle_applied(&mut self, applied: Applied, fx: &mut Effects<'_>) {
         let Self { cx, clients, lifecycle, .. } = self;
         match applied {
-            Applied::Nothing => {}
+            Applied::Nothing | Applied::Deferred => {}
             Applied::NonceAdopted => lifecycle.note_unless_replayed(cx, Note::AllQuorate, fx),
             Applied::UnknownMethod { id } => {
                 clients.proposals.complete(cx, id, Response::Failed(RequestFailure::UnknownMethod));
@@ -141,17 +191,17 @@ impl Replica {
         let counters = &mut self.clients.counters;
         Ok(match change {
             V3Change::Put(put) => {
-                counters.count(&put.changes);
+                counters.count(&put);
                 WriteOutcome::Put(put.response)
             }
             V3Change::DeleteRange(delete) => {
-                counters.count(&delete.changes);
+                counters.count(&delete);
                 WriteOutcome::DeleteRange(delete.response)
             }
             V3Change::Txn(result) => {
                 counters.txns += 1;
                 let txn = result?;
-                counters.count(&txn.changes);
+                counters.count(&txn);
                 WriteOutcome::Txn(txn.response)
             }
             V3Change::Compaction { revision } => {
@@ -166,7 +216,7 @@ impl Replica {
             }
             V3Change::LeaseRevoke { lease, deleted } => {
                 self.leases.stop_timer(lease);
-                counters.count(&deleted?);
+                counters.deletions += deleted?;
                 counters.revocations += 1;
                 WriteOutcome::Done
             }
@@ -193,6 +243,7 @@ impl Replica {
         let Some((last, snapshot)) = installed else { return };
         let notified_index = cx.state.store.as_image().index();
         cx.state = snapshot.into_state(last.term);
+        cx.background_apply = None;
         cx.view_dirty = true;
         self.clients.watches.catch_up(cx, notified_index);
         self.expiry.restore_clock(cx);

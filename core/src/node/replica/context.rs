@@ -1,5 +1,6 @@
 //! The context that all parts of a replica borrow: Raft, the replicated state, and pending output.
 
+pub(super) mod background_apply;
 mod damage;
 mod gate;
 mod leadership;
@@ -51,6 +52,8 @@ pub(crate) struct Context {
     pub(super) now: Instant,
     pub(crate) raft: Raft,
     pub(crate) state: State,
+    #[serde(skip)]
+    pub(super) background_apply: Option<background_apply::BackgroundApply>,
     pub(super) leadership: Leadership,
     /// The membership that this member received when it joined.
     join_members: Arc<Cluster>,
@@ -127,6 +130,7 @@ impl Context {
             now: now.mono,
             raft,
             state,
+            background_apply: None,
             leadership: Leadership::new(now.mono),
             join_members: Arc::new(join_members),
             ready: false,

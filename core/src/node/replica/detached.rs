@@ -52,7 +52,7 @@ impl Replica {
         fx.log_all(cx.raft.take_notes());
         self.clients.reject_all(cx, self.leases.take_clients());
         // The last view must have all that is committed.
-        while self.cx.exit.is_none() && self.apply_batch(fx) {}
+        while self.cx.exit.is_none() && self.apply_batch(None, fx) {}
         // Followers campaign at once if their leader closes its connections.
         fx.out.push(Output::Peers(Vec::new()));
     }

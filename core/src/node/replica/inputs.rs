@@ -271,6 +271,13 @@ impl Replica {
                 ResultKind::FoundDamagedValues(found) => {
                     self.repair.values.handle_scanned(cx, found, fx);
                 }
+                ResultKind::Applied(results) => {
+                    if let Some(task) =
+                        cx.background_apply.as_mut().filter(|task| task.call == call)
+                    {
+                        task.results = Some(results);
+                    }
+                }
                 ResultKind::RestoredValues => self.repair.values.is_restoring = false,
                 ResultKind::ReadFailed(Some(id)) => cx.damage.report(StoredFile::Segment(id)),
                 ResultKind::ReadFailed(None) => cx.damage.needs_scan = true,

@@ -22,13 +22,17 @@ impl AppliedEntries {
 
     /// Records the effect of that entry.
     pub(super) fn finish(&mut self, applied: &Applied, state: &State) {
+        if matches!(applied, Applied::Deferred) {
+            self.entries.pop();
+            return;
+        }
         let Some(entry) = self.entries.last_mut() else { return };
         entry.revision = state.keys.as_image().revision();
         let Applied::V3 { result: Ok(change), .. } = applied else { return };
         match change {
             // Anyone with the backup could use the token. Backups have no sessions anyway.
             V3Change::Authenticate(_) => entry.data = Bytes::new(),
-            V3Change::LeaseRevoke { lease, deleted: Ok(keys) } if !keys.is_empty() => {
+            V3Change::LeaseRevoke { lease, deleted: Ok(1..) } => {
                 self.deleted_leases.push((*lease, entry.revision));
             }
             _ => {}

@@ -273,6 +273,11 @@ impl Snapshots {
         self.schedule.unsaved_bytes(self.applied_bytes)
     }
 
+    /// The revision up to which long values are in segments.
+    pub(super) fn saved_revision(&self) -> i64 {
+        self.catalog().map_or(0, |catalog| catalog.revision)
+    }
+
     fn catalog(&self) -> Option<&Catalog> {
         self.newest.as_ref()?.catalog.as_deref()
     }

@@ -77,8 +77,9 @@ impl Space {
         }
     }
 
-    pub(super) fn deadline(&self) -> Option<Instant> {
-        self.check_at.into_iter().chain(self.sweep.map(|(at, _)| at)).min()
+    pub(super) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        let sweep = self.sweep.filter(|_| cx.background_apply.is_none());
+        self.check_at.into_iter().chain(sweep.map(|(at, _)| at)).min()
     }
 
     pub(super) fn schedule_sweep(&mut self, now: Instant, revision: i64) {
@@ -87,6 +88,9 @@ impl Space {
 
     /// Frees one batch of compacted history, and passes each record to `on_drop`.
     pub(super) fn sweep(&mut self, cx: &mut Context, mut on_drop: impl FnMut(DroppedRecord)) {
+        if cx.background_apply.is_some() {
+            return;
+        }
         let keys = &mut cx.state.keys;
         let compacted = keys.as_image().compacted();
         // A smaller deletion frees no file, so its values stay for the `prev_kv` of lagging watches.

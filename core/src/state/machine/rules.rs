@@ -49,7 +49,7 @@ impl Rules {
         proposal: &Proposal,
     ) -> Result<(), AuthError> {
         let users = state.users.as_image();
-        let keys_of = |id| state.keys.as_image().lease(id).into_iter().flat_map(Lease::keys);
+        let keys_of = |id| state.keys.as_image().lease(id).into_iter().flat_map(Lease::raw_keys);
         match self {
             Self::Quorate => users.authorize(header, proposal, keys_of),
             Self::Etcd if has_alarm_in_3_5(state) => Ok(()),
@@ -162,7 +162,7 @@ pub(crate) fn may_grow(proposal: &Proposal) -> bool {
 }
 
 /// Whether a transaction, or one nested in it, has a put that satisfies `predicate`.
-pub(crate) fn has_put(txn: &TxnRequest, predicate: impl Fn(&PutRequest) -> bool) -> bool {
+pub(crate) fn has_put(txn: &TxnRequest, mut predicate: impl FnMut(&PutRequest) -> bool) -> bool {
     let mut stack = Vec::from([txn]);
     while let Some(txn) = stack.pop() {
         for RequestOp { request } in txn.success.iter().chain(&txn.failure) {

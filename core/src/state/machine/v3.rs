@@ -13,15 +13,15 @@ use crate::proto::lease::LeaseGrantResponse;
 use crate::proto::log::{Proposal, RaftRequest, RequestHeader};
 use crate::proto::maintenance::{AlarmMember, AlarmType};
 use crate::state::v3::auth::{AuthError, internal_header};
-use crate::state::v3::keyspace::{KeyChange, KeyspaceError, KeyspaceImage, WriteResult};
+use crate::state::v3::keyspace::{KeyspaceError, KeyspaceImage, WriteSummary};
 
 /// The effect of a v3 request that was executed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum V3Change {
-    Put(WriteResult<PutResponse>),
-    DeleteRange(WriteResult<DeleteRangeResponse>),
+    Put(WriteSummary<PutResponse>),
+    DeleteRange(WriteSummary<DeleteRangeResponse>),
     /// A transaction counts as executed even if it fails.
-    Txn(Result<WriteResult<TxnResponse>, KeyspaceError>),
+    Txn(Result<WriteSummary<TxnResponse>, KeyspaceError>),
     Compaction {
         revision: i64,
     },
@@ -31,7 +31,8 @@ pub(crate) enum V3Change {
     },
     LeaseRevoke {
         lease: i64,
-        deleted: Result<Vec<KeyChange>, KeyspaceError>,
+        /// The number of keys.
+        deleted: Result<u64, KeyspaceError>,
     },
     Alarm(Vec<AlarmMember>),
     Authenticate(AuthenticateResponse),
@@ -42,7 +43,7 @@ pub(crate) enum V3Change {
 }
 
 /// Why a v3 request had no effect.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Rejection {
     #[error(transparent)]
     Keys(#[from] KeyspaceError),
@@ -107,9 +108,11 @@ impl State {
         proposal: &Proposal,
     ) -> Result<V3Change, Rejection> {
         Ok(match proposal {
-            Proposal::Put(put) => V3Change::Put(self.keys.put(put)?),
-            Proposal::DeleteRange(delete) => V3Change::DeleteRange(self.keys.delete_range(delete)),
-            Proposal::Txn(txn) => V3Change::Txn(self.keys.txn(txn)),
+            Proposal::Put(put) => V3Change::Put(self.keys.apply_put(put)?),
+            Proposal::DeleteRange(delete) => {
+                V3Change::DeleteRange(self.keys.apply_delete_range(delete))
+            }
+            Proposal::Txn(txn) => V3Change::Txn(self.keys.apply_txn(txn)),
             Proposal::Compaction(request) => {
                 self.keys.compact(request)?;
                 V3Change::Compaction { revision: request.revision }
@@ -118,7 +121,7 @@ impl State {
                 V3Change::LeaseGrant { lease: request.id, response: self.keys.grant(request)? }
             }
             Proposal::LeaseRevoke(request) => {
-                let deleted = self.keys.revoke(request).map(|revoked| revoked.changes);
+                let deleted = self.keys.apply_revoke(request).map(|revoked| revoked.deletions);
                 V3Change::LeaseRevoke { lease: request.id, deleted }
             }
             Proposal::Alarm(request) => {

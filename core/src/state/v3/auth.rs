@@ -73,6 +73,7 @@ struct UsersState {
     users: Map<UserEntry>,
     roles: Map<RoleEntry>,
     sessions: Sessions,
+    merged_roles: role::MergedRoles,
 }
 
 type Map<T> = RedBlackTreeMap<String, T, ArcTK>;
@@ -184,6 +185,7 @@ impl Default for UsersState {
             users: Map::new_with_ptr_kind(),
             roles: Map::new_with_ptr_kind(),
             sessions: Sessions::default(),
+            merged_roles: role::MergedRoles::default(),
         }
     }
 }

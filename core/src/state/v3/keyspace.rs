@@ -46,7 +46,9 @@ mod growth;
 mod hash;
 mod history;
 pub mod lease;
+mod prefetch;
 mod range;
+mod range_index;
 mod record;
 mod rows;
 mod sample;
@@ -56,6 +58,7 @@ mod txn;
 mod value;
 pub mod watch;
 pub mod watch_index;
+mod work;
 mod write;
 
 use alloc::sync::Arc;
@@ -77,9 +80,11 @@ pub use error::KeyspaceError;
 pub(crate) use estimate::estimate_size;
 pub use hash::KvHash;
 pub use lease::Lease;
+pub use prefetch::Prefetch;
 pub(crate) use record::RecordId;
 pub use rows::{KeyRow, KeyRows};
 pub use value::DAMAGED_VALUE;
+pub(crate) use work::WorkLimit;
 
 /// The estimated memory of a lease, including the leader's timers.
 const LEASE_BYTES: u64 = 320;
@@ -98,6 +103,14 @@ pub struct WriteResult<T> {
     pub response: T,
     /// The changes in order, all at the same revision. If empty, the request took no revision.
     pub changes: Vec<KeyChange>,
+}
+
+/// Like [`WriteResult`], but only counts the changes, of which there may be millions.
+#[derive(Clone, Debug)]
+pub(crate) struct WriteSummary<T> {
+    pub(crate) response: T,
+    pub(crate) puts: u64,
+    pub(crate) deletions: u64,
 }
 
 impl Keyspace {
@@ -154,6 +167,8 @@ struct KeyspaceState {
     swept_revision: i64,
     size: SizeStats,
     residue: Residue,
+    /// Set only in the copy of a reader that may wait for the disk.
+    prefetch: Option<Prefetch>,
 }
 
 /// The size of all records, in bytes.
@@ -197,6 +212,7 @@ impl KeyspaceState {
             swept_revision: -1,
             size: SizeStats::default(),
             residue: Residue::default(),
+            prefetch: None,
         }
     }
 }
@@ -215,6 +231,14 @@ impl KeyspaceImage {
     /// Copies the state first if another image shares it.
     fn state_mut(&mut self) -> &mut KeyspaceState {
         Arc::make_mut(&mut self.state)
+    }
+
+    /// Returns a copy that requests mapped values before it reads them.
+    pub(crate) fn with_prefetch(&self, prefetch: Option<Prefetch>) -> Self {
+        Self {
+            state: Arc::new(KeyspaceState { prefetch, ..self.state().clone() }),
+            view_status: None,
+        }
     }
 
     /// Returns the revision of the latest change, or 1 before the first change.

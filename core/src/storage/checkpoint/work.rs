@@ -1,4 +1,4 @@
-//! The background tasks of checkpoints and corruption checks, which would block the node's event loop for too long.
+//! The node's background tasks: checkpoints, corruption checks, repairs and large writes.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -16,6 +16,7 @@ use super::{CheckpointLimits, LoadedSnapshot, load};
 use crate::base::disk::DiskError;
 use crate::state::digest::{StateDigest, StateHasher};
 use crate::state::entry::redactor::Redactor;
+use crate::state::machine::{KeyWriteResults, KeyWrites};
 use crate::state::v3::keyspace::copies::DamagedValues;
 use crate::state::v3::keyspace::segment::{self, EncodedSegment, SegmentId};
 use crate::state::v3::keyspace::{DAMAGED_VALUE, DroppedRecord, KeyRows, KeyspaceImage, RecordId};
@@ -28,7 +29,7 @@ use crate::storage::snap::{self, SnapError};
 /// The bytes of records that one task hashes. A process that exits waits for a running task.
 const HASH_STEP_BYTES: usize = 8 << 20;
 
-/// One step of writing, verifying or loading a checkpoint, or of hashing the state.
+/// One step of writing, verifying or loading a checkpoint, or of hashing or changing the state.
 #[derive(Clone)]
 pub struct CheckpointTask(pub(crate) Box<TaskKind>);
 
@@ -38,6 +39,7 @@ pub struct CheckpointResult(pub(crate) Box<ResultKind>);
 
 #[derive(Clone)]
 pub(crate) enum TaskKind {
+    Apply(KeyWrites),
     /// Plans a checkpoint of `keys`. `catalog` belongs to the previous checkpoint.
     Plan {
         keys: KeyspaceImage,
@@ -120,6 +122,7 @@ pub(crate) enum ResultKind {
     RestoredValues,
     /// A reader has met a damaged value in this segment, or in a snapshot file.
     ReadFailed(Option<SegmentId>),
+    Applied(KeyWriteResults),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -177,6 +180,7 @@ impl CheckpointTask {
 impl TaskKind {
     pub(super) fn run(self) -> ResultKind {
         match self {
+            Self::Apply(writes) => ResultKind::Applied(writes.run()),
             Self::Plan { keys, mut catalog, dropped, sizes } => {
                 assert!(catalog.revision <= keys.revision(), "a checkpoint follows the last one");
                 catalog.drop_records(dropped);
@@ -274,6 +278,7 @@ impl CheckpointResult {
 impl fmt::Debug for CheckpointTask {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
+            TaskKind::Apply(writes) => write!(f, "Apply({})", writes.len()),
             TaskKind::Plan { keys, .. } => write!(f, "Plan({})", keys.revision()),
             TaskKind::Encode { .. } => f.write_str("Encode"),
             TaskKind::Merge(inputs) => write!(f, "Merge({})", inputs.len()),
@@ -293,6 +298,7 @@ impl fmt::Debug for CheckpointTask {
 impl fmt::Debug for CheckpointResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
+            ResultKind::Applied(_) => f.write_str("Applied"),
             ResultKind::Planned { rewrites, .. } => write!(f, "Planned({rewrites:?})"),
             ResultKind::Encoded { segment, .. } => {
                 write!(f, "Encoded({:?})", segment.as_ref().map(|segment| segment.id.name()))

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use hyper::body::Body as _;
 use quorate_core::api::exposure::v2_keys_closed;
+use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::usage::{RequestOutcome, RequestRecord};
 use quorate_core::api::v2::keys;
 use quorate_core::api::v2::members::change;
@@ -18,6 +19,7 @@ use quorate_core::state::v2::store::Verb;
 
 use super::auth::common_name;
 use super::trace::RequestTrace;
+use super::turns::WriteDemand;
 use super::watch::start_watch;
 use super::{ClientPort, ReadBodyError, into_reply};
 use crate::http::{Incoming, SMALL_BODY_BYTES, ServerResponse, buffers};
@@ -81,6 +83,7 @@ impl<P: Platform> ClientPort<P> {
         };
         body.release();
         let access = target.access(head.method, &parsed);
+        let mut client = body.reservation.account().client_key();
         // The fast path needs no password, and avoids cloning the shared view.
         if !self.is_allowed_without_password(head, caller, access) {
             trace.update(|record| record.begin_wait(ready_at));
@@ -95,6 +98,7 @@ impl<P: Platform> ClientPort<P> {
             }
             ready_at = self.platform.mono();
             if view.auth.enabled {
+                client = head.header("authorization").map_or(client, ClientKey::of_user);
                 trace.update(|record| {
                     record.set_v2_user(head, head.certified_user(common_name(caller)));
                 });
@@ -124,19 +128,25 @@ impl<P: Platform> ClientPort<P> {
                 Ok(self.keys_response(&found, cluster, no_value_on_success))
             }
             KeyAction::Command { command, no_value_on_success } => {
-                if command.verb == Verb::Get {
+                let response = if command.verb == Verb::Get {
                     let read =
                         LocalRead { path: command.path.clone(), recursive: command.recursive };
                     let reserved =
                         self.shared.published.with_view(|view| reserve_listing(&read, view, body));
                     reserved.transpose()?;
-                }
-                trace.update(|record| record.begin_wait(ready_at));
-                let is_read = command.verb == Verb::Get;
-                let response = self.send_to_node_since(ready_at, Request::Keys(command)).await;
-                if is_read {
+                    trace.update(|record| record.begin_wait(ready_at));
+                    let response = self.send_to_node_since(ready_at, Request::Keys(command)).await;
                     trace.stamp(RequestRecord::end_wait);
-                }
+                    response
+                } else {
+                    let demand = WriteDemand {
+                        client,
+                        account: body.reservation.account(),
+                        len: command.value.len(),
+                        memory: 0,
+                    };
+                    self.write_in_turn(ready_at, Request::Keys(command), demand, trace).await
+                };
                 Ok(self.keys_response(&response, self.cluster_id(), no_value_on_success))
             }
             KeyAction::Watch(options) => {

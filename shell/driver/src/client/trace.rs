@@ -43,6 +43,12 @@ impl<'a, P: Platform> RequestTrace<'a, P> {
         }
     }
 
+    /// Counts the time until the result is dropped as a wait for a turn or for memory.
+    pub(super) fn throttled(&mut self) -> ThrottledTime<'_, P> {
+        let platform = &self.port.platform;
+        ThrottledTime { record: self.record.as_mut(), platform, since: platform.mono() }
+    }
+
     /// Reports the request, which has ended `now`.
     pub(super) fn finish(&mut self, now: Instant, outcome: RequestOutcome, response_bytes: usize) {
         let Some(record) = &mut self.record else { return };
@@ -104,5 +110,20 @@ impl<P: Platform> BodyStream for TracedBody<P> {
 
     fn trailers(&mut self) -> Option<HeaderMap> {
         self.body.trailers()
+    }
+}
+
+/// A guard, because the request may time out or be canceled while it waits.
+pub(super) struct ThrottledTime<'a, P: Platform> {
+    record: Option<&'a mut RequestRecord>,
+    platform: &'a P,
+    since: Instant,
+}
+
+impl<P: Platform> Drop for ThrottledTime<'_, P> {
+    fn drop(&mut self) {
+        if let Some(record) = &mut self.record {
+            record.throttled += self.platform.mono().since(self.since);
+        }
     }
 }

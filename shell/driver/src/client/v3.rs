@@ -16,7 +16,6 @@ mod requests;
 mod rng;
 mod snapshot;
 mod streams;
-mod throttle;
 mod unary;
 mod watch;
 mod websocket;
@@ -27,17 +26,21 @@ use std::pin::pin;
 use std::task::{Context, Poll};
 
 use quorate_core::api::budget::Account;
+use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::usage::{RequestOutcome, RequestRecord};
 use quorate_core::api::v3::admission::admit;
 use quorate_core::api::v3::call::RangeStream;
 use quorate_core::api::v3::caller::StreamGuard;
 use quorate_core::api::v3::cost::PinnedHistory;
+use quorate_core::api::v3::large_events::StreamFormat;
 use quorate_core::api::v3::observe::ElectionObserver;
 use quorate_core::api::v3::{
     Caller, GrpcCode, RpcMethod, RpcRequest, RpcResponse, Status, timeout,
 };
 use quorate_core::base::time::Instant;
+use quorate_core::state::v3::keyspace::watch::DeferredEvents;
 
+use super::scans::ScannedChunks;
 use super::trace::RequestTrace;
 use super::{ClientPort, with_body_timeout};
 use crate::platform::Platform;
@@ -64,6 +67,8 @@ struct CallMetadata {
     deadline: Option<Instant>,
     /// The budget account that the call's requests are charged to.
     account: Account,
+    /// Whose turn the call takes.
+    client: ClientKey,
     /// Whether authentication is enabled and the client has not logged in.
     is_anonymous: bool,
     /// See [`Caller::is_limited`].
@@ -76,6 +81,11 @@ struct CallMetadata {
 trait ResponseStream: Send {
     /// Returns the next response, or `None` at the end. An error terminates the stream.
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>>;
+
+    /// Returns the events that the last response lacks.
+    fn take_deferred(&mut self) -> Option<DeferredEvents> {
+        None
+    }
 
     /// The history that the stream pins in memory, if it reads from one version of the store.
     fn pinned_history(&self) -> Option<PinnedHistory> {
@@ -99,6 +109,10 @@ impl<P: Platform> ClientPort<P> {
         self.with_context(metadata, |context| {
             admit(method, false, context.view, context.needs_leader)
         })??;
+        let format = match requests {
+            RequestStream::Grpc(_) => StreamFormat::Grpc,
+            _ => StreamFormat::JsonLines,
+        };
         let closer = StreamCloser::new(self, metadata.needs_leader);
         let responses: Box<dyn ResponseStream> = match method {
             RpcMethod::Watch => Box::new(WatchCall::new(self.clone(), requests, closer, metadata)),
@@ -114,7 +128,7 @@ impl<P: Platform> ClientPort<P> {
                 Box::new(WithRequests { responses, _requests: requests })
             }
         };
-        Ok(Outbox::new(self, metadata, responses))
+        Ok(Outbox::new(self, metadata, responses, format))
     }
 
     /// Starts a call that has one request and a stream of responses.
@@ -135,7 +149,13 @@ impl<P: Platform> ClientPort<P> {
                 let (batches, history) = self.with_context(metadata, |context| {
                     (RangeStream::new(request, context), PinnedHistory::of(&context.view.keys))
                 })?;
-                Box::new(IterStream::new(batches?, history, closer))
+                let batches = ScannedChunks::new(
+                    self,
+                    metadata.client,
+                    metadata.account.responses(),
+                    batches?,
+                );
+                Box::new(IterStream::new(batches, history, closer))
             }
             RpcRequest::Snapshot(_) => {
                 Box::new(self.start_snapshot(request, metadata, closer).await?)

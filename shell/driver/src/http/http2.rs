@@ -45,21 +45,25 @@ use tasks::InlineStreams;
 pub(crate) type Http2Request = Box<hyper::Request<RequestBody>>;
 
 /// Memory charged for the buffers and header tables of a connection.
-pub(super) const CONNECTION_BYTES: usize = 48 << 10;
+pub(super) const CONNECTION_BYTES: usize = 36 << 10;
 
 /// Maximum number of calls that a client may cancel before the server accepts them. Legitimate
 /// clients cancel many calls at once.
 const MAX_RESET_STREAMS: usize = 20_000;
 
-/// The flow-control window of a stream, in bytes.
-const STREAM_WINDOW: u32 = 1 << 20;
+/// The range of a stream's flow-control window, in bytes.
+const MIN_STREAM_WINDOW: usize = 64 << 10;
+const MAX_STREAM_WINDOW: usize = 1 << 20;
+
+/// A request that waits for memory holds one window. The budget has room for this many.
+const WINDOWS_PER_BUDGET: usize = 2048;
 
 /// The flow-control window of a connection, in bytes. The budget runs out before it fills.
 const CONNECTION_WINDOW: u32 = i32::MAX as u32;
 
 /// h2 closes a connection if its unread DATA frames, counted at 256 bytes each, exceed this. Go's
 /// client sends each lease renewal as a frame of 8 bytes or more, and a window of those must fit.
-const SMALL_FRAME_BYTES: usize = STREAM_WINDOW as usize / 8 * 256;
+const SMALL_FRAME_BYTES: usize = MAX_STREAM_WINDOW / 8 * 256;
 
 /// Memory that h2 may hold for a stream whose response is waiting for the socket.
 const QUEUED_STREAM_BYTES: usize = 1024;
@@ -126,9 +130,10 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
 }
 
 fn builder(limits: &PortLimits) -> Builder {
+    let window = limits.resources.map_or(usize::MAX, |it| it.memory_bytes / WINDOWS_PER_BUDGET);
     let mut builder = Builder::new();
     builder
-        .initial_window_size(STREAM_WINDOW)
+        .initial_window_size(1 << window.clamp(MIN_STREAM_WINDOW, MAX_STREAM_WINDOW).ilog2())
         .initial_connection_window_size(CONNECTION_WINDOW)
         .data_frame_budget(SMALL_FRAME_BYTES)
         .max_pending_accept_reset_streams(MAX_RESET_STREAMS)
@@ -159,6 +164,8 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), BodyError>> {
         let Server { platform, tasks, .. } = &*self.client.0;
         let spawn = |future| tasks.spawn_tracked(platform, future);
+        // The response to any queued write wakes this task again.
+        self.meter.pause_reads(self.account.is_backlogged());
         let mut accepted = 0;
         while let Poll::Ready(next) = self.connection.poll_accept(cx) {
             let Some((request, respond)) = next.transpose()? else { return Poll::Ready(Ok(())) };

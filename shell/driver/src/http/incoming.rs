@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::http::request::Parts;
+use quorate_core::api::budget::Account;
 use quorate_core::api::budget::{BudgetExhausted, Reservation};
 use quorate_core::base::http::RequestHead;
 
@@ -23,6 +24,8 @@ pub(crate) struct Incoming<'a> {
     source: &'a mut dyn RequestSource,
     /// Covers the request's memory until its response is ready.
     pub(crate) reservation: Reservation,
+    /// The memory for which a large body has waited.
+    pub(crate) prepaid: Option<Reservation>,
 }
 
 /// The HTTP/1 connection or HTTP/2 stream that a request is read from.
@@ -46,8 +49,8 @@ pub(super) trait RequestSource: Send {
     /// Frees the buffer, unless it also holds a later request.
     fn release(&mut self) {}
 
-    /// Like [`Incoming::make_anonymous`], for the data that the source buffers.
-    fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
+    /// Like [`Incoming::move_to`], for the data that the source buffers.
+    fn move_to(&mut self, _account: &Account) -> Result<(), BudgetExhausted> {
         Ok(())
     }
 
@@ -60,16 +63,16 @@ pub(super) trait RequestSource: Send {
 
 impl<'a> Incoming<'a> {
     pub(super) const fn new(source: &'a mut dyn RequestSource, reservation: Reservation) -> Self {
-        Self { source, reservation }
+        Self { source, reservation, prepaid: None }
     }
 
-    /// Moves the request into the budget share of anonymous clients.
+    /// Moves the request into the budget share of anonymous clients or of logins.
     ///
     /// # Errors
     /// That share is exhausted.
-    pub(crate) fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
-        self.source.make_anonymous()?;
-        self.reservation.make_anonymous()
+    pub(crate) fn move_to(&mut self, account: &Account) -> Result<(), BudgetExhausted> {
+        self.source.move_to(account)?;
+        self.reservation.move_to(account)
     }
 
     /// Returns the head for forwarding, or `None` if path and query are too long for that.

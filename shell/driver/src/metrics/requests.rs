@@ -105,25 +105,40 @@ impl RequestMonitor {
         let last = self.progress.applied.load(Relaxed);
         // The first iteration that applies anything replays the log, and delays no request.
         if now.since(started) > self.settings.slow_apply && last > before && before > 0 {
-            self.slow_apply_ended.store(now.as_nanos(), Relaxed);
-            if let Some(skipped) = self.limiter.admit(now) {
-                let took_ms = now.since(started).as_secs_f64() * 1000.0;
-                warn!(
-                    event = "slow_apply",
-                    took_ms,
-                    skipped,
-                    "slow apply: the log entries {} to {last} took {}, and delayed other \
-                     requests{}",
-                    before + 1,
-                    format_millis(took_ms),
-                    skipped_note(skipped)
-                );
-            }
+            self.log_slow_apply(&format!("{} to {last}", before + 1), started, now);
         } else if let Some(skipped) = self.limiter.take_unreported(now) {
             warn!(
                 event = "slow_requests_stopped",
                 skipped,
                 "slow requests have stopped{}",
+                skipped_note(skipped)
+            );
+        }
+    }
+
+    /// Records that a task has applied the next entries, which all later writes had to wait for.
+    pub(crate) fn record_background_apply(&self, started: Instant, now: Instant) {
+        self.record_stall(StallKind::Iteration, Interval::new(started, now));
+        if self.is_enabled() && now.since(started) > self.settings.slow_apply {
+            self.log_slow_apply(
+                &format!("from {}", self.progress.applied.load(Relaxed) + 1),
+                started,
+                now,
+            );
+        }
+    }
+
+    fn log_slow_apply(&self, entries: &str, started: Instant, now: Instant) {
+        self.slow_apply_ended.store(now.as_nanos(), Relaxed);
+        if let Some(skipped) = self.limiter.admit(now) {
+            let took_ms = now.since(started).as_secs_f64() * 1000.0;
+            warn!(
+                event = "slow_apply",
+                took_ms,
+                skipped,
+                "slow apply: the log entries {entries} took {}, and delayed other \
+                     requests{}",
+                format_millis(took_ms),
                 skipped_note(skipped)
             );
         }

@@ -31,6 +31,9 @@ use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
 use crate::sync::lock;
 
+/// Freeing a view after more keys have come or gone would hold up the loop.
+const MAX_FREED_KEYS: usize = 10_000;
+
 /// The resources that the node's outputs act on.
 pub(super) struct Effects<P: Platform> {
     platform: P,
@@ -170,7 +173,7 @@ impl<P: Platform> Effects<P> {
                 if let Some(queue) = &self.shared.audit {
                     lease_lines(&view, now.wall).for_each(|line| queue.push(&line));
                 }
-                self.shared.published.publish(view);
+                self.publish(view);
             }
             Output::Note(note) => {
                 self.shared.metrics.record_note(now, &note);
@@ -194,6 +197,20 @@ impl<P: Platform> Effects<P> {
             }
             // `execute_all` handles it.
             Output::Halt(_) => {}
+        }
+    }
+
+    fn publish(&self, view: Arc<View>) {
+        let Shared { published, budget, resources, eviction, .. } = &self.shared;
+        budget.update_loan(resources.lendable_bytes, &view);
+        if budget.is_loan_exceeded() {
+            eviction.notify_last();
+        }
+        let costly =
+            published.view_if(|last| last.keys.len().abs_diff(view.keys.len()) > MAX_FREED_KEYS);
+        published.publish(view);
+        if let Some(last) = costly {
+            self.tasks.spawn(&self.platform, self.platform.run_blocking(|| drop(last)));
         }
     }
 
@@ -226,13 +243,20 @@ impl<P: Platform> Effects<P> {
 
     fn compute(&self, call: CallId, task: Task) {
         let platform = self.platform.clone();
-        self.spawn_input(
-            async move { Input::Computed { call, result: platform.compute(task).await } },
-        );
+        let metrics = task.applies_entries().then(|| Arc::clone(&self.shared.metrics));
+        self.spawn_input(async move {
+            let started = platform.mono();
+            let result = platform.compute(task.with_prefetch(P::prefetch)).await;
+            if let Some(metrics) = metrics {
+                metrics.requests.record_background_apply(started, platform.mono());
+            }
+            Input::Computed { call, result }
+        });
     }
 
     fn listen(&self, peer: Vec<Url>, client: Vec<Url>) {
-        let Self { platform, tasks, shared, .. } = self;
+        let Self { tasks, shared, .. } = self;
+        let platform = &self.platform.for_clients();
         let port = client::ClientPort::new(platform.clone(), tasks.clone(), shared.clone());
         let Some(config) = shared.options.tokens.clone() else {
             return self.serve(peer, client, |audience| port.clone().with_audience(audience));
@@ -310,7 +334,7 @@ impl<P: Platform, S: Service> Ports<P, S> {
 
         let admission = Admission::new(peer::port_limits(&limits));
         for listener in peers {
-            let serve = self.listen(listener, &admission, peer_port);
+            let serve = self.listen(&self.platform, listener, &admission, peer_port);
             let published = Arc::clone(&self.shared.published);
             // A proxy has no peers, so it releases the addresses.
             self.tasks.spawn(&self.platform, async move {
@@ -324,14 +348,20 @@ impl<P: Platform, S: Service> Ports<P, S> {
         let port_limits = client::port_limits(&limits, self.shared.resources);
         // The metrics port has its own budget: it matters most when the clients' is exhausted.
         let metrics_budget = Budget::new(self.shared.budget.limit() / 8);
-        for (ports, budget) in [
-            (vec![(metrics_listeners, &self.metrics_port)], metrics_budget),
-            (vec![(clients, client_port), (http, &self.http_port)], self.shared.budget.clone()),
+        let platform = self.platform.for_clients();
+        for (ports, budget, eviction) in [
+            (vec![(metrics_listeners, &self.metrics_port)], metrics_budget, Arc::default()),
+            (
+                vec![(clients, client_port), (http, &self.http_port)],
+                self.shared.budget.clone(),
+                Arc::clone(&self.shared.eviction),
+            ),
         ] {
-            let admission = Admission::with_budget(port_limits, budget);
+            let mut admission = Admission::with_budget(port_limits, budget);
+            admission.eviction = eviction;
             for (listeners, port) in ports {
                 for listener in listeners {
-                    self.tasks.spawn(&self.platform, self.listen(listener, &admission, port));
+                    self.tasks.spawn(&platform, self.listen(&platform, listener, &admission, port));
                 }
             }
             let published = Arc::clone(&self.shared.published);
@@ -349,11 +379,17 @@ impl<P: Platform, S: Service> Ports<P, S> {
 
     fn listen<T: Service>(
         &self,
+        platform: &P,
         listener: P::Listener,
         admission: &Admission,
         port: &T,
     ) -> impl Future<Output = ()> + Send + 'static {
-        let Self { platform, tasks, .. } = self;
-        http::listen(platform.clone(), tasks.clone(), listener, admission.clone(), port.clone())
+        http::listen(
+            platform.clone(),
+            self.tasks.clone(),
+            listener,
+            admission.clone(),
+            port.clone(),
+        )
     }
 }

@@ -1,6 +1,6 @@
 //! The `housekeeping` oracle: a member applies, compacts and saves its log in time.
 //!
-//! - A wake applies committed entries if there are any, but no more than one batch.
+//! - A wake applies committed entries if there are any, but no more than one batch, or a task does.
 //! - Compaction retains the last applied entries for lagging followers, unless they are too large.
 //!   A member that has never led retains no more than those, and compacts at each `-snapshot-count`.
 //! - While snapshots are small, a member saves one at each `-snapshot-count`.
@@ -24,6 +24,8 @@ pub(super) struct Housekeeping {
     largest_entry: usize,
     /// The computations that are running.
     tasks: Vec<CallId>,
+    /// The running task that applies entries.
+    applying: Option<CallId>,
     /// The size of the last snapshot that was encoded, unless another kind of job has followed.
     encoded: Option<u64>,
     /// The index of the last snapshot, if that is known to be small.
@@ -34,6 +36,7 @@ impl Housekeeping {
     pub(super) fn on_input(&mut self, input: &Input) {
         if let Input::Computed { call, result } = input {
             self.tasks.retain(|task| task != call);
+            self.applying.take_if(|task| task == call);
             if let TaskResult::Encoded(data) = result {
                 self.encoded = Some(data.len() as u64);
             }
@@ -50,8 +53,15 @@ impl Housekeeping {
         for entry in step.entries(known, after.commit) {
             self.largest_entry = self.largest_entry.max(entry.data.len());
         }
+        for output in step.outputs {
+            if let Output::Compute { call, task } = output
+                && task.applies_entries()
+            {
+                self.applying = Some(*call);
+            }
+        }
         if step.is_wake() && !step.is_opaque {
-            check_applied(step)?;
+            check_applied(step, self.applying.is_some())?;
             self.check_compacted(step)?;
         }
         self.check_saved(step)
@@ -85,6 +95,7 @@ impl Housekeeping {
     fn check_saved(&mut self, step: &Step<'_>) -> Result<(), Violation> {
         for output in step.outputs {
             match output {
+                Output::Compute { task, .. } if task.applies_entries() => {}
                 Output::Compute { call, task } => {
                     self.tasks.push(*call);
                     if !matches!(task, Task::Encode(_)) {
@@ -117,13 +128,13 @@ impl Housekeeping {
     }
 }
 
-fn check_applied(step: &Step<'_>) -> Result<(), Violation> {
+fn check_applied(step: &Step<'_>, has_task: bool) -> Result<(), Violation> {
     let (before, after) = (&step.before, &step.after);
     if after.applied == before.applied {
         // A configuration change also waits for a sync of the commit index.
         let next = step.entries(before.applied, before.commit.min(before.durable)).next();
         let is_due = next.is_some_and(|entry| entry.kind == EntryKind::Normal);
-        ensure!(step, !is_due, "applies nothing with {before:?}");
+        ensure!(step, !is_due || has_task, "applies nothing with {before:?}");
     } else if after.applied > before.applied + 1 {
         let batch = step.entries(before.applied, after.applied);
         let bytes: usize = batch.map(|entry| entry.data.len()).sum();

@@ -5,7 +5,8 @@
 //! - The leader releases it only after a majority has responded to heartbeats that were sent after
 //!   that arrival. A response proves no more than the first heartbeat with its context.
 //! - The leader sends those heartbeats at its next wake.
-//! - A member serves a read only once it has applied and published that much.
+//! - A member serves a read only once it has applied and published that much. A renewal may
+//!   overtake entries that neither grant nor revoke its lease.
 //! - A member never repeats the context of a request. An etcd leader would count late responses.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,9 @@ use bytes::Bytes;
 use quorate_core::base::id::{ClientId, MemberId};
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{Input, Output, Request, Response};
+use quorate_core::proto::log::{Proposal, RaftRequest};
 use quorate_core::raft::{Body, Message};
+use quorate_core::state::entry::request::EntryRequest;
 use quorate_core::state::v2::store::Verb;
 
 use super::Violation;
@@ -53,11 +56,13 @@ struct Arrival {
     committed: u64,
     /// Whether the request takes the read index. Otherwise it may go through the log.
     needs_round: bool,
+    /// The lease that the request renews.
+    renews: Option<i64>,
 }
 
 impl ReadIndex {
     pub(super) fn on_input(&mut self, process: &Observer, input: &Input, committed: u64) {
-        let arrival = Arrival { step: process.number, committed, needs_round: true };
+        let arrival = Arrival { step: process.number, committed, needs_round: true, renews: None };
         match input {
             Input::Peer { message, .. } => {
                 if let Body::ReadIndex { context } = &message.body {
@@ -71,7 +76,7 @@ impl ReadIndex {
             Input::Client { id, request: Request::V3(request) }
                 if !matches!(**request, NodeRequest::Write(_) | NodeRequest::MoveLeader(_)) =>
             {
-                self.reads.insert(*id, arrival);
+                self.reads.insert(*id, Arrival { renews: renewed_lease(request), ..arrival });
             }
             _ => {}
         }
@@ -176,9 +181,17 @@ impl ReadIndex {
             Response::V3(NodeResponse::Lease(_)) if leads => step.after.applied,
             _ => return Ok(()),
         };
+        let may_overtake = |lease| {
+            let mut requests = step
+                .entries(applied, arrival.committed)
+                .flat_map(|it| EntryRequest::decode(&it.data));
+            step.after.commit >= arrival.committed && step.member.keys.lease(lease).is_some() && !requests.any(|request| {
+matches!(request, EntryRequest::V3(RaftRequest { proposal: Some(Proposal::LeaseRevoke(it)), .. }) if it.id == lease)
+})
+        };
         ensure!(
             step,
-            applied >= arrival.committed,
+            applied >= arrival.committed || arrival.renews.is_some_and(may_overtake),
             "serves a read at index {applied}, but {} was committed before it arrived",
             arrival.committed
         );
@@ -188,5 +201,13 @@ impl ReadIndex {
             "serves a read before a majority has responded to a heartbeat sent after it"
         );
         Ok(())
+    }
+}
+
+fn renewed_lease(request: &NodeRequest) -> Option<i64> {
+    match request {
+        NodeRequest::KeepAlive(lease) => Some(*lease),
+        NodeRequest::Forwarded(request) => renewed_lease(request),
+        _ => None,
     }
 }

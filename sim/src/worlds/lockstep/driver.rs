@@ -228,9 +228,11 @@ impl World {
             Output::Dns { call, query } => self.resolve(process, call, &query),
             Output::Compute { call, task } => {
                 let files = self.hosts[process.host].disk.files();
+                // All later writes wait for an apply, so few of those are slow.
+                let is_quick = task.applies_entries() && self.rngs.hosts.below(20) > 0;
                 let result = task.run_with_files(|path, _| files.read_uncached(path));
                 let input = Box::new(Input::Computed { call, result });
-                let max_delay = self.options.max_compute_time(self.healthy.is_some());
+                let max_delay = self.options.max_compute_time(self.healthy.is_some() || is_quick);
                 let delay = self.rngs.hosts.below(max_delay);
                 self.queue.push(self.time + delay, Event::Input(process, input));
             }

@@ -37,6 +37,8 @@ pub(super) struct LiveProcess {
     pub(super) paused: bool,
     /// The time before which the disk begins no operation.
     pub(super) stalled_until: u64,
+    /// When the last work on a blocking thread ends.
+    pub(super) busy_until: u64,
     /// If an operator requested a stop: the delay until the next start, in microseconds.
     pub(super) downtime_after_stop_us: Option<u64>,
     pub(super) exit_reasons: ExitReasons,
@@ -80,6 +82,7 @@ impl LiveProcess {
             view: None,
             paused: false,
             stalled_until: 0,
+            busy_until: 0,
             downtime_after_stop_us: None,
             exit_reasons: reasons,
             member_calls: BTreeMap::new(),

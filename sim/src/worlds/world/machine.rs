@@ -55,6 +55,7 @@ impl WorldState {
             other => Traced::Input(brief(other)),
         });
         self.track_renewal_input(host, node, input);
+        self.track_flood_input(process, input);
         self.observe_input(host, input);
         match input {
             Input::Disk(done) => {
@@ -162,6 +163,7 @@ impl WorldState {
             self.on_output(process, output);
             let verdict = self.track_renewal_output(host, node, output);
             self.check(verdict);
+            self.track_flood_output(process, output);
             self.observe_output(host, output);
         }
         if woken && !halts {

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
+use std::pin::Pin;
 use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
@@ -15,10 +16,13 @@ use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform};
 
 use super::sleep::Sleep;
 use super::tcp::{SimIncoming, SimListener, SimStream};
-use super::{Process, World, WorldState, disk};
+use super::{MS, Process, World, WorldState, disk};
 use crate::environment::members::{DISCOVERY_HOST, host_address, host_number};
 use crate::rng::Traffic;
 use crate::worlds::hosts::Hosts as _;
+
+/// The longest time of most scans and applies, for which clients wait.
+const BRIEF_COMPUTE_TIME: u64 = 5 * MS;
 
 /// The machine, as one process sees it.
 #[derive(Clone)]
@@ -129,11 +133,28 @@ impl Platform for SimPlatform {
     }
 
     async fn compute(&self, task: Task) -> TaskResult {
-        let latency = self.world.lock().compute_time();
+        let latency = self.world.lock().compute_time(task.applies_entries());
         Sleep::new(self.world.clone(), latency).await;
         task.run_with_files(|path, _| {
             self.world.lock().files(self.process.host).read_uncached(path)
         })
+    }
+
+    fn run_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Pin<Box<dyn Future<Output = T> + Send>> {
+        let latency = self.world.lock().begin_blocking(self.process);
+        let sleep = Sleep::new(self.world.clone(), latency);
+        Box::pin(async {
+            sleep.await;
+            work()
+        })
+    }
+
+    /// A quarter of the values are cold, depending on their content.
+    fn prefetch(bytes: &[u8]) -> bool {
+        !bytes.iter().fold(0_u8, |sum, byte| sum.wrapping_add(*byte)).is_multiple_of(4)
     }
 
     fn disk(&self, reports: DiskReporter) -> disk::DiskQueue {
@@ -150,9 +171,21 @@ fn dead_address(host: usize) -> IpAddr {
 
 impl WorldState {
     /// How long the next computation outside the event loop takes, in nanoseconds.
-    fn compute_time(&mut self) -> u64 {
+    fn compute_time(&mut self, is_mostly_brief: bool) -> u64 {
+        if is_mostly_brief && self.rngs.hosts.below(20) > 0 {
+            return self.rngs.hosts.below(BRIEF_COMPUTE_TIME);
+        }
         let max_delay = self.options().max_compute_time(self.healthy.is_some());
         self.rngs.hosts.below(max_delay)
+    }
+
+    /// Draws and records how long a blocking thread of a process works, in nanoseconds.
+    fn begin_blocking(&mut self, process: Process) -> u64 {
+        let (now, latency) = (self.now(), self.compute_time(true));
+        if let Some(running) = self.running(process) {
+            running.busy_until = running.busy_until.max(now + latency);
+        }
+        latency
     }
 
     /// Resolves a query of a process. Also returns the latency, in nanoseconds.

@@ -4,8 +4,10 @@
 //! - `watchers` sends `watch_requests` on streams, which `v3_watch` and `wakeups` check.
 //! - `rpc` makes a call by either protocol, with `grpc` and `gateway`. `status` parses its errors.
 //! - `headers` checks the header of each response, and `renewals` feeds the oracle of that name.
+//! - `flood` sends many puts at once, for the `fairness` oracle.
 
 mod clients;
+mod flood;
 mod gateway;
 mod grpc;
 mod headers;
@@ -25,8 +27,9 @@ use quorate_core::api::v3::timeout;
 use rpc::{Protocol, RpcClient};
 use watchers::Watcher;
 
-use super::{World, WorldState};
+use super::{Process, World, WorldState};
 use crate::options::Options;
+use crate::oracles::fairness::Fairness;
 use crate::oracles::v3::V3Oracles;
 use crate::report::record::Actor;
 use crate::rng::{RngStream, SimRng};
@@ -45,6 +48,8 @@ pub(super) struct V3Clients {
     /// The generator of watches on the keys of the wide workload, if the run has that.
     wide_watches: Option<StreamClient>,
     pub(super) headers: Headers,
+    /// The flooded process and its oracle, once the flood has begun.
+    flood: Option<(Process, Fairness)>,
     rng: SimRng,
     /// The acknowledged writes that were requested in the liveness phase, after `writes_since`.
     writes: u64,
@@ -61,6 +66,7 @@ impl V3Clients {
             wide_watches: (options.v3_wide > 0).then(|| StreamClient::new(options)),
             headers: Headers::new(options.hosts()),
             rng: SimRng::new(seed, RngStream::V3),
+            flood: None,
             writes: 0,
             writes_since: 0,
         }
@@ -82,6 +88,10 @@ impl World {
         let client = || RpcClient::new(platform.clone(), channels.clone());
         for number in 0..state.v3.clients.len() {
             drop(platform.spawner.spawn(clients::run(self.clone(), client(), number)));
+        }
+        // The oracle of tenants allows no other v3 clients.
+        if state.options().flood_puts > 0 && state.options().v3_tenants == 0 {
+            drop(platform.spawner.spawn(flood::run(platform.clone())));
         }
         let bursts = state.draw_bursts();
         for number in state.add_burst_clients() {

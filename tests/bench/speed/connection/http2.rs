@@ -212,8 +212,11 @@ impl Framing {
                 WINDOW_UPDATE if id == 0 => {
                     let increment = payload.try_into().map_err(io::Error::other)?;
                     self.send_window += u32::from_be_bytes(increment) as usize;
-                    for (flags, id, payload) in mem::take(&mut self.blocked) {
-                        self.queue_data(flags, id, &payload);
+                    while self.blocked.front().is_some_and(|it| it.2.len() <= self.send_window)
+                        && let Some((flags, id, payload)) = self.blocked.pop_front()
+                    {
+                        self.send_window -= payload.len();
+                        self.write_frame(DATA, flags, id, &payload);
                     }
                 }
                 GOAWAY => return Err(io::Error::other("the server ends the connection")),

@@ -29,7 +29,7 @@ const DURATION_FACTOR: u32 = 10;
 const IDLE_INTERVAL: Duration = Duration::from_millis(400);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-type BenchResult<T> = Result<T, Box<dyn Error>>;
+pub(super) type BenchResult<T> = Result<T, Box<dyn Error>>;
 
 /// The state that outlives a round, by the name of the contender.
 #[derive(Default)]
@@ -40,9 +40,9 @@ struct Session {
 }
 
 /// A cluster with all objects.
-struct Store {
-    servers: BenchCluster,
-    objects: Objects,
+pub(super) struct Store {
+    pub(super) servers: BenchCluster,
+    pub(super) objects: Objects,
 }
 
 /// Two experiments with one name, because the second needs the results of the first.
@@ -113,7 +113,7 @@ impl Session {
     ) -> BenchResult<(LoadResult, ResourceUsage)> {
         // After a failure, the revisions of the objects are unknown, so the store is not kept.
         let store = self.stores.remove(&contender.name);
-        let mut store = store.map_or_else(|| Store::fill(contender, settings), Ok)?;
+        let mut store = store.map_or_else(|| Store::fill(contender, store_bytes(settings)), Ok)?;
         let Store { servers, objects } = &mut store;
         let duration = DURATION_FACTOR * settings.duration;
         let run = || kubernetes::run(&servers.endpoints(), objects, pace, duration);
@@ -125,8 +125,7 @@ impl Session {
 }
 
 impl Store {
-    fn fill(contender: &Contender, settings: &BenchSettings) -> BenchResult<Self> {
-        let bytes = store_bytes(settings);
+    pub(super) fn fill(contender: &Contender, bytes: u64) -> BenchResult<Self> {
         // The snapshot count is kubeadm's.
         let quota = format!("--quota-backend-bytes={}", 3 * bytes + (5 << 30));
         let flags = [quota, "--snapshot-count=10000".into()];
@@ -143,7 +142,7 @@ impl Store {
     }
 
     /// Waits for background work to end, which would otherwise slow the next measurement.
-    fn await_idle(&self) -> BenchResult<()> {
+    pub(super) fn await_idle(&self) -> BenchResult<()> {
         let started = Instant::now();
         while started.elapsed() < IDLE_TIMEOUT {
             let before = self.servers.usage()?;

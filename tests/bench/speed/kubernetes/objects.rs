@@ -144,7 +144,7 @@ impl ObjectId {
 }
 
 /// The key and the range end that cover a resource.
-pub(super) fn prefix_range(resource: usize) -> [Bytes; 2] {
+pub(crate) fn prefix_range(resource: usize) -> [Bytes; 2] {
     ['/', '0'].map(|last| format!("/registry/resource-{resource:03}{last}").into())
 }
 

@@ -69,25 +69,36 @@ pub(crate) fn create_objects(endpoints: &[Endpoint], objects: &mut Objects) -> i
     Ok(())
 }
 
-/// Sends requests for `duration`. The run lasts until all responses and all events have arrived,
-/// so a server gains nothing if its watches lag.
-///
-/// # Errors
-/// A request failed, a page is incomplete, or the events differ from the writes.
+/// Starts a compaction, and [sends requests](run_while) for `duration`.
 pub(crate) fn run(
     endpoints: &[Endpoint],
     objects: &mut Objects,
     pace: Pace,
     duration: Duration,
 ) -> Result<LoadResult, Box<dyn Error>> {
-    let mut sender = Sender::connect(endpoints, objects.revision())?;
+    run_while(endpoints, objects, pace, true, |due| due < duration)
+}
+
+/// Sends requests while `continues` accepts their time since the start. The run lasts until all
+/// responses and all events have arrived, so a server gains nothing if its watches lag.
+///
+/// # Errors
+/// A request failed, a page is incomplete, or the events differ from the writes.
+pub(crate) fn run_while(
+    endpoints: &[Endpoint],
+    objects: &mut Objects,
+    pace: Pace,
+    compacts: bool,
+    mut continues: impl FnMut(Duration) -> bool,
+) -> Result<LoadResult, Box<dyn Error>> {
+    let mut sender = Sender::connect(endpoints, objects.revision(), compacts)?;
     let mut progress = Progress {
         objects,
         lister: Lister::default(),
         ledger: WatchLedger::new(),
         latencies: Vec::new(),
         is_listing: false,
-        is_compacting: true,
+        is_compacting: compacts,
     };
     let started = Instant::now();
     loop {
@@ -97,7 +108,7 @@ pub(crate) fn run(
                 Pace::ClosedLoop => now,
                 Pace::Rate(rate) => started + Duration::from_secs_f64(sender.sent as f64 / rate),
             };
-            if due >= started + duration || sender.sent - progress.latencies.len() >= MAX_IN_FLIGHT
+            if !continues(due - started) || sender.sent - progress.latencies.len() >= MAX_IN_FLIGHT
             {
                 break None;
             }
@@ -143,8 +154,8 @@ struct Progress<'a> {
 }
 
 impl Sender {
-    /// Connects, creates the watches after `revision`, and queues a compaction up to it.
-    fn connect(endpoints: &[Endpoint], revision: i64) -> io::Result<Self> {
+    /// Connects, creates the watches after `revision`, and may queue a compaction up to it.
+    fn connect(endpoints: &[Endpoint], revision: i64, compacts: bool) -> io::Result<Self> {
         let mut client = Multiplexer::new();
         let writers = client.connect_all(endpoints, RpcMethod::Txn, WRITE_CONNECTIONS)?;
         let listers = client.connect_all(endpoints, RpcMethod::Range, endpoints.len())?;
@@ -154,9 +165,11 @@ impl Sender {
             client.send(stream, &framed_watch(watches::create_request(resource, revision)));
         }
         client.await_messages(RESOURCES, |_, response| wire::check_watch_created(response))?;
-        let compactor = client.connect(&endpoints[0], RpcMethod::Compact)?;
-        let compaction = RpcRequest::Compact(CompactionRequest { revision, physical: false });
-        client.call(compactor, Call::Compaction, &framed(&compaction));
+        if compacts {
+            let compactor = client.connect(&endpoints[0], RpcMethod::Compact)?;
+            let compaction = RpcRequest::Compact(CompactionRequest { revision, physical: false });
+            client.call(compactor, Call::Compaction, &framed(&compaction));
+        }
         Ok(Self { client, writers, listers, sent: 0, due_pages: VecDeque::new() })
     }
 

@@ -25,7 +25,7 @@ impl RangeStream {
     /// The client may not read the range, or the revision is not available.
     pub fn new(request: RangeRequest, context: CallContext<'_>) -> Result<Self, Status> {
         context.permissions()?.may_read(&request.key, &request.range_end)?;
-        let keys = context.view.keys.clone();
+        let keys = context.view.keys.with_prefetch(context.caller.prefetch);
         let counted = keys.range(&RangeRequest { count_only: true, ..request.clone() })?;
         let header = header(context.view, keys.revision());
         let limit = match request.limit {

@@ -5,9 +5,11 @@ use alloc::boxed::Box;
 use bytes::Bytes;
 
 use super::access::{authorize, may_contend};
+use super::{Awaiting, ask_node};
 use super::{CallContext, CallStep, cluster, done, header, leader_range, unexpected};
 use crate::api::v3::large_range::{LargeRange, is_streamable};
 use crate::api::v3::{RpcResponse, Status};
+use crate::interface::v3::NodeRequest;
 use crate::proto::auth::{
     AuthStatusResponse, RoleGetResponse, RoleListResponse, UserGetResponse, UserListResponse,
 };
@@ -19,6 +21,7 @@ use crate::proto::lock::LeaderResponse;
 use crate::proto::log::Proposal;
 use crate::state::v3::auth::AuthError;
 use crate::state::v3::keyspace::{Keyspace, Lease};
+use crate::state::v3::keyspace::{KeyspaceImage, WorkLimit};
 
 /// A range that needs more memory is streamed, which reads it twice. A page of a Kubernetes list
 /// stays below this limit.
@@ -41,11 +44,35 @@ pub(super) enum ViewRead {
 }
 
 impl ViewRead {
-    /// Serves the read. A range is streamed if it is large or exceeds the client's memory budget.
+    /// Serves the read if it is brief, and otherwise asks the driver for a scan.
     pub(super) fn step(self, context: CallContext<'_>) -> Result<CallStep, Status> {
-        self.authorize(context)?;
         let keys = &context.view.keys;
-        let _reservation = match &self {
+        let is_brief = context.caller.prefetch.map(WorkLimit::for_client).is_none_or(
+            |mut limit| match &self {
+                Self::Range(request) => limit.allows_range(keys, request, true),
+                Self::Txn(request) => limit.allows_txn(keys, request, true),
+                Self::Leader(name) => limit.allows_range(keys, &leader_range(name, 0), true),
+                Self::Leases => limit.allows_keys(keys.lease_count()),
+                _ => true,
+            },
+        );
+        if is_brief { self.serve(keys, context) } else { Ok(self.into_scan(0)) }
+    }
+
+    fn into_scan(self, memory: usize) -> CallStep {
+        ask_node(NodeRequest::Latest, Awaiting::Scan(Box::new(self), memory))
+    }
+
+    /// Serves the read from the view's `keys`. A range is streamed if it is large or exceeds the
+    /// client's memory budget.
+    pub(super) fn serve(
+        self,
+        keys: &KeyspaceImage,
+        context: CallContext<'_>,
+    ) -> Result<CallStep, Status> {
+        self.authorize(context)?;
+        let (caller, share) = (context.caller, context.caller.share());
+        let cost = match &self {
             Self::Range(request) if is_streamable(request) => {
                 let header = header(context.view, keys.revision());
                 if let Some(listing) = LargeRange::begin(request, header, keys)? {
@@ -59,12 +86,21 @@ impl ViewRead {
                 None
             }
             Self::Range(request) if !request.range_end.is_empty() => {
-                context.caller.reserve(|limit| keys.range_cost(request, limit))?
+                share.map(|limit| keys.range_cost(request, limit))
             }
-            Self::Txn(request) => context.caller.reserve(|limit| keys.txn_cost(request, limit))?,
+            Self::Txn(request) => share.map(|limit| keys.txn_cost(request, limit)),
             _ => None,
         };
-        self.build(context).map(done)
+        let _reservation = match cost {
+            None | Some(0) => None,
+            Some(bytes)
+                if caller.prefetch.is_some() && cost <= share && !caller.can_reserve(bytes) =>
+            {
+                return Ok(self.into_scan(bytes));
+            }
+            Some(bytes) => caller.reserve(bytes)?,
+        };
+        self.build(keys, context).map(done)
     }
 
     fn authorize(&self, context: CallContext<'_>) -> Result<(), AuthError> {
@@ -86,9 +122,8 @@ impl ViewRead {
         }
     }
 
-    fn build(self, context: CallContext<'_>) -> Result<RpcResponse, Status> {
+    fn build(self, keys: &KeyspaceImage, context: CallContext<'_>) -> Result<RpcResponse, Status> {
         let view = context.view;
-        let keys = &view.keys;
         let users = &view.users;
         let header = Some(header(view, keys.revision()));
         Ok(match self {

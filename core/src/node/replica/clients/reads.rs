@@ -197,6 +197,31 @@ impl ReadQueue {
                 cx.reply(client, response);
             }
         }
+        for request in self.take_independent_renewals(cx) {
+            serve_lease(cx, request);
+        }
+    }
+
+    /// Takes the confirmed renewals that wait only for a slow apply, which cannot affect them. A client
+    /// gives up on its lease if it gets no response within the TTL.
+    fn take_independent_renewals(&mut self, cx: &Context) -> Vec<LeaseRequest> {
+        let has_requests = cx.background_apply.is_some() && self.lease_requests().next().is_some();
+        let Some(revoked) = has_requests.then(|| cx.delayed_revocations()).flatten() else {
+            return Vec::new();
+        };
+        let is_kept = |id| cx.state.keys.as_image().lease(id).is_some() && !revoked.contains(&id);
+        let mut renewals = Vec::new();
+        for round in self.rounds.iter_mut().filter(|round| round.index.is_some()) {
+            round.reads.retain(|read| match read.kind {
+                ReadKind::Lease(request) if request.is_renewal && is_kept(request.lease) => {
+                    renewals.push(request);
+                    false
+                }
+                _ => true,
+            });
+        }
+        self.rounds.retain(|round| !round.reads.is_empty());
+        renewals
     }
 
     /// Requests the read index again if a response is overdue. The newest round asks for all.

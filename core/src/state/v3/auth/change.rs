@@ -64,6 +64,7 @@ impl UsersState {
 
     pub(super) fn bump_revision(&mut self) {
         self.revision = self.revision.saturating_add(1);
+        self.merged_roles = Default::default();
     }
 
     fn add_user(&mut self, request: &UserAddRequest) -> Result<(), AuthError> {

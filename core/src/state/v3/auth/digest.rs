@@ -6,7 +6,8 @@ use crate::base::digest::Digest;
 impl UsersImage {
     /// Adds the users with their roles, and the roles with their permissions.
     pub(crate) fn add_to_digest(&self, digest: &mut Digest) {
-        let UsersState { enabled, revision, users, roles, sessions: _ } = self.state();
+        let UsersState { enabled, revision, users, roles, sessions: _, merged_roles: _ } =
+            self.state();
         // The revision reveals a missed password change. Early releases of etcd let it drift apart
         // between members, which has no effect while auth is disabled.
         digest.add(if *enabled { *revision } else { 0 });

@@ -121,7 +121,8 @@ impl UsersImage {
 
     /// Encodes the state, optionally with redacted keys and tokens.
     pub(crate) fn encode_with(&self, redact: Option<&dyn Redact>) -> Vec<u8> {
-        let UsersState { enabled, revision, users, roles, sessions } = self.state();
+        let UsersState { enabled, revision, users, roles, sessions, merged_roles: _ } =
+            self.state();
         let users = users.iter().map(|(name, user)| UserRecord::of(name, user));
         let roles = roles.iter().map(|(name, role)| match redact {
             Some(redact) => RoleRecord::of(name, role).redacted(redact),

@@ -1,5 +1,6 @@
 //! Checks v3 requests against the permissions of a user.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -11,6 +12,9 @@ use crate::proto::kv::{DeleteRangeRequest, Operation, PutRequest, TxnRequest};
 use crate::proto::log::{Proposal, RequestHeader};
 use crate::proto::maintenance::AlarmAction;
 use crate::proto::watch::WatchCreateRequest;
+
+/// More roles of a user are merged, so that the cost of a check does not grow with them.
+const MAX_UNMERGED_ROLES: usize = if cfg!(test) { 1 } else { 8 };
 
 /// A user's permissions at one auth revision. Failed checks are [denials](AuthError::is_denial).
 #[derive(Clone)]
@@ -75,7 +79,22 @@ impl UsersImage {
             return Ok(UserPermissions(PermissionScope::All));
         }
         let roles = user.into_iter().flat_map(|user| &user.roles);
-        let roles = roles.filter_map(|role| self.state().roles.get(role)).collect();
+        let roles = roles.filter_map(|role| self.state().roles.get(role));
+        let has_many = |user: &UserEntry| user.roles.len() > MAX_UNMERGED_ROLES;
+        // etcd's check of an inverted range depends on the order of the permissions.
+        let roles = if !as_etcd && user.is_some_and(has_many) {
+            let merged = self.state().merged_roles.0.get_or_init(|| {
+                let users = self.state().users.iter().filter(|(_, user)| has_many(user));
+                Box::new(users.map(|(name, _)| (name.clone(), Default::default())).collect())
+            });
+            let permissions = roles.flat_map(RoleEntry::permissions).cloned();
+            vec![
+                merged[name]
+                    .get_or_init(|| Box::new(RoleEntry::in_etcd_order(permissions.collect()))),
+            ]
+        } else {
+            roles.collect()
+        };
         Ok(UserPermissions(PermissionScope::Limited { name, user, roles, as_etcd }))
     }
 

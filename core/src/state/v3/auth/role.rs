@@ -1,8 +1,12 @@
 //! Roles of the v3 API, and the key ranges that their permissions cover.
 
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use once_cell::race::OnceBox;
 
 use crate::base::go_sort;
 use crate::proto::auth::{Permission, PermissionType};
@@ -97,6 +101,19 @@ impl RoleEntry {
         Self::in_etcd_order(permissions)
     }
 }
+
+/// Caches the union of the roles of each user who has many, for one auth revision.
+#[derive(Clone, Default)]
+pub(super) struct MergedRoles(pub(super) Arc<OnceBox<BTreeMap<String, OnceBox<RoleEntry>>>>);
+
+impl PartialEq for MergedRoles {
+    /// A cache is no part of the state.
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for MergedRoles {}
 
 /// Returns the permission type that allows what either does. An unknown type allows nothing.
 fn union(one: i32, other: i32) -> i32 {

@@ -5,9 +5,10 @@
 use core::ops::ControlFlow;
 
 use super::KeyspaceImage;
+use super::range::{limit_of, returned_len};
 use super::record::KeyRecord;
 use crate::proto::kv::{
-    DeleteRangeRequest, Operation, PutRequest, RangeRequest, SortOrder, TxnRequest,
+    DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp, SortTarget, TxnRequest,
 };
 use crate::proto::log::Proposal;
 
@@ -34,20 +35,23 @@ impl KeyspaceImage {
         }
     }
 
-    /// Estimates the response to a read. For a sorted read with a limit, the first keys in key
-    /// order stand in for the keys that will be returned.
+    /// Estimates the response to a read.
     pub(crate) fn range_cost(&self, request: &RangeRequest, limit: usize) -> usize {
         let state = self.state();
         let Ok(revision) = state.resolve_revision(request.revision) else { return 0 };
         if request.count_only {
             return 0;
         }
-        let mut remaining = if request.limit > 0 { request.limit } else { i64::MAX };
+        let cost_of = |record| key_cost(returned_len(request, record));
+        let mut remaining = limit_of(request);
+        // A higher limit either returns all keys, or exceeds `limit` with any of them.
+        if request.sort_target() != SortTarget::Key && remaining <= limit / KEY_OVERHEAD {
+            return state.select(request, revision).0.into_iter().map(cost_of).sum();
+        }
         let mut cost = 0;
-        state.visit_matching(request, revision, SortOrder::Ascend, |record| {
+        state.visit_matching(request, revision, request.sort_order(), |record| {
             remaining -= 1;
-            cost +=
-                if request.keys_only { key_cost(record.key().len()) } else { record_cost(record) };
+            cost += cost_of(record);
             if remaining > 0 && cost <= limit {
                 ControlFlow::Continue(())
             } else {
@@ -59,11 +63,13 @@ impl KeyspaceImage {
 
     /// Estimates the response to a transaction, assuming the more expensive branches.
     pub(crate) fn txn_cost(&self, txn: &TxnRequest, limit: usize) -> usize {
-        self.branches_cost(txn, &PutCosts::of(txn), limit)
+        self.branches_cost(txn, None, limit)
     }
 
-    fn branches_cost(&self, txn: &TxnRequest, puts: &PutCosts, limit: usize) -> usize {
+    /// `puts` are those of the outermost branch, if `txn` is nested.
+    fn branches_cost(&self, txn: &TxnRequest, puts: Option<PutCosts>, limit: usize) -> usize {
         let branches = [&txn.success, &txn.failure].map(|branch| {
+            let puts = puts.unwrap_or_else(|| PutCosts::of(branch));
             let mut cost = 0_usize;
             for operation in branch.iter().filter_map(|operation| operation.request.as_ref()) {
                 let Some(remaining) = limit.checked_sub(cost) else { break };
@@ -73,7 +79,7 @@ impl KeyspaceImage {
                     }
                     Operation::Put(put) => self.put_cost(put),
                     Operation::DeleteRange(delete) => self.delete_cost(delete, remaining),
-                    Operation::Txn(txn) => self.branches_cost(txn, puts, remaining),
+                    Operation::Txn(txn) => self.branches_cost(txn, Some(puts), remaining),
                 });
             }
             cost
@@ -104,7 +110,7 @@ impl KeyspaceImage {
         };
         match proposal {
             Proposal::Put(put) => count(put),
-            Proposal::Txn(txn) => for_each_put(txn, &mut count),
+            Proposal::Txn(txn) => for_each_put([&txn.success, &txn.failure], &mut count),
             _ => {}
         }
         bytes
@@ -112,16 +118,16 @@ impl KeyspaceImage {
 }
 
 /// The cost of the keys that a transaction writes, which its own reads may return.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 struct PutCosts {
     total: usize,
     largest: usize,
 }
 
 impl PutCosts {
-    fn of(txn: &TxnRequest) -> Self {
+    fn of(branch: &[RequestOp]) -> Self {
         let mut puts = Self::default();
-        for_each_put(txn, &mut |put| {
+        for_each_put([branch, &[]], &mut |put| {
             let cost = key_cost(put.key.len() + put.value.len());
             puts = Self { total: puts.total + cost, largest: puts.largest.max(cost) };
         });
@@ -138,11 +144,11 @@ impl PutCosts {
 }
 
 /// Recurses into nested transactions, whose depth the protobuf decoder limits.
-fn for_each_put(txn: &TxnRequest, visit: &mut impl FnMut(&PutRequest)) {
-    for operation in txn.success.iter().chain(&txn.failure) {
+fn for_each_put(branches: [&[RequestOp]; 2], visit: &mut impl FnMut(&PutRequest)) {
+    for operation in branches.into_iter().flatten() {
         match &operation.request {
             Some(Operation::Put(put)) => visit(put),
-            Some(Operation::Txn(txn)) => for_each_put(txn, visit),
+            Some(Operation::Txn(txn)) => for_each_put([&txn.success, &txn.failure], visit),
             _ => {}
         }
     }
@@ -156,7 +162,6 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
-    use crate::proto::kv::RequestOp;
     use crate::state::v3::keyspace::Keyspace;
 
     fn put(number: usize, len: usize) -> PutRequest {
@@ -205,6 +210,14 @@ mod tests {
     fn counting_stops_at_the_limit() {
         let cost = keyspace().as_image().txn_cost(&txn(vec![Operation::Range(all()); 100]), 5000);
         assert!((5001..6000).contains(&cost), "{cost}");
+    }
+
+    #[test]
+    fn sorted_range_costs_the_keys_that_it_returns() {
+        for sort_target in [SortTarget::Key, SortTarget::Mod, SortTarget::Value].map(i32::from) {
+            let last = RangeRequest { limit: 1, sort_order: 2, sort_target, ..all() };
+            assert_eq!(keyspace().as_image().range_cost(&last, usize::MAX), key_cost(995));
+        }
     }
 
     #[test]

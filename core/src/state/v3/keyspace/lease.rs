@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::record::KeyRecord;
 use super::write::WriteTxn;
-use super::{Keyspace, KeyspaceError, KeyspaceImage, KeyspaceState, WriteResult};
+use super::{Keyspace, KeyspaceError, KeyspaceImage, KeyspaceState, WriteResult, WriteSummary};
 use crate::base::time::Duration;
 use crate::proto::lease::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse,
@@ -102,6 +102,14 @@ impl KeyspaceImage {
         self.state().lease(id)
     }
 
+    pub(crate) fn lease_key_count(&self, id: i64) -> usize {
+        self.lease(id).map_or(0, |lease| lease.keys.live_count())
+    }
+
+    pub(crate) fn lease_count(&self) -> usize {
+        self.state().leases.live_count()
+    }
+
     /// Returns an upper bound on the remaining TTL of `lease` in seconds, at least 1. Returns 0 if
     /// the lease has no checkpoint, because the leader may then have renewed it at any time.
     pub fn remaining_ttl(&self, lease: &Lease) -> i64 {
@@ -160,6 +168,13 @@ impl Keyspace {
         &mut self,
         request: &LeaseRevokeRequest,
     ) -> Result<WriteResult<LeaseRevokeResponse>, KeyspaceError> {
+        self.apply_revoke(request).map(|summary| self.list_changes(summary))
+    }
+
+    pub(crate) fn apply_revoke(
+        &mut self,
+        request: &LeaseRevokeRequest,
+    ) -> Result<WriteSummary<LeaseRevokeResponse>, KeyspaceError> {
         let lease = self.image.lease(request.id).ok_or(KeyspaceError::LeaseNotFound)?;
         let mut records: Vec<_> = lease.keys.iter().cloned().collect();
         if planted!(RevokeLeavesKey) {
@@ -170,7 +185,7 @@ impl Keyspace {
         state.leases.remove(&sort_key(request.id));
         let mut writer = WriteTxn::new(state, 0);
         writer.delete(records);
-        Ok(WriteResult { response: LeaseRevokeResponse::default(), changes: writer.into_changes() })
+        Ok(writer.finish(LeaseRevokeResponse::default()))
     }
 
     /// Records the remaining TTLs of leases, and skips unknown leases. For the ID 0,

@@ -1,8 +1,10 @@
 //! Range reads of the v3 keyspace, at any revision that is not compacted.
 
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 use core::ops::ControlFlow;
 
+use super::prefetch::{Prefetcher, request_all};
 use super::record::{KeyRecord, RecordMeta};
 use super::{KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::proto::kv::{KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget};
@@ -23,22 +25,25 @@ impl KeyspaceImage {
     }
 
     /// Returns the keys of a range in order, up to and including the first for which `keep_going`
-    /// returns false. Uses only the range, revision, filters and `keys_only` of the request.
+    /// returns false. That gets the length of each key and value. Uses only the range, revision,
+    /// filters and `keys_only` of the request.
     pub(crate) fn range_while(
         &self,
         request: &RangeRequest,
-        mut keep_going: impl FnMut(&KeyValue) -> bool,
+        mut keep_going: impl FnMut(usize) -> bool,
     ) -> Vec<KeyValue> {
         let state = self.state();
         let revision = if request.revision > 0 { request.revision } else { state.revision };
-        let mut kvs = Vec::new();
+        let mut records = Vec::new();
         state.visit_matching(request, revision, SortOrder::Ascend, |record| {
-            let kv = to_key_value(request, record);
-            let keep_going = keep_going(&kv);
-            kvs.push(kv);
-            if keep_going { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            records.push(record);
+            if keep_going(returned_len(request, record)) {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
         });
-        kvs
+        state.to_key_values(request, &records)
     }
 }
 
@@ -60,7 +65,7 @@ impl KeyspaceState {
             response.more = more;
             records
         };
-        response.kvs = records.into_iter().map(|record| to_key_value(request, record)).collect();
+        response.kvs = self.to_key_values(request, &records);
         Ok(response)
     }
 
@@ -114,7 +119,7 @@ impl KeyspaceState {
     }
 
     /// May skip keys that were last modified before `min_revision`.
-    fn walk<'a>(
+    pub(super) fn walk<'a>(
         &'a self,
         span: KeySpan<'_>,
         revision: i64,
@@ -139,55 +144,102 @@ impl KeyspaceState {
     }
 
     /// Returns the records for a response, and whether the limit truncated them.
-    fn select(&self, request: &RangeRequest, revision: i64) -> (Vec<&KeyRecord>, bool) {
+    pub(super) fn select(&self, request: &RangeRequest, revision: i64) -> (Vec<&KeyRecord>, bool) {
         if request.count_only {
             return (Vec::new(), false);
         }
-        let target = request.sort_target();
-        let descending = request.sort_order() == SortOrder::Descend;
-        let by_key = target == SortTarget::Key;
-        let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
-        let limit = limit.unwrap_or(usize::MAX);
-        // Without a sort order or filter, etcd reads `limit + 1` keys and sorts only those.
-        let sorts_all = request.sort_order() != SortOrder::None || is_filtered(request);
-        let sorts_all = sorts_all && !planted!(LimitBeforeSort);
-        let max_records = if by_key || !sorts_all { limit.saturating_add(1) } else { usize::MAX };
-        let mut records = Vec::new();
-        let order = if by_key { request.sort_order() } else { SortOrder::Ascend };
-        self.visit_matching(request, revision, order, |record| {
-            records.push(record);
-            if records.len() < max_records {
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
+        let mut prefetcher = self.prefetch.map(Prefetcher::new);
+        let by_number =
+            |number: fn(&KeyRecord) -> i64| self.first_by(request, revision, number, i64::cmp);
+        let mut records = match request.sort_target() {
+            SortTarget::Key => self.first_by(request, revision, |_| (), |(), ()| Ordering::Equal),
+            SortTarget::Version => by_number(|record| record.version),
+            SortTarget::Create => by_number(|record| record.create_revision),
+            SortTarget::Mod => by_number(|record| record.mod_revision),
+            SortTarget::Value => {
+                let value = |record| {
+                    if let Some(prefetcher) = &mut prefetcher {
+                        prefetcher.request(record);
+                    }
+                    KeyRecord::value(record)
+                };
+                self.first_by(request, revision, value, |a, b| a[..].cmp(b))
             }
-        });
-        if target == SortTarget::Value {
-            // Reading a value may mean a page fault and a checksum, so each is read once.
-            let mut keyed: Vec<_> =
-                records.iter().map(|record| (record.value(), *record)).collect();
-            keyed.sort_by(|(a, _), (b, _)| if descending { b.cmp(a) } else { a.cmp(b) });
-            records = keyed.into_iter().map(|(_, record)| record).collect();
-        } else if !by_key {
-            // The sort is stable, so ties stay in key order.
-            records.sort_by(|a, b| {
-                let (a, b) = if descending { (b, a) } else { (a, b) };
-                match target {
-                    SortTarget::Key | SortTarget::Value => unreachable!("these are sorted above"),
-                    SortTarget::Version => a.version.cmp(&b.version),
-                    SortTarget::Create => a.create_revision.cmp(&b.create_revision),
-                    SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
-                }
-            });
-        }
-        let more = records.len() > limit;
-        records.truncate(limit);
+        };
+        let more = records.len() > limit_of(request);
+        records.truncate(limit_of(request));
         (records, more)
+    }
+
+    /// Returns the first records in the order of a request, and one more than its limit. Memory grows
+    /// with that limit, not with the range. Ties stay in the order of the walk.
+    fn first_by<'a, K>(
+        &'a self,
+        request: &RangeRequest,
+        revision: i64,
+        mut sort_key: impl FnMut(&'a KeyRecord) -> K,
+        compare: impl Fn(&K, &K) -> Ordering,
+    ) -> Vec<&'a KeyRecord> {
+        let is_descending = request.sort_order() == SortOrder::Descend;
+        let compare = |a: &K, b: &K| if is_descending { compare(b, a) } else { compare(a, b) };
+        let wanted = limit_of(request).saturating_add(1);
+        let keep_first = |records: &mut Vec<(K, &KeyRecord)>| {
+            records.sort_by(|a, b| compare(&a.0, &b.0));
+            records.truncate(wanted);
+        };
+        let (order, mut candidates) = candidates(request);
+        let mut records: Vec<(K, _)> = Vec::new();
+        let mut has_cutoff = false;
+        self.visit_matching(request, revision, order, |record| {
+            let key = sort_key(record);
+            if !has_cutoff || compare(&key, &records[wanted - 1].0).is_lt() {
+                records.push((key, record));
+            }
+            if records.len() / 2 >= wanted {
+                keep_first(&mut records);
+                has_cutoff = true;
+            }
+            candidates -= 1;
+            if candidates > 0 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        keep_first(&mut records);
+        records.into_iter().map(|(_, record)| record).collect()
+    }
+
+    fn to_key_values(&self, request: &RangeRequest, records: &[&KeyRecord]) -> Vec<KeyValue> {
+        let records = records.iter().copied();
+        if request.keys_only {
+            return records.map(KeyRecord::to_kv_without_value).collect();
+        }
+        request_all(self.prefetch, records.clone());
+        records.map(KeyRecord::to_kv).collect()
     }
 }
 
-fn to_key_value(request: &RangeRequest, record: &KeyRecord) -> KeyValue {
-    if request.keys_only { record.to_kv_without_value() } else { record.to_kv() }
+/// The length of a record's key and value in the response to a request.
+pub(super) fn returned_len(request: &RangeRequest, record: &KeyRecord) -> usize {
+    record.key().len() + if request.keys_only { 0 } else { record.value_len() }
+}
+
+pub(super) fn limit_of(request: &RangeRequest) -> usize {
+    usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
+}
+
+/// The order in which a request walks its range, and the number of matches that end the walk.
+fn candidates(request: &RangeRequest) -> (SortOrder, usize) {
+    let first = limit_of(request).saturating_add(1);
+    if request.sort_target() == SortTarget::Key {
+        return (request.sort_order(), first);
+    }
+    // Without a sort order or filter, etcd reads `limit + 1` keys and sorts only those.
+    let sorts_all = request.sort_order() != SortOrder::None || is_filtered(request);
+    (SortOrder::Ascend, if sorts_all && !planted!(LimitBeforeSort) { usize::MAX } else { first })
+}
+
+/// The order in which a request walks its range, and the most keys that it visits.
+pub(super) fn visit_limit(request: &RangeRequest) -> (SortOrder, usize) {
+    let (order, matches) = candidates(request);
+    (order, if is_filtered(request) { usize::MAX } else { matches })
 }
 
 const fn is_filtered(request: &RangeRequest) -> bool {

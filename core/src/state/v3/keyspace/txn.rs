@@ -10,9 +10,10 @@ use core::ops::ControlFlow;
 
 use prost::Message as _;
 
+use super::prefetch::Prefetcher;
 use super::record::{KeyRecord, Payload};
 use super::write::WriteTxn;
-use super::{Keyspace, KeyspaceError, KeyspaceState, WriteResult};
+use super::{Keyspace, KeyspaceError, KeyspaceState, WriteResult, WriteSummary};
 use crate::proto::ResponseHeader;
 use crate::proto::kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, OpResponse, Operand, Operation,
@@ -26,13 +27,20 @@ impl Keyspace {
     /// # Errors
     /// One of the operations would fail. The keyspace is unchanged.
     pub fn txn(&mut self, request: &TxnRequest) -> Result<WriteResult<TxnResponse>, KeyspaceError> {
+        self.apply_txn(request).map(|summary| self.list_changes(summary))
+    }
+
+    pub(crate) fn apply_txn(
+        &mut self,
+        request: &TxnRequest,
+    ) -> Result<WriteSummary<TxnResponse>, KeyspaceError> {
         let state = self.image.state();
         let plan = TxnPlan::new(state, request);
         plan.check_puts(state)?;
         plan.check_ranges(state)?;
         let mut writer = WriteTxn::new(self.image.state_mut(), request.encoded_len());
         let response = plan.execute(&mut writer);
-        Ok(WriteResult { response, changes: writer.into_changes() })
+        Ok(writer.finish(response))
     }
 }
 
@@ -132,10 +140,15 @@ fn check_range(state: &KeyspaceState, request: &RangeRequest) -> Result<(), Keys
 
 /// Whether a compare holds for all keys in its range. An empty range is treated as one key whose
 /// fields are zero, except that a compare of the value always fails.
-fn eval_compare(state: &KeyspaceState, compare: &Compare) -> bool {
+pub(super) fn eval_compare(state: &KeyspaceState, compare: &Compare) -> bool {
     let span = KeySpan::new(&compare.key, &compare.range_end);
     let mut holds = None;
+    let mut prefetcher =
+        state.prefetch.filter(|_| compare.target() == CompareTarget::Value).map(Prefetcher::new);
     state.visit(span, i64::MAX, |record| {
+        if let Some(prefetcher) = &mut prefetcher {
+            prefetcher.request(record);
+        }
         holds = Some(compare_record(compare, Some(record)));
         if holds == Some(true) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });

@@ -137,6 +137,17 @@ impl LongValue {
         (crc32fast::hash(&bytes) == crc).then_some(bytes)
     }
 
+    /// Returns the bytes in the file without touching them, unless the value is on the heap.
+    pub(super) fn mapped(&self) -> Option<Bytes> {
+        match &*self.0.read() {
+            ValueLocation::Heap(_) => None,
+            ValueLocation::File { bytes, .. } => Some(bytes.clone()),
+            ValueLocation::Segment { segment, range, .. } => {
+                Some(segment.bytes.slice(range.clone()))
+            }
+        }
+    }
+
     /// Records that the segment of this value has only `len` bytes left.
     pub(super) fn truncate_segment(&self, len: u64) {
         if let ValueLocation::Segment { segment, .. } = &*self.0.read() {

@@ -6,24 +6,26 @@
 //! As in etcd, a watch is *synced* if it has all events up to the stream's revision. A new image
 //! makes the affected watches *unsynced*, and these read the history in round-robin order.
 
+mod events;
 mod read;
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use prost::Message as _;
 
-use super::watch_index::{RangeIndex, watched_range};
-use super::{KeyspaceError, KeyspaceImage, KeyspaceState};
+pub use self::events::DeferredEvents;
+use self::events::EventFilter;
+pub(crate) use self::events::MAX_FRAGMENT_BYTES;
+use super::range_index::RangeIndex;
+use super::watch_index::watched_range;
+use super::{KeyspaceError, KeyspaceImage, KeyspaceState, Prefetch};
 use crate::proto::ResponseHeader;
 use crate::proto::kv::Event;
 use crate::proto::watch::{WatchCreateRequest, WatchResponse};
 use crate::state::span::KeySpan;
-
-/// Longer responses are fragmented if the client allows it.
-const MAX_FRAGMENT_BYTES: usize = 2 * 1024 * 1024;
 
 /// The watch ID in responses that belong to no watch, or to all watches.
 const NO_WATCH: i64 = -1;
@@ -39,6 +41,8 @@ pub struct WatchStream {
     responses: VecDeque<WatchResponse>,
     /// The unsent part of a fragmented response.
     fragment_rest: Option<EventBatch>,
+    /// The events that the last response lacks.
+    deferred: Option<Box<DeferredEvents>>,
     /// The round-robin queue of unsynced watches.
     unsynced: VecDeque<i64>,
     /// Synced watches have all events up to this revision.
@@ -53,19 +57,12 @@ pub struct WatchStream {
 
 #[derive(Clone, Debug)]
 struct Watcher {
-    key: Bytes,
-    range_end: Bytes,
+    filter: EventFilter,
     start_revision: i64,
     /// The client has all events before this revision.
     next: i64,
     /// Whether the watch may have unsent events, and so is in the `unsynced` queue.
     unsynced: bool,
-    no_put: bool,
-    no_delete: bool,
-    /// Events after this revision carry `prev_kv`. Older previous values were already compacted
-    /// when the watch began. Later compactions are ignored: Kubernetes relists if a `prev_kv` is
-    /// missing.
-    prev_kv_after: i64,
     fragment: bool,
     progress_notify: bool,
     /// Whether no event was sent since the last progress interval.
@@ -89,6 +86,7 @@ impl WatchStream {
             next_id: 0,
             responses: VecDeque::new(),
             fragment_rest: None,
+            deferred: None,
             unsynced: VecDeque::new(),
             synced_to: 0,
             progress_request: None,
@@ -162,12 +160,9 @@ impl WatchStream {
             self.unsynced.push_back(id);
         }
         self.index.add(id, key.clone(), range_end.clone());
-        let watch = Watcher {
+        let filter = EventFilter {
             key,
             range_end,
-            start_revision: request.start_revision,
-            next,
-            unsynced,
             no_put: request.filters.contains(&0),
             no_delete: request.filters.contains(&1),
             prev_kv_after: match request.prev_kv {
@@ -175,6 +170,12 @@ impl WatchStream {
                 true => image.compacted(),
                 false => i64::MAX,
             },
+        };
+        let watch = Watcher {
+            filter,
+            start_revision: request.start_revision,
+            next,
+            unsynced,
             fragment: request.fragment,
             progress_notify: request.progress_notify,
             idle: true,
@@ -206,8 +207,9 @@ impl WatchStream {
         reason: impl Fn(&[u8], &[u8]) -> Option<String>,
     ) {
         let watches = self.watches.iter();
-        let refused =
-            watches.filter_map(|(id, watch)| Some((*id, reason(&watch.key, &watch.range_end)?)));
+        let refused = watches.filter_map(|(id, watch)| {
+            Some((*id, reason(&watch.filter.key, &watch.filter.range_end)?))
+        });
         for (id, reason) in refused.collect::<Vec<_>>() {
             self.cancel_with_reason(image, id, reason);
         }
@@ -250,16 +252,46 @@ impl WatchStream {
     /// A response with `canceled` is the last of its watch. A watch is canceled if the client is so
     /// slow that a compaction removes events from memory before they are sent.
     pub fn next(&mut self, image: &KeyspaceImage, header: ResponseHeader) -> Option<WatchResponse> {
+        self.next_with(image, header, None)
+    }
+
+    /// Like [`next`](Self::next), but does bounded work and does not wait for the disk. If the response
+    /// has no events, [`take_deferred`](Self::take_deferred) may have them.
+    pub fn next_brief(
+        &mut self,
+        image: &KeyspaceImage,
+        header: ResponseHeader,
+        prefetch: Prefetch,
+    ) -> Option<WatchResponse> {
+        self.next_with(image, header, Some(prefetch))
+    }
+
+    /// Returns the events that [`next_brief`](Self::next_brief) has left out of its last response.
+    pub fn take_deferred(&mut self) -> Option<DeferredEvents> {
+        self.deferred.take().map(|events| *events)
+    }
+
+    fn next_with(
+        &mut self,
+        image: &KeyspaceImage,
+        header: ResponseHeader,
+        prefetch: Option<Prefetch>,
+    ) -> Option<WatchResponse> {
         let rest = self.fragment_rest.take().map(|rest| self.build_response(rest));
         let response = rest.or_else(|| self.responses.pop_front());
-        let mut message = response.or_else(|| self.next_events(image.state()))?;
+        let mut message = response.or_else(|| self.next_events(image, prefetch))?;
         let revision = message.header.map_or(0, |partial| partial.revision);
         self.max_sent = self.max_sent.max(revision);
         message.header = Some(ResponseHeader { revision, ..header });
         Some(message)
     }
 
-    fn next_events(&mut self, state: &KeyspaceState) -> Option<WatchResponse> {
+    fn next_events(
+        &mut self,
+        image: &KeyspaceImage,
+        prefetch: Option<Prefetch>,
+    ) -> Option<WatchResponse> {
+        let state = image.state();
         if state.revision < self.synced_to {
             return None;
         }
@@ -275,7 +307,7 @@ impl WatchStream {
                 until = state.revision;
             }
             while let Some(id) = self.unsynced.pop_front() {
-                let message = self.read(state, id, until);
+                let message = self.read(image, id, until, prefetch);
                 if message.is_some() {
                     return message;
                 }
@@ -294,20 +326,37 @@ impl WatchStream {
     }
 
     /// Reads the next events of a watch, up to the revision `until`.
-    fn read(&mut self, state: &KeyspaceState, id: i64, until: i64) -> Option<WatchResponse> {
+    fn read(
+        &mut self,
+        image: &KeyspaceImage,
+        id: i64,
+        until: i64,
+        prefetch: Option<Prefetch>,
+    ) -> Option<WatchResponse> {
+        let state = image.state();
         let watch = self.watches.get_mut(&id)?;
         assert!(watch.unsynced, "only unsynced watches are queued");
         if watch.next <= state.swept_revision {
             self.remove_watch(id);
             return Some(compacted_response(id, state));
         }
-        let (events, revision) = read::next_events(state, watch, until);
+        let read::FoundEvents { mut events, is_deferred, positions, revision, .. } =
+            read::next_events(state, watch, until, prefetch);
+        if let Some(positions) = positions.filter(|_| is_deferred) {
+            let image = image.with_prefetch(prefetch);
+            let mut deferred =
+                DeferredEvents::new(image, watch.filter.clone(), positions, watch.fragment);
+            (events, self.deferred) = match prefetch {
+                Some(_) => (Vec::new(), Some(Box::new(deferred))),
+                None => (deferred.take(usize::MAX), None),
+            };
+        }
         watch.next = if planted!(WatchLastAgain) { revision } else { revision.saturating_add(1) };
         watch.unsynced = revision < until;
         if watch.unsynced {
             self.unsynced.push_back(id);
         }
-        if events.is_empty() {
+        if events.is_empty() && self.deferred.is_none() {
             return None;
         }
         watch.idle = false;

@@ -1,15 +1,12 @@
 //! Finds the v3 watch streams that a change affects, so that only those are woken.
-//!
-//! Watches of single keys and prefixes are looked up by the changed key, so they add no cost to
-//! unrelated writes. Only watches of other ranges are checked one by one.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 
 use bytes::Bytes;
 
 use super::KeyspaceImage;
+use super::range_index::RangeIndex;
 use crate::proto::watch::WatchCreateRequest;
-use crate::state::span::KeySpan;
 
 /// After more changes, all streams are woken. So a caller that has fallen behind catches up at once.
 const MAX_MATCHED_CHANGES: u64 = 1024;
@@ -83,115 +80,6 @@ impl<S: Copy + Ord> WatchIndex<S> {
 pub(super) fn watched_range(request: &WatchCreateRequest) -> (Bytes, Bytes) {
     let key = if request.key.is_empty() { b"\0" } else { &request.key[..] };
     (Bytes::copy_from_slice(key), Bytes::copy_from_slice(&request.range_end))
-}
-
-/// Maps a key to the watches that cover it.
-#[derive(Clone, Debug)]
-pub(super) struct RangeIndex<W> {
-    /// `key` and `range_end` of each watch.
-    ranges: BTreeMap<W, (Bytes, Bytes)>,
-    keys: BTreeMap<Bytes, BTreeSet<W>>,
-    prefixes: BTreeMap<Bytes, BTreeSet<W>>,
-    /// The number of distinct prefixes of each length.
-    prefix_lengths: BTreeMap<usize, usize>,
-    /// Watches of other ranges.
-    others: BTreeSet<W>,
-}
-
-enum WatchKind {
-    Key,
-    Prefix(Bytes),
-    Other,
-}
-
-impl<W: Copy + Ord> RangeIndex<W> {
-    pub(super) fn new() -> Self {
-        let (ranges, keys, prefixes) = Default::default();
-        Self { ranges, keys, prefixes, prefix_lengths: BTreeMap::new(), others: BTreeSet::new() }
-    }
-
-    /// Adds a watch, replacing any watch with the same ID.
-    pub(super) fn add(&mut self, watch: W, key: Bytes, range_end: Bytes) {
-        self.remove(watch);
-        let watches = match watch_kind(&key, &range_end) {
-            WatchKind::Key => self.keys.entry(key.clone()).or_default(),
-            WatchKind::Prefix(prefix) => {
-                if !self.prefixes.contains_key(&prefix) {
-                    *self.prefix_lengths.entry(prefix.len()).or_default() += 1;
-                }
-                self.prefixes.entry(prefix).or_default()
-            }
-            WatchKind::Other => &mut self.others,
-        };
-        watches.insert(watch);
-        self.ranges.insert(watch, (key, range_end));
-    }
-
-    pub(super) fn remove(&mut self, watch: W) {
-        let Some((key, range_end)) = self.ranges.remove(&watch) else { return };
-        match watch_kind(&key, &range_end) {
-            WatchKind::Key => {
-                remove_from(&mut self.keys, &key, &watch);
-            }
-            WatchKind::Prefix(prefix) => {
-                if remove_from(&mut self.prefixes, &prefix, &watch)
-                    && let Some(count) = self.prefix_lengths.get_mut(&prefix.len())
-                {
-                    *count -= 1;
-                    if *count == 0 {
-                        self.prefix_lengths.remove(&prefix.len());
-                    }
-                }
-            }
-            WatchKind::Other => {
-                self.others.remove(&watch);
-            }
-        }
-    }
-
-    /// Visits all watches that cover `key`.
-    pub(super) fn find(&self, key: &[u8], mut visit: impl FnMut(W)) {
-        let lengths = self.prefix_lengths.keys().take_while(|length| **length <= key.len());
-        let by_prefix = lengths.filter_map(|length| self.prefixes.get(&key[..*length]));
-        for watch in self.keys.get(key).into_iter().chain(by_prefix).flatten() {
-            visit(*watch);
-        }
-        for watch in &self.others {
-            let range = self.ranges.get(watch);
-            if range.is_some_and(|(from, end)| KeySpan::new(from, end).contains(key)) {
-                visit(*watch);
-            }
-        }
-    }
-}
-
-/// Removes a watch, and returns whether it was the last one with this key.
-fn remove_from<W: Ord>(map: &mut BTreeMap<Bytes, BTreeSet<W>>, key: &Bytes, watch: &W) -> bool {
-    let Some(watches) = map.get_mut(key) else { return false };
-    watches.remove(watch);
-    let last = watches.is_empty();
-    if last {
-        map.remove(key);
-    }
-    last
-}
-
-fn watch_kind(key: &Bytes, range_end: &Bytes) -> WatchKind {
-    if range_end.is_empty() {
-        return WatchKind::Key;
-    }
-    if key[..] == [0] && range_end[..] == [0] {
-        return WatchKind::Prefix(Bytes::new());
-    }
-    // The range end of a prefix is the prefix without trailing 0xff, with its last byte
-    // incremented.
-    let len = key.iter().rposition(|byte| *byte != 0xff).map_or(0, |last| last + 1);
-    let is_prefix = match (&key[..len], &range_end[..]) {
-        ([], end) => !key.is_empty() && end == [0],
-        ([init @ .., last], [end @ .., above]) => init == end && last + 1 == *above,
-        _ => false,
-    };
-    if is_prefix { WatchKind::Prefix(key.clone()) } else { WatchKind::Other }
 }
 
 #[cfg(test)]

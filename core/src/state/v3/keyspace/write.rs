@@ -5,8 +5,9 @@ use core::ops::ControlFlow;
 
 use prost::Message as _;
 
+use super::prefetch::request_all;
 use super::record::{KeyRecord, Payload, RecordMeta};
-use super::{KeyChange, Keyspace, KeyspaceError, KeyspaceState, WriteResult};
+use super::{Keyspace, KeyspaceError, KeyspaceState, WriteResult, WriteSummary};
 use crate::proto::kv::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse};
 use crate::state::span::KeySpan;
 
@@ -17,12 +18,19 @@ impl Keyspace {
     /// The lease does not exist, or the request has `ignore_value` or `ignore_lease` and the key
     /// does not exist. The keyspace is unchanged.
     pub fn put(&mut self, request: &PutRequest) -> Result<WriteResult<PutResponse>, KeyspaceError> {
+        self.apply_put(request).map(|summary| self.list_changes(summary))
+    }
+
+    pub(crate) fn apply_put(
+        &mut self,
+        request: &PutRequest,
+    ) -> Result<WriteSummary<PutResponse>, KeyspaceError> {
         let state = self.image.state();
         state.check_lease(request)?;
         state.check_existence(request)?;
         let mut writer = WriteTxn::new(self.image.state_mut(), request.encoded_len());
         let response = writer.put(request);
-        Ok(WriteResult { response, changes: writer.into_changes() })
+        Ok(writer.finish(response))
     }
 
     /// Deletes a key or a range of keys. Takes no revision if no key matches.
@@ -30,12 +38,27 @@ impl Keyspace {
         &mut self,
         request: &DeleteRangeRequest,
     ) -> WriteResult<DeleteRangeResponse> {
+        let summary = self.apply_delete_range(request);
+        self.list_changes(summary)
+    }
+
+    /// Adds the changes of the last write to its response.
+    pub(super) fn list_changes<T>(&self, summary: WriteSummary<T>) -> WriteResult<T> {
+        let history = &self.image.state().history;
+        let changes = history.iter_from(history.next_position() - summary.puts - summary.deletions);
+        WriteResult { response: summary.response, changes: changes.cloned().collect() }
+    }
+
+    pub(crate) fn apply_delete_range(
+        &mut self,
+        request: &DeleteRangeRequest,
+    ) -> WriteSummary<DeleteRangeResponse> {
         let mut writer = WriteTxn::new(self.image.state_mut(), 0);
         if planted!(DeleteWithoutRevision) {
             writer.revision -= 1;
         }
         let response = writer.delete_range(request);
-        WriteResult { response, changes: writer.into_changes() }
+        writer.finish(response)
     }
 }
 
@@ -59,6 +82,7 @@ pub(super) struct WriteTxn<'a> {
     revision: i64,
     /// The position of the first write in the history.
     first: u64,
+    deletions: u64,
     /// The request's encoded length. Values are slices of the request, and this length decides
     /// whether they are copied or shared.
     request_len: usize,
@@ -69,13 +93,15 @@ impl<'a> WriteTxn<'a> {
         Self {
             revision: state.revision + 1,
             first: state.history.next_position(),
+            deletions: 0,
             state,
             request_len,
         }
     }
 
-    pub(super) fn into_changes(self) -> Vec<KeyChange> {
-        self.state.history.iter_from(self.first).cloned().collect()
+    pub(super) fn finish<T>(self, response: T) -> WriteSummary<T> {
+        let puts = self.state.history.next_position() - self.first - self.deletions;
+        WriteSummary { response, puts, deletions: self.deletions }
     }
 
     /// Executes a validated put.
@@ -96,20 +122,24 @@ impl<'a> WriteTxn<'a> {
             let value = Payload::from_request(&request.value, self.request_len);
             KeyRecord::new(meta, key, value, lease)
         };
-        let prev_kv = existing.filter(|_| request.prev_kv).map(KeyRecord::to_kv);
+        let returned = existing.filter(|_| request.prev_kv);
+        request_all(self.state.prefetch, returned);
+        let prev_kv = returned.map(KeyRecord::to_kv);
         self.add(record, before);
         PutResponse { header: None, prev_kv }
     }
 
     pub(super) fn delete_range(&mut self, request: &DeleteRangeRequest) -> DeleteRangeResponse {
         let span = KeySpan::new(&request.key, &request.range_end);
-        let mut found = Vec::new();
+        let mut found =
+            Vec::with_capacity(span.single().map_or_else(|| self.state.keys.count(span), |_| 1));
         self.state.visit(span, i64::MAX, |record| {
             found.push(record.clone());
             ControlFlow::Continue(())
         });
         let deleted = i64::try_from(found.len()).unwrap_or(i64::MAX);
         let returned = found.iter().filter(|_| request.prev_kv);
+        request_all(self.state.prefetch, returned.clone());
         let prev_kvs = returned.map(KeyRecord::to_kv).collect();
         self.delete(found);
         DeleteRangeResponse { header: None, deleted, prev_kvs }
@@ -117,6 +147,7 @@ impl<'a> WriteTxn<'a> {
 
     /// Deletes the keys whose latest records are given.
     pub(super) fn delete(&mut self, records: Vec<KeyRecord>) {
+        self.deletions += records.len() as u64;
         for before in records {
             let meta = self.next_meta(Some(&before));
             let record = KeyRecord::new(meta, before.key_payload(), Payload::Inline(b""), 0);

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::api::budget::Account;
+use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::v3::caller::{Credentials, Identification, StreamGuard};
 use quorate_core::api::v3::renewals::SessionRenewals;
 use quorate_core::api::v3::{Caller, RpcError, RpcMethod, Status};
@@ -45,17 +46,33 @@ impl<P: Platform> ClientPort<P> {
             let credentials = Credentials { signed: claims.as_deref(), ..credentials };
             Box::pin(self.identify(method, address, credentials)).await?
         };
-        let rights = |view: &View| (caller.is_anonymous(view), caller.is_limited(view));
-        let (is_anonymous, is_limited) =
+        let rights = |view: &View| {
+            (
+                caller.is_anonymous(view),
+                caller.is_limited(view),
+                view.users.enabled() || view.auth.enabled,
+            )
+        };
+        let (is_anonymous, is_limited, has_auth) =
             self.shared.published.with_view(rights).unwrap_or_default();
-        let account = if is_anonymous { account.anonymous() } else { account };
-        let caller = caller.with_account(account.responses());
+        let account = match method {
+            _ if !is_anonymous => account,
+            RpcMethod::Authenticate => account.for_login(),
+            _ => account.anonymous(),
+        };
+        let client = if has_auth && !is_anonymous {
+            ClientKey::of_user(caller.name())
+        } else {
+            account.client_key()
+        };
+        let caller = caller.with_account(account.responses()).with_scans(P::prefetch);
         Ok(CallMetadata {
             needs_leader: false,
             deadline: None,
             address,
             caller,
             account,
+            client,
             is_anonymous,
             is_limited,
             lease_seed: self.rng.next_id(),

@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use quorate_core::api::budget::Reservation;
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
 use quorate_core::api::v3::gateway::{
@@ -17,13 +18,17 @@ use quorate_core::base::http::{Reply, RequestHead, websocket};
 use quorate_core::state::v2::auth::V2Credentials;
 
 use super::gateway_limit::StreamPermit;
-use super::large_response::LargeResponse;
+use super::large_response::{LargeResponse, StoredChunks};
+use super::outbox::Outgoing;
 use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
 use crate::client::auth::common_name;
 use crate::client::trace::RequestTrace;
 use crate::client::{ClientPort, ReadBodyError};
 use crate::http::{BodyError, BodyStream, Incoming, ServerResponse, StreamedBody};
 use crate::platform::{ConnectInfo, Platform};
+
+/// The free memory that collecting the next chunk of a line requires.
+const LINE_HEADROOM_BYTES: usize = 2 << 20;
 
 /// The headers that etcd's gateway forwards as gRPC metadata.
 const TOKEN_HEADER: &str = "grpc-metadata-token";
@@ -148,8 +153,10 @@ impl<P: Platform> ClientPort<P> {
         };
         let account = body.reservation.account().clone();
         let metadata = self.call_metadata(method, caller.address, credentials, account).await;
-        if metadata.as_ref().map_or(true, |metadata| metadata.is_anonymous) {
-            body.make_anonymous()?;
+        match &metadata {
+            Ok(metadata) if metadata.is_anonymous => body.move_to(&metadata.account)?,
+            Ok(_) => {}
+            Err(_) => body.move_to(&body.reservation.account().anonymous())?,
         }
         Ok(CallMetadata {
             needs_leader: head.header(REQUIRE_LEADER_HEADER) == Some("true"),
@@ -190,13 +197,18 @@ impl<P: Platform> ClientPort<P> {
         trace.stamp(|record, now| record.received = Some(now));
         Ok(match self.traced_unary(request, metadata, trace).await? {
             UnaryResponse::Complete(response) => {
-                let _reservation = self.reserve_encoding(&response, metadata).await?;
-                reply(&response).into()
+                self.encode(response, metadata, |response| reply(&response)).await?.0.into()
             }
             UnaryResponse::Listing(listing) => {
                 let history = listing.pinned();
-                let account = metadata.account.responses();
-                let body = LargeResponse::from_store(listing.json(), self, history, account);
+                let chunks = StoredChunks::new(
+                    self,
+                    metadata.client,
+                    &metadata.account,
+                    history,
+                    listing.json(),
+                );
+                let body = LargeResponse::from_store(chunks);
                 ServerResponse::streaming(stream(), body)
             }
         })
@@ -220,14 +232,23 @@ impl<P: Platform> ClientPort<P> {
             Ok(permit) => permit,
             Err(status) => return Some(stream_error_reply(&status).into()),
         };
-        let _reservation = mem::replace(&mut body.reservation, metadata.account.charge(0));
-        let requests = RequestStream::Buffered { requests, _reservation };
+        let reservation = mem::replace(&mut body.reservation, metadata.account.charge(0));
+        let requests =
+            RequestStream::Buffered { requests, _reservations: (reservation, body.prepaid.take()) };
         let starting = pin!(self.start_stream(method, requests, metadata));
         let responses = match self.with_deadline(metadata.deadline, starting).await {
             Ok(responses) => responses,
             Err(status) => return Some(stream_error_reply(&status).into()),
         };
-        let mut lines = JsonLines { first: None, responses, ended: false, _permit: permit };
+        let partial = (Vec::new(), responses.new_batch());
+        let mut lines = JsonLines {
+            first: None,
+            partial,
+            is_in_line: false,
+            responses,
+            ended: false,
+            _permit: permit,
+        };
         let first = tokio::select! {
             biased;
             first = poll_fn(|cx| lines.poll_line(cx)) => first,
@@ -253,9 +274,14 @@ fn stream_error_reply(status: &Status) -> Reply {
     Reply { status: status.http_status(), body: error_line(status), ..stream() }
 }
 
-/// A streamed response body with one JSON line per chunk.
+/// A streamed response body with one JSON line per chunk, because some clients parse chunk by chunk.
+/// A line is split only if the budget has no room for it.
 struct JsonLines<P: Platform> {
     first: Option<Bytes>,
+    /// The chunks of a long line, and their memory.
+    partial: (Vec<u8>, Reservation),
+    /// Whether only the beginning of a line was sent.
+    is_in_line: bool,
     responses: Outbox<P>,
     ended: bool,
     _permit: StreamPermit,
@@ -264,7 +290,23 @@ struct JsonLines<P: Platform> {
 impl<P: Platform> JsonLines<P> {
     fn poll_line(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Status>>> {
         let mut batch = self.responses.new_batch();
-        self.responses.poll_next(cx, &mut batch).map_ok(|response| line(&response))
+        let (partial, memory) = &mut self.partial;
+        loop {
+            let chunk = match ready!(self.responses.poll_next(cx, &mut batch)).transpose()? {
+                Some(Outgoing::Message(response)) => return Poll::Ready(Some(Ok(line(&response)))),
+                Some(Outgoing::Chunk(chunk)) => chunk,
+                None => return Poll::Ready(None),
+            };
+            // The buffer doubles when it grows.
+            memory.charge(2 * chunk.len());
+            partial.extend_from_slice(&chunk);
+            let is_complete = chunk.ends_with(b"\n");
+            if is_complete || self.is_in_line || !memory.account().fits(LINE_HEADROOM_BYTES) {
+                self.is_in_line = !is_complete;
+                memory.release(usize::MAX);
+                return Poll::Ready(Some(Ok(mem::take(partial).into())));
+            }
+        }
     }
 }
 
@@ -278,6 +320,9 @@ impl<P: Platform> BodyStream for JsonLines<P> {
         }
         Poll::Ready(ready!(self.poll_line(cx)).map(|line| {
             self.ended = line.is_err();
+            if self.ended && self.is_in_line {
+                return Err(BodyError::truncated());
+            }
             Ok(line.unwrap_or_else(|status| error_line(&status)))
         }))
     }

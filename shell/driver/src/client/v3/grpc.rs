@@ -10,6 +10,7 @@ use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
 use quorate_core::api::v3::chunks::{FramedResponse, framed};
 use quorate_core::api::v3::client_version::ClientApiVersion;
+use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, cost, frame, gzip};
@@ -18,7 +19,8 @@ use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
 
 use super::headers::GrpcHeaders;
-use super::large_response::LargeResponse;
+use super::large_response::{LargeResponse, StoredChunks};
+use super::outbox::Outgoing;
 use super::requests::GrpcRequests;
 use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
 use crate::client::auth::common_name;
@@ -27,10 +29,11 @@ use crate::client::{Audience, ClientPort};
 use crate::http::{BodyError, BodyStream, Http2Request, RequestBody, ResponseBody};
 use crate::metrics::CallTracker;
 use crate::platform::{ConnectInfo, Platform};
-use crate::timer::yield_now;
 
 /// Responses that are ready at the same time are sent as one batch of up to about this size.
 const MAX_BATCH_BYTES: usize = 64 * 1024;
+
+const BATCHES_PER_TURN: usize = 16;
 
 const STATUS_HEADER: HeaderName = HeaderName::from_static("grpc-status");
 
@@ -120,7 +123,7 @@ impl<P: Platform> ClientPort<P> {
         let metadata =
             self.call_metadata(method, caller.address, credentials, body.account()).await?;
         if metadata.is_anonymous {
-            body.make_anonymous()?;
+            body.move_to(&metadata.account)?;
         }
         Ok((method, CallMetadata { needs_leader: headers.needs_leader(), deadline, ..metadata }))
     }
@@ -140,6 +143,24 @@ impl<P: Platform> ClientPort<P> {
         Ok(ResponseBody::Stream(Box::new(body)))
     }
 
+    /// Computes the length of a listing, a few batches in each turn.
+    async fn measure(
+        &self,
+        mut listing: Box<LargeRange>,
+        metadata: &CallMetadata,
+        trace: &mut RequestTrace<'_, P>,
+    ) -> Result<Box<LargeRange>, Status> {
+        loop {
+            let step = move || ((0..BATCHES_PER_TURN).all(|_| listing.measure()), listing);
+            let ((has_more, rest), waited) = self.scan(metadata.client, step).await?;
+            trace.update(|record| record.throttled += waited);
+            if !has_more {
+                return Ok(rest);
+            }
+            listing = rest;
+        }
+    }
+
     async fn grpc_unary(
         &self,
         requests: GrpcRequests,
@@ -149,7 +170,7 @@ impl<P: Platform> ClientPort<P> {
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<ResponseBody, Status> {
         let (request, _request_memory) =
-            self.receive_request(pin!(requests.read_unary(trace))).await?;
+            self.receive_request(pin!(requests.read_unary(&self.platform, trace))).await?;
         if !cost::is_brief(&request) {
             body.detach().await;
         }
@@ -160,25 +181,28 @@ impl<P: Platform> ClientPort<P> {
         };
         let response = match self.traced_unary(request, metadata, trace).await? {
             UnaryResponse::Complete(response) => response,
-            UnaryResponse::Listing(mut listing) => {
-                while listing.measure() {
-                    yield_now().await;
-                }
+            UnaryResponse::Listing(listing) => {
+                let listing = Box::pin(self.measure(listing, metadata, trace)).await?;
                 let history = listing.pinned();
                 let (len, chunks) = listing.framed()?;
                 record_sent(len);
-                let body =
-                    LargeResponse::from_store(chunks, self, history, metadata.account.responses());
+                let body = LargeResponse::from_store(StoredChunks::new(
+                    self,
+                    metadata.client,
+                    &metadata.account,
+                    history,
+                    chunks,
+                ));
                 return Ok(ResponseBody::Stream(Box::new(body.with_trailers(ok_trailers()))));
             }
         };
-        let reservation = self.reserve_encoding(&response, metadata).await?;
-        let framed = framed(response)?;
+        let (framed, reservation) = self.encode(response, metadata, framed).await?;
+        let framed = framed?;
         record_sent(framed.len());
         Ok(match framed {
             FramedResponse::Whole(message) => ResponseBody::Full(message, Some(ok_trailers())),
             FramedResponse::Pieces(chunks) => {
-                let body = LargeResponse::<P, _>::from_memory(chunks, reservation);
+                let body = LargeResponse::<P>::from_memory(chunks, reservation);
                 ResponseBody::Stream(Box::new(body.with_trailers(ok_trailers())))
             }
         })
@@ -253,7 +277,11 @@ impl<P: Platform> BodyStream for GrpcStreamBody<P> {
         let mut batch = self.responses.new_batch();
         while self.outcome.is_none() && out.len() < MAX_BATCH_BYTES {
             self.outcome = match self.responses.poll_next(cx, &mut batch) {
-                Poll::Ready(Some(Ok(response))) => {
+                Poll::Ready(Some(Ok(Outgoing::Chunk(chunk)))) => {
+                    out.extend_from_slice(&chunk);
+                    None
+                }
+                Poll::Ready(Some(Ok(Outgoing::Message(response)))) => {
                     messages += 1;
                     response.write_frame(&mut out).err().map(Err)
                 }

@@ -1,55 +1,77 @@
 //! Large v3 responses, which are encoded chunk by chunk as the client reads them.
 
-use std::mem;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use hyper::HeaderMap;
 use quorate_core::api::budget::{Account, Reservation};
+use quorate_core::api::fair_queue::ClientKey;
+use quorate_core::api::v3::chunks::RangeChunks;
 use quorate_core::api::v3::cost::PinnedHistory;
+use quorate_core::api::v3::{GrpcCode, Status};
 
-use super::throttle::Throttle;
 use crate::client::ClientPort;
 use crate::client::pinned::HistoryPin;
+use crate::client::scans::ScannedChunks;
 use crate::http::{BodyError, BodyStream};
 use crate::platform::Platform;
 
-/// Free budget that the client needs before a chunk is read from the store.
-const CHUNK_BYTES: usize = 512 << 10;
-
-/// The body of a large response. Its chunks are always ready, so it yields between them to let the
-/// loop and other tasks run.
-pub(super) struct LargeResponse<P: Platform, I> {
-    chunks: I,
-    source: ChunkSource<P>,
-    trailers: Option<HeaderMap>,
-    /// Whether the last poll returned a chunk.
-    should_yield: bool,
+/// Chunks that are read from one version of the store.
+pub(super) struct StoredChunks<P: Platform, T> {
+    chunks: ScannedChunks<P, T>,
+    pub(super) pinned: HistoryPin,
 }
 
-/// Where the keys of a large response come from.
-enum ChunkSource<P: Platform> {
-    Memory { _reservation: Reservation },
-    Store { account: Account, pinned: HistoryPin, throttle: Throttle<P> },
-}
-
-impl<P: Platform, I> LargeResponse<P, I> {
-    /// Streams a response that is already built, and whose memory is reserved.
-    pub(super) const fn from_memory(chunks: I, reservation: Reservation) -> Self {
-        let source = ChunkSource::Memory { _reservation: reservation };
-        Self { chunks, source, trailers: None, should_yield: false }
+impl<P: Platform, T: Send + 'static> StoredChunks<P, T> {
+    pub(super) fn new(
+        port: &ClientPort<P>,
+        client: ClientKey,
+        account: &Account,
+        history: PinnedHistory,
+        chunks: impl Iterator<Item = T> + Send + 'static,
+    ) -> Self {
+        let account = account.responses();
+        let pinned = HistoryPin::new(&port.shared.published, history, &account);
+        Self { chunks: ScannedChunks::new(port, client, account, chunks), pinned }
     }
 
-    /// Streams a response that is read from one version of the store.
-    pub(super) fn from_store(
-        chunks: I,
-        port: &ClientPort<P>,
-        history: PinnedHistory,
-        account: Account,
-    ) -> Self {
-        let pinned = HistoryPin::new(&port.shared.published, history, &account);
-        let source = ChunkSource::Store { account, pinned, throttle: Throttle::new(port) };
-        Self { chunks, source, trailers: None, should_yield: false }
+    pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<T, Status>>> {
+        let chunk = self.chunks.poll_next(cx);
+        if chunk.is_pending() && self.chunks.is_throttled() {
+            // Clients resume a watch after this code.
+            self.pinned
+                .check_budget()
+                .map_err(|error| Status { code: GrpcCode::Unavailable, ..error.into() })?;
+        }
+        chunk
+    }
+}
+
+/// The body of a large response.
+pub(super) struct LargeResponse<P: Platform> {
+    source: ChunkSource<P>,
+    trailers: Option<HeaderMap>,
+}
+
+enum ChunkSource<P: Platform> {
+    /// These chunks are always ready, so the body yields between them.
+    Memory {
+        chunks: RangeChunks,
+        should_yield: bool,
+        _reservation: Reservation,
+    },
+    Store(StoredChunks<P, Bytes>),
+}
+
+impl<P: Platform> LargeResponse<P> {
+    /// Streams a response that is already built, and whose memory is reserved.
+    pub(super) const fn from_memory(chunks: RangeChunks, reservation: Reservation) -> Self {
+        let source = ChunkSource::Memory { chunks, should_yield: false, _reservation: reservation };
+        Self { source, trailers: None }
+    }
+
+    pub(super) const fn from_store(chunks: StoredChunks<P, Bytes>) -> Self {
+        Self { source: ChunkSource::Store(chunks), trailers: None }
     }
 
     pub(super) fn with_trailers(self, trailers: HeaderMap) -> Self {
@@ -57,27 +79,23 @@ impl<P: Platform, I> LargeResponse<P, I> {
     }
 }
 
-impl<P: Platform, I: Iterator<Item = Bytes> + Send> BodyStream for LargeResponse<P, I> {
+impl<P: Platform> BodyStream for LargeResponse<P> {
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
-        if mem::take(&mut self.should_yield) {
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
+        match &mut self.source {
+            ChunkSource::Store(chunks) => chunks.poll_next(cx).map_err(|_| BodyError::truncated()),
+            ChunkSource::Memory { chunks, should_yield, .. } => {
+                if std::mem::replace(should_yield, !*should_yield) {
+                    cx.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
+                Poll::Ready(chunks.next().map(Ok))
+            }
         }
-        if let ChunkSource::Store { account, pinned, throttle } = &mut self.source {
-            let attempt = || match account.fits(CHUNK_BYTES) {
-                true => Some(Ok(())),
-                false => pinned.check_budget().err().map(Err),
-            };
-            let checked = ready!(throttle.poll(cx, attempt)).map_err(|_| BodyError::too_slow())?;
-            checked.map_err(BodyError::from)?;
-        }
-        self.should_yield = true;
-        Poll::Ready(self.chunks.next().map(Ok))
     }
 
     fn check_budget(&mut self) -> Result<(), BodyError> {
         match &mut self.source {
-            ChunkSource::Store { pinned, .. } => Ok(pinned.check_budget()?),
+            ChunkSource::Store(chunks) => Ok(chunks.pinned.check_budget()?),
             ChunkSource::Memory { .. } => Ok(()),
         }
     }

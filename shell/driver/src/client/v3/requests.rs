@@ -13,6 +13,7 @@ use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, cost};
 use tokio::sync::mpsc;
 
+use crate::client::throttle::{LARGE_BODY_BYTES, reserve_body};
 use crate::client::trace::RequestTrace;
 use crate::http::RequestBody;
 use crate::metrics::NodeMetrics;
@@ -26,7 +27,7 @@ pub(super) enum RequestStream {
     /// All requests arrived in one gateway body.
     Buffered {
         requests: vec::IntoIter<RpcRequest>,
-        _reservation: Reservation,
+        _reservations: (Reservation, Option<Reservation>),
     },
     Grpc(GrpcRequests),
     /// The reservation belongs to the request that was returned last.
@@ -47,6 +48,8 @@ pub(super) struct GrpcRequests {
     data: Bytes,
     /// Covers `data` and the current message.
     reservation: Reservation,
+    /// Covers the message instead, if it is large and has waited for its memory.
+    prepaid: Option<Reservation>,
     /// The size of the last message, as it was sent.
     message_bytes: usize,
     metrics: Arc<NodeMetrics>,
@@ -93,6 +96,7 @@ impl GrpcRequests {
             data: Bytes::new(),
             reservation,
             message_bytes: 0,
+            prepaid: None,
             metrics,
         }
     }
@@ -105,12 +109,28 @@ impl GrpcRequests {
         self
     }
 
-    /// Reads the request of a unary call. The reservation must be held until the call completes.
+    /// Reads the request of a unary call. The reservations must be held until the call completes.
     pub(super) async fn read_unary<P: Platform>(
         mut self,
+        platform: &P,
         trace: &mut RequestTrace<'_, P>,
-    ) -> Result<(RpcRequest, Reservation), Status> {
+    ) -> Result<(RpcRequest, [Option<Reservation>; 2]), Status> {
         let mut polls = 0_u64;
+        let first = poll_fn(|cx| {
+            polls += 1;
+            self.body.poll_data(cx)
+        });
+        self.data = first
+            .await
+            .transpose()
+            .map_err(|error| Status::new(GrpcCode::Canceled, error.to_string()))?
+            .unwrap_or_default();
+        if let Some(len) = self.reader.announced(&self.data).filter(|len| *len >= LARGE_BODY_BYTES)
+        {
+            self.reservation.grow(self.data.len())?;
+            self.prepaid =
+                Some(Box::pin(reserve_body(platform, self.reservation.account(), len)).await);
+        }
         let reading = poll_fn(|cx| {
             polls += 1;
             self.poll_request(cx)
@@ -119,10 +139,10 @@ impl GrpcRequests {
         trace.update(|record| record.request_bytes = self.message_bytes as u64);
         // Nearly every request arrives with its headers. Reading the clock for those would be a
         // third of the cost of tracing.
-        if polls > 1 {
+        if polls > 2 {
             trace.stamp(|record, now| record.received = Some(now));
         }
-        Ok((request, self.reservation))
+        Ok((request, [Some(self.reservation), self.prepaid]))
     }
 
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcRequest, Status>>> {
@@ -146,8 +166,12 @@ impl GrpcRequests {
 
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Status>>> {
         loop {
-            let message = self.reader.announced(&self.data).map_or(0, cost::message);
-            self.reservation.resize(message + self.data.len()).map_err(Status::from)?;
+            let announced = self.reader.announced(&self.data).unwrap_or(0);
+            let prepaid = self.prepaid.as_ref().map_or(0, Reservation::bytes);
+            let message = cost::message(announced.saturating_sub(prepaid));
+            self.reservation
+                .resize(message + self.data.len().saturating_sub(prepaid))
+                .map_err(Status::from)?;
             if let Some(read) = self.reader.read(&mut self.data).transpose() {
                 return Poll::Ready(Some(read));
             }

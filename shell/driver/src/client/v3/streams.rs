@@ -15,6 +15,7 @@ use quorate_core::proto::health::{HealthCheckResponse, ServingStatus};
 
 use super::{CallMetadata, ResponseStream};
 use crate::client::ClientPort;
+use crate::client::scans::ScannedChunks;
 use crate::platform::Platform;
 use crate::published::{KeyListener, PublishedView};
 
@@ -126,34 +127,29 @@ impl<P: Platform> ResponseStream for ObserveStream<P> {
     }
 }
 
-/// A stream whose responses are always ready. Each is built when the client reads it.
-pub(super) struct IterStream<I> {
-    responses: I,
+/// A stream whose responses are read from the store, each when the client is ready for it.
+pub(super) struct IterStream<P: Platform> {
+    responses: ScannedChunks<P, RpcResponse>,
     history: PinnedHistory,
     closer: StreamCloser,
-    /// Whether the last poll returned a response.
-    should_yield: bool,
 }
 
-impl<I> IterStream<I> {
-    pub(super) const fn new(responses: I, history: PinnedHistory, closer: StreamCloser) -> Self {
-        Self { responses, history, closer, should_yield: false }
+impl<P: Platform> IterStream<P> {
+    pub(super) const fn new(
+        responses: ScannedChunks<P, RpcResponse>,
+        history: PinnedHistory,
+        closer: StreamCloser,
+    ) -> Self {
+        Self { responses, history, closer }
     }
 }
 
-impl<I: Iterator<Item = RpcResponse> + Send> ResponseStream for IterStream<I> {
+impl<P: Platform> ResponseStream for IterStream<P> {
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
-        // Yield to the event loop and other tasks between responses.
-        if self.should_yield {
-            self.should_yield = false;
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
-        }
-        self.should_yield = true;
         if let Poll::Ready(status) = self.closer.poll(cx) {
             return Poll::Ready(Some(Err(status)));
         }
-        Poll::Ready(self.responses.next().map(Ok))
+        self.responses.poll_next(cx)
     }
 
     fn pinned_history(&self) -> Option<PinnedHistory> {

@@ -20,16 +20,21 @@ use quorate_core::proto::watch::WatchCreateRequest;
 use quorate_core::state::v3::keyspace::DAMAGED_VALUE;
 
 use super::CallMetadata;
-use super::throttle::Throttle;
 use crate::audit::AuditGuard;
 use crate::client::ClientPort;
+use crate::client::scans::damaged_value;
+use crate::client::throttle::{LARGE_BODY_BYTES, Throttle};
 use crate::client::trace::RequestTrace;
+use crate::client::turns::WriteDemand;
 use crate::platform::Platform;
 use crate::published::KeyListener;
 use crate::timer::with_timeout;
 
 /// Responses up to this size are covered by the reservation of their stream or connection.
 const SMALL_RESPONSE_BYTES: usize = 2048;
+
+/// A response whose encoding takes more memory is encoded by a scan.
+const LARGE_ENCODING_BYTES: usize = 4 << 20;
 
 pub(super) enum UnaryResponse {
     Complete(RpcResponse),
@@ -74,6 +79,9 @@ impl<P: Platform> ClientPort<P> {
             (Some(mut audit), Ok(UnaryResponse::Complete(response))) => {
                 audit.finish(&AuditOutcome::Response(response));
             }
+            (Some(mut audit), Ok(UnaryResponse::Listing(listing))) => {
+                audit.finish(&AuditOutcome::Response(&listing.head()));
+            }
             (Some(mut audit), Err(status)) => audit.finish(&AuditOutcome::Failure(status)),
             _ => {}
         }
@@ -83,35 +91,41 @@ impl<P: Platform> ClientPort<P> {
                 metrics.keys.ranges.inc_by(response.ranges());
                 metrics.server.record_response(method, response);
             }
-            Ok(UnaryResponse::Listing(_)) => metrics.keys.ranges.inc(),
+            Ok(UnaryResponse::Listing(listing)) => {
+                metrics.keys.ranges.inc_by(listing.head().ranges())
+            }
             Err(status) => metrics.server.record_refusal(method, status),
         }
         outcome.map_err(|status| status.for_method(method))
     }
 
-    /// Reserves memory for encoding a response. Responses with many keys were already admitted
-    /// before they were built, so they are charged unconditionally.
-    pub(super) async fn reserve_encoding(
+    /// Encodes a response, and returns it with the memory for that. Responses with many keys were
+    /// admitted before they were built, so they do not wait.
+    pub(super) async fn encode<T: Send + 'static>(
         &self,
-        response: &RpcResponse,
+        response: RpcResponse,
         metadata: &CallMetadata,
-    ) -> Result<Reservation, Status> {
+        encode: fn(RpcResponse) -> T,
+    ) -> Result<(T, Reservation), Status> {
         let account = metadata.account.responses();
-        let bytes = cost::encoding(response);
-        match response {
-            _ if bytes <= SMALL_RESPONSE_BYTES => Ok(account.charge(0)),
+        let bytes = cost::encoding(&response);
+        let reservation = match &response {
+            _ if bytes <= SMALL_RESPONSE_BYTES => account.charge(0),
             // The value is shared with the store, so the response holds no memory while it waits.
             RpcResponse::Range(range) if range.kvs.len() == 1 && bytes <= account.share() => {
-                let mut throttle = Box::new(Throttle::new(self));
-                let attempt = || account.fits(bytes).then(|| account.charge(bytes));
-                poll_fn(|cx| throttle.poll(cx, attempt)).await
+                Box::pin(Throttle::new(self).wait(|| account.fits(bytes))).await?;
+                account.charge(bytes)
             }
             RpcResponse::Range(_)
             | RpcResponse::Put(_)
             | RpcResponse::DeleteRange(_)
-            | RpcResponse::Txn(_) => Ok(account.charge(bytes)),
-            _ => Ok(account.reserve(bytes)?),
+            | RpcResponse::Txn(_) => account.charge(bytes),
+            _ => account.reserve(bytes)?,
+        };
+        if bytes <= LARGE_ENCODING_BYTES {
+            return Ok((encode(response), reservation));
         }
+        Ok(self.scan(metadata.client, move || (encode(response), reservation)).await?.0)
     }
 
     async fn execute_call(
@@ -131,12 +145,15 @@ impl<P: Platform> ClientPort<P> {
             step = match step {
                 CallStep::Done(outcome) => return outcome.map(UnaryResponse::Complete),
                 CallStep::List(listing) => return Ok(UnaryResponse::Listing(listing)),
-                CallStep::Ask(node_request, next) => {
-                    let account = metadata.account.responses();
-                    let cost = self
-                        .with_view(|view| cost::response(&node_request, view, account.share()))?;
-                    let _reservation = account.reserve(cost)?;
-                    let response = self.ask_node(Request::V3(node_request), is_brief, trace).await;
+                CallStep::Ask(_, next) if next.scan_memory().is_some() => {
+                    Box::pin(self.scan_step(next, metadata, trace)).await?
+                }
+                CallStep::Ask(request, next) => {
+                    let response = if let Some(len) = cost::queued_len(&request) {
+                        self.write(request, len, is_brief, metadata, trace).await?
+                    } else {
+                        self.ask_node(Request::V3(request), is_brief, trace).await
+                    };
                     self.with_context(metadata, |context| next.answered(response, context))?
                 }
                 CallStep::Change(change, next) => {
@@ -168,6 +185,64 @@ impl<P: Platform> ClientPort<P> {
                 }
             };
         }
+    }
+
+    /// Proposes a write of `len` bytes in its turn, unless its response can never fit.
+    async fn write(
+        &self,
+        mut request: Box<NodeRequest>,
+        len: usize,
+        is_brief: bool,
+        metadata: &CallMetadata,
+        trace: &mut RequestTrace<'_, P>,
+    ) -> Result<Response, Status> {
+        let account = &metadata.account;
+        let share = account.share();
+        let is_quick = |view: &View| is_brief || !cost::needs_scan(&request, view, P::prefetch);
+        let measured = self.with_context(metadata, |it| {
+            is_quick(it.view).then(|| cost::response(&request, it.view, share))
+        })?;
+        let mut memory = measured.unwrap_or(0);
+        if measured.is_none() {
+            let measure =
+                move |it: CallContext<'_>| (cost::response(&request, it.view, share), request);
+            (memory, request) = Box::pin(self.scan_with_context(metadata, trace, measure)).await?;
+        }
+        if memory > share {
+            drop(account.reserve(memory)?);
+        }
+        // The log entry is a copy of the request.
+        let memory = share.min(memory + if len >= LARGE_BODY_BYTES { len } else { 0 });
+        let demand = WriteDemand { client: metadata.client, account, len, memory };
+        Ok(self.write_in_turn(self.platform.mono(), Request::V3(request), demand, trace).await)
+    }
+
+    /// Runs a read that is not brief, once the memory that it has asked for is free.
+    async fn scan_step(
+        &self,
+        next: Continuation,
+        metadata: &CallMetadata,
+        trace: &mut RequestTrace<'_, P>,
+    ) -> Result<CallStep, Status> {
+        trace.stamp(RequestRecord::end_wait);
+        if let Some(bytes @ 1..) = next.scan_memory() {
+            let _throttled = trace.throttled();
+            Throttle::new(self).wait(|| metadata.account.responses().fits(bytes)).await?;
+        }
+        self.scan_with_context(metadata, trace, |context| next.scanned(context)).await
+    }
+
+    async fn scan_with_context<T: Send + 'static>(
+        &self,
+        metadata: &CallMetadata,
+        trace: &mut RequestTrace<'_, P>,
+        work: impl FnOnce(CallContext<'_>) -> T + Send + 'static,
+    ) -> Result<T, Status> {
+        let (port, metadata) = (self.clone(), metadata.clone());
+        let (result, waited) =
+            self.scan(metadata.client, move || port.with_context(&metadata, work)).await?;
+        trace.update(|record| record.throttled += waited);
+        result
     }
 
     /// Sends a request to the node, and traces the wait for its response.
@@ -220,9 +295,7 @@ impl<P: Platform> ClientPort<P> {
             if !panic.downcast_ref::<String>().is_some_and(|it| it.starts_with(DAMAGED_VALUE)) {
                 resume_unwind(panic);
             }
-            let message =
-                "etcdserver: a value is damaged on this member; retry, or use another member";
-            Err(Status::new(GrpcCode::Unavailable, message))
+            Err(damaged_value())
         })
     }
 

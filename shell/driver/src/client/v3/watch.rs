@@ -15,6 +15,7 @@ use quorate_core::api::v3::{RpcRequest, RpcResponse, Status, cost};
 use quorate_core::base::time::Instant;
 use quorate_core::interface::View;
 use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
+use quorate_core::state::v3::keyspace::watch::DeferredEvents;
 use quorate_core::state::v3::keyspace::watch::WatchStream;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -163,6 +164,12 @@ impl<P: Platform> Drop for WatchCall<P> {
 }
 
 impl<P: Platform> ResponseStream for WatchCall<P> {
+    fn take_deferred(&mut self) -> Option<DeferredEvents> {
+        self.stream
+            .take_deferred()
+            .inspect(|_| self.slow_watches.set(self.stream.unsynced().max(1)))
+    }
+
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
         if let Some((built, events, is_control)) = self.last_message.take() {
             let seconds = self.port.platform.mono().since(built).as_secs_f64();
@@ -184,7 +191,7 @@ impl<P: Platform> ResponseStream for WatchCall<P> {
         self.listener.register_waker(cx.waker());
         let next = |view: &View| {
             self.guard.review(&mut self.stream, view);
-            self.stream.next(&view.keys, header(view, 0))
+            self.stream.next_brief(&view.keys, header(view, 0), P::prefetch)
         };
         let message = self.port.shared.published.with_view(next).flatten();
         let events = message.as_ref().map_or(0, |message| message.events.len());

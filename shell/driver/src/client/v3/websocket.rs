@@ -13,6 +13,7 @@ use quorate_core::base::http::{Reply, RequestHead};
 use tokio::sync::mpsc;
 
 use super::gateway_limit::StreamPermit;
+use super::outbox::Outgoing;
 use super::requests::QueuedRequest;
 use super::{CallMetadata, Outbox, RequestStream};
 use crate::client::ClientPort;
@@ -31,6 +32,8 @@ enum CallState<P: Platform> {
 struct WebSocket<P: Platform> {
     method: RpcMethod,
     call: CallState<P>,
+    /// Whether only the first fragments of a message were sent.
+    is_in_message: bool,
     /// Received bytes that are not processed yet: raw frames, and decoded payload.
     input: Bytes,
     payload: Bytes,
@@ -63,6 +66,7 @@ impl<P: Platform> ClientPort<P> {
         let socket = WebSocket {
             method,
             call: CallState::Starting(Box::pin(starting)),
+            is_in_message: false,
             input: Bytes::new(),
             payload: Bytes::new(),
             decoder: WebSocketDecoder::default(),
@@ -118,7 +122,16 @@ impl<P: Platform> WebSocket<P> {
                 CallState::Running(responses) => {
                     let mut batch = responses.new_batch();
                     match responses.poll_next(cx, &mut batch)? {
-                        Poll::Ready(Some(response)) => {
+                        Poll::Ready(Some(Outgoing::Chunk(chunk))) => {
+                            let is_last = chunk.ends_with(b"\n");
+                            let is_first = !std::mem::replace(&mut self.is_in_message, !is_last);
+                            return Poll::Ready(Some(Ok(websocket::text_fragment(
+                                chunk.trim_ascii_end(),
+                                is_first,
+                                is_last,
+                            ))));
+                        }
+                        Poll::Ready(Some(Outgoing::Message(response))) => {
                             return Poll::Ready(Some(Ok(text_frame(&line(&response)))));
                         }
                         Poll::Ready(None) => self.call = CallState::Closing,
@@ -145,6 +158,9 @@ fn text_frame(line: &[u8]) -> Bytes {
 impl<P: Platform> BodyStream for WebSocket<P> {
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
         Poll::Ready(ready!(self.poll_frame(cx)).map(|frame| {
+            if frame.is_err() && self.is_in_message {
+                return Err(BodyError::truncated());
+            }
             Ok(frame.unwrap_or_else(|status| {
                 self.call = CallState::Closing;
                 text_frame(&error_line(&status))

@@ -28,6 +28,7 @@ pub(super) struct Traffic {
     pub(super) head_bytes: usize,
     /// Whether the last write was blocked.
     pub(super) is_blocked: bool,
+    pub(super) is_paused: bool,
 }
 
 /// Reports the traffic of a [`MeteredStream`].
@@ -35,6 +36,11 @@ pub(super) struct Traffic {
 pub(super) struct Meter(Arc<Mutex<Traffic>>);
 
 impl Meter {
+    /// While reads are paused, they are pending, and no input wakes the task.
+    pub(super) fn pause_reads(&self, is_paused: bool) {
+        lock(&self.0).is_paused = is_paused;
+    }
+
     /// Returns the traffic and resets its counters.
     pub(super) fn take(&self) -> Traffic {
         let mut traffic = lock(&self.0);
@@ -121,6 +127,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for MeteredStream<S> {
     ) -> Poll<io::Result<()>> {
         let Self { stream, meter, frame, .. } = &mut *self;
         let mut traffic = lock(&meter.0);
+        if traffic.is_paused {
+            return Poll::Pending;
+        }
         if traffic.read >= MAX_READ_PER_POLL {
             cx.waker().wake_by_ref();
             return Poll::Pending;

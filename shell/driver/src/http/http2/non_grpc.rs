@@ -8,6 +8,7 @@ use bytes::Bytes;
 use hyper::header::{CONTENT_LENGTH, DATE, HOST, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
+use quorate_core::api::budget::Account;
 use quorate_core::api::budget::BudgetExhausted;
 use quorate_core::api::limits;
 use quorate_core::base::http::head::RawHead;
@@ -41,8 +42,8 @@ impl RequestSource for Http2Source {
         if self.body.is_end_stream() { Some(0) } else { self.remaining }
     }
 
-    fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
-        self.body.make_anonymous()
+    fn move_to(&mut self, account: &Account) -> Result<(), BudgetExhausted> {
+        self.body.move_to(account)
     }
 
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use h2::RecvStream;
 use quorate_core::api::budget::{Account, BudgetExhausted, Reservation};
 
@@ -19,7 +19,7 @@ pub(crate) struct RequestBody(Arc<Mutex<BodyState>>);
 struct BodyState {
     stream: RecvStream,
     /// Data that the service has not read. It still counts toward the flow-control window.
-    buffer: BytesMut,
+    buffer: Vec<u8>,
     /// Set once the body has ended or failed.
     end: Option<Result<(), h2::Error>>,
     /// Covers the stream itself and `buffer`.
@@ -30,13 +30,8 @@ struct BodyState {
 
 impl RequestBody {
     pub(super) fn new(stream: RecvStream, reservation: Reservation) -> Self {
-        let state = BodyState {
-            stream,
-            buffer: BytesMut::new(),
-            end: None,
-            reservation,
-            is_detached: false,
-        };
+        let state =
+            BodyState { stream, buffer: Vec::new(), end: None, reservation, is_detached: false };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -44,12 +39,12 @@ impl RequestBody {
         lock(&self.0).reservation.account().clone()
     }
 
-    /// Moves the stream into the budget share of anonymous clients.
+    /// Moves the stream into the budget share of anonymous clients or of logins.
     ///
     /// # Errors
     /// That share is exhausted.
-    pub(crate) fn make_anonymous(&self) -> Result<(), BudgetExhausted> {
-        lock(&self.0).reservation.make_anonymous()
+    pub(crate) fn move_to(&self, account: &Account) -> Result<(), BudgetExhausted> {
+        lock(&self.0).reservation.move_to(account)
     }
 
     /// Continues in a task of its own. A service calls this before work that may take long, because
@@ -79,7 +74,7 @@ impl RequestBody {
             ready!(state.poll_stream(cx))
         } else {
             state.reservation.release(buffer_cost(state.buffer.len()));
-            Some(std::mem::take(&mut state.buffer).freeze())
+            Some(std::mem::take(&mut state.buffer).into())
         };
         let Some(data) = data else {
             let end = state.end.replace(Ok(()));
@@ -97,7 +92,10 @@ impl RequestBody {
     pub(super) fn fill_buffer(&self, cx: &mut Context<'_>) -> Result<(), BudgetExhausted> {
         let state = &mut *lock(&self.0);
         while let Poll::Ready(Some(data)) = state.poll_stream(cx) {
-            state.reservation.grow(buffer_cost(data.len()))?;
+            let len = state.buffer.len();
+            let capacity = buffer_cost(len + data.len());
+            state.reservation.grow(capacity - buffer_cost(len))?;
+            state.buffer.reserve_exact(capacity - len);
             state.buffer.extend_from_slice(&data);
         }
         Ok(())
@@ -121,5 +119,5 @@ impl BodyState {
 
 /// The buffer doubles when it grows.
 const fn buffer_cost(len: usize) -> usize {
-    2 * len
+    if len == 0 { 0 } else { len.next_power_of_two() }
 }

@@ -1,7 +1,7 @@
 //! The `v3_wakeups` oracle: a member sends a watched change as soon as it has published it.
 //!
-//! Tasks take no simulated time. So while a process runs and its connections are idle, a reading
-//! client lacks no event, unless the member has failed to wake the stream.
+//! Tasks take no simulated time. So while a process runs, and its connections and blocking threads
+//! are idle, a reading client lacks no event, unless the member has failed to wake the stream.
 
 use super::super::{MS, Process, WorldState};
 use crate::report::Violation;
@@ -45,6 +45,7 @@ impl WorldState {
         let running = self.hosts[process.host].running.as_ref();
         let since = self.now().saturating_sub(SETTLE_TIME);
         running.is_some_and(|it| !it.paused && !it.halted && it.downtime_after_stop_us.is_none())
+            && running.is_some_and(|it| it.busy_until <= since)
             && self.tcp.is_idle(self.member_hosts, process, since)
     }
 }

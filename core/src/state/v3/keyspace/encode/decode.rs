@@ -90,6 +90,7 @@ pub(super) fn decode(
         history,
         leases,
         lease_clock: 0,
+        prefetch: None,
         revision,
         compacted,
         swept_revision,

@@ -236,3 +236,34 @@ fn prev_kv_is_absent_if_it_was_compacted_before_the_watch_began() {
     assert_eq!(previous(&mut late), [None, Some(3)]);
     assert_eq!(previous(&mut early), [Some(2), Some(3)]);
 }
+
+#[test]
+fn large_revision_is_deferred_only_for_watches_with_many_matches() {
+    let mut keys = Keyspace::new();
+    for key in 100..900 {
+        keys.put(&put(&alloc::format!("k{key}"), 1)).unwrap();
+    }
+    let mut stream = WatchStream::new();
+    for (key, end) in [("k500", ""), ("k600", "k610"), ("k", "l")] {
+        stream.create(keys.as_image(), &WatchCreateRequest { prev_kv: true, ..watch(key, end) });
+    }
+    messages(&mut stream, keys.as_image());
+    let all = crate::proto::kv::DeleteRangeRequest {
+        key: "k".into(),
+        range_end: "l".into(),
+        prev_kv: false,
+    };
+    let events: Vec<_> = keys.delete_range(&all).changes.iter().map(|it| it.event(true)).collect();
+    for (expected, is_deferred) in
+        [(&events[400..401], false), (&events[500..510], true), (&events[..], true)]
+    {
+        let mut found =
+            stream.next_brief(keys.as_image(), ResponseHeader::default(), |_| true).unwrap().events;
+        let mut deferred = stream.take_deferred();
+        assert_eq!(deferred.is_some(), is_deferred);
+        while let Some(rest) = deferred.as_mut().filter(|rest| !rest.is_done()) {
+            found.extend(rest.take(500));
+        }
+        assert_eq!(found, expected);
+    }
+}

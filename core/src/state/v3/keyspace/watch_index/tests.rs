@@ -5,6 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::proto::kv::{CompactionRequest, PutRequest};
+use crate::state::span::KeySpan;
 use crate::state::v3::keyspace::Keyspace;
 
 fn any_key(min_len: usize) -> impl Strategy<Value = Bytes> {
@@ -53,7 +54,7 @@ proptest! {
         for (id, _) in &left {
             index.remove(*id);
         }
-        prop_assert!(index.keys.is_empty() && index.prefixes.is_empty() && index.prefix_lengths.is_empty());
+        prop_assert!(index.ranges.is_empty() && index.root.is_none());
     }
 }
 

@@ -72,7 +72,13 @@ fn busiest(activity: &Activity) -> String {
         })
     });
     let period = format!("Averages over the last {}.", format_seconds(*seconds));
-    table(["BUSIEST", "NAME", "REQUESTS/S", "TRAFFIC/S", "LATENCY"], rows) + &lines(&[period])
+    let throttled = clients.iter().filter_map(|row| {
+        let ms = 1000.0 * row.throttled_requests / row.requests_per_second;
+        let name = client(&row.name, &row.user);
+        (ms >= 1.0).then(|| format!("Slowed down: {name}, by {} a request.", format_millis(ms)))
+    });
+    let notes: Vec<_> = [period].into_iter().chain(throttled).collect();
+    table(["BUSIEST", "NAME", "REQUESTS/S", "TRAFFIC/S", "LATENCY"], rows) + &lines(&notes)
 }
 
 fn client(address: &str, user: &str) -> String {

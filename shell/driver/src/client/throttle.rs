@@ -1,8 +1,10 @@
-//! Delays a v3 response until the client's memory budget has room for it.
+//! Delays a request or response until the client's memory budget has room for it.
 
+use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::v3::{GrpcCode, Status};
 use quorate_core::base::time::Instant;
 
@@ -14,6 +16,9 @@ use crate::timer::DeadlineTimer;
 const RETRY_MIN: Duration = Duration::from_millis(1);
 const RETRY_MAX: Duration = Duration::from_millis(250);
 
+/// Longer requests wait for their memory before they are received.
+pub(super) const LARGE_BODY_BYTES: usize = 32 << 10;
+
 pub(super) struct Throttle<P: Platform> {
     platform: P,
     timeout: Option<Duration>,
@@ -23,9 +28,22 @@ pub(super) struct Throttle<P: Platform> {
 
 impl<P: Platform> Throttle<P> {
     pub(super) fn new(port: &ClientPort<P>) -> Self {
-        let platform = port.platform.clone();
-        let timeout = port.shared.resources.send_timeout;
-        Self { platform, timeout, waiting_since: None, retry: DeadlineTimer::new() }
+        Self { timeout: port.shared.resources.send_timeout, ..Self::unlimited(&port.platform) }
+    }
+
+    /// Creates a throttle for a caller that has its own timeout.
+    pub(super) fn unlimited(platform: &P) -> Self {
+        Self {
+            platform: platform.clone(),
+            timeout: None,
+            waiting_since: None,
+            retry: DeadlineTimer::new(),
+        }
+    }
+
+    /// Like [`poll`](Self::poll), until `fits` returns true.
+    pub(super) async fn wait(mut self, fits: impl Fn() -> bool) -> Result<(), Status> {
+        poll_fn(|cx| self.poll(cx, || fits().then_some(()))).await
     }
 
     /// Retries `attempt` with backoff until it returns `Some`.
@@ -51,6 +69,19 @@ impl<P: Platform> Throttle<P> {
             ready!(self.retry.poll(&self.platform, cx));
         }
     }
+}
+
+/// Waits for the memory of a large request, or for as much of it as one request can get. Meanwhile,
+/// flow control holds the request back.
+pub(super) async fn reserve_body(
+    platform: &impl Platform,
+    account: &Account,
+    bytes: usize,
+) -> Reservation {
+    let account = account.bodies();
+    let bytes = bytes.min(account.share());
+    drop(Throttle::unlimited(platform).wait(|| account.fits(bytes)).await);
+    account.charge(bytes)
 }
 
 /// The error for a response that cannot wait any longer. Clients resume watches after this code.

@@ -1,0 +1,224 @@
+//! The fair queue, in which clients take turns at the log and at the threads for scans.
+//!
+//! Requests start at once while their total cost is within a *window*. Beyond it they wait, and the
+//! client with the least cost in flight goes next. So a flood delays only the client that sends it.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use crate::base::time::{Duration, Instant};
+
+/// The cost of a write besides its bytes.
+const WRITE_OVERHEAD: usize = 1024;
+
+/// The highest cost of a write, so that several of the largest are replicated at the same time.
+const MAX_WRITE_COST: usize = 256 << 10;
+
+/// The window of the log grows up to this factor, if the disks or the network have a high latency.
+const MAX_GROWTH: usize = 6;
+
+/// The delay that a larger window may add, besides half of the lowest latency.
+const TOLERATED_DELAY: Duration = Duration::from_millis(5);
+
+/// How often the window returns to its minimum, to measure the latency without a backlog.
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The party that takes turns: a user, or else a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClientKey(pub(super) u64);
+
+impl ClientKey {
+    /// The key of an authenticated user. Users whose names collide share their turns.
+    pub fn of_user(name: &str) -> Self {
+        Self(1 << 63 | u64::from(crc32fast::hash(name.as_bytes())))
+    }
+}
+
+/// Returns the cost of a write of `len` bytes.
+pub fn write_cost(len: usize) -> usize {
+    len.saturating_add(WRITE_OVERHEAD).min(MAX_WRITE_COST)
+}
+
+/// A request that waits or runs. It must be passed to [`FairQueue::remove`] once.
+#[derive(Debug)]
+pub struct QueueTicket {
+    client: ClientKey,
+    number: u64,
+    cost: usize,
+}
+
+/// A queue of requests. `W` is the driver's means of waking one.
+#[derive(Debug)]
+pub struct FairQueue<W> {
+    clients: BTreeMap<ClientKey, QueuedClient<W>>,
+    /// The clients that wait, by their cost in flight and then by their oldest request.
+    order: BTreeSet<(usize, u64, ClientKey)>,
+    in_flight: usize,
+    last_number: u64,
+    window: usize,
+    min_window: usize,
+    probed_at: Instant,
+    /// The lowest latency since then.
+    min_latency: Duration,
+}
+
+#[derive(Debug, Default)]
+struct QueuedClient<W> {
+    in_flight: usize,
+    /// The cost of each waiting request, by its number.
+    waiting: BTreeMap<u64, (usize, W)>,
+}
+
+impl<W: Default> FairQueue<W> {
+    /// Creates a queue. Only [`record_latency`](Self::record_latency) enlarges its `window`.
+    pub fn new(window: usize) -> Self {
+        Self {
+            clients: BTreeMap::new(),
+            order: BTreeSet::new(),
+            in_flight: 0,
+            last_number: 0,
+            window,
+            min_window: window,
+            probed_at: Instant::default(),
+            min_latency: Duration::MAX,
+        }
+    }
+
+    /// Adds a request, whose cost must not be 0. Also returns whether it may start at once.
+    pub fn push(&mut self, client: ClientKey, cost: usize) -> (QueueTicket, bool) {
+        self.last_number += 1;
+        let number = self.last_number;
+        let [is_open, is_open_if_idle] = [1, 0].map(|in_flight| self.admits(in_flight));
+        let starts = self.update(client, |it| {
+            let starts = is_open || is_open_if_idle && it.in_flight == 0;
+            if starts {
+                it.in_flight += cost;
+            } else {
+                it.waiting.insert(number, (cost, W::default()));
+            }
+            starts
+        });
+        (QueueTicket { client, number, cost }, starts)
+    }
+
+    /// Returns the waker of a request, or `None` once it may start.
+    pub fn waker(&mut self, ticket: &QueueTicket) -> Option<&mut W> {
+        Some(&mut self.clients.get_mut(&ticket.client)?.waiting.get_mut(&ticket.number)?.1)
+    }
+
+    /// Removes a request that has finished or was canceled. Calls `wake` for those that start now.
+    pub fn remove(&mut self, ticket: &QueueTicket, mut wake: impl FnMut(W)) {
+        self.update(ticket.client, |it| {
+            if it.waiting.remove(&ticket.number).is_none() {
+                it.in_flight -= ticket.cost;
+            }
+        });
+        while let Some(&(_, _, client)) = self.order.first().filter(|first| self.admits(first.0)) {
+            self.update(client, |it| {
+                let (_, (cost, waker)) = it.waiting.pop_first().expect("a listed client waits");
+                it.in_flight += cost;
+                wake(waker);
+            });
+        }
+    }
+
+    /// Adapts the window to a request that had to wait, and then ran from `started` until `now`. The
+    /// window grows as long as that adds throughput instead of latency. Call this before the removal.
+    pub fn record_latency(&mut self, ticket: &QueueTicket, started: Instant, now: Instant) {
+        if now >= self.probed_at + PROBE_INTERVAL {
+            (self.window, self.probed_at, self.min_latency) = (self.min_window, now, Duration::MAX);
+        }
+        if started < self.probed_at {
+            return;
+        }
+        let latency = now.since(started);
+        self.min_latency = self.min_latency.min(latency);
+        self.window = if latency <= self.min_latency * 3 / 2 + TOLERATED_DELAY {
+            (self.window + ticket.cost).min(self.min_window * MAX_GROWTH)
+        } else {
+            self.window.saturating_sub(ticket.cost / 2).max(self.min_window)
+        };
+    }
+
+    /// A client with nothing in flight may exceed the window, because the requests that fill it may
+    /// take long.
+    const fn admits(&self, in_flight: usize) -> bool {
+        self.in_flight < if in_flight == 0 { 2 * self.window } else { self.window }
+    }
+
+    /// Changes a client, and keeps the order and the total up to date.
+    fn update<T>(&mut self, key: ClientKey, change: impl FnOnce(&mut QueuedClient<W>) -> T) -> T {
+        let rank =
+            |it: &QueuedClient<W>| Some((it.in_flight, *it.waiting.first_key_value()?.0, key));
+        let client = self.clients.entry(key).or_default();
+        if let Some(before) = rank(client) {
+            self.order.remove(&before);
+        }
+        self.in_flight -= client.in_flight;
+        let result = change(client);
+        self.in_flight += client.in_flight;
+        self.order.extend(rank(client));
+        if client.in_flight == 0 && client.waiting.is_empty() {
+            self.clients.remove(&key);
+        }
+        result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::VecDeque;
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    /// Queues `count` requests, and returns their tickets.
+    fn send(queue: &mut FairQueue<()>, client: u64, cost: usize, count: usize) -> Vec<QueueTicket> {
+        (0..count).map(|_| queue.push(ClientKey(client), cost).0).collect()
+    }
+
+    #[test]
+    fn light_client_overtakes_a_flood() {
+        let mut queue = FairQueue::new(10);
+        let flood = send(&mut queue, 1, 1, 1000);
+        let light = send(&mut queue, 2, 1, 2);
+        assert!(queue.waker(&light[0]).is_none() && queue.waker(&light[1]).is_some());
+        flood[..2].iter().for_each(|ticket| queue.remove(ticket, drop));
+        assert!(queue.waker(&light[1]).is_none() && queue.waker(&flood[10]).is_some());
+
+        flood[2..].iter().rev().chain(&light).for_each(|ticket| queue.remove(ticket, drop));
+        assert!(queue.clients.is_empty() && queue.order.is_empty() && queue.in_flight == 0);
+    }
+
+    #[test]
+    fn floods_get_equal_shares_by_cost() {
+        let mut queue = FairQueue::new(100);
+        let mut waiting = send(&mut queue, 0, 1, 2000);
+        waiting.extend(send(&mut queue, 1, 10, 200));
+        let mut running = VecDeque::new();
+        let mut served = [0, 0];
+        while served[0] < 1500 {
+            running.extend(waiting.extract_if(.., |ticket| queue.waker(ticket).is_none()));
+            let ticket = running.pop_front().unwrap();
+            served[ticket.client.0 as usize] += ticket.cost;
+            queue.remove(&ticket, drop);
+        }
+        assert!((1200..1800).contains(&served[1]), "{served:?}");
+    }
+
+    #[test]
+    fn window_grows_only_while_that_adds_no_latency() {
+        let window_with = |latency_ms: fn(usize) -> usize| {
+            let mut queue = FairQueue::<()>::new(1000);
+            let (ticket, _) = queue.push(ClientKey(0), 10);
+            let mut now = Instant::default();
+            for _ in 0..35_000 {
+                now = now + Duration::from_millis(1);
+                let latency = Duration::from_millis(latency_ms(queue.window) as u64);
+                queue.record_latency(&ticket, now, now + latency);
+            }
+            queue.window
+        };
+        assert_eq!(window_with(|_| 100), 6000);
+        assert!(window_with(|window| window / 10) < 1700);
+    }
+}

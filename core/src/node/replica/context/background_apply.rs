@@ -1,0 +1,37 @@
+//! Tracks the task that applies entries which would block the event loop.
+
+use alloc::collections::BTreeSet;
+
+use super::Context;
+use crate::base::id::CallId;
+use crate::base::time::Instant;
+use crate::proto::log::Proposal;
+use crate::state::machine::{KeyWriteResults, key_write};
+
+/// While this exists, the keyspace must not change.
+#[derive(Clone, Debug)]
+pub(crate) struct BackgroundApply {
+    pub(crate) call: CallId,
+    pub(crate) since: Instant,
+    /// The number of entries, which follow the applied index.
+    pub(crate) len: usize,
+    pub(crate) results: Option<KeyWriteResults>,
+}
+
+impl Context {
+    /// Returns the leases that committed entries will revoke, if the task has delayed those entries
+    /// for a heartbeat interval. Renewals of all other leases need not wait for it.
+    pub(crate) fn delayed_revocations(&self) -> Option<BTreeSet<i64>> {
+        self.background_apply
+            .as_ref()
+            .filter(|it| self.now >= it.since + self.config.heartbeat_interval)?;
+        let unapplied = self.raft.applied_index() + 1..=self.raft.commit();
+        let revoked = unapplied.filter_map(|index| {
+            match key_write(self.raft.log().get(index)?)?.proposal? {
+                Proposal::LeaseRevoke(request) => Some(request.id),
+                _ => None,
+            }
+        });
+        Some(revoked.collect())
+    }
+}
