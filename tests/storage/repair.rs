@@ -102,7 +102,7 @@ fn running_members_repair_the_values_that_clients_read() {
 }
 
 #[test]
-fn member_restarts_in_place_if_an_entry_or_a_page_fault_meets_damage() {
+fn entry_waits_for_a_repair_and_a_failed_page_fault_restarts_the_member() {
     let mut cluster = stopped_cluster(3, &["-corrupt-check=false"]);
     start_and_repair(&mut cluster);
     let leader = cluster.leader();
@@ -114,8 +114,12 @@ fn member_restarts_in_place_if_an_entry_or_a_page_fault_meets_damage() {
         "failure": [{"request_delete_range": {"key": base64("b")}}],
     });
     assert_eq!(cluster.post_v3(leader, "kv/txn", &txn).at("/succeeded"), true);
-    cluster.await_log(follower, "restarting for a repair: a stored value has a wrong checksum");
+    cluster.await_log(follower, "repair: fetched");
+    wait_until("the follower has applied the transaction", || {
+        cluster.post_v3(follower, "kv/range", &json!({"key": base64("b")})).status == 200
+    });
     await_repaired(&cluster);
+    assert!(!cluster.process(follower).log().contains("restarting for a repair"));
 
     for segment in files_in(&cluster, follower, "segments") {
         fs::write(segment, "").expect("the segment is truncated");

@@ -37,7 +37,7 @@ pub struct Bounds {
 impl Default for Bounds {
     fn default() -> Self {
         Self {
-            apply_bytes: 32 << 10,
+            apply_bytes: 1 << 20,
             log_bytes: 32 << 20,
             small_snapshot: 64 << 10,
             catch_up_bytes: 32 << 20,

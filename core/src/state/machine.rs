@@ -31,7 +31,7 @@ use super::v3::alarms::Alarms;
 use super::v3::auth::Users;
 use super::v3::keyspace::{Keyspace, KeyspaceImage};
 use crate::base::id::MemberId;
-use crate::proto::log::{Proposal, RequestHeader};
+use crate::proto::log::Proposal;
 use crate::raft::{Entry, EntryKind};
 pub(crate) use background::{KeyWriteResults, KeyWrites, key_write};
 pub(crate) use migration::begins_migration;
@@ -61,7 +61,7 @@ pub(crate) struct State {
 }
 
 /// The effect of one entry. Each `id` is the ID that the proposing member gave the request.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Applied {
     /// The entry needs no reaction.
     Nothing,
@@ -84,7 +84,7 @@ pub(crate) enum Applied {
 }
 
 /// A record about the cluster itself that a v2 command has written.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Record {
     /// The name and client URLs of a member.
     Attributes(MemberId),
@@ -141,14 +141,14 @@ impl State {
         entry: Entry,
         wants_response: impl FnOnce(u64, &Proposal, &KeyspaceImage) -> bool,
     ) -> Result<Applied, MalformedEntry> {
-        self.apply_if(entry, |_, _, _| true, wants_response)
+        self.apply_if(entry, |_, _| true, wants_response)
     }
 
-    /// Like [`apply`](Self::apply), but changes nothing if `is_brief` refuses a v3 request.
+    /// Like [`apply`](Self::apply), but changes nothing if `is_brief` refuses its request.
     pub(crate) fn apply_if(
         &mut self,
         entry: Entry,
-        is_brief: impl FnOnce(&Self, &RequestHeader, &Proposal) -> bool,
+        is_brief: impl FnOnce(&Self, &EntryRequest) -> bool,
         wants_response: impl FnOnce(u64, &Proposal, &KeyspaceImage) -> bool,
     ) -> Result<Applied, MalformedEntry> {
         let term = core::mem::replace(&mut self.term, entry.term);
@@ -167,15 +167,20 @@ impl State {
     fn apply_request(
         &mut self,
         entry: &Entry,
-        is_brief: impl FnOnce(&Self, &RequestHeader, &Proposal) -> bool,
+        is_brief: impl FnOnce(&Self, &EntryRequest) -> bool,
         wants_response: impl FnOnce(u64, &Proposal, &KeyspaceImage) -> bool,
     ) -> Result<Applied, CommandError> {
         let mode = self.mode();
-        if mode == ClusterMode::PureV2 {
+        let request = if mode == ClusterMode::PureV2 {
             // No member may propose a v3 request yet, so it fails to decode.
-            return Ok(self.apply_v2(&Command::decode(&entry.data)?));
+            Ok(EntryRequest::V2(Command::decode(&entry.data)?))
+        } else {
+            EntryRequest::decode(&entry.data)
+        };
+        if request.as_ref().is_ok_and(|request| !is_brief(self, request)) {
+            return Ok(Applied::Deferred);
         }
-        Ok(match EntryRequest::decode(&entry.data) {
+        Ok(match request {
             Ok(EntryRequest::V2(command)) => {
                 let applied = self.apply_v2(&command);
                 if mode.is_migrating() && !self.is_migrating() {
@@ -187,12 +192,6 @@ impl State {
                 let is_read = request.proposal.as_ref().is_some_and(migration::is_read);
                 if mode == ClusterMode::Mixed && is_read {
                     return Ok(Applied::Nothing);
-                }
-                if mode.has_v3()
-                    && let (Some(header), Some(proposal)) = (&request.header, &request.proposal)
-                    && !is_brief(self, header, proposal)
-                {
-                    return Ok(Applied::Deferred);
                 }
                 self.begin_migration();
                 self.apply_v3(entry.index, request, wants_response)

@@ -17,8 +17,10 @@ use crate::base::note::Note;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeError, NodeResponse, WriteOutcome};
 use crate::interface::{Effects, Exit, RequestFailure, Response};
-use crate::proto::log::{Proposal, RequestHeader};
+use crate::proto::log::Proposal;
+use crate::raft::Entry;
 use crate::state::entry::command::ClockUpdate;
+use crate::state::entry::request::EntryRequest;
 use crate::state::machine::{
     Applied, KeyWrites, MalformedEntry, Record, Rejection, State, V3Change,
 };
@@ -28,6 +30,10 @@ use crate::storage::checkpoint::{CheckpointIo as _, Completion, TaskKind};
 
 /// Visiting a key counts like this many bytes of a batch.
 const BYTES_PER_KEY: usize = 32;
+
+/// The most entries and visited keys of a batch. They take more time than bytes do.
+const MAX_ENTRIES: usize = 128;
+const MAX_KEYS: usize = 1024;
 
 #[deny(clippy::wildcard_enum_match_arm)]
 impl Replica {
@@ -45,7 +51,7 @@ impl Replica {
     /// Applies what is brief, or adopts what the task has applied.
     pub(super) fn apply_brief(&mut self, fx: &mut Effects<'_>) {
         if self.cx.background_apply.as_ref().is_none_or(|task| task.results.is_some()) {
-            let keys = self.cx.config.bounds.apply_bytes / BYTES_PER_KEY;
+            let keys = MAX_KEYS.min(self.cx.config.bounds.apply_bytes / BYTES_PER_KEY);
             self.apply_batch(Some(WorkLimit::for_node(keys, self.snapshots.saved_revision())), fx);
         }
     }
@@ -56,7 +62,7 @@ impl Replica {
         mut limit: Option<WorkLimit>,
         fx: &mut Effects<'_>,
     ) -> bool {
-        let mut entries = self.cx.raft.to_apply(self.cx.config.bounds.apply_bytes);
+        let mut entries = next_batch(&self.cx);
         let mut results = Vec::new().into_iter();
         // No task starts in this wake, so that the sweep has its turn.
         if let Some(task) = self.cx.background_apply.take() {
@@ -70,10 +76,8 @@ impl Replica {
             let id = entry.id();
             assert_eq!(id.index, raft.applied_index() + 1, "entries are applied in log order");
             let responds = |id| self.clients.proposals.contains(id);
-            let is_brief = |state: &State, header: &RequestHeader, proposal: &Proposal| {
-                limit.as_mut().is_none_or(|limit| {
-                    state.is_brief(header, proposal, responds(header.id), limit)
-                })
+            let is_brief = |state: &State, request: &EntryRequest| {
+                limit.as_mut().is_none_or(|limit| state.is_brief(request, responds, limit))
             };
             // The driver has reserved memory for the response, but by a view that may be stale.
             let wants_response = |id, proposal: &Proposal, keys: &KeyspaceImage| {
@@ -82,7 +86,7 @@ impl Replica {
             };
             self.journal.begin(&entry, state);
             let applied = match results.next() {
-                Some(result) => Ok(state.adopt(id.term, result)),
+                Some(result) => Ok(state.adopt(result)),
                 None => state.apply_if(entry, is_brief, wants_response),
             };
             match applied.inspect(|it| self.journal.finish(it, state)) {
@@ -112,7 +116,7 @@ impl Replica {
 
     fn begin_background_apply(&mut self, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
-        let entries = cx.raft.to_apply(cx.config.bounds.apply_bytes);
+        let entries = next_batch(cx);
         let responds = |id| self.clients.proposals.contains(id);
         let writes = KeyWrites::new(&cx.state, &entries, responds, cx.flags.connection_bytes);
         let len = writes.len();
@@ -267,4 +271,10 @@ fn cannot_apply(state: &State, index: u64, cause: &MalformedEntry) -> Exit {
             .hint("only requests of the v2 API can be applied; no later entry was applied")
             .hint("check whether a client has written with the v3 API")
     })
+}
+
+fn next_batch(cx: &Context) -> Vec<Entry> {
+    let indexes = (cx.raft.applied_index() + 1..=cx.raft.commit()).take(MAX_ENTRIES);
+    let sizes = indexes.filter_map(|index| Some(cx.raft.log().get(index)?.data.len()));
+    cx.raft.to_apply(cx.config.bounds.apply_bytes.min(sizes.sum()))
 }

@@ -8,18 +8,18 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::rules::has_put;
-use super::{Applied, Rejection, State, V3Change};
+use super::{Applied, State};
 use crate::proto::log::{Proposal, RaftRequest, RequestHeader};
 use crate::raft::{Entry, EntryKind};
 use crate::state::entry::request::EntryRequest;
-use crate::state::v3::keyspace::{Keyspace, KeyspaceImage, Prefetch, WorkLimit};
+use crate::state::v3::keyspace::{Keyspace, Prefetch, WorkLimit};
 
-/// Consecutive entries that change nothing but the keyspace.
+/// Consecutive entries that change nothing but keys.
 #[derive(Clone)]
 pub(crate) struct KeyWrites {
     state: State,
-    /// The index of each request, and whether a client waits for its response.
-    requests: Vec<(u64, RaftRequest, bool)>,
+    /// Each entry, and whether a client waits for its v3 response.
+    entries: Vec<(Entry, bool)>,
     max_response_bytes: usize,
 }
 
@@ -32,10 +32,8 @@ pub(crate) struct KeyWriteResults {
 
 #[derive(Clone, Debug)]
 pub(crate) struct KeyWriteResult {
-    id: u64,
-    result: Result<V3Change, Rejection>,
-    has_response: bool,
-    keys: KeyspaceImage,
+    applied: Applied,
+    state: State,
 }
 
 /// Decodes an entry if it changes nothing but the keyspace.
@@ -52,8 +50,30 @@ pub(crate) fn key_write(entry: &Entry) -> Option<RaftRequest> {
 }
 
 impl State {
-    /// Whether a request fits in what is left of `limit`. Only a [`key_write`] can exceed it.
+    /// Whether a request fits in what is left of `limit`. Only a [`key_write`] or a removal of v2 keys
+    /// can exceed it. `responds` gets the ID of the request.
     pub(crate) fn is_brief(
+        &self,
+        request: &EntryRequest,
+        responds: impl Fn(u64) -> bool,
+        limit: &mut WorkLimit,
+    ) -> bool {
+        match request {
+            EntryRequest::V2(command) => {
+                self.store.allows_removals(command, |keys| limit.allows_keys(keys))
+            }
+            EntryRequest::V3(RaftRequest {
+                header: Some(header),
+                proposal: Some(proposal),
+                ..
+            }) if self.mode().has_v3() => {
+                self.is_brief_v3(header, proposal, responds(header.id), limit)
+            }
+            EntryRequest::V3(_) => true,
+        }
+    }
+
+    fn is_brief_v3(
         &self,
         header: &RequestHeader,
         proposal: &Proposal,
@@ -76,34 +96,36 @@ impl State {
         allows_leases && limit.allows_write(keys, proposal, responds)
     }
 
-    /// Has the effect of applying the entry of `term` that gave this result. The keyspace must not
-    /// have changed in any other way.
-    pub(crate) fn adopt(&mut self, term: u64, write: KeyWriteResult) -> Applied {
-        let KeyWriteResult { id, result, has_response, keys } = write;
-        self.term = term;
-        self.keys = Keyspace::from_image(keys);
-        Applied::V3 { id, result, has_response }
+    /// Has the effect of applying the entry that gave this result. The keys must not have changed in
+    /// any other way.
+    pub(crate) fn adopt(&mut self, write: KeyWriteResult) -> Applied {
+        let Self { store, auth, keys, term, .. } = write.state;
+        (self.store, self.auth, self.term) = (store, auth, term);
+        self.keys = Keyspace::from_image(keys.as_image().with_prefetch(None));
+        write.applied
     }
 }
 
 impl KeyWrites {
-    /// Takes the leading key writes of `entries`. `responds` gets the ID of each request.
+    /// Takes the first entry, which is not brief, and the key writes that follow it. `responds` gets
+    /// the ID of each request.
     pub(crate) fn new(
         state: &State,
         entries: &[Entry],
         responds: impl Fn(u64) -> bool,
         max_response_bytes: usize,
     ) -> Self {
-        let requests = entries.iter().map_while(|entry| {
-            let request = key_write(entry)?;
-            let responds = request.header.as_ref().is_some_and(|header| responds(header.id));
-            Some((entry.index, request, responds))
+        let entries = entries.iter().enumerate().map_while(|(at, entry)| {
+            let header =
+                key_write(entry).filter(|_| state.mode().has_v3()).and_then(|it| it.header);
+            (at == 0 || header.is_some())
+                .then(|| (entry.clone(), header.is_some_and(|it| responds(it.id))))
         });
-        Self { state: state.clone(), requests: requests.collect(), max_response_bytes }
+        Self { state: state.clone(), entries: entries.collect(), max_response_bytes }
     }
 
     pub(crate) const fn len(&self) -> usize {
-        self.requests.len()
+        self.entries.len()
     }
 
     pub(crate) fn set_prefetch(&mut self, prefetch: Prefetch) {
@@ -112,21 +134,51 @@ impl KeyWrites {
     }
 
     pub(crate) fn run(self) -> KeyWriteResults {
-        let Self { mut state, requests, max_response_bytes: limit } = self;
-        let results = requests.into_iter().map(|(index, request, responds)| {
-            let applied = state.apply_v3(index, request, |_, proposal, keys| {
+        let Self { mut state, entries, max_response_bytes: limit } = self;
+        let results = entries.into_iter().map(|(entry, responds)| {
+            let applied = state.apply(entry, |_, proposal, keys| {
                 responds && keys.write_cost(proposal, limit) <= limit
             });
-            let Applied::V3 { id, result, has_response } = applied else {
-                unreachable!("a key write has a result")
-            };
             KeyWriteResult {
-                id,
-                result,
-                has_response,
-                keys: state.keys.as_image().with_prefetch(None),
+                applied: applied.expect("the entry was decoded before"),
+                state: state.clone(),
             }
         });
         KeyWriteResults { results: results.collect() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+
+    use super::*;
+    use crate::state::v2::store::{Command, Expiry, Store, Verb};
+
+    #[test]
+    fn task_removes_many_v2_keys() {
+        let mut store = Store::new();
+        for key in 1..=30 {
+            let put = Command::new(Verb::Put, format!("/1/a/{}/{key}", key % 3));
+            store.apply(&Command { expiry: Expiry::At(key), ..put });
+        }
+        let delete = |path| Command { recursive: true, ..Command::new(Verb::Delete, path) };
+        let expire = |time| Command { time, ..Command::new(Verb::Sync, "") };
+        for (few, many) in [(delete("/1/a/0"), delete("/1/a")), (expire(5), expire(30))] {
+            let mut state = State::new(store.clone(), 1);
+            let entry = Entry { term: 2, index: 9, kind: EntryKind::Normal, data: many.encode() };
+            let is_brief = |command| {
+                state.is_brief(
+                    &EntryRequest::V2(command),
+                    |_| true,
+                    &mut WorkLimit::for_node(20, 0),
+                )
+            };
+            assert!(is_brief(few) && !is_brief(many));
+            let mut done = KeyWrites::new(&state, &[entry], |_| true, 0).run();
+            assert!(state.store.as_image().get("/1/a/0/30", false).is_ok());
+            assert!(matches!(state.adopt(done.results.remove(0)), Applied::V2 { .. }));
+            assert!(state.term == 2 && state.store.as_image().get("/1/a/0/30", false).is_err());
+        }
     }
 }

@@ -33,6 +33,7 @@ use crate::sync::lock;
 
 /// Freeing a view after more keys have come or gone would hold up the loop.
 const MAX_FREED_KEYS: usize = 10_000;
+const MAX_FREED_V2_BYTES: u64 = 1 << 20;
 
 /// The resources that the node's outputs act on.
 pub(super) struct Effects<P: Platform> {
@@ -206,8 +207,10 @@ impl<P: Platform> Effects<P> {
         if budget.is_loan_exceeded() {
             eviction.notify_last();
         }
-        let costly =
-            published.view_if(|last| last.keys.len().abs_diff(view.keys.len()) > MAX_FREED_KEYS);
+        let costly = published.view_if(|last| {
+            last.keys.len().abs_diff(view.keys.len()) > MAX_FREED_KEYS
+                || last.store.bytes() > view.store.bytes() + MAX_FREED_V2_BYTES
+        });
         published.publish(view);
         if let Some(last) = costly {
             self.tasks.spawn(&self.platform, self.platform.run_blocking(|| drop(last)));

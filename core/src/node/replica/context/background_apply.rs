@@ -8,7 +8,7 @@ use crate::base::time::Instant;
 use crate::proto::log::Proposal;
 use crate::state::machine::{KeyWriteResults, key_write};
 
-/// While this exists, the keyspace must not change.
+/// While this exists, the keys of both APIs must not change.
 #[derive(Clone, Debug)]
 pub(crate) struct BackgroundApply {
     pub(crate) call: CallId,

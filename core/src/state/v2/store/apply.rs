@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Precondition, Store, StoreChange, StoreError, StoreEvent, Ttl};
+use super::{Precondition, Store, StoreChange, StoreError, StoreEvent, Ttl, path};
 
 /// A v2 request, in the form that travels from the client's connection through the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -168,6 +168,24 @@ impl Store {
         };
         let response = result.as_ref().map(|change| change.event().clone()).map_err(Clone::clone);
         CommandResult { result: Some(response), changes: Vec::from_iter(result) }
+    }
+
+    /// Passes the numbers of the keys that a command removes in bulk to `allows`, until that refuses.
+    pub(crate) fn allows_removals(
+        &self,
+        command: &Command,
+        mut allows: impl FnMut(usize) -> bool,
+    ) -> bool {
+        let tree = &self.image.state().tree;
+        match command.verb {
+            Verb::Delete if command.recursive && path::is_below(&command.path, "/1") => {
+                tree.allows_subtree(&path::clean(&command.path), allows)
+            }
+            Verb::Sync => tree
+                .expired(command.time)
+                .all(|path| allows(1) && tree.allows_subtree(path, &mut allows)),
+            _ => true,
+        }
     }
 
     fn put(&mut self, command: &Command) -> Result<StoreChange, StoreError> {

@@ -209,6 +209,23 @@ impl NodeTree {
         self.expiring.first().filter(|(time, _)| *time <= until).map(|(_, path)| path.clone())
     }
 
+    /// Returns the paths that expire by `until`.
+    pub(crate) fn expired(&self, until: i64) -> impl Iterator<Item = &str> {
+        self.expiring.iter().take_while(move |(time, _)| *time <= until).map(|(_, path)| &**path)
+    }
+
+    /// Passes the size of each directory at or below a clean path to `allows`, until that refuses.
+    pub(crate) fn allows_subtree(&self, path: &str, mut allows: impl FnMut(usize) -> bool) -> bool {
+        let mut stack = Vec::from_iter(self.lookup(path).ok().and_then(TreeNode::directory));
+        while let Some(children) = stack.pop().map(|id| self.children(id)) {
+            if !allows(children.len()) {
+                return false;
+            }
+            stack.extend(children.iter().filter_map(TreeNode::directory));
+        }
+        true
+    }
+
     /// Returns the approximate memory of all nodes below the root.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes

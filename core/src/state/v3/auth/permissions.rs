@@ -82,7 +82,7 @@ impl UsersImage {
         let roles = roles.filter_map(|role| self.state().roles.get(role));
         let has_many = |user: &UserEntry| user.roles.len() > MAX_UNMERGED_ROLES;
         // etcd's check of an inverted range depends on the order of the permissions.
-        let roles = if !as_etcd && user.is_some_and(has_many) {
+        let roles = if as_etcd.is_none() && user.is_some_and(has_many) {
             let merged = self.state().merged_roles.0.get_or_init(|| {
                 let users = self.state().users.iter().filter(|(_, user)| has_many(user));
                 Box::new(users.map(|(name, _)| (name.clone(), Default::default())).collect())

@@ -21,8 +21,7 @@ const CLIENT_KEYS: usize = 128;
 /// Reading this many bytes of the values in a range counts like visiting a key.
 const BYTES_PER_KEY: usize = 4096;
 
-/// The work that is left for brief requests. Operations on single keys take none of it, because
-/// the size of a request bounds them.
+/// The work that is left for brief requests. A request for a single key takes none of it.
 pub(crate) struct WorkLimit {
     keys: usize,
     residency: Residency,
@@ -101,14 +100,17 @@ impl WorkLimit {
         responds: bool,
     ) -> bool {
         let state = keys.state();
-        branch.iter().filter_map(|it| it.request.as_ref()).all(|operation| match operation {
-            Operation::Range(range) => self.allows_range(keys, range, responds),
-            Operation::Put(put) => self.allows_span(state, &put.key, b"", responds && put.prev_kv),
-            Operation::DeleteRange(it) => {
-                self.allows_span(state, &it.key, &it.range_end, responds && it.prev_kv)
-            }
-            Operation::Txn(nested) => self.allows_txn(keys, nested, responds),
-        })
+        self.allows_keys(branch.len().saturating_sub(1))
+            && branch.iter().filter_map(|it| it.request.as_ref()).all(|operation| match operation {
+                Operation::Range(range) => self.allows_range(keys, range, responds),
+                Operation::Put(put) => {
+                    self.allows_span(state, &put.key, b"", responds && put.prev_kv)
+                }
+                Operation::DeleteRange(it) => {
+                    self.allows_span(state, &it.key, &it.range_end, responds && it.prev_kv)
+                }
+                Operation::Txn(nested) => self.allows_txn(keys, nested, responds),
+            })
     }
 
     pub(crate) fn allows_range(

@@ -1,6 +1,8 @@
 use alloc::format;
 use alloc::vec;
 
+use bytes::Bytes;
+
 use super::*;
 use crate::proto::kv::{CompactionRequest, Operation, PutRequest, RequestOp, TxnRequest};
 use crate::state::v3::keyspace::Keyspace;
