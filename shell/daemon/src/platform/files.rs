@@ -6,6 +6,8 @@ use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{self, Path, PathBuf};
+use std::thread;
+use std::time::Duration;
 
 use bytes::Bytes;
 use procfs::{Current as _, LockType, Locks};
@@ -17,7 +19,7 @@ use quorate_core::storage::snap;
 use quorate_core::storage::{checkpoint, wal};
 use quorate_shell::FileOps;
 use rustix::fs::{
-    Access, FallocateFlags, IFlags, access, fallocate, ioctl_getflags, ioctl_setflags,
+    Access, FallocateFlags, IFlags, access, fallocate, fstatvfs, ioctl_getflags, ioctl_setflags,
 };
 use rustix::io::Errno;
 
@@ -237,15 +239,16 @@ impl FileOps for DataDir {
                 Err(error) => return Err(file_error("preallocate", &error.into())),
             }
         }
+        open.unwritten = current_len..len;
         Ok(())
     }
 
     fn write(&mut self, open: &mut OpenFile, at: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        open.record_write(at, bytes);
-        open.file.write_all_at(bytes, at).map_err(|error| file_error("write", &error))
+        open.write(at, bytes).map_err(|error| file_error("write", &error))
     }
 
     fn truncate(&mut self, open: &mut OpenFile, len: u64) -> Result<(), DiskError> {
+        open.unwritten = 0..0;
         open.forget_samples(&(len..u64::MAX));
         open.file.set_len(len).map_err(|error| file_error("truncate", &error))
     }
@@ -265,12 +268,17 @@ impl FileOps for DataDir {
         // GiB. Unlinking an open file is fast, so the blocks are freed in the background, and log
         // writes do not wait for that.
         let is_large = checkpoint::is_immutable(path) && !path.ends_with(".snap");
+        let is_log = !is_large && path.starts_with(wal::DIR) && path.ends_with(".wal");
         let path = self.path(path);
+        let log = is_log.then(|| OpenOptions::new().write(true).open(&path));
         let open = is_large.then(|| File::open(&path));
         let removed =
             fs::remove_file(&path).or_else(|error| fs::remove_dir(&path).map_err(|_| error));
         if let Some(file) = open {
             mmap::drop_in_background(file);
+        }
+        if let Some(Ok(file)) = log {
+            free_gradually(file, parent_dir(&path).to_owned());
         }
         match removed {
             Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -428,6 +436,30 @@ fn locked_error(path: &Path) -> DiskError {
 /// place anyway.
 fn disable_cow(file: &File) {
     let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
+}
+
+/// Frees the blocks of a file that was removed from `dir`, unless their space is needed at once. On a
+/// device that discards them, freeing 64 MiB in one step blocks all syncs for 100 ms.
+fn free_gradually(file: File, dir: PathBuf) {
+    const STEP_BYTES: u64 = 2 << 20;
+    const PAUSE: Duration = Duration::from_millis(5);
+    const AMPLE_BYTES: u64 = 2 << 30;
+    let has_space =
+        fstatvfs(&file).is_ok_and(|it| it.f_bavail.saturating_mul(it.f_frsize) > AMPLE_BYTES);
+    // A backup may have another link to the file.
+    let Some(meta) =
+        file.metadata().ok().filter(|it| has_space && it.nlink() == 0 && it.len() > STEP_BYTES)
+    else {
+        return;
+    };
+    let _ = thread::Builder::new().spawn(move || {
+        // Otherwise a crash could bring back a truncated file.
+        sync_dir(&dir)?;
+        (0..meta.len() / STEP_BYTES).rev().try_for_each(|steps| {
+            thread::sleep(PAUSE);
+            file.set_len(steps * STEP_BYTES)
+        })
+    });
 }
 
 fn fill_zeros(file: &File, from: u64, to: u64) -> io::Result<()> {

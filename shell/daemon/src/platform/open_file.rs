@@ -1,12 +1,21 @@
-//! Notices that another program has replaced a file that this process is writing.
+//! A file that this process is writing. It keeps small syncs cheap, and notices if another program
+//! replaces it.
 
 use std::fs::{self, File, Metadata};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 
 /// How much of a write is remembered. It covers the checksum of a batch in the log.
 const SAMPLE_BYTES: usize = 32;
+
+/// How many zeros follow a small write into preallocated space. Larger writes amortize their sync.
+const ZEROED_BYTES: u64 = 128 << 10;
+const SMALL_WRITE_BYTES: usize = 16 << 10;
+
+/// Zeros are written page by page, or the kernel would cache and dirty them in larger units.
+const PAGE_BYTES: u64 = 4096;
 
 /// The offset and the first bytes of a write.
 type Sample = (u64, [u8; SAMPLE_BYTES]);
@@ -15,6 +24,8 @@ type Sample = (u64, [u8; SAMPLE_BYTES]);
 #[derive(Debug)]
 pub(crate) struct OpenFile {
     pub(super) file: File,
+    /// The preallocated space after all that was ever written.
+    pub(super) unwritten: Range<u64>,
     latest: Option<Sample>,
     /// The latest write as of the last check, or the first one. Writes that follow an overwrite are intact.
     checked: Option<Sample>,
@@ -22,13 +33,33 @@ pub(crate) struct OpenFile {
 
 impl OpenFile {
     pub(super) const fn new(file: File) -> Self {
-        Self { file, latest: None, checked: None }
+        Self { file, unwritten: 0..0, latest: None, checked: None }
     }
 
-    pub(super) fn record_write(&mut self, at: u64, bytes: &[u8]) {
-        self.forget_samples(&(at..at + bytes.len() as u64));
+    pub(super) fn write(&mut self, at: u64, bytes: &[u8]) -> io::Result<()> {
+        let end = at + bytes.len() as u64;
+        self.forget_samples(&(at..end));
         self.latest = bytes.first_chunk().map(|first| (at, *first));
         self.checked = self.checked.or(self.latest);
+        if end > self.unwritten.start {
+            self.unwritten.start = end.next_multiple_of(PAGE_BYTES);
+            if bytes.len() <= SMALL_WRITE_BYTES {
+                self.zero_ahead();
+            }
+        }
+        self.file.write_all_at(bytes, at)
+    }
+
+    /// The first write to a preallocated block changes the file's metadata, which doubles the cost of
+    /// its sync. So one sync does that for many. Unlike a reused file, this leaves no stale records.
+    fn zero_ahead(&mut self) {
+        let end = self.unwritten.end.min(self.unwritten.start + ZEROED_BYTES);
+        // A failure changes nothing, because the space reads as zeros anyway.
+        while self.unwritten.start + PAGE_BYTES <= end
+            && self.file.write_all_at(&[0; PAGE_BYTES as usize], self.unwritten.start).is_ok()
+        {
+            self.unwritten.start += PAGE_BYTES;
+        }
     }
 
     /// Forgets the samples in a range that this process changes.

@@ -6,6 +6,7 @@ use std::path::Path;
 use bytes::Bytes;
 use quorate_core::base::disk::{DiskError, DiskErrorKind, FileId, Op, OpOutput, Ticket};
 use quorate_core::storage::disk_state::LOCK;
+use quorate_core::storage::wal;
 use quorate_shell::{DiskExecutor, FileOps as _};
 
 use super::files::DataDir;
@@ -98,4 +99,33 @@ fn create_fails_if_file_exists() {
     assert_eq!(kind(&results[0].1), Some(DiskErrorKind::Other));
     assert_eq!(results[0].1, results[1].1);
     assert_eq!(std::fs::read(dir.path().join("x")).unwrap(), b"kept");
+}
+
+#[test]
+fn zeros_after_small_writes_change_neither_content_nor_length() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut files = DataDir::new(dir.path().to_owned());
+    let mut file = files.create("x").unwrap();
+    let mut expected = vec![0; 500_000];
+    files.preallocate(&mut file, 500_000).unwrap();
+    for (at, len) in [(0, 9), (200_000, 50_000), (140_000, 9), (260_000, 9), (9, 9), (490_000, 9)] {
+        expected[at..at + len].fill(7);
+        files.write(&mut file, at as u64, &vec![7; len]).unwrap();
+    }
+    assert!(files.read("x").unwrap() == expected);
+}
+
+#[test]
+fn removing_a_log_file_leaves_its_other_links_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut files = DataDir::new(dir.path().to_owned());
+    files.make_dir(wal::DIR).unwrap();
+    let path = format!("{}/0.wal", wal::DIR);
+    let file = files.create(&path).unwrap().file;
+    file.set_len(64 << 20).unwrap();
+    std::fs::hard_link(files.path(&path), dir.path().join("backup")).unwrap();
+    files.remove(&path).unwrap();
+    assert!(!files.path(&path).exists());
+    std::thread::sleep(std::time::Duration::from_millis(300));
+    assert_eq!(file.metadata().unwrap().len(), 64 << 20);
 }
