@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
+use quorate_core::base::units::format_bytes;
 use quorate_core::proto::bbolt::read::Database;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 use quorate_core::storage::dump::StateSnapshot;
@@ -59,7 +60,11 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
             false => "it is intact",
         };
         let keys = backup::describe_keys(&state);
-        return Ok(vec![format!("{from} is {header}; it has {keys}"), verdict.to_owned()]);
+        let size = format_bytes(state.store.bytes() + state.v3.map_or(0, |v3| v3.keys.bytes()));
+        return Ok(vec![
+            format!("{from} is {header}; it has {keys}, and {size} of data"),
+            verdict.to_owned(),
+        ]);
     }
     let mut config = Config::validate(locate_data(cli.settings.clone()), TokioPlatform::random())?;
     resolve_wal_dir(&mut config);

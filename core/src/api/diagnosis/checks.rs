@@ -171,10 +171,15 @@ fn check_quorum(report: &ClusterReport, has_disk_fault: bool, found: &mut Findin
     let voters: Vec<&MemberReport> = report.members.iter().filter(|member| member.votes).collect();
     let present = voters.iter().filter(|member| member.is_reachable()).count();
     let majority = voters.len() / 2 + 1;
+    // A member that fails a TLS handshake is running, and may be healthy.
+    let is_unverified = |member: &MemberReport| {
+        report.silent.iter().any(|it| it.url == member.url && it.cause.contains("certificate"))
+    };
+    let running = voters.iter().filter(|it| it.is_reachable() || is_unverified(it)).count();
     let (problem, writes_fail) = match report.leader.is_empty() {
         _ if !report.formed => ("the cluster has not formed yet", true),
         true => ("there is no leader, so writes fail", true),
-        false => ("there is no quorum, so writes fail", present < majority),
+        false => ("there is no quorum, so writes fail", running < majority),
     };
     if writes_fail {
         let mut problem = format!("{problem}: {present} of {} voters are reachable", voters.len());
@@ -189,12 +194,12 @@ fn check_quorum(report: &ClusterReport, has_disk_fault: bool, found: &mut Findin
                 ));
             }
         }
-        let missing = voters.iter().filter(|member| !member.is_reachable());
+        let missing = voters.iter().filter(|it| !it.is_reachable() && !is_unverified(it));
         let missing: Vec<&str> = missing.map(|member| member.label()).collect();
         let remedy = if has_disk_fault && missing.is_empty() {
             "follow the remedy for each disk or data directory below".to_string()
         } else {
-            quorum_remedy(report, &missing, present < majority)
+            quorum_remedy(report, &missing, running < majority)
         };
         found.add(Severity::Error, problem, remedy);
     }
@@ -206,6 +211,11 @@ fn check_quorum(report: &ClusterReport, has_disk_fault: bool, found: &mut Findin
             None => "another member responds there",
         };
         let problem = format!("{} is unreachable at {}: {cause}", member.label(), member.url);
+        if is_unverified(member) && !member.heard {
+            found.warn(problem, "check its certificate, and this client's. quorate status trusts the CAs in --cacert, \
+                 and the status page those in -trusted-ca-file or SSL_CERT_FILE");
+            continue;
+        }
         if member.heard {
             // The leader is in contact with the member, so only this client cannot reach it.
             found.advise(
@@ -233,12 +243,6 @@ fn quorum_remedy(report: &ClusterReport, missing: &[&str], too_few: bool) -> Str
     match (report.formed, too_few) {
         (false, _) if !missing.is_empty() => {
             format!("start {missing}. All members need the same -initial-cluster")
-        }
-        // Those members are running, so forcing a new cluster would split this one.
-        (true, true) if report.silent.iter().any(|it| it.cause.contains("certificate")) => {
-            "fix the TLS errors below first, because those members may be healthy. The status page \
-             trusts the CAs in -trusted-ca-file or SSL_CERT_FILE"
-                .to_string()
         }
         (true, true) => format!(
             "start {missing}. If a majority has permanently lost its data, one member can continue \

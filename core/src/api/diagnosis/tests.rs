@@ -249,6 +249,23 @@ fn member_reachable_only_by_the_leader_is_advice() {
 }
 
 #[test]
+fn untrusted_certificates_are_no_loss_of_quorum() {
+    for leader in [2, 0] {
+        let report = survey(|member| match member {
+            1 => Ok(responses(1, leader, &healthy_condition())),
+            _ => Err("invalid peer certificate: UnknownIssuer".to_string()),
+        });
+        let remedies = |text| report.findings.iter().filter(|it| it.remedy.contains(text)).count();
+        assert_eq!(
+            (remedies("-trusted-ca-file"), remedies("-force-new-cluster")),
+            (2, 0),
+            "{report:?}"
+        );
+        assert_eq!(severities(&report).contains(&Severity::Error), leader == 0, "{report:?}");
+    }
+}
+
+#[test]
 fn quorum_loss_is_reported_despite_a_stale_leader() {
     let report = survey(|member| match member {
         1 => {

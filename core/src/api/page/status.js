@@ -10,11 +10,11 @@ function summarize({ report }) {
   const reached = all ? `${present} of ${plural(all, "member")} reachable. ` : "";
   if (!report.formed) return ["warning", "The cluster has not formed yet", reached];
   const needed = Math.floor(report.members.filter((member) => member.votes).length / 2) + 1;
-  if (!report.leader || present < needed) return ["bad", report.headline, `${reached}Writes need ${needed}.`];
+  const hasError = report.findings.some(({ severity }) => severity === "error");
+  if (!report.leader || (hasError && present < needed)) return ["bad", report.headline, `${reached}Writes need ${needed}.`];
   const leader = plain(memberName(report, report.leader));
   const [last] = report.leadership;
   const leads = last?.leader === report.leader ? `${leader} has led for ${tenure(last)}.` : `${leader} leads.`;
-  const hasError = report.findings.some(({ severity }) => severity === "error");
   return [hasError ? "bad" : report.well ? "good" : "warning", report.headline, reached + leads];
 }
 

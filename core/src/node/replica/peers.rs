@@ -417,7 +417,8 @@ impl KnownPeers {
             .hint("if its data is in another directory, start it with that -data-dir")
             .hint(
                 "if its data is lost, remove the member from the cluster and add it again, \
-                     then start it with an empty directory and -initial-cluster-state existing",
+                     then start it with an empty directory and -initial-cluster-state existing. \
+                     quorate join -replace does all that",
             );
         cx.exit = Some(Exit::Refused(refusal));
     }

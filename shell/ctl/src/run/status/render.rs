@@ -22,7 +22,10 @@ pub(super) fn status(status: &ClusterStatus, now: WallTime) -> String {
     let ClusterStatus { headline, capacity, report, leadership, .. } = status;
     let responding = report.members.iter().filter(|member| member.has_responded()).count();
     let count = report.members.len();
-    let mut summary = vec![format!("{headline}: {responding} of {count} members reachable.")];
+    let mut summary = vec![match count {
+        0 => format!("{headline}: no endpoint has listed its members."),
+        _ => format!("{headline}: {responding} of {count} members reachable."),
+    }];
     summary.extend(capacity.iter().filter(|_| report.formed).flat_map(capacity_lines));
     let leaders = leadership_lines(leadership, report);
     let mut paragraphs = vec![

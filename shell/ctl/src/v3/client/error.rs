@@ -170,7 +170,11 @@ impl From<GrpcError> for CallError {
                     UNAVAILABLE | CANCELED => Kind::Uncertain,
                     _ => Kind::Final,
                 };
-                Self::new(kind, Some(code), message)
+                let hint = (message == RpcError::NotForLearners.text()).then(|| {
+                    "this member is not promoted yet; wait, or add a voter to --endpoints"
+                        .to_owned()
+                });
+                Self::new(kind, Some(code), message).with_hints(hint)
             }
             broken => Self::new(Kind::Uncertain, Some(UNAVAILABLE), broken.to_string()),
         }

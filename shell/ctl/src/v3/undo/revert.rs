@@ -83,6 +83,10 @@ pub(in crate::v3) async fn run<P: Platform>(
     ))?;
     if orphans > 0 {
         printer.console.hint("--drop-leases writes the skipped keys without a lease");
+    } else if create + update + delete == 0 {
+        printer.console.hint(
+            "the keys have that state already; to undo a mistake, give a --rev or --time before it",
+        );
     }
     if line.flags.is_set("dry-run") {
         return Ok(());
