@@ -18,8 +18,8 @@ use crate::support::certificates::TestCa;
 use crate::support::cluster::{Cluster, clean_command, with_ulimits};
 use crate::support::grpc::{GrpcCall, GrpcClient};
 use crate::support::kubernetes::{ApiServer, releases};
-use crate::support::wait::wait_until;
 use crate::support::raw;
+use crate::support::wait::wait_until;
 
 /// The machine may be so busy that a request takes longer than the default timeout.
 const PATIENT: &str = "-election-timeout=30000";

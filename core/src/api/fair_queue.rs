@@ -2,6 +2,7 @@
 //!
 //! Requests start at once while their total cost is within a *window*. Beyond it they wait, and the
 //! client with the least cost in flight goes next. So a flood delays only the client that sends it.
+//! The window is refilled once it is half empty, so that many writes share a sync and a message.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +12,16 @@ use crate::base::time::{Duration, Instant};
 const WRITE_OVERHEAD: usize = 1024;
 
 /// The highest cost of a write, so that several of the largest are replicated at the same time.
-const MAX_WRITE_COST: usize = 256 << 10;
+const MAX_WRITE_COST: usize = 1 << 20;
 
 /// The window of the log grows up to this factor, if the disks or the network have a high latency.
-const MAX_GROWTH: usize = 6;
+const MAX_GROWTH: usize = 3;
+
+/// A client is *light* while it has at most this fraction of the minimum window in flight.
+const LIGHT_DIVISOR: usize = 4;
+
+/// Light clients may exceed the window by this many times its minimum.
+const OVERDRAFT: usize = 3;
 
 /// The delay that a larger window may add, besides half of the lowest latency.
 const TOLERATED_DELAY: Duration = Duration::from_millis(5);
@@ -50,7 +57,7 @@ pub struct QueueTicket {
 #[derive(Debug)]
 pub struct FairQueue<W> {
     clients: BTreeMap<ClientKey, QueuedClient<W>>,
-    /// The clients that wait, by their cost in flight and then by their oldest request.
+    /// The clients that wait, by their cost in flight and then by how long none of theirs has started.
     order: BTreeSet<(usize, u64, ClientKey)>,
     in_flight: usize,
     last_number: u64,
@@ -64,6 +71,8 @@ pub struct FairQueue<W> {
 #[derive(Debug, Default)]
 struct QueuedClient<W> {
     in_flight: usize,
+    /// When a waiting request last started, as a request number.
+    last_start: u64,
     /// The cost of each waiting request, by its number.
     waiting: BTreeMap<u64, (usize, W)>,
 }
@@ -87,15 +96,15 @@ impl<W: Default> FairQueue<W> {
     pub fn push(&mut self, client: ClientKey, cost: usize) -> (QueueTicket, bool) {
         self.last_number += 1;
         let number = self.last_number;
-        let [is_open, is_open_if_idle] = [1, 0].map(|in_flight| self.admits(in_flight));
-        let starts = self.update(client, |it| {
-            let starts = is_open || is_open_if_idle && it.in_flight == 0;
+        let (in_flight, is_first) =
+            self.clients.get(&client).map_or((0, true), |it| (it.in_flight, it.waiting.is_empty()));
+        let starts = is_first && self.admits(in_flight, self.order.is_empty());
+        self.update(client, |it| {
             if starts {
                 it.in_flight += cost;
             } else {
                 it.waiting.insert(number, (cost, W::default()));
             }
-            starts
         });
         (QueueTicket { client, number, cost }, starts)
     }
@@ -112,8 +121,14 @@ impl<W: Default> FairQueue<W> {
                 it.in_flight -= ticket.cost;
             }
         });
-        while let Some(&(_, _, client)) = self.order.first().filter(|first| self.admits(first.0)) {
+        let is_refilling = self.in_flight <= self.window / 2;
+        while let Some(&(_, _, client)) =
+            self.order.first().filter(|first| self.admits(first.0, is_refilling))
+        {
+            self.last_number += 1;
+            let number = self.last_number;
             self.update(client, |it| {
+                it.last_start = number;
                 let (_, (cost, waker)) = it.waiting.pop_first().expect("a listed client waits");
                 it.in_flight += cost;
                 wake(waker);
@@ -139,16 +154,19 @@ impl<W: Default> FairQueue<W> {
         };
     }
 
-    /// A client with nothing in flight may exceed the window, because the requests that fill it may
-    /// take long.
-    const fn admits(&self, in_flight: usize) -> bool {
-        self.in_flight < if in_flight == 0 { 2 * self.window } else { self.window }
+    /// A light client may exceed the window, because the requests that fill it may take long.
+    const fn admits(&self, in_flight: usize, is_refilling: bool) -> bool {
+        if in_flight <= self.min_window / LIGHT_DIVISOR {
+            return self.in_flight < self.window + OVERDRAFT * self.min_window;
+        }
+        is_refilling && self.in_flight < self.window
     }
 
     /// Changes a client, and keeps the order and the total up to date.
     fn update<T>(&mut self, key: ClientKey, change: impl FnOnce(&mut QueuedClient<W>) -> T) -> T {
-        let rank =
-            |it: &QueuedClient<W>| Some((it.in_flight, *it.waiting.first_key_value()?.0, key));
+        let rank = |it: &QueuedClient<W>| {
+            Some((it.in_flight, it.last_start.max(*it.waiting.first_key_value()?.0), key))
+        };
         let client = self.clients.entry(key).or_default();
         if let Some(before) = rank(client) {
             self.order.remove(&before);
@@ -180,13 +198,26 @@ mod tests {
     fn light_client_overtakes_a_flood() {
         let mut queue = FairQueue::new(10);
         let flood = send(&mut queue, 1, 1, 1000);
-        let light = send(&mut queue, 2, 1, 2);
-        assert!(queue.waker(&light[0]).is_none() && queue.waker(&light[1]).is_some());
-        flood[..2].iter().for_each(|ticket| queue.remove(ticket, drop));
-        assert!(queue.waker(&light[1]).is_none() && queue.waker(&flood[10]).is_some());
+        let light = send(&mut queue, 2, 1, 4);
+        assert!(queue.waker(&light[2]).is_none() && queue.waker(&light[3]).is_some());
+        flood[..7].iter().for_each(|ticket| queue.remove(ticket, drop));
+        assert!(queue.waker(&flood[10]).is_some(), "the window is more than half full");
+        queue.remove(&flood[7], drop);
+        assert!(queue.waker(&light[3]).is_none() && queue.waker(&flood[13]).is_none());
+        assert!(queue.waker(&flood[14]).is_some());
 
-        flood[2..].iter().rev().chain(&light).for_each(|ticket| queue.remove(ticket, drop));
+        flood[8..].iter().rev().chain(&light).for_each(|ticket| queue.remove(ticket, drop));
         assert!(queue.clients.is_empty() && queue.order.is_empty() && queue.in_flight == 0);
+    }
+
+    #[test]
+    fn light_client_waits_one_round_for_floods_that_fill_the_overdraft() {
+        let mut queue = FairQueue::new(1);
+        let floods: Vec<_> = (0..4).map(|client| send(&mut queue, client, 1, 100)).collect();
+        let light = send(&mut queue, 9, 1, 1);
+        assert!(queue.waker(&light[0]).is_some());
+        floods[0][..2].iter().for_each(|ticket| queue.remove(ticket, drop));
+        assert!(queue.waker(&light[0]).is_none());
     }
 
     #[test]
@@ -218,7 +249,7 @@ mod tests {
             }
             queue.window
         };
-        assert_eq!(window_with(|_| 100), 6000);
+        assert_eq!(window_with(|_| 100), 3000);
         assert!(window_with(|window| window / 10) < 1700);
     }
 }

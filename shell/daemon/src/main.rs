@@ -4,6 +4,7 @@
 //! disk. `quorate-core` decides what the server does.
 
 mod backup;
+mod batching;
 mod connection;
 mod console;
 mod ctl;

@@ -26,7 +26,7 @@ use std::io;
 use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant as StdInstant, SystemTime};
 
 use quorate_core::Config;
@@ -42,7 +42,7 @@ use quorate_core::storage::layout::DirLayout;
 use quorate_shell::timer::with_timeout;
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
 use tokio::net::UnixStream;
-use tokio::runtime::Handle;
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinError;
 use tokio::time::Sleep;
 use tracing::{Instrument as _, Span};
@@ -62,6 +62,15 @@ const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(2);
 const SNAPSHOT_CHUNK_DELAY: Duration = Duration::from_millis(3);
 
 const MAX_SCAN_THREADS: usize = 16;
+
+/// The threads for scans, backups and transfers. On a busy CPU, each gets a third of the time of a thread
+/// that serves requests.
+static SCAN_POOL: LazyLock<Runtime> = LazyLock::new(|| {
+    let mut builder = Builder::new_current_thread();
+    // On Linux, this affects only the calling thread.
+    builder.thread_name("scan").on_thread_start(|| _ = rustix::process::nice(5));
+    builder.build().expect("a runtime without drivers needs no resources")
+});
 
 /// How long a task waits for the repair of a value that it needs, in seconds.
 const REPAIR_WAIT_S: u32 = 30;
@@ -316,7 +325,7 @@ impl Platform for TokioPlatform {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Pin<Box<dyn Future<Output = T> + Send>> {
-        let handle = self.workers.spawn_blocking(work);
+        let handle = SCAN_POOL.spawn_blocking(work);
         Box::pin(async {
             match handle.await {
                 Ok(result) => result,

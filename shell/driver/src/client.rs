@@ -21,8 +21,6 @@ mod usage;
 mod v3;
 mod watch;
 
-use self::throttle::{LARGE_BODY_BYTES, reserve_body};
-use self::turns::Turns;
 use std::future::poll_fn;
 use std::ops::Deref;
 use std::pin::{Pin, pin};
@@ -50,6 +48,8 @@ use quorate_core::interface::{self, Request, Task, TaskResult, View};
 use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 
+use self::throttle::{LARGE_BODY_BYTES, reserve_body};
+use self::turns::Turns;
 use crate::audit::AuditGuard;
 use crate::http::{
     ConnectionState, Http2Request, Incoming, PortLimits, ResponseBody, ServerRequest,
@@ -91,8 +91,8 @@ const BODY_COPY_FACTOR: usize = 3;
 /// Maximum number of concurrent computations over the whole store. Each occupies a thread.
 const MAX_COMPUTATIONS: usize = 2;
 
-/// The window of the log for each place in the loop's queue, in bytes. That gives 1 MiB.
-const WINDOW_BYTES_PER_INPUT: usize = 256;
+/// The window of the log for each place in the loop's queue, in bytes. That gives 2 MiB.
+const WINDOW_BYTES_PER_INPUT: usize = 512;
 
 /// The service that handles client requests.
 pub(crate) struct ClientPort<P: Platform> {

@@ -110,7 +110,7 @@ pub trait Platform: Clone + Send + Sync + 'static {
     }
 
     /// Returns how many scans of one client [run](Self::run_blocking) at a time. All clients together
-    /// get twice that.
+    /// get four times that.
     fn scan_threads(&self) -> usize {
         2
     }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use futures_util::FutureExt as _;
 use quorate_core::api::health::HealthVerdict;
 use quorate_core::api::v3::RpcMethod;
 use quorate_core::api::v3::admission::is_v3_support_undecided;
@@ -75,9 +76,13 @@ impl PublishedView {
             is_proxy,
         };
         let auth_version = AuthVersion::of(&view);
+        let revisions = |view: &View| (view.keys.revision(), view.keys.compacted());
+        let latest = revisions(&view);
         let before = self.view.swap(Some(view));
         self.state.set(state);
-        self.listeners.schedule();
+        if before.as_deref().map(revisions) != Some(latest) {
+            self.listeners.schedule();
+        }
         if is_out_of_service || before.is_some_and(|before| !auth_version.is_current(&before)) {
             // Some listeners may have lost their permissions, or all must end.
             self.listeners.wake_all();
@@ -88,10 +93,13 @@ impl PublishedView {
     /// that the event loop does no work for each watch.
     pub(crate) async fn notify_listeners(&self) {
         loop {
-            self.listeners.scheduled().await;
+            // Under heavy load the next round is always due, and the streams must run first. But a
+            // needless yield would wake another thread.
+            match self.listeners.scheduled().now_or_never() {
+                Some(()) => yield_now().await,
+                None => self.listeners.scheduled().await,
+            }
             self.listeners.notify(|| self.with_view(|view| view.keys.clone()));
-            // Under steady writes the next round is always due, and the streams must run first.
-            yield_now().await;
         }
     }
 

@@ -147,7 +147,7 @@ fn call_all(
             match event {
                 StreamEvent::Data(id, _) => _ = has_response.insert(id, true),
                 StreamEvent::End(id) => {
-                    succeeded += usize::from(has_response.remove(&id) == Some(true))
+                    succeeded += usize::from(has_response.remove(&id) == Some(true));
                 }
             }
         })?;

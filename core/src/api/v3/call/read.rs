@@ -5,8 +5,9 @@ use alloc::boxed::Box;
 use bytes::Bytes;
 
 use super::access::{authorize, may_contend};
-use super::{Awaiting, ask_node};
-use super::{CallContext, CallStep, cluster, done, header, leader_range, unexpected};
+use super::{
+    Awaiting, CallContext, CallStep, ask_node, cluster, done, header, leader_range, unexpected,
+};
 use crate::api::v3::large_range::{LargeRange, is_streamable};
 use crate::api::v3::{RpcResponse, Status};
 use crate::interface::v3::NodeRequest;
@@ -20,8 +21,7 @@ use crate::proto::lease::{LeaseLeasesResponse, LeaseStatus};
 use crate::proto::lock::LeaderResponse;
 use crate::proto::log::Proposal;
 use crate::state::v3::auth::AuthError;
-use crate::state::v3::keyspace::{Keyspace, Lease};
-use crate::state::v3::keyspace::{KeyspaceImage, WorkLimit};
+use crate::state::v3::keyspace::{Keyspace, KeyspaceImage, Lease, WorkLimit};
 
 /// A range that needs more memory is streamed, which reads it twice. A page of a Kubernetes list
 /// stays below this limit.

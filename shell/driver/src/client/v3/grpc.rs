@@ -139,7 +139,7 @@ impl<P: Platform> ClientPort<P> {
         // From here on, the body records the call's metrics.
         let tracker = tracker.take();
         let platform = self.platform.clone();
-        let body = GrpcStreamBody { responses, outcome: None, tracker, platform };
+        let body = GrpcStreamBody { responses, outcome: None, unsent_bytes: 0, tracker, platform };
         Ok(ResponseBody::Stream(Box::new(body)))
     }
 
@@ -266,6 +266,8 @@ struct GrpcStreamBody<P: Platform> {
     responses: Outbox<P>,
     /// Set once the call has finished.
     outcome: Option<Result<(), Status>>,
+    /// The rest of the message that is being sent in chunks.
+    unsent_bytes: usize,
     tracker: Option<CallTracker>,
     platform: P,
 }
@@ -278,6 +280,13 @@ impl<P: Platform> BodyStream for GrpcStreamBody<P> {
         while self.outcome.is_none() && out.len() < MAX_BATCH_BYTES {
             self.outcome = match self.responses.poll_next(cx, &mut batch) {
                 Poll::Ready(Some(Ok(Outgoing::Chunk(chunk)))) => {
+                    if let (0, Some(head @ &[_, a, b, c, d])) =
+                        (self.unsent_bytes, chunk.first_chunk::<5>())
+                    {
+                        messages += 1;
+                        self.unsent_bytes = head.len() + u32::from_be_bytes([a, b, c, d]) as usize;
+                    }
+                    self.unsent_bytes -= chunk.len();
                     out.extend_from_slice(&chunk);
                     None
                 }
@@ -296,6 +305,10 @@ impl<P: Platform> BodyStream for GrpcStreamBody<P> {
             if let Some(outcome) = &self.outcome {
                 tracker.finish(self.platform.mono(), outcome);
             }
+        }
+        // Trailers cannot follow half a message. Clients resume a watch after the reset.
+        if self.outcome.is_some() && self.unsent_bytes > 0 {
+            return Poll::Ready(Some(Err(BodyError::truncated())));
         }
         Poll::Ready((!out.is_empty()).then(|| Ok(out.freeze())))
     }

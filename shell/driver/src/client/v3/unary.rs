@@ -92,7 +92,7 @@ impl<P: Platform> ClientPort<P> {
                 metrics.server.record_response(method, response);
             }
             Ok(UnaryResponse::Listing(listing)) => {
-                metrics.keys.ranges.inc_by(listing.head().ranges())
+                metrics.keys.ranges.inc_by(listing.head().ranges());
             }
             Err(status) => metrics.server.record_refusal(method, status),
         }

@@ -15,8 +15,7 @@ use quorate_core::api::v3::{RpcRequest, RpcResponse, Status, cost};
 use quorate_core::base::time::Instant;
 use quorate_core::interface::View;
 use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
-use quorate_core::state::v3::keyspace::watch::DeferredEvents;
-use quorate_core::state::v3::keyspace::watch::WatchStream;
+use quorate_core::state::v3::keyspace::watch::{DeferredEvents, WatchStream};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser};

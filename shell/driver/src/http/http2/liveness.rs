@@ -48,14 +48,15 @@ impl Liveness {
 
     /// Records the traffic since the last call. `is_busy` says whether a stream was open.
     pub(super) fn observe(&mut self, now: Instant, traffic: &Traffic, is_busy: bool) {
-        if traffic.read > 0 {
+        // A pause is not the fault of the client.
+        if traffic.read > 0 || traffic.is_paused {
             self.last_read = now;
             self.pinged_at = None;
         }
         if traffic.written > 0 {
             self.blocked_since = None;
         }
-        if traffic.has_completed_head {
+        if traffic.has_completed_head || traffic.is_paused {
             self.head_since = None;
         }
         self.idle_since = (!is_busy).then(|| self.idle_since.unwrap_or(now));

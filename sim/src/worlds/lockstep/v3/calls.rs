@@ -28,6 +28,7 @@ pub(in crate::worlds::lockstep) struct PendingCall {
 }
 
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "nearly all calls are running")]
 enum Stage {
     /// The client's login may be newer than the view.
     Identifying {
