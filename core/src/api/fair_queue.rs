@@ -17,7 +17,8 @@ const MAX_WRITE_COST: usize = 1 << 20;
 /// The window of the log grows up to this factor, if the disks or the network have a high latency.
 const MAX_GROWTH: usize = 3;
 
-/// A client is *light* while it has at most this fraction of the minimum window in flight.
+/// A client is *light* while it has at most this fraction of the minimum window in flight. Once it has
+/// had to wait, it is light only with nothing in flight.
 const LIGHT_DIVISOR: usize = 4;
 
 /// Light clients may exceed the window by this many times its minimum.
@@ -98,7 +99,8 @@ impl<W: Default> FairQueue<W> {
         let number = self.last_number;
         let (in_flight, is_first) =
             self.clients.get(&client).map_or((0, true), |it| (it.in_flight, it.waiting.is_empty()));
-        let starts = is_first && self.admits(in_flight, self.order.is_empty());
+        let is_light = in_flight <= self.min_window / LIGHT_DIVISOR;
+        let starts = is_first && self.admits(is_light, self.order.is_empty());
         self.update(client, |it| {
             if starts {
                 it.in_flight += cost;
@@ -123,7 +125,7 @@ impl<W: Default> FairQueue<W> {
         });
         let is_refilling = self.in_flight <= self.window / 2;
         while let Some(&(_, _, client)) =
-            self.order.first().filter(|first| self.admits(first.0, is_refilling))
+            self.order.first().filter(|first| self.admits(first.0 == 0, is_refilling))
         {
             self.last_number += 1;
             let number = self.last_number;
@@ -155,8 +157,8 @@ impl<W: Default> FairQueue<W> {
     }
 
     /// A light client may exceed the window, because the requests that fill it may take long.
-    const fn admits(&self, in_flight: usize, is_refilling: bool) -> bool {
-        if in_flight <= self.min_window / LIGHT_DIVISOR {
+    const fn admits(&self, is_light: bool, is_refilling: bool) -> bool {
+        if is_light {
             return self.in_flight < self.window + OVERDRAFT * self.min_window;
         }
         is_refilling && self.in_flight < self.window

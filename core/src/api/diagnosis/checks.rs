@@ -235,7 +235,7 @@ fn check_quorum(report: &ClusterReport, has_disk_fault: bool, found: &mut Findin
              machine",
         );
     }
-    !writes_fail
+    !writes_fail && present >= majority
 }
 
 fn quorum_remedy(report: &ClusterReport, missing: &[&str], too_few: bool) -> String {

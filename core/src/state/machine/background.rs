@@ -157,14 +157,17 @@ mod tests {
 
     #[test]
     fn task_removes_many_v2_keys() {
+        // An expiry before the year 2000 means never.
+        const NOW: i64 = 1 << 60;
         let mut store = Store::new();
         for key in 1..=30 {
             let put = Command::new(Verb::Put, format!("/1/a/{}/{key}", key % 3));
-            store.apply(&Command { expiry: Expiry::At(key), ..put });
+            store.apply(&Command { expiry: Expiry::At(NOW + key), ..put });
         }
         let delete = |path| Command { recursive: true, ..Command::new(Verb::Delete, path) };
         let expire = |time| Command { time, ..Command::new(Verb::Sync, "") };
-        for (few, many) in [(delete("/1/a/0"), delete("/1/a")), (expire(5), expire(30))] {
+        for (few, many) in [(delete("/1/a/0"), delete("/1/a")), (expire(NOW + 5), expire(NOW + 30))]
+        {
             let mut state = State::new(store.clone(), 1);
             let entry = Entry { term: 2, index: 9, kind: EntryKind::Normal, data: many.encode() };
             let is_brief = |command| {
