@@ -241,7 +241,7 @@ impl Replica {
         cx.raft.set_release(self.versions.etcd_release(cx));
         self.snapshots.compact_log(cx);
         self.data_loss.finish_integrity_check(cx);
-        self.log.latency.check(cx);
+        self.log.latency.check(cx, self.directory.result_due());
         cx.count_late_heartbeats();
         cx.raft.tick(cx.now);
         cx.observe_leader();

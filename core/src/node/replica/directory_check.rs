@@ -52,6 +52,11 @@ impl DirectoryCheck {
         self.pending.is_empty()
     }
 
+    /// When the pending check is overdue, if there is one.
+    pub(super) fn result_due(&self) -> Option<Instant> {
+        (!self.is_idle()).then_some(self.due)
+    }
+
     pub(super) fn deadline(&self) -> Option<Instant> {
         (self.is_idle() && !planted!(IgnoreLostDirectory)).then_some(self.due)
     }

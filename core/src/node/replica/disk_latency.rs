@@ -87,8 +87,9 @@ impl DiskLatency {
         }
     }
 
-    /// Reports a stalled disk, and leaves leadership to the other members.
-    pub(super) fn check(&mut self, cx: &mut Context) {
+    /// Reports a stalled disk, and leaves leadership to the other members. An idle leader writes
+    /// nothing, so it goes by `probe_due`: when a pending check of the directory should complete.
+    pub(super) fn check(&mut self, cx: &mut Context, probe_due: Option<Instant>) {
         let (now, timeout) = (cx.now, cx.config.election_timeout);
         let pending = self.waiting_since().map(|since| now.since(since));
         let completed = self.completed.take();
@@ -118,7 +119,8 @@ impl DiskLatency {
             cx.raft.transfer(now);
         }
         // A write may wait for the many syncs of a checkpoint, which every member has in its turn.
-        let silence = pending.min(Some(now.since(self.progress_at)));
+        let silence =
+            pending.or(probe_due.map(|due| now.since(due))).min(Some(now.since(self.progress_at)));
         let limit = (self.commit_latency * MAX_SLOWDOWN).clamp(timeout, timeout * HUNG_TIMEOUTS);
         if silence >= Some(limit) {
             cx.raft.resign_if_replaceable(now);

@@ -78,7 +78,7 @@ impl World {
             self.host_states.retain_members(healthy, &self.oracles);
         }
         let Some(healthy) = self.healthy.clone() else { return };
-        // A leader notices its hung disk only at a write.
+        // A leader with a hung disk resigns sooner if it has to write.
         let may_hang = self.stats.lasting_faults > 0;
         if self.clients_paused && (may_hang || self.leader_has_committed(&healthy)) {
             self.clients_paused = false;
