@@ -4,7 +4,6 @@
 //! disk. `quorate-core` decides what the server does.
 
 mod backup;
-mod batching;
 mod connection;
 mod console;
 mod ctl;

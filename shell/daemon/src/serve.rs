@@ -21,7 +21,6 @@ use rustix::fs::statvfs;
 use tokio::runtime::{Builder, Runtime};
 use tracing::{Instrument as _, Span, info, warn};
 
-use crate::batching::{BatchMeter, yield_if_busy};
 use crate::exit::print_exit;
 use crate::flags::{self, Command, CommandLine, ConfigFormat};
 use crate::jwt_keys::JwtKeys;
@@ -38,7 +37,7 @@ const LOOP_EVENT_INTERVAL: u32 = 8;
 
 /// One member in this process.
 pub(crate) struct MemberRunner {
-    driver: Driver<TokioPlatform, BatchMeter<RecordedNode>>,
+    driver: Driver<TokioPlatform, RecordedNode>,
     recording: RecordingToggle,
     /// Runs the event loop and the peer links, on the thread that calls [`Self::run`].
     runtime: Runtime,
@@ -251,7 +250,7 @@ impl MemberRunner {
         let node = Node::new(config.clone(), platform.entropy(), platform.now());
         let recorded = RecordedNode::new(node, config, recording);
         let recording = recorded.toggle();
-        let driver = Driver::from_config(platform, BatchMeter::new(recorded), config, customize);
+        let driver = Driver::from_config(platform, recorded, config, customize);
         Ok(Self { driver, recording, runtime, span })
     }
 
@@ -346,7 +345,6 @@ pub(crate) fn runtime() -> Result<Runtime, Refusal> {
 fn start(builder: &mut Builder) -> Result<Runtime, Refusal> {
     builder
         .enable_all()
-        .on_thread_park(yield_if_busy)
         .build()
         .map_err(|error| Refusal::new(format!("cannot start the runtime: {error}")))
 }

@@ -8,6 +8,7 @@ mod body;
 mod buffered_stream;
 pub(crate) mod buffers;
 mod client;
+mod download;
 mod forwarded;
 mod http1;
 mod http2;
@@ -43,6 +44,7 @@ pub(crate) use body::{
 };
 pub use client::HttpClientError;
 pub(crate) use client::{ClientConnection, HttpError, authority};
+pub(crate) use download::Download;
 pub(crate) use forwarded::MAX_URI_BYTES;
 pub(crate) use http1::SMALL_BODY_BYTES;
 #[cfg(feature = "fuzzing")]

@@ -21,7 +21,11 @@ pub struct Io<S> {
 impl<S> Io<S> {
     /// Wraps `stream` for hyper.
     pub fn new(stream: S) -> Self {
-        Self { stream, incoming: vec![0; READ_BYTES].into_boxed_slice(), dirty: false }
+        Self::with_capacity(stream, READ_BYTES)
+    }
+
+    pub(super) fn with_capacity(stream: S, read_bytes: usize) -> Self {
+        Self { stream, incoming: vec![0; read_bytes].into_boxed_slice(), dirty: false }
     }
 
     /// Returns the stream.

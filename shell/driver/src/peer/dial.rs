@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::future::poll_fn;
 
 use http_body_util::BodyExt as _;
-use hyper::body::{Body as _, Frame, Incoming};
+use hyper::body::{Body as _, Frame};
 use hyper::{Method, StatusCode};
 use quorate_core::base::id::MemberId;
+use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Input, LinkEvent};
 use quorate_core::peer::headers::StreamKind;
@@ -16,9 +17,9 @@ use tracing::{debug, info, warn};
 
 use super::codec::{StreamDecoder, read_intro, removal_event};
 use super::handle::{LinkHandle, UrlPicker, build_request};
-use super::{REDIAL_DELAY, REMOVED_REDIAL_DELAY};
-use crate::http::{ClientBody, CollectedBody, HttpError, collect_body};
-use crate::platform::Platform;
+use super::{CONNECT_TIMEOUT, REDIAL_DELAY, REMOVED_REDIAL_DELAY};
+use crate::http::{ClientBody, CollectedBody, Download, HttpClientError, HttpError, collect_body};
+use crate::platform::{Endpoint, Platform};
 use crate::timer::{DeadlineTimer, with_timeout};
 
 /// How an attempt to open and read a stream ended.
@@ -156,19 +157,18 @@ async fn attempt<P: Platform>(
     let platform = &link.context.platform;
     let read_timeout = link.context.shared.peer_links.read_timeout;
     let opening = async {
-        let mut connection = link.connect(url).await?;
+        let stream = platform.connect(&Endpoint::of(url, TlsRole::Peer), CONNECT_TIMEOUT).await;
+        let stream = stream.map_err(HttpClientError::Connect)?;
         let mut headers = local.stream_headers(link.peer);
         headers.extend(mismatched.then(|| local.member_list_header()));
         let request =
             build_request(url, Method::GET, &kind.path(self_id), headers, ClientBody::empty())?;
-        let response = connection.send(request).await?;
-        // The connection must stay open while the body is read.
-        Ok((connection, response))
+        Ok(Download::start(stream, request).await?)
     };
     let opened = with_timeout(platform, read_timeout, opening).await;
     match opened.unwrap_or_else(|| Err("no response".to_owned())) {
         Err(cause) => DialOutcome::Failed(cause),
-        Ok((connection, response)) if response.status() == StatusCode::OK => {
+        Ok(response) if response.status() == StatusCode::OK => {
             // The stream can last for months, and the view would keep deleted segments mapped.
             drop(view);
             link.report(LinkEvent::Connected);
@@ -189,10 +189,9 @@ async fn attempt<P: Platform>(
             if matches!(outcome, DialOutcome::Closed(_)) {
                 link.report(LinkEvent::Closed);
             }
-            drop(connection);
             outcome
         }
-        Ok((_connection, response)) => {
+        Ok(response) => {
             if let Some(event) = removal_event(&response) {
                 return DialOutcome::Removed(event);
             }
@@ -234,7 +233,7 @@ async fn read_stream<P: Platform>(
     mut decoder: StreamDecoder,
     self_id: MemberId,
     intro: Introduction,
-    mut body: Incoming,
+    mut body: Download<P::Stream>,
 ) -> DialOutcome {
     let read_timeout = link.context.shared.peer_links.read_timeout;
     let platform = &link.context.platform;
