@@ -14,6 +14,9 @@ const SAMPLE_BYTES: usize = 32;
 const ZEROED_BYTES: u64 = 128 << 10;
 const SMALL_WRITE_BYTES: usize = 16 << 10;
 
+/// After a larger write, so many small ones get no zeros: under load, large ones would overwrite them.
+const PAUSED_WRITES: u8 = 8;
+
 /// Zeros are written page by page, or the kernel would cache and dirty them in larger units.
 const PAGE_BYTES: u64 = 4096;
 
@@ -26,6 +29,8 @@ pub(crate) struct OpenFile {
     pub(super) file: File,
     /// The preallocated space after all that was ever written.
     pub(super) unwritten: Range<u64>,
+    /// How many more small writes get no zeros.
+    pause: u8,
     latest: Option<Sample>,
     /// The latest write as of the last check, or the first one. Writes that follow an overwrite are intact.
     checked: Option<Sample>,
@@ -33,7 +38,7 @@ pub(crate) struct OpenFile {
 
 impl OpenFile {
     pub(super) const fn new(file: File) -> Self {
-        Self { file, unwritten: 0..0, latest: None, checked: None }
+        Self { file, unwritten: 0..0, pause: 0, latest: None, checked: None }
     }
 
     pub(super) fn write(&mut self, at: u64, bytes: &[u8]) -> io::Result<()> {
@@ -41,9 +46,11 @@ impl OpenFile {
         self.forget_samples(&(at..end));
         self.latest = bytes.first_chunk().map(|first| (at, *first));
         self.checked = self.checked.or(self.latest);
+        let is_small = bytes.len() <= SMALL_WRITE_BYTES;
+        self.pause = if is_small { self.pause.saturating_sub(1) } else { PAUSED_WRITES };
         if end > self.unwritten.start {
             self.unwritten.start = end.next_multiple_of(PAGE_BYTES);
-            if bytes.len() <= SMALL_WRITE_BYTES {
+            if self.pause == 0 {
                 self.zero_ahead();
             }
         }

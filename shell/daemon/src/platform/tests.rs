@@ -111,6 +111,8 @@ fn zeros_after_small_writes_change_neither_content_nor_length() {
     for (at, len) in [(0, 9), (200_000, 50_000), (140_000, 9), (260_000, 9), (9, 9), (490_000, 9)] {
         expected[at..at + len].fill(7);
         files.write(&mut file, at as u64, &vec![7; len]).unwrap();
+        // Only a series of small writes gets zeros.
+        (0..10).for_each(|_| files.write(&mut file, 0, &[7]).unwrap());
     }
     assert!(files.read("x").unwrap() == expected);
 }
