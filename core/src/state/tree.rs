@@ -115,6 +115,11 @@ impl<E: TreeEntry> Tree<E> {
         replaced
     }
 
+    /// Replaces existing entries, given in ascending order. Visits each node only once.
+    pub(crate) fn replace_sorted(&mut self, entries: &[E]) {
+        self.root.replace_sorted(entries);
+    }
+
     /// Removes and returns an entry. If the key is absent, no node is copied.
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<E> {
         self.get(key)?;
@@ -179,6 +184,29 @@ impl<E: TreeEntry> Child<E> {
             self.max_rev = self.max_rev.max(revision);
         }
         (replaced, split)
+    }
+
+    fn replace_sorted(&mut self, mut entries: &[E]) {
+        match Arc::make_mut(&mut self.node) {
+            TreeNode::Leaf(leaf) => {
+                for entry in entries {
+                    let replaced = leaf.insert(entry.clone()).expect("the key exists");
+                    self.live += usize::from(entry.is_live());
+                    self.live -= usize::from(replaced.is_live());
+                    self.max_rev = self.max_rev.max(entry.revision());
+                }
+            }
+            TreeNode::Inner { bounds, children } => {
+                while let Some(first) = entries.first() {
+                    let at = bounds.partition_point(|bound| bound <= first.key());
+                    let end = (at + 1 < children.len()).then(|| bounds.get(at));
+                    let len = entries.partition_point(|it| end.is_none_or(|end| it.key() < end));
+                    children[at].replace_sorted(&entries[..len]);
+                    entries = &entries[len..];
+                }
+                self.recount();
+            }
+        }
     }
 
     fn remove(&mut self, key: &[u8]) -> Option<E> {

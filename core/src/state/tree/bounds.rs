@@ -48,7 +48,7 @@ impl Bounds {
         low
     }
 
-    fn get(&self, at: usize) -> &[u8] {
+    pub(super) fn get(&self, at: usize) -> &[u8] {
         let start = if at == 0 { self.len * OFFSET_LEN } else { self.end(at - 1) };
         self.bytes.get(start..self.end(at)).unwrap_or_default()
     }

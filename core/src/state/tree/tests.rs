@@ -100,6 +100,13 @@ proptest! {
             };
             prop_assert_eq!(before.map(|item| item.1), map.remove(&key));
         }
+        for (from, [step, number]) in &ends[..2] {
+            versions.push((tree.clone(), map.clone()));
+            let keys = map.range(*from..).step_by(1 << step);
+            let items: Vec<_> = keys.map(|(key, _)| Item(*key, i64::from(*number) * 7)).collect();
+            tree.replace_sorted(&items);
+            map.extend(items.iter().map(|item| (item.0, item.1)));
+        }
         versions.push((tree, map));
         for (tree, map) in versions {
             tree.check();

@@ -3,8 +3,6 @@
 //! Only grants, attached keys and checkpoints of the remaining TTL are replicated. The leader keeps
 //! the time, and proposes to revoke expired leases.
 
-use alloc::vec::Vec;
-
 use bytes::Bytes;
 
 use super::record::KeyRecord;
@@ -176,15 +174,13 @@ impl Keyspace {
         request: &LeaseRevokeRequest,
     ) -> Result<WriteSummary<LeaseRevokeResponse>, KeyspaceError> {
         let lease = self.image.lease(request.id).ok_or(KeyspaceError::LeaseNotFound)?;
-        let mut records: Vec<_> = lease.keys.iter().cloned().collect();
-        if planted!(RevokeLeavesKey) {
-            records.pop();
-        }
+        let keys = lease.keys.clone();
+        let len = keys.live_count().saturating_sub(usize::from(planted!(RevokeLeavesKey)));
         let state = self.image.state_mut();
         // Remove the lease first, so that its keys need not be detached one by one.
         state.leases.remove(&sort_key(request.id));
         let mut writer = WriteTxn::new(state, 0);
-        writer.delete(records);
+        writer.delete(keys.iter().take(len));
         Ok(writer.finish(LeaseRevokeResponse::default()))
     }
 

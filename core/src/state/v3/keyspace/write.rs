@@ -1,6 +1,8 @@
 //! Executes puts and deletions in the v3 keyspace.
 
 use alloc::vec::Vec;
+use core::borrow::Borrow;
+use core::hint::black_box;
 use core::ops::ControlFlow;
 
 use prost::Message as _;
@@ -10,6 +12,9 @@ use super::record::{KeyRecord, Payload, RecordMeta};
 use super::{Keyspace, KeyspaceError, KeyspaceState, WriteResult, WriteSummary};
 use crate::proto::kv::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse};
 use crate::state::span::KeySpan;
+
+/// How many keys are deleted with one descent of the tree. Their records fit in the CPU's cache.
+const DELETION_BATCH: usize = 128;
 
 impl Keyspace {
     /// Writes a key.
@@ -125,6 +130,7 @@ impl<'a> WriteTxn<'a> {
         let returned = existing.filter(|_| request.prev_kv);
         request_all(self.state.prefetch, returned);
         let prev_kv = returned.map(KeyRecord::to_kv);
+        self.state.keys.insert(record.clone());
         self.add(record, before);
         PutResponse { header: None, prev_kv }
     }
@@ -141,17 +147,30 @@ impl<'a> WriteTxn<'a> {
         let returned = found.iter().filter(|_| request.prev_kv);
         request_all(self.state.prefetch, returned.clone());
         let prev_kvs = returned.map(KeyRecord::to_kv).collect();
-        self.delete(found);
+        self.delete(found.into_iter());
         DeleteRangeResponse { header: None, deleted, prev_kvs }
     }
 
-    /// Deletes the keys whose latest records are given.
-    pub(super) fn delete(&mut self, records: Vec<KeyRecord>) {
-        self.deletions += records.len() as u64;
-        for before in records {
-            let meta = self.next_meta(Some(&before));
-            let record = KeyRecord::new(meta, before.key_payload(), Payload::Inline(b""), 0);
-            self.add(record, Some(before));
+    /// Deletes the keys whose latest records are given, in ascending order.
+    pub(super) fn delete(&mut self, mut records: impl Iterator<Item: Borrow<KeyRecord>>) {
+        loop {
+            let batch: Vec<_> = records.by_ref().take(DELETION_BATCH).collect();
+            if batch.is_empty() {
+                return;
+            }
+            // Plain reads overlap their cache misses, but updates of reference counts do not.
+            for record in batch.iter().map(Borrow::borrow) {
+                black_box((record.key().len(), record.version, record.lease()));
+            }
+            let mut tombstones = Vec::with_capacity(batch.len());
+            for before in batch.iter().map(Borrow::borrow) {
+                let meta = self.next_meta(Some(before));
+                let record = KeyRecord::new(meta, before.key_payload(), Payload::Inline(b""), 0);
+                tombstones.push(record.clone());
+                self.add(record, Some(before.clone()));
+            }
+            self.state.keys.replace_sorted(&tombstones);
+            self.deletions += batch.len() as u64;
         }
     }
 
@@ -168,13 +187,12 @@ impl<'a> WriteTxn<'a> {
         }
     }
 
-    /// Adds a change to the keys, the history and the leases.
+    /// Adds a change to the history and the leases.
     fn add(&mut self, record: KeyRecord, before: Option<KeyRecord>) {
         let state = &mut *self.state;
         state.revision = self.revision;
         state.size.add(&record, before.as_ref());
         state.attach(&record, before.as_ref().map_or(0, KeyRecord::lease));
-        state.keys.insert(record.clone());
         state.history.push(record, before);
     }
 }

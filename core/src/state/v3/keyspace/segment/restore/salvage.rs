@@ -246,7 +246,7 @@ impl RecordDamage {
         let live = keys.state().keys.iter().filter(|record| record.is_live());
         let mut suspects: Vec<SuspectKey> = live.filter_map(suspect).collect();
         let lost = suspects.iter().filter(|it| !it.is_kept).map(|it| it.record.clone());
-        let lost = lost.collect();
+        let lost: Vec<_> = lost.collect();
         let is_gone =
             |it: &&KeyRecord| !keys.state().keys.get(it.key()).is_some_and(KeyRecord::is_live);
         suspects.extend(self.superseded.iter().filter(is_gone).map(|record| SuspectKey {
@@ -254,7 +254,7 @@ impl RecordDamage {
             defect: KeyDefect::MaybeOutdated,
             is_kept: false,
         }));
-        WriteTxn::new(keys.state_mut(), 0).delete(lost);
+        WriteTxn::new(keys.state_mut(), 0).delete(lost.into_iter());
         // A change keeps the record that it has superseded.
         let changes = keys.changes(keys.compacted());
         let last_use = changes.filter(|change| change.before().is_some_and(is_damaged)).last();
