@@ -168,6 +168,32 @@ fn writes_beyond_the_budget_wait_and_the_usage_names_their_client() {
 }
 
 #[test]
+#[ignore = "slow: runs in CI"]
+fn store_at_its_memory_limit_survives_the_deletion_of_all_keys() {
+    let cluster = launch(Cluster::new(1).with_flags(&[PATIENT]), with_512_mib);
+    block_on(async {
+        let client = connect(&cluster, 0).await;
+        // These are about the longest keys that a tombstone copies.
+        let batch = |n| txn((n..n + 100).map(|key| Operation::Put(put(format!("k{key:0249}"), 0))));
+        let mut keys = 0;
+        let error = loop {
+            match client.call(&batch(keys)).await {
+                Ok(_) => keys += 100,
+                Err(error) => break error,
+            }
+        };
+        assert!(error.contains("database space exceeded") && keys > 300_000, "{keys}: {error}");
+        for expected in [keys, 0] {
+            let response = client.call(&delete_all(false)).await;
+            assert!(
+                matches!(&response, Ok(RpcResponse::DeleteRange(it)) if it.deleted == expected),
+                "{response:?}"
+            );
+        }
+    });
+}
+
+#[test]
 #[ignore = "needs Kubernetes, 11000 open files"]
 fn member_with_512_mib_serves_idle_watchers_and_large_objects_of_kubernetes() {
     let files = getrlimit(Resource::Nofile);

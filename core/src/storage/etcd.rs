@@ -108,7 +108,7 @@ fn read_with<E: From<DecodeError>>(
         let kv =
             kv.map_err(|error| corrupt(format!("the record of revision {}: {error}", id.0)))?;
         records.add(id, is_tombstone, kv).map_err(corrupt)?;
-        check_heap(records.index_bytes())?;
+        check_heap(records.memory_bytes())?;
     }
     for lease in read_bucket(&database, "lease")?.into_values() {
         let lease =

@@ -89,6 +89,14 @@ pub(crate) use work::WorkLimit;
 /// The estimated memory of a lease, including the leader's timers.
 const LEASE_BYTES: u64 = 320;
 
+/// Returns the memory that is kept free for deleting keys whose index has `bytes`.
+///
+/// Tombstones can double the index. The memory limit leaves room for that, except on a small machine,
+/// where the log and the allocator need much of the rest.
+pub(crate) fn deletion_reserve(bytes: u64) -> u64 {
+    (bytes / 2).min(64 << 20)
+}
+
 /// The mutable v3 keyspace of a member.
 #[derive(Clone, Debug)]
 pub struct Keyspace {
@@ -184,6 +192,12 @@ struct SizeStats {
 }
 
 impl SizeStats {
+    /// Returns the size of the index, with the [`deletion_reserve`] of its live keys.
+    fn memory(&self) -> u64 {
+        let index = self.total.saturating_sub(self.on_disk);
+        index + deletion_reserve(index.min(self.live))
+    }
+
     /// Counts a record, which supersedes `before` as the latest of its key.
     fn add(&mut self, record: &KeyRecord, before: Option<&KeyRecord>) {
         let bytes = record.bytes();

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::observation::{KeyCounts, Observation, ObservedMember};
 use crate::config::store_memory_limit;
-use crate::state::v3::keyspace::estimate_size;
+use crate::state::v3::keyspace::{deletion_reserve, estimate_size};
 use crate::storage::wal;
 
 /// What a row of etcd's database takes besides key and value: the element's header, the revision,
@@ -55,13 +55,17 @@ impl Sizing {
                 estimate(observation.keys?, bytes(revisions), in_use)
             }
         };
+        // A member's report includes the reserve.
+        let reserve = if measured.is_some() { 0 } else { deletion_reserve(index_bytes) };
         let share = store_memory_limit(100) * HEADROOM_PERCENT / 100;
         Some(Self {
             is_measured: measured.is_some(),
             keys: observation.keys.map(|keys| keys.current),
             store_bytes,
             index_bytes,
-            memory_bytes: (index_bytes / share).saturating_mul(100).max(MIN_MEMORY),
+            memory_bytes: (index_bytes.saturating_add(reserve) / share)
+                .saturating_mul(100)
+                .max(MIN_MEMORY),
             // Segments hold up to 30 % of garbage before they are rewritten.
             disk_bytes: (store_bytes / 70)
                 .saturating_mul(100)

@@ -34,9 +34,9 @@ impl KeyspaceBuilder {
         Self { state: KeyspaceState::new() }
     }
 
-    /// See [`KeyspaceImage::index_bytes`].
-    pub(super) const fn index_bytes(&self) -> u64 {
-        self.state.size.total.saturating_sub(self.state.size.on_disk)
+    /// See [`KeyspaceImage::memory_bytes`].
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.state.size.memory()
     }
 
     pub(super) fn latest(&self, key: &[u8]) -> Option<&KeyRecord> {

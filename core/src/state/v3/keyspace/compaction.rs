@@ -176,7 +176,8 @@ impl KeyspaceImage {
 
     /// Returns the size that counts towards the memory limit.
     pub(crate) fn memory_bytes(&self) -> u64 {
-        self.index_bytes().saturating_sub(self.state().residue.replaced_index) + self.lease_bytes()
+        let KeyspaceState { size, residue, .. } = self.state();
+        size.memory().saturating_sub(residue.replaced_index) + self.lease_bytes()
     }
 
     /// Returns the part of [`memory_bytes`](Self::memory_bytes) that is the tombstones of the

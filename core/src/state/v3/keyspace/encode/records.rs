@@ -71,9 +71,9 @@ impl RecordImporter {
         Self { is_exact: true, lacks_compacted: compacted > 1, ..Self::new(compacted) }
     }
 
-    /// Returns the heap that the records so far need. See [`KeyspaceImage::index_bytes`].
-    pub(crate) const fn index_bytes(&self) -> u64 {
-        self.builder.index_bytes()
+    /// Returns the heap that the records so far need. See [`KeyspaceImage::memory_bytes`].
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.builder.memory_bytes()
     }
 
     /// Adds the empty row with which `etcdutl snapshot restore --bump-revision` marks the raised
