@@ -13,6 +13,7 @@ pub mod election_safety;
 mod etcd_snapshots;
 pub mod event_history;
 pub mod fairness;
+mod fallback;
 mod false_alarms;
 mod full_disk;
 pub(crate) mod health;
@@ -105,6 +106,7 @@ pub struct Oracles {
     health: Vec<health::ProcessHealth>,
     /// In nanoseconds.
     election_timeout: u64,
+    fallback: fallback::Fallback,
     restarts: restarts::Restarts,
     restores: restores::Restores,
     etcd_snapshots: etcd_snapshots::EtcdSnapshots,
@@ -145,6 +147,7 @@ impl Oracles {
             full_disk: full_disk::FullDisk::new(members),
             health: vec![health::ProcessHealth::default(); members],
             election_timeout: 0,
+            fallback: fallback::Fallback::default(),
             restarts: restarts::Restarts::default(),
             restores: restores::Restores::default(),
             etcd_snapshots: etcd_snapshots::EtcdSnapshots::default(),
@@ -253,6 +256,7 @@ impl Oracles {
                 self.compare_with_models(node, last.index, machine)?;
             }
             Note::SnapshotInstalled { last } => {
+                self.fallback.forget(node);
                 self.ttl.on_start(node);
                 self.bootstrap.on_apply(node);
                 self.committed_log.on_install(node, *last)?;
@@ -546,11 +550,12 @@ impl Oracles {
     /// # Errors
     /// The violation that an oracle detected.
     pub fn on_snapshot_saved(
-        &self,
+        &mut self,
         node: usize,
         last: LogId,
         files: &FileSystem,
     ) -> Result<(), Violation> {
+        self.fallback.on_save(node, last, files)?;
         snapshots::on_save(node, last, files, &self.committed_log)
     }
 

@@ -26,6 +26,7 @@ impl Oracles {
         self.repetition.on_start(node);
         self.full_disk.on_start(node);
         self.health[node] = health::ProcessHealth::default();
+        self.fallback.forget(node);
         self.restarts.on_start(node);
         self.v3.on_start(node);
     }

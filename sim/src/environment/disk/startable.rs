@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_core::base::id::LogId;
+
 use super::FileKind;
 use super::file::File;
 use super::rot::segment::snapshot_marks;
@@ -31,11 +33,28 @@ impl FileSystem {
         let log = FileKind::Log.inodes(&self.names).pop().and_then(|last| self.files.get(&last));
         let marks = log.map(|log| snapshot_marks(&log.content())).unwrap_or_default();
         let is_corrupt = |(term, index): &(u64, u64)| {
-            let path: Arc<str> = format!("quorate/snap/{term:016x}-{index:016x}.snap").into();
+            let path = snapshot_path(*term, *index);
             let mut files = [&path].into_iter().chain(self.segments_of(&path));
             files.any(|path| self.names.get(path).is_some_and(|inode| self.is_corrupt(*inode)))
         };
         !marks.is_empty() && marks.iter().rev().take(USABLE_SNAPSHOTS).all(is_corrupt)
+    }
+
+    /// The existing segments of the snapshot that ends with `last`.
+    pub(crate) fn snapshot_segments(&self, last: LogId) -> Vec<Arc<str>> {
+        self.segments_of(&snapshot_path(last.term, last.index)).cloned().collect()
+    }
+
+    /// Names one of the `segments`, or an entry after `index`, that the member itself has removed.
+    pub(crate) fn removed_part(&self, index: u64, segments: &[Arc<str>]) -> Option<String> {
+        let first_entry = self.names.keys().find_map(|path| {
+            let name = path.strip_prefix("quorate/wal/")?.strip_suffix(".wal")?;
+            u64::from_str_radix(name.split_once('-')?.1, 16).ok()
+        });
+        let entry = (first_entry > Some(index + 1)).then(|| format!("entry {}", index + 1));
+        let segment = segments.iter().find(|path| !self.names.contains_key(*path));
+        let has_fault = self.has_lost_files || self.is_unlinked;
+        entry.or(segment.map(ToString::to_string)).filter(|_| !has_fault)
     }
 
     /// A segment of the snapshot at `path` that a power loss could take away or change.
@@ -69,4 +88,8 @@ impl FileSystem {
     fn is_corrupt(&self, inode: Inode) -> bool {
         self.misread_files.contains(&inode) || self.files.get(&inode).is_some_and(File::is_corrupt)
     }
+}
+
+fn snapshot_path(term: u64, index: u64) -> Arc<str> {
+    format!("quorate/snap/{term:016x}-{index:016x}.snap").into()
 }
