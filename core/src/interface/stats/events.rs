@@ -74,7 +74,7 @@ impl EventHistory {
     fn record_election(&mut self, now: Now, term: u64, leader: MemberId, reason: &str) {
         self.clear_waits();
         self.had_leader = true;
-        self.step_down_reason = None;
+        (self.pre_vote, self.step_down_reason) = (None, None);
         let leader = leader.to_string();
         let last = self.elections.back();
         if last.is_some_and(|last| last.term == term && last.leader == leader) {

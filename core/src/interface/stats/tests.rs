@@ -140,6 +140,8 @@ fn elections_are_kept_with_their_reasons() {
     follow(&mut stats, 2);
     lead(&mut stats, 3, true);
     stats.note(at(0), &Note::Transferring { to: PEER });
+    // A restarted member campaigns until it hears from the leader.
+    stats.note(at(0), &Note::Campaigned { term: 5, pre: true });
     follow(&mut stats, 4);
     lead(&mut stats, 5, false);
     follow(&mut stats, 6);
