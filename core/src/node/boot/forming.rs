@@ -107,7 +107,7 @@ impl FormingPeer {
             urls: member.peer_urls,
             url_index: 0,
             due: Some(now),
-            state: PeerState::Missing("not queried yet".into()),
+            state: PeerState::Missing("no response yet".into()),
             incarnation: None,
             voters: Vec::new(),
             added: false,

@@ -179,7 +179,7 @@ fn late_start_waits_for_all_listed_members() {
     let mut harness = Harness::begin();
     harness.forming.record_contact(MemberId(0xd));
     assert_eq!(harness.respond_formed("a", id("a"), &members()), FormDecision::Wait);
-    let missing = vec![("b".to_owned(), "not queried yet".to_owned())];
+    let missing = vec![("b".to_owned(), "no response yet".to_owned())];
     let waits = Some(Note::WaitingToComeLate { missing });
     assert_eq!(
         harness.forming.report(after_listen() + REPORT_INTERVAL),

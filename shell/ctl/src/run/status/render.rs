@@ -44,7 +44,8 @@ fn migration(progress: &MigrationProgress, now: WallTime) -> String {
     let MigrationProgress { members, next_step, .. } = progress;
     let moved = members.iter().filter(|member| member.software == Software::Quorate).count();
     format!(
-        "Migration: Quorate runs on {moved} of {} members. The way back to etcd is open.\n{}{}",
+        "Migration: Quorate runs on {moved} of {} members. The way back to etcd is open.\n{}{}\
+         Add the flags that connect to this cluster.\n",
         members.len(),
         layout::migrating_members(members, now),
         layout::next_step(next_step)
