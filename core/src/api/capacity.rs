@@ -35,7 +35,7 @@ pub struct Capacity {
     pub quota: Option<u64>,
     /// The part of `bytes` that is the current keys and leases. The rest is history.
     pub live_bytes: Option<u64>,
-    /// The part of `bytes` that always stays in memory.
+    /// The part of `bytes` that always stays in memory, plus a reserve for deletions.
     pub memory_bytes: Option<u64>,
     /// The limit of `memory_bytes`, which applies whatever the quota is.
     pub memory_limit: Option<u64>,

@@ -29,7 +29,7 @@ pub struct Sizing {
     pub keys: Option<u64>,
     /// The size that counts towards the quota, with the history, in bytes.
     pub store_bytes: u64,
-    /// The part of the store that stays in memory, in bytes.
+    /// What counts towards the memory limit, in bytes: the index, and a reserve for deletions.
     pub index_bytes: u64,
     /// The least memory of the machine or container with which the store has room to grow.
     pub memory_bytes: u64,
@@ -55,17 +55,13 @@ impl Sizing {
                 estimate(observation.keys?, bytes(revisions), in_use)
             }
         };
-        // A member's report includes the reserve.
-        let reserve = if measured.is_some() { 0 } else { deletion_reserve(index_bytes) };
         let share = store_memory_limit(100) * HEADROOM_PERCENT / 100;
         Some(Self {
             is_measured: measured.is_some(),
             keys: observation.keys.map(|keys| keys.current),
             store_bytes,
             index_bytes,
-            memory_bytes: (index_bytes.saturating_add(reserve) / share)
-                .saturating_mul(100)
-                .max(MIN_MEMORY),
+            memory_bytes: (index_bytes / share).saturating_mul(100).max(MIN_MEMORY),
             // Segments hold up to 30 % of garbage before they are rewritten.
             disk_bytes: (store_bytes / 70)
                 .saturating_mul(100)
@@ -83,5 +79,7 @@ fn estimate(keys: KeyCounts, revisions: u64, database_bytes: u64) -> (u64, u64) 
     let versions = keys.at_compaction.saturating_add(changes).min(database_bytes / ROW_OVERHEAD);
     let row = database_bytes.checked_div(versions).unwrap_or(0);
     let value_len = row.saturating_sub(ROW_OVERHEAD.saturating_add(keys.key_len));
-    estimate_size(versions, keys.key_len, value_len, keys.leases)
+    let (store, index) = estimate_size(versions, keys.key_len, value_len, keys.leases);
+    let (live, _) = estimate_size(keys.current, keys.key_len, value_len, 0);
+    (store, index.saturating_add(deletion_reserve(index.min(live))))
 }

@@ -268,7 +268,8 @@ fn size_counts_the_history_and_is_checked_against_the_quota() {
     let sizing = assess(&observation).sizing.unwrap();
     // 1,000 versions of about 1 KiB each.
     assert!((1 << 20..5 << 18).contains(&sizing.store_bytes), "{sizing:?}");
-    assert!((200_000..300_000).contains(&sizing.index_bytes), "{sizing:?}");
+    // The index has 200 to 300 bytes for each, and the reserve for deletions adds half.
+    assert!((300_000..450_000).contains(&sizing.index_bytes), "{sizing:?}");
     let assessment = assess_with(&observation, Some(&flags("--quota-backend-bytes=1100000")));
     assert!(findings(&assessment, Severity::Error)[0].contains("above the quota"));
 }

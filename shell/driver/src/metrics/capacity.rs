@@ -41,7 +41,7 @@ impl CapacityMonitor {
                 "Bytes of old versions and tombstones, which a compaction frees.",
             ),
             memory: factory
-                .gauge("quorate_store_memory_bytes", "Bytes of the store that stay in memory."),
+                .gauge("quorate_store_memory_bytes", "Bytes that count towards the memory limit."),
         }
     }
 

@@ -45,7 +45,7 @@ fn sizing(sizing: &Sizing) -> String {
     let takes = if sizing.is_measured { "takes" } else { "will take about" };
     format!(
         "Each Quorate member needs {memory} of memory and {disk} of free disk space.\nThe \
-         store{keys} {takes} {store} with its history, of which {index} stay in memory.\n"
+         store{keys} {takes} {store} with its history, and {index} of the memory limit.\n"
     )
 }
 
