@@ -6,6 +6,7 @@ mod host_stats;
 mod listener;
 mod open_file;
 mod probe;
+mod residency;
 mod resolver;
 mod socket;
 mod socket_file;
@@ -343,7 +344,7 @@ impl Platform for TokioPlatform {
     }
 
     fn prefetch(bytes: &[u8]) -> bool {
-        mmap::prefetch(bytes)
+        residency::prefetch(bytes)
     }
 
     fn vitals(&self) -> Option<ProcessStats> {
