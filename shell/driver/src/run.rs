@@ -195,16 +195,9 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         let metrics = Arc::new(NodeMetrics::new(platform.now(), monitoring));
         let node = NodeClient::new(mailbox.clone());
         let published = Arc::new(PublishedView::new());
-        tasks.spawn(&platform.for_clients(), {
-            let (published, tasks) = (Arc::clone(&published), tasks.clone());
-            async move {
-                tokio::select! {
-                    biased;
-                    () = tasks.draining() => {}
-                    () = published.notify_listeners() => {}
-                }
-            }
-        });
+        let (clients, view) = (platform.for_clients(), Arc::clone(&published));
+        tasks.spawn_cancelable(&clients, async move { view.notify_listeners().await });
+        tasks.spawn_cancelable(&clients, inbox.relay_wakeups());
         let budget = Budget::new(resources.memory_bytes);
         let shared = Shared {
             options,

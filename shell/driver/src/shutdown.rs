@@ -67,6 +67,22 @@ impl TaskGroup {
         });
     }
 
+    /// Spawns a task that is dropped as soon as the shutdown begins.
+    pub(crate) fn spawn_cancelable(
+        &self,
+        platform: &impl Platform,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let tasks = self.clone();
+        self.spawn(platform, async move {
+            tokio::select! {
+                biased;
+                () = task => {}
+                () = tasks.draining() => {}
+            }
+        });
+    }
+
     /// Spawns a task that shutdown waits for, but does not drop. The task must end on its own once
     /// a task from [`Self::spawn`] is dropped, as an HTTP/2 stream ends with its connection.
     pub(crate) fn spawn_tracked<P: Platform>(

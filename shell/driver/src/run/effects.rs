@@ -292,14 +292,7 @@ impl<P: Platform> Effects<P> {
     /// unresponsive DNS server cannot delay the shutdown.
     fn spawn_input(&self, task: impl Future<Output = Input> + Send + 'static) {
         let control = self.shared.mailbox.control.clone();
-        let tasks = self.tasks.clone();
-        self.tasks.spawn(&self.platform, async move {
-            tokio::select! {
-                biased;
-                input = task => drop(control.send(input)),
-                () = tasks.draining() => {}
-            }
-        });
+        self.tasks.spawn_cancelable(&self.platform, async move { drop(control.send(task.await)) });
     }
 }
 
@@ -368,13 +361,9 @@ impl<P: Platform, S: Service> Ports<P, S> {
                 }
             }
             let published = Arc::clone(&self.shared.published);
-            let tasks = self.tasks.clone();
-            self.tasks.spawn(&self.platform, async move {
-                tokio::select! {
-                    biased;
-                    () = tasks.draining() => {}
-                    () = published.wait_for_proxy() => admission.lower_limit(limits.forwarded),
-                }
+            self.tasks.spawn_cancelable(&self.platform, async move {
+                published.wait_for_proxy().await;
+                admission.lower_limit(limits.forwarded);
             });
         }
         Ok(())
