@@ -119,8 +119,9 @@ impl DiskLatency {
             cx.raft.transfer(now);
         }
         // A write may wait for the many syncs of a checkpoint, which every member has in its turn.
-        let silence =
-            pending.or(probe_due.map(|due| now.since(due))).min(Some(now.since(self.progress_at)));
+        let silence = pending
+            .or_else(|| probe_due.map(|due| now.since(due)))
+            .min(Some(now.since(self.progress_at)));
         let limit = (self.commit_latency * MAX_SLOWDOWN).clamp(timeout, timeout * HUNG_TIMEOUTS);
         if silence >= Some(limit) {
             cx.raft.resign_if_replaceable(now);

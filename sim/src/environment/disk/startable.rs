@@ -54,7 +54,7 @@ impl FileSystem {
         let entry = (first_entry > Some(index + 1)).then(|| format!("entry {}", index + 1));
         let segment = segments.iter().find(|path| !self.names.contains_key(*path));
         let has_fault = self.has_lost_files || self.is_unlinked;
-        entry.or(segment.map(ToString::to_string)).filter(|_| !has_fault)
+        entry.or_else(|| segment.map(ToString::to_string)).filter(|_| !has_fault)
     }
 
     /// A segment of the snapshot at `path` that a power loss could take away or change.
