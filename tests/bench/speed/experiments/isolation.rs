@@ -78,14 +78,21 @@ fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
         beside(store, duration, || once(RpcRequest::Snapshot(SnapshotRequest {})))?;
     ensure(saved == 1, "the snapshot failed")?;
     let (lists, _) = beside(store, duration, || repeat(LISTERS, list))?;
+    let (flood, puts) = beside(store, duration, || repeat(FLOOD_CALLS, flood_put))?;
 
     once(RpcRequest::LeaseGrant(LeaseGrantRequest { ttl: 3600, id: LEASE_ID }))?;
     let attached = call_all(target, 8, (0..lease_txns(settings)).map(attach_keys))?;
     ensure(attached == lease_txns(settings), "a put with a lease failed")?;
     // The call may time out while the members delete the keys.
     let revoke = || once(RpcRequest::LeaseRevoke(LeaseRevokeRequest { id: LEASE_ID }));
-    let (lease, _) = beside(store, duration, revoke)?;
-    let (flood, puts) = beside(store, duration, || repeat(FLOOD_CALLS, flood_put))?;
+    let lease = match beside(store, duration, revoke) {
+        // etcd can block for so long that updates time out. No scene can follow that.
+        Err(error) if contender.is_etcd() => {
+            eprint!("({error}) ");
+            f64::INFINITY
+        }
+        result => result?.0,
+    };
     Ok(vec![
         alone.quantile(0.5),
         usage.cpu,
