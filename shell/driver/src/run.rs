@@ -256,7 +256,7 @@ async fn run_loop<P: Platform, M: StateMachine>(
                 if yielded {
                     return Poll::Ready(());
                 }
-                // Yield once, so that other tasks can read their responses and add requests to this
+                // Yield once, so that the other tasks of this thread can add their inputs to this
                 // batch. Many writes then share one sync.
                 yielded = true;
                 cx.waker().wake_by_ref();

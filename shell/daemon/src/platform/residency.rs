@@ -9,7 +9,7 @@ use crate::mmap;
 /// The smallest size of a page.
 const PAGE_BYTES: usize = 4096;
 const SLOTS: usize = 8192;
-/// An entry is valid until the next tick. If its page is evicted that soon, one reader waits for it.
+/// An entry is valid until the next tick. If its page is evicted that soon, a client thread blocks on it.
 const TICKS_PER_SECOND: i64 = 4;
 
 /// A direct-mapped cache of page numbers, tagged with their tick.
