@@ -2,6 +2,9 @@
 //!
 //! [`Settings`] holds the flags as they were given. [`Config::validate`] fills in the defaults and
 //! refuses invalid settings, so that all later code can rely on a [`Config`].
+//!
+//! Programs build a [`Config`] by its fields, so it cannot gain one. Newer flags therefore stay in
+//! [`Config::first_start`], which parses them once into the private `ParsedFlags`.
 
 pub mod arguments;
 mod auto_join;
@@ -28,6 +31,7 @@ pub mod logging;
 mod monitoring;
 mod network;
 mod notices;
+mod parsed;
 mod peer_links;
 mod proxy;
 mod refusals;
@@ -43,7 +47,6 @@ mod v3;
 mod validate;
 
 pub use crate::compat::config::*;
-pub(crate) use auto_join::RejoinCause;
 pub use bounds::{Bounds, BoundsReached};
 pub(crate) use corruption::CorruptionChecks;
 pub use discovery_v3::DiscoveryTls;
@@ -80,6 +83,7 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::error::Refusal;
 use crate::base::http::gate::OriginPolicy;
 use crate::base::time::Duration;
 use crate::base::url::Url;
@@ -103,8 +107,8 @@ pub struct Config {
     /// `-advertise-client-urls`
     pub advertise_client_urls: Vec<Url>,
     /// Flags that are kept as they were given, despite the name not only for the first start. A
-    /// member with data ignores the bootstrap flags, so [`Config::bootstrap`] checks them only when
-    /// they are needed. A member and its driver parse the others once, at every start.
+    /// member with data ignores the bootstrap flags, so only [`Config::bootstrap`] reports an
+    /// error in them. The others apply at every start.
     pub first_start: Settings,
     /// The client URLs of the cluster that a new member adds itself to; see [`Config::joining`].
     pub endpoints: Vec<Url>,
@@ -157,7 +161,52 @@ pub struct Config {
     pub entropy: [u8; 32],
 }
 
+/// The typed values of the flags in [`Config::first_start`]. Running code reads these, and never
+/// asks for a flag by its name.
+///
+/// They depend only on that field. A value that also depends on another field of [`Config`] is
+/// completed when it is read, because a program may change that field at any time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ParsedFlags {
+    /// An error stays here until a first start asks, so a member with data never fails on it.
+    bootstrap: Result<Bootstrap, Refusal>,
+    /// `-initial-advertise-peer-urls` as it was given, without passwords.
+    given_peer_urls: Option<String>,
+    /// `-initial-cluster` as it was given, unless it is empty.
+    given_initial_cluster: Option<String>,
+    discovery_tls: Option<DiscoveryTls>,
+    /// The cluster token, if `-auto-join` is set.
+    auto_join_token: Option<String>,
+    /// `-initial-cluster-form majority`
+    forms_by_majority: bool,
+    /// `-migrate-from-etcd`
+    migrates_from_etcd: bool,
+    /// `-max-learners`
+    max_learners: usize,
+    /// Whether `-quota-backend-bytes` is unset.
+    has_default_quota: bool,
+    corruption_checks: CorruptionChecks,
+    resources: Resources,
+    monitoring: Monitoring,
+    peer_links: PeerLinkConfig,
+    /// Completed by [`NetworkConfig::of`].
+    network: NetworkConfig,
+    /// Completed by [`Config::exposure`].
+    exposure: Exposure,
+}
+
+/// Why a member cannot continue with its data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum RejoinCause {
+    Removed,
+    Damaged,
+}
+
 impl Config {
+    fn parsed(&self) -> &ParsedFlags {
+        self.first_start.parsed()
+    }
+
     /// The salt of the WAL segments that this process writes.
     pub fn wal_entropy(&self) -> u64 {
         wal::salt(&self.entropy)
@@ -165,7 +214,7 @@ impl Config {
 
     /// `-migrate-from-etcd`
     pub(crate) fn migrates_from_etcd(&self) -> bool {
-        self.kept_flags().is_on("migrate-from-etcd")
+        self.parsed().migrates_from_etcd
     }
 
     /// The layout of the data directory; see [`Settings::layout_found`].

@@ -4,36 +4,29 @@ use alloc::format;
 use alloc::string::String;
 
 use super::refusals::flag_error;
-use super::{Config, Settings};
+use super::{Config, RejoinCause, Settings};
 use crate::base::error::Refusal;
-
-/// Holds the [`RejoinCause`] among the kept flags, so that a recording has it. No user can set it.
-const REJOIN_KEY: &str = "rejoin-cause";
-
-/// Why a member cannot continue with its data directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RejoinCause {
-    Removed,
-    Damaged,
-}
 
 impl Config {
     /// The cluster token, if `-auto-join` is set.
     pub(crate) fn auto_join_token(&self) -> Option<String> {
-        let settings = &self.first_start;
-        settings.is_on("auto-join").then(|| settings.value("initial-cluster-token"))
+        self.parsed().auto_join_token.clone()
     }
 
-    pub(crate) fn rejoin_cause(&self) -> Option<RejoinCause> {
-        let (_, given) = self.first_start.iter().find(|(key, _)| *key == REJOIN_KEY)?;
-        Some(if given.text == "removed" { RejoinCause::Removed } else { RejoinCause::Damaged })
+    /// Why the previous node of this process has ended, if this is its successor.
+    pub(crate) const fn rejoin_cause(&self) -> Option<RejoinCause> {
+        self.first_start.rejoin_cause
     }
 
-    pub(crate) fn with_rejoin_cause(mut self, cause: RejoinCause) -> Self {
-        let text = if cause == RejoinCause::Removed { "removed" } else { "damaged" };
-        self.first_start = self.first_start.flag(REJOIN_KEY, text);
+    pub(crate) const fn with_rejoin_cause(mut self, cause: RejoinCause) -> Self {
+        self.first_start.rejoin_cause = Some(cause);
         self
     }
+}
+
+/// Reads the cluster token, if `-auto-join` is set.
+pub(super) fn token(settings: &Settings) -> Option<String> {
+    settings.is_on("auto-join").then(|| settings.value("initial-cluster-token"))
 }
 
 /// Refuses the bootstrap flags with which an empty member would not ask its peers first.

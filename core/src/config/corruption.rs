@@ -37,7 +37,7 @@ pub(crate) struct CorruptionChecks {
 
 impl CorruptionChecks {
     /// Reads the flags, whose syntax must already have been checked.
-    pub(crate) fn read(settings: &Settings) -> Self {
+    pub(super) fn read(settings: &Settings) -> Self {
         let time = |flag| {
             let time = grammar::duration(&settings.value(flag)).ok();
             time.filter(|time| !time.is_zero()).map(|time| time.max(MIN_INTERVAL))
@@ -114,7 +114,7 @@ mod tests {
             let [interval, after_compaction] =
                 [interval, after_compaction].map(|seconds| seconds.map(Duration::from_secs));
             let expected = CorruptionChecks { at_start, interval, after_compaction };
-            assert_eq!(CorruptionChecks::read(&config.first_start), expected, "{flags}");
+            assert_eq!(config.parsed().corruption_checks, expected, "{flags}");
         }
     }
 }

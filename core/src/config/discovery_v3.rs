@@ -47,9 +47,14 @@ pub struct DiscoveryTls {
 impl Config {
     /// The TLS settings of v3 discovery, if this member uses it.
     pub fn discovery_tls(&self) -> Option<DiscoveryTls> {
-        let settings = &self.kept_flags();
+        self.parsed().discovery_tls.clone()
+    }
+}
+
+impl DiscoveryTls {
+    pub(super) fn read(settings: &Settings) -> Option<Self> {
         let text = |flag| settings.non_empty(flag).map(String::from);
-        settings.given("discovery-endpoints").map(|_| DiscoveryTls {
+        settings.given("discovery-endpoints").map(|_| Self {
             identity: text("discovery-cert").zip(text("discovery-key")),
             authorities: text("discovery-cacert").or_else(|| text("discovery-ca-file")),
             server_name: text("discovery-server-name"),

@@ -7,6 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::settings::check_name;
 use super::{Settings, ValueSource, flags, grammar};
 use crate::base::time::Duration;
 
@@ -40,7 +41,7 @@ pub(super) const LEGACY_FLAGS: [(&str, &str, Option<&str>); 4] = [
 impl Settings {
     /// The effective value, and where it comes from.
     pub fn effective(&self, flag: &str) -> (String, Origin) {
-        match self.given.get(flag).filter(|_| self.former_name_in_use(flag).is_none()) {
+        match self.given_as(flag).filter(|_| self.former_name_in_use(flag).is_none()) {
             Some(given) => {
                 let origin = match given.source {
                     ValueSource::Flag => Origin::Flag,
@@ -54,7 +55,7 @@ impl Settings {
     }
 
     pub(super) fn value(&self, flag: &str) -> String {
-        self.check_name(flag);
+        check_name(flag);
         self.effective(flag).0
     }
 

@@ -42,7 +42,7 @@ impl Settings {
                     None => name,
                 }),
                 Some(flag) if !accepts(flag.name) || text.is_empty() => {}
-                Some(flag) if self.given.contains_key(flag.name) => unused.shadowed.push(flag.name),
+                Some(flag) if self.given_as(flag.name).is_some() => unused.shadowed.push(flag.name),
                 Some(flag) => {
                     self.set(flag.name, GivenValue { text, source: ValueSource::Environment });
                 }

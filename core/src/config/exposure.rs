@@ -48,7 +48,7 @@ impl Exposure {
         &self.http_urls
     }
 
-    fn read(settings: &Settings) -> Self {
+    pub(super) fn read(settings: &Settings) -> Self {
         let v2_keys = match settings.given("enable-v2") {
             _ if is_v2_deprecated(settings) || !settings.is_on("enable-v2") => V2Keys::Off,
             Some(_) => V2Keys::On,
@@ -79,7 +79,7 @@ impl Config {
             (tls.own != CertSource::Nothing && tls.authorities.is_some() && !tls.demand)
                 .then_some(prefix)
         });
-        Exposure { optional_certificates: optional.collect(), ..Exposure::read(&self.kept_flags()) }
+        Exposure { optional_certificates: optional.collect(), ..self.parsed().exposure.clone() }
     }
 }
 

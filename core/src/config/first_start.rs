@@ -1,7 +1,7 @@
 //! The bootstrap flags, which apply only to the first start of a member.
 //!
-//! They are stored as given, and parsed only if the data directory is empty. A member with data
-//! ignores them, even if they have become malformed.
+//! An error in them is reported only if the data directory is empty. A member with data ignores
+//! them, even if they have become malformed.
 
 use alloc::format;
 use alloc::string::String;
@@ -106,16 +106,11 @@ pub enum FormPolicy {
 const SOURCE_FLAGS: [&str; 4] =
     ["initial-cluster", "discovery", "discovery-endpoints", "discovery-srv"];
 
-impl Config {
-    /// Parses the bootstrap flags, except for the member list itself.
-    ///
-    /// # Errors
-    /// A value is invalid, or flags are mutually exclusive. The message is etcd's.
-    pub fn bootstrap(&self) -> Result<Bootstrap, Refusal> {
-        let settings = &self.kept_flags();
+impl Bootstrap {
+    pub(super) fn read(settings: &Settings) -> Result<Self, Refusal> {
         for (flag, given) in settings.iter() {
             let Some(known) = flags::find(flag) else { continue };
-            check_value(&self.first_start, known, given)?;
+            check_value(settings, known, given)?;
         }
         check_single_source(settings)?;
         super::auto_join::check(settings)?;
@@ -153,7 +148,28 @@ impl Config {
             _ => FormPolicy::Unanimous,
         };
         let token = settings.value("initial-cluster-token");
-        Ok(Bootstrap { members, advertise_peer_urls, token, form })
+        Ok(Self { members, advertise_peer_urls, token, form })
+    }
+}
+
+impl Config {
+    /// The bootstrap flags, parsed except for the member list itself.
+    ///
+    /// # Errors
+    /// A value is invalid, or flags are mutually exclusive. The message is etcd's.
+    pub fn bootstrap(&self) -> Result<Bootstrap, Refusal> {
+        self.parsed().bootstrap.clone()
+    }
+
+    /// `-initial-advertise-peer-urls` without passwords, if it was given. It may be malformed.
+    pub(crate) fn given_peer_urls(&self) -> Option<&str> {
+        self.parsed().given_peer_urls.as_deref()
+    }
+
+    /// `-initial-cluster`, if it was given and is not empty. It may be malformed, and may contain
+    /// passwords, so it must never appear in a message.
+    pub(crate) fn given_initial_cluster(&self) -> Option<&str> {
+        self.parsed().given_initial_cluster.as_deref()
     }
 
     /// Configures a member that adds itself to a running cluster (`quorate join`). `endpoints` is a

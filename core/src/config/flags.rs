@@ -56,7 +56,8 @@ pub(super) fn get(name: &str) -> &'static Flag {
     find(name).unwrap_or_else(|| panic!("the flag -{name} does not exist"))
 }
 
-/// The flags that `Config::first_start` keeps besides the bootstrap flags.
+/// The flags that `Config::first_start` keeps besides the bootstrap flags: those that `ParsedFlags`
+/// reads. A recording contains that field, so it keeps no others.
 const KEPT_FLAGS: &str = "\
     name auto-join peer-addr peer-cert-file max-learners migrate-from-etcd feature-gates \
     corrupt-check corrupt-check-time compact-hash-check-time \

@@ -21,11 +21,11 @@ pub struct Monitoring {
 impl Monitoring {
     /// The monitoring settings of a configuration.
     pub fn of(config: &Config) -> Self {
-        Self::read(&config.kept_flags())
+        config.parsed().monitoring
     }
 
     /// Reads the flags, whose syntax must already have been checked.
-    fn read(settings: &Settings) -> Self {
+    pub(super) fn read(settings: &Settings) -> Self {
         // 0 selects the default. etcd's help shows it as the default of the unary threshold.
         let threshold = |flag| {
             let given = grammar::duration(&settings.value(flag)).ok();

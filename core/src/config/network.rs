@@ -46,16 +46,22 @@ pub struct NetworkConfig {
 impl NetworkConfig {
     /// The network settings of a configuration.
     pub fn of(config: &Config) -> Self {
-        let settings = &config.kept_flags();
-        let http_urls = http_urls(settings);
-        let shared_urls = [&config.listen_client_urls, &http_urls].into_iter().flat_map(|urls| {
-            let is_shared = |url: &&Url| urls.iter().any(|other| differ_only_in_tls(url, other));
-            urls.iter().filter(|url| url.scheme() == Scheme::Https).filter(is_shared).cloned()
-        });
+        let parsed = &config.parsed().network;
+        let shared_urls =
+            [&config.listen_client_urls, &parsed.http_urls].into_iter().flat_map(|urls| {
+                let is_shared =
+                    |url: &&Url| urls.iter().any(|other| differ_only_in_tls(url, other));
+                urls.iter().filter(|url| url.scheme() == Scheme::Https).filter(is_shared).cloned()
+            });
+        Self { shared_urls: shared_urls.collect(), ..parsed.clone() }
+    }
+
+    /// Reads the flags, whose syntax must already have been checked.
+    pub(super) fn read(settings: &Settings) -> Self {
         let years = u32::try_from(settings.number(VALIDITY)).unwrap_or(u32::MAX);
         Self {
-            shared_urls: shared_urls.collect(),
-            http_urls,
+            shared_urls: Vec::new(),
+            http_urls: http_urls(settings),
             reuse_port: settings.is_on("socket-reuse-port"),
             peer_source: peer_source(settings),
             self_signed_validity: YEAR * years.min(MAX_VALIDITY_YEARS),

@@ -46,7 +46,7 @@ impl Settings {
         flags::renamings().filter_map(|(former, successor)| {
             let ignored =
                 if self.former_name_in_use(successor).is_some() { successor } else { former };
-            let ignored = display_name(ignored, self.given.get(ignored)?.source);
+            let ignored = display_name(ignored, self.given_as(ignored)?.source);
             Some(format!("{ignored} is ignored: {} is given", self.location(successor)))
         })
     }

@@ -23,10 +23,10 @@ pub struct PeerLinkConfig {
 impl PeerLinkConfig {
     /// The settings of a configuration.
     pub fn of(config: &Config) -> Self {
-        Self::read(&config.kept_flags())
+        config.parsed().peer_links
     }
 
-    fn read(settings: &Settings) -> Self {
+    pub(super) fn read(settings: &Settings) -> Self {
         Self {
             read_timeout: settings.duration("raft-read-timeout").max(MIN_TIMEOUT),
             write_timeout: settings.duration("raft-write-timeout").max(MIN_TIMEOUT),

@@ -60,11 +60,11 @@ pub struct Keepalive {
 impl Resources {
     /// The resource limits of a configuration.
     pub fn of(config: &Config) -> Self {
-        Self::read(&config.kept_flags())
+        config.parsed().resources
     }
 
     /// Reads the flags, whose syntax must already have been checked.
-    fn read(settings: &Settings) -> Self {
+    pub(super) fn read(settings: &Settings) -> Self {
         let count = |flag| settings.count(flag);
         let enabled = |time: Duration| Some(time).filter(|time| !time.is_zero());
         let duration = |flag| grammar::duration(&settings.value(flag)).ok().and_then(enabled);

@@ -1,19 +1,8 @@
-//! The flags that are read after validation.
-//!
-//! [`Config`] cannot gain a field, and programs build and change it by its fields. So newer flags
-//! stay as text in [`Config::first_start`], and each consumer parses its flags once when it starts:
-//! a member into [`RuntimeFlags`], a driver into [`Resources`] and the other public groups.
+//! The parsed flags and the machine's limits, as a running member reads them.
 
+use super::Config;
 use super::corruption::CorruptionChecks;
-use super::resources::{Resources, store_memory_limit};
-use super::{Config, Settings};
-
-impl Config {
-    /// The flags to parse after validation. Reading one that was not kept panics.
-    pub(super) fn kept_flags(&self) -> Settings {
-        self.first_start.clone().into_strict()
-    }
-}
+use super::resources::store_memory_limit;
 
 /// The settings of a running member that are not fields of its [`Config`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,38 +26,26 @@ pub(crate) struct RuntimeFlags {
 
 impl RuntimeFlags {
     pub(crate) fn of(config: &Config) -> Self {
-        let settings = &config.kept_flags();
+        let (parsed, machine) = (config.parsed(), &config.first_start);
+        let extended_quota = if parsed.has_default_quota {
+            machine.extended_quota(config.storage.quota)
+        } else {
+            None
+        };
         Self {
-            corruption_checks: CorruptionChecks::read(settings),
-            max_learners: settings.count("max-learners"),
-            forms_by_majority: settings.value("initial-cluster-form") == "majority",
-            connection_bytes: Resources::of(config).connection_bytes(),
-            memory: settings.memory(),
-            disk_capacity: settings.disk_capacity(),
-            extended_quota: settings.extended_quota(config.storage.quota),
-            has_default_quota: settings.given_quota() == 0,
+            corruption_checks: parsed.corruption_checks,
+            max_learners: parsed.max_learners,
+            forms_by_majority: parsed.forms_by_majority,
+            connection_bytes: parsed.resources.connection_bytes(),
+            memory: machine.memory(),
+            disk_capacity: machine.disk_capacity(),
+            extended_quota,
+            has_default_quota: parsed.has_default_quota,
         }
     }
 
     /// The bytes that the store may take on the heap, if the memory is known.
     pub(crate) fn heap_limit(&self) -> Option<u64> {
         self.memory.map(store_memory_limit)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    #[should_panic(expected = "the flag -max-learner does not exist")]
-    fn misspelt_flag_name_panics() {
-        Settings::new().count("max-learner");
-    }
-
-    #[test]
-    #[should_panic(expected = "the flag -snapshot-count is not in KEPT_FLAGS")]
-    fn unlisted_flag_name_panics() {
-        Config::validate(Settings::new(), [0; 32]).unwrap().kept_flags().count("snapshot-count");
     }
 }

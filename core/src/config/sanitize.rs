@@ -65,7 +65,8 @@ impl Settings {
         let mut locations = Vec::new();
         let mut characters = Vec::new();
         self.restore_secrets();
-        for (name, given) in &mut self.given {
+        let mut values = core::mem::take(self.given_mut());
+        for (name, given) in &mut values {
             let Some(flag) = flags::find(name) else { continue };
             match clean(flag.grammar, &given.text, given.source) {
                 Sanitized::Unchanged => {}
@@ -87,7 +88,7 @@ impl Settings {
                 }
             }
         }
-        for (name, mut given) in core::mem::take(&mut self.given) {
+        for (name, mut given) in values {
             if given.text.is_empty()
                 && given.source == ValueSource::Flag
                 && DEFAULT_IF_EMPTY.contains(&name.trim_start_matches("experimental-"))
@@ -104,7 +105,7 @@ impl Settings {
         let has_empty_default = |flag: &Flag| {
             flag.default.is_empty() && (flag.grammar != Grammar::Members || has_discovery)
         };
-        self.given.retain(|name, given| {
+        self.given_mut().retain(|name, given| {
             let means_unset = given.source != ValueSource::Flag
                 || flags::find(name).is_some_and(|flag| {
                     has_empty_default(flag) || flag.grammar == Grammar::Duration

@@ -1,13 +1,16 @@
 //! The raw flag values, with their sources, before validation.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 
+use once_cell::race::OnceBox;
 use serde::{Deserialize, Serialize};
 
-use super::{Flag, feature_gates, flags};
+use super::{Flag, ParsedFlags, RejoinCause, feature_gates, flags};
 use crate::base::disk::{DirEntry, DiskError};
 use crate::base::secret::{REDACTED, Secret, redact};
 use crate::state::entry::redactor::Redactor;
@@ -22,7 +25,8 @@ use crate::storage::provenance::Provenance;
 /// Passwords are stored separately. Only [`Settings::expose`] returns unredacted values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
-    pub(super) given: BTreeMap<String, GivenValue>,
+    /// Changed only through [`Self::given_mut`].
+    given: BTreeMap<String, GivenValue>,
     /// The full text of the values that are redacted in `given`.
     #[serde(skip)]
     secrets: BTreeMap<String, Secret>,
@@ -32,7 +36,7 @@ pub struct Settings {
     pub(super) ambiguities: BTreeMap<String, char>,
     pub(super) etcd_dir: Option<String>,
     memory: Option<u64>,
-    pub(super) disk: Option<u64>,
+    disk: Option<u64>,
     #[serde(skip)]
     free_disk: Option<u64>,
     pub(super) literal_dir: Option<String>,
@@ -43,9 +47,31 @@ pub struct Settings {
     /// Whether the default data directory is etcd's.
     #[serde(skip)]
     uses_etcd_dir: bool,
-    /// Whether only the flags that validation keeps may be read. Never set outside this crate.
+    /// Why this is the second start in its process. A recording needs it to replay that start.
+    #[serde(default)]
+    pub(super) rejoin_cause: Option<RejoinCause>,
     #[serde(skip)]
-    is_strict: bool,
+    parsed: ParsedCache,
+}
+
+/// The [`ParsedFlags`], from their first use until a flag or the memory changes.
+#[derive(Clone, Default)]
+struct ParsedCache(OnceBox<ParsedFlags>);
+
+/// The cache follows from the other fields, so it never makes two [`Settings`] differ.
+impl PartialEq for ParsedCache {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for ParsedCache {}
+
+/// The parsed values include passwords, so they are not printed.
+impl fmt::Debug for ParsedCache {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
 }
 
 /// A value that was given.
@@ -87,8 +113,24 @@ impl Settings {
             provenance: None,
             layout: DirLayout::Legacy,
             uses_etcd_dir: false,
-            is_strict: false,
+            rejoin_cause: None,
+            parsed: ParsedCache(OnceBox::new()),
         }
+    }
+
+    /// The typed values. The first call after a change parses them.
+    pub(super) fn parsed(&self) -> &ParsedFlags {
+        self.parsed.0.get_or_init(|| Box::new(ParsedFlags::read(self)))
+    }
+
+    fn discard_parsed(&mut self) {
+        self.parsed = ParsedCache::default();
+    }
+
+    /// The values to change. The parsed values would then be stale, so they are discarded.
+    pub(super) fn given_mut(&mut self) -> &mut BTreeMap<String, GivenValue> {
+        self.discard_parsed();
+        &mut self.given
     }
 
     /// Sets `flag` (without dashes) to `value`, as if it were on the command line.
@@ -106,7 +148,7 @@ impl Settings {
             let whole = core::mem::replace(&mut given.text, printable);
             self.secrets.insert(flag.into(), Secret::new(whole));
         }
-        self.given.insert(flag.into(), given);
+        self.given_mut().insert(flag.into(), given);
     }
 
     /// The effective value including passwords, for a parser. It must never appear in a message.
@@ -118,7 +160,7 @@ impl Settings {
 
     pub(super) fn restore_secrets(&mut self) {
         for (flag, secret) in core::mem::take(&mut self.secrets) {
-            self.given.entry(flag).and_modify(|given| given.text = secret.expose().into());
+            self.given_mut().entry(flag).and_modify(|given| given.text = secret.expose().into());
         }
     }
 
@@ -126,10 +168,15 @@ impl Settings {
     /// flag's former `experimental-` name.
     pub fn given(&self, flag: &str) -> Option<&GivenValue> {
         // Other crates may ask for any name.
-        if self.is_strict || cfg!(test) {
-            self.check_name(flag);
+        if cfg!(test) {
+            check_name(flag);
         }
         self.given.get(self.former_name_in_use(flag).unwrap_or(flag))
+    }
+
+    /// The value that was given under exactly this name.
+    pub(super) fn given_as(&self, name: &str) -> Option<&GivenValue> {
+        self.given.get(name)
     }
 
     /// The former name of a flag, if the value that counts was given under it. If both names are
@@ -148,19 +195,8 @@ impl Settings {
     }
 
     pub(crate) fn non_empty(&self, flag: &str) -> Option<&str> {
-        self.check_name(flag);
+        check_name(flag);
         self.text(flag).filter(|text| !text.is_empty())
-    }
-
-    pub(super) fn into_strict(self) -> Self {
-        Self { is_strict: true, ..self }
-    }
-
-    /// Checks a name in the code. A misspelt or dropped flag would read as 0 or as its default.
-    pub(super) fn check_name(&self, flag: &str) {
-        let flag = flags::get(flag).name;
-        let is_present = !self.is_strict || is_selected(flag, &flags::is_kept);
-        assert!(is_present, "the flag -{flag} is not in KEPT_FLAGS");
     }
 
     /// The name under which a flag was given, for messages.
@@ -173,14 +209,11 @@ impl Settings {
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
         self.secrets.clear();
         for flag in ["discovery", "discovery-token"] {
-            let given = self.given.get_mut(flag).map(|given| &mut given.text);
-            for text in given.into_iter().chain(self.originals.get_mut(flag)) {
-                // In a URL, the token is the last component.
-                let slash = text.trim_end_matches('/').rfind('/').filter(|_| flag == "discovery");
-                let from = slash.map_or(0, |slash| slash + 1);
-                let token = redactor.replace_with_letters(&text.as_bytes()[from..]);
-                text.truncate(from);
-                text.extend(token.into_iter().map(char::from));
+            if let Some(given) = self.given_mut().get_mut(flag) {
+                redact_token(flag, &mut given.text, redactor);
+            }
+            if let Some(original) = self.originals.get_mut(flag) {
+                redact_token(flag, original, redactor);
             }
         }
     }
@@ -221,6 +254,7 @@ impl Settings {
     /// Records how many bytes of memory this process may use, as reported by the system.
     pub fn memory_found(&mut self, bytes: u64) {
         self.memory = Some(bytes);
+        self.discard_parsed();
     }
 
     pub(crate) fn memory(&self) -> Option<u64> {
@@ -248,6 +282,10 @@ impl Settings {
     /// follows it. Pass no more than the process can map.
     pub fn disk_found(&mut self, bytes: u64) {
         self.disk = Some(bytes);
+    }
+
+    pub(super) const fn disk(&self) -> Option<u64> {
+        self.disk
     }
 
     /// Records how many bytes this process may still write to the file system with the data
@@ -289,10 +327,25 @@ impl Settings {
     /// Keeps only the flags for which `keep` returns true, and the flags that they replaced.
     #[must_use]
     pub fn only(mut self, keep: impl Fn(&str) -> bool) -> Self {
-        self.given.retain(|flag, _| is_selected(flag, &keep));
+        self.given_mut().retain(|flag, _| is_selected(flag, &keep));
         self.secrets.retain(|flag, _| is_selected(flag, &keep));
         self
     }
+}
+
+/// Checks a name in the code. A misspelt flag would read as 0 or as its default, so this panics.
+pub(super) fn check_name(flag: &str) {
+    flags::get(flag);
+}
+
+/// Replaces the token in a value of `-discovery` or `-discovery-token`.
+fn redact_token(flag: &str, text: &mut String, redactor: &Redactor) {
+    // In a URL, the token is the last component.
+    let slash = if flag == "discovery" { text.trim_end_matches('/').rfind('/') } else { None };
+    let from = slash.map_or(0, |slash| slash + 1);
+    let token = redactor.replace_with_letters(&text.as_bytes()[from..]);
+    text.truncate(from);
+    text.extend(token.into_iter().map(char::from));
 }
 
 /// Whether `keep` accepts a flag, or the flag that has replaced it.

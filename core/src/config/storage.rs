@@ -39,7 +39,7 @@ impl StorageConfig {
             wal_dir: settings.non_empty("wal-dir").map(String::from),
             snapshots: count("max-snapshots").max(MIN_SNAPSHOTS),
             segments: count("max-wals"),
-            quota: quota_bytes(settings.given_quota(), settings.memory(), settings.disk),
+            quota: quota_bytes(settings.given_quota(), settings.memory(), settings.disk()),
         }
     }
 }
@@ -99,14 +99,13 @@ impl Settings {
 
     /// About the largest store that the disk can hold.
     pub(super) fn disk_capacity(&self) -> Option<u64> {
-        disk_share(self.disk, 1)
+        disk_share(self.disk(), 1)
     }
 
-    /// The higher quota for a store that already exceeds `quota`, if that is the default.
+    /// The higher quota for a store that already exceeds `quota`, if that equals the default.
     pub(super) fn extended_quota(&self, quota: Option<u64>) -> Option<u64> {
-        let is_default =
-            self.given_quota() == 0 && quota == quota_bytes(0, self.memory(), self.disk);
-        let extended = machine_quota(self.memory(), self.disk).min(self.disk?);
+        let is_default = quota == quota_bytes(0, self.memory(), self.disk());
+        let extended = machine_quota(self.memory(), self.disk()).min(self.disk()?);
         (is_default && extended > quota?).then_some(extended)
     }
 }

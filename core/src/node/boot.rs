@@ -650,7 +650,7 @@ fn check_origin(config: &Config, result: Result<OpOutput, DiskError>) -> Result<
 
 /// The flags that say which member this process is meant to be.
 pub(super) fn member_flags(config: &Config) -> MemberFlags {
-    let peer_urls = config.first_start.non_empty("initial-advertise-peer-urls").unwrap_or_default();
+    let peer_urls = config.given_peer_urls().unwrap_or_default();
     MemberFlags { name: config.name.clone(), peer_urls: peer_urls.into() }
 }
 

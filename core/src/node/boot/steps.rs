@@ -94,10 +94,7 @@ impl Boot {
         {
             let list = InitialCluster::parse(list)?;
             let listed = list.urls(name);
-            if listed.is_none()
-                && (list.is_empty()
-                    || config.first_start.text("initial-advertise-peer-urls").is_none())
-            {
+            if listed.is_none() && (list.is_empty() || config.given_peer_urls().is_none()) {
                 // The default URL would add a member that no other machine can reach.
                 list.require(name).map_err(|refusal| {
                     refusal.hint("to join without being listed, set -initial-advertise-peer-urls")

@@ -118,7 +118,7 @@ fn restore_with(
     // All IDs are derived from the token. The backup's ID makes it unique.
     let token = format!("{}\nrestored from {}", bootstrap.token, header.name()) + variant + rules;
     list.check(&config.name, &token)?;
-    if config.first_start.given("initial-advertise-peer-urls").is_some() {
+    if config.given_peer_urls().is_some() {
         let urls = &bootstrap.advertise_peer_urls;
         list.advertised_matches(&config.name, urls, &ResolvedHosts::new())?;
     }

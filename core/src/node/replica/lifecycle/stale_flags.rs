@@ -51,11 +51,9 @@ impl FlagCheck {
 
 /// Returns a log event for each way in which a member's flags contradict its cluster.
 fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: bool) -> Vec<Note> {
-    let given = |flag| config.first_start.non_empty(flag);
     // A restart ignores malformed bootstrap flags too.
     let Ok(bootstrap) = config.bootstrap() else { return Vec::new() };
-    let list = given("initial-cluster")
-        .and_then(|_| InitialCluster::parse(&config.first_start.expose("initial-cluster")).ok());
+    let list = config.given_initial_cluster().and_then(|list| InitialCluster::parse(list).ok());
     let list = list.unwrap_or_default();
     let mut notes = Vec::new();
 
@@ -83,9 +81,9 @@ fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: b
         });
     }
 
-    let flags = match given("initial-advertise-peer-urls") {
-        Some(_) => bootstrap.advertise_peer_urls,
-        None => list.urls(&config.name).unwrap_or_default().to_vec(),
+    let flags = match config.given_peer_urls() {
+        Some(urls) if !urls.is_empty() => bootstrap.advertise_peer_urls,
+        _ => list.urls(&config.name).unwrap_or_default().to_vec(),
     };
     if !flags.is_empty() && !may_be_same(&flags, &local.peer_urls) {
         let client = config.advertise_client_urls.first().cloned();
