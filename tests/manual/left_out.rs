@@ -1,12 +1,16 @@
-//! Checks the reasons of ignored tests, and the list of those that the gate cannot run.
+//! Checks that no ignored process test is dropped: the gate or `.ci/release` runs it, or reports it
+//! as left out.
+//!
+//! `.ci/release` runs the ignored tests of each folder that `tests/main.rs` declares, except those in
+//! `.ci/left-out`. It reports each of those that it did not run.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-use crate::support::generated::assert_file;
+use crate::support::generated::{assert_file, read};
 
-/// The requirements that `.ci/run` meets.
-const PROVIDED: &[&str] = &[
-    "11000 open files",
+/// The peers that `.ci/peers` installs, and root. Each needs a test in the gate.
+const PEERS: &[&str] = &[
     "btrfs-progs",
     "chromium",
     "curl",
@@ -30,36 +34,81 @@ const PROVIDED: &[&str] = &[
     "zsh",
 ];
 
-/// The requirements that it does not meet.
+/// The requirements that a test meets by raising its own limits.
+const LIMITS: &[&str] = &["11000 open files"];
+
+/// The requirements that `.ci/peers` does not meet. `provides` in `.ci/release` names them too.
 const MISSING: &[&str] =
     &["an earlier release", "cargo-deb", "etcd 2.3", "etcd 3.6", "etcd 3.7", "several minutes"];
 
 #[test]
-fn gate_leaves_out_exactly_the_tests_with_a_missing_requirement() {
-    let listed = run_harness(&["--list", "--ignored"]);
-    let mut args = vec!["--exact", "--test-threads=1", "--color=never"];
-    args.extend(listed.lines().filter_map(|line| line.strip_suffix(": test")));
-    assert!(args.len() > 100, "{listed}");
-    // Without `--ignored`, the harness runs none of them, and prints their reasons.
-    let report = run_harness(&args);
+fn release_tier_runs_or_reports_every_ignored_test() {
+    let main = read("tests/main.rs");
     let mut left_out = String::new();
-    for line in report.lines().filter_map(|line| line.strip_prefix("test ")) {
-        let Some((test, outcome)) = line.split_once(" ... ") else { continue };
-        if outcome == "ignored, slow: runs in CI" {
-            continue;
-        }
-        let needs = outcome.strip_prefix("ignored, needs ");
-        let needs = needs.unwrap_or_else(|| {
-            panic!("the reason must be `slow: runs in CI` or `needs …`: {line}")
-        });
-        for need in needs.split(", ") {
-            assert!(PROVIDED.contains(&need) || MISSING.contains(&need), "unknown {need}: {line}");
-        }
-        if needs.split(", ").any(|need| MISSING.contains(&need)) {
-            left_out.push_str(&format!("{test} needs {needs}\n"));
+    for (test, needs) in ignored_tests() {
+        let declaration = format!("mod {} {{", folder_of(&test));
+        assert!(main.lines().any(|line| line == declaration), "{test} is in no topic");
+        if needs.iter().any(|need| MISSING.contains(need)) {
+            left_out.push_str(&format!("{test} needs {}\n", needs.join(", ")));
         }
     }
     assert_file(".ci/left-out", &left_out);
+}
+
+#[test]
+fn gate_has_a_test_for_each_peer_and_topic() {
+    let ignored = ignored_tests();
+    let mut peers: BTreeSet<&str> = PEERS.iter().copied().collect();
+    let mut topics: BTreeSet<&str> = ignored.keys().map(|test| folder_of(test)).collect();
+    let list = read(".ci/gate-tests");
+    for test in list.lines().filter(|line| !line.starts_with('#')) {
+        // The harness would accept a name that matches nothing.
+        let needs = ignored.get(test).unwrap_or_else(|| panic!("{test} is not an ignored test"));
+        for need in needs {
+            assert!(!MISSING.contains(need), "{test} needs {need}, which the gate lacks");
+            peers.remove(need);
+        }
+        topics.remove(folder_of(test));
+    }
+    assert!(peers.is_empty(), "no test in .ci/gate-tests needs {peers:?}");
+    assert!(topics.is_empty(), ".ci/gate-tests has no test of {topics:?}");
+}
+
+/// The requirements of each ignored test, by its name.
+fn ignored_tests() -> BTreeMap<String, Vec<&'static str>> {
+    let listed = run_harness(&["--list", "--ignored"]);
+    let names: Vec<&str> = listed.lines().filter_map(|line| line.strip_suffix(": test")).collect();
+    assert!(names.len() > 100, "{listed}");
+    let mut args = vec!["--exact", "--test-threads=1", "--color=never"];
+    args.extend(&names);
+    // Without `--ignored`, the harness runs none of them, and prints their reasons.
+    let report = run_harness(&args);
+    let tests: BTreeMap<_, _> = report
+        .lines()
+        .filter_map(|line| line.strip_prefix("test ")?.split_once(" ... ignored, "))
+        .map(|(test, reason)| (test.to_owned(), requirements(test, reason)))
+        .collect();
+    assert_eq!(tests.len(), names.len(), "each ignored test needs a reason: {report}");
+    tests
+}
+
+fn requirements(test: &str, reason: &str) -> Vec<&'static str> {
+    if reason.starts_with("slow") {
+        return Vec::new();
+    }
+    let Some(needs) = reason.strip_prefix("needs ") else {
+        panic!("the reason of {test} must be `slow` or `needs …`");
+    };
+    let known = [PEERS, LIMITS, MISSING].concat();
+    let find = |need| {
+        let found = known.iter().find(|known| **known == need);
+        *found.unwrap_or_else(|| panic!("{test} has the unknown requirement {need}"))
+    };
+    needs.split(", ").map(find).collect()
+}
+
+fn folder_of(test: &str) -> &str {
+    test.split_once("::").map_or(test, |(folder, _)| folder)
 }
 
 fn run_harness(args: &[&str]) -> String {

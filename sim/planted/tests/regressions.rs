@@ -16,7 +16,6 @@ use sim_planted::worlds::script::{REGRESSION_SEEDS, Script, script_files};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// This build also differs from the production core's in its optimization.
 #[test]
 fn disabled_bugs_leave_the_recorded_digests_unchanged() {
     let lines = include_str!("../../tests/digests.txt").lines();
