@@ -43,7 +43,7 @@ fn options(seed: u64) -> Options {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn token_forms_one_cluster_despite_faults() {
     let reports =
         run_checked(WorldKind::Lockstep, RUNS, &|seed| Scenario::with(seed, options(seed)));
@@ -64,7 +64,7 @@ fn token_forms_one_cluster_despite_faults() {
 
 /// The service also restarts, compacts its history, and lets auth tokens expire.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn v3_token_forms_one_cluster_despite_faults() {
     let scenario = |seed| {
         let options = Options {

@@ -15,7 +15,7 @@ use sim::worlds::WorldKind;
 use sim::worlds::lockstep::{NodeWrapper, run_wrapped};
 
 const RUNS: u64 = 1000;
-/// The quick test runs a prefix of the seeds that CI runs.
+/// The quick test runs a prefix of the seeds that `.ci/release simulation` runs.
 const FEW_RUNS: u64 = 60;
 
 /// A percentage of the runs.
@@ -45,7 +45,7 @@ fn small_swarm_finds_no_violation() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn swarm_finds_no_violation_and_covers_all_counters() {
     let reports =
         run_checked(WorldKind::Lockstep, RUNS, &scenario).unwrap_or_else(|f| panic!("{f}"));

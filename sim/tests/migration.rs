@@ -13,7 +13,7 @@ use sim::worlds::WorldKind;
 const WORLD: WorldKind = WorldKind::Migration;
 
 const RUNS: u64 = 225;
-/// The quick test runs a prefix of the seeds that CI runs.
+/// The quick test runs a prefix of the seeds that `.ci/release simulation` runs.
 const FEW_RUNS: u64 = 8;
 
 /// The counters that this world shares with the others.
@@ -64,7 +64,7 @@ fn small_swarm_finds_no_violation() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn swarm_finds_no_violation_and_reaches_each_phase_with_each_release() {
     let reports = run_swarm(RUNS);
     let mut too_rare = Vec::new();

@@ -275,7 +275,7 @@ fn small_swarm_keeps_one_cluster_and_its_writes() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn swarm_keeps_one_cluster_and_its_writes() {
     let runs = variable("SIM_RUNS").unwrap_or(RUNS);
     let counts = run_swarm(0..runs);

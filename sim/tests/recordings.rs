@@ -164,13 +164,13 @@ fn replay_reproduces_the_recorded_member() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn swarm_with_copied_members_has_the_same_runs() {
     assert_same_runs::<CopyingWrapper>(2000..2030);
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn swarm_with_recorded_members_is_replayed() {
     assert_same_runs::<RecordingWrapper>(3000..3060);
     let (files, iterations) = REPLAYED.get();

@@ -103,7 +103,7 @@ fn small_swarm_passes_and_is_deterministic() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn swarm_passes_is_deterministic_and_covers_counters() {
     let reports = run_all(RUNS);
     let runs_with = |test: &dyn Fn(&Stats) -> bool| {

@@ -79,7 +79,7 @@ fn assert_serves(cluster: &mut Cluster) {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn members_that_advertise_addresses_and_names_form_one_cluster() {
     let mut cluster = Cluster::new(SIZE);
     let server = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
@@ -142,7 +142,7 @@ fn auto_state_forms_and_joins_a_cluster_from_srv_records() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_waits_for_late_srv_records() {
     let mut cluster = Cluster::new(SIZE);
     let server = MockDnsServer::start();
@@ -162,7 +162,7 @@ fn member_waits_for_late_srv_records() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn cluster_forms_only_after_all_resolvers_agree() {
     let mut cluster = Cluster::new(SIZE);
     let stale_zone = zone(&cluster, PLAIN_SRV, &[0, 1]);
@@ -218,7 +218,7 @@ fn failed_tls_srv_lookup_does_not_fall_back_to_plaintext() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn incomplete_srv_records_are_refused_with_the_lookup_results() {
     let cluster = Cluster::new(2);
     let server = zone(&cluster, PLAIN_SRV, &[0, 1]);

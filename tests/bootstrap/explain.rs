@@ -142,7 +142,7 @@ impl StartCase {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn start_does_what_explain_predicts() {
     let mut cluster = Cluster::started(1);
     cluster.put(0, "/a", "1");

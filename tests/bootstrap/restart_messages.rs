@@ -35,7 +35,7 @@ fn member_sends_ready_watchdog_reload_and_stop_notifications() {
 
 /// `systemctl start` returns once the member is ready. Only then are the others started.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_notifies_ready_before_its_peers_start() {
     let mut cluster = Cluster::new(3);
     let managers: Vec<MockSystemd> = (0..3)

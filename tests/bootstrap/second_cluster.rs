@@ -73,7 +73,7 @@ fn wiped_founder_is_refused_beside_running_members() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn wiped_founder_stops_when_the_earlier_cluster_returns() {
     let mut cluster = grow(start_founder());
     cluster.kill_all();
@@ -150,7 +150,7 @@ fn forced_start_is_refused_while_etcd_members_have_a_quorum() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn forced_start_removes_members_only_with_a_new_flag_and_without_a_quorum() {
     let mut cluster = start_founder();
     cluster.kill(0);
@@ -179,7 +179,7 @@ fn forced_start_removes_members_only_with_a_new_flag_and_without_a_quorum() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn waiting_founder_names_the_majority_flag_and_its_risk() {
     let mut cluster = Cluster::new(3);
     cluster.start(0);

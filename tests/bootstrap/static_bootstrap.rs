@@ -13,7 +13,7 @@ use crate::support::{QUORATE, sandbox};
 use serde_json::Value;
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn three_members_form_in_any_order() {
     for (order, delay) in [([0, 1, 2], 0), ([2, 0, 1], 700), ([1, 2, 0], 1500)] {
         form_in_order(&order, Duration::from_millis(delay));
@@ -21,7 +21,7 @@ fn three_members_form_in_any_order() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn five_members_form_in_any_order() {
     for (order, delay) in [([4, 2, 0, 3, 1], 0), ([1, 3, 0, 4, 2], 500)] {
         form_in_order(&order, Duration::from_millis(delay));

@@ -219,7 +219,7 @@ fn exits_with(outcome: &StartOutcome, message: &str) -> bool {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn every_recorded_command_line_is_classified() {
     let addresses = [
         "127.0.1.10:21380",

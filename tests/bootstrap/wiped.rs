@@ -122,7 +122,7 @@ fn two_wiped_members_cannot_overwrite_a_running_survivor() {
 /// The wiped members form no cluster while the survivor is stopped, and are refused once it
 /// returns.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn two_wiped_members_cannot_overwrite_a_stopped_survivor() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "yes");
@@ -221,7 +221,7 @@ fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
 /// All initial members lose their data. A member that was added later still has it, but is not in
 /// their `-initial-cluster`. It contacts them, which stops them from forming a second cluster.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn wiped_initial_members_form_no_cluster_beside_an_added_member() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     for member in 0..3 {

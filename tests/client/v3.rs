@@ -197,7 +197,7 @@ fn read_is_repeated_and_write_is_not_when_the_response_is_lost() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn watch_renewals_and_locks_continue_when_their_member_dies() {
     let mut cluster = started(Cluster::new(3));
     let lease = sh(&cluster, "ctl -3 put w 1 >/dev/null; ctl lease grant 15 | cut -d' ' -f2");

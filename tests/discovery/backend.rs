@@ -26,7 +26,7 @@ fn form_cluster(service: &DiscoveryProcess) -> String {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn discovery_backend_tolerates_the_loss_of_one_member() {
     let mut store = Cluster::started(3);
     let endpoints = store.client_urls().join(",");
@@ -71,7 +71,7 @@ fn discovery_service_stores_tokens_in_etcd() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn discovery_service_authenticates_to_its_backend() {
     let store = Cluster::started(1);
     let user = store.url(0, "/v2/auth/users/root");
@@ -101,7 +101,7 @@ fn discovery_service_authenticates_to_its_backend() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn token_expiry_in_the_backend_fails_long_polls() {
     let store = Cluster::started(1);
     let service = DiscoveryProcess::with_backend(&store.url(0, ""), &["-token-ttl", "3"]);
@@ -121,7 +121,7 @@ fn token_expiry_in_the_backend_fails_long_polls() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn discovery_service_reaches_its_backend_over_https() {
     let authority = TestCa::new("store");
     let mut store = Cluster::new(1).with_https(Client::with_tls(&authority, None));

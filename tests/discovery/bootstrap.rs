@@ -64,7 +64,7 @@ fn cluster_forms_through_a_discovery_token() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn different_discovery_urls_give_different_cluster_ids() {
     let service = Cluster::started(1);
     let ids: Vec<String> = ["/", ""]
@@ -80,7 +80,7 @@ fn different_discovery_urls_give_different_cluster_ids() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_killed_while_waiting_resumes_discovery() {
     let service = Cluster::started(1);
     let url = create_token(&service, "again", "2");
@@ -225,7 +225,7 @@ fn registered_member_is_refused_after_losing_its_data_dir() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_cannot_change_its_peer_urls_after_registering() {
     let service = Cluster::started(1);
     let url = create_token(&service, "changed", "2");

@@ -50,7 +50,7 @@ fn cluster_forms_through_https_discovery() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_does_not_register_with_an_untrusted_service() {
     let (service, file) = service();
     let url = service.new_token("?size=1");
@@ -74,7 +74,7 @@ fn member_does_not_register_with_an_untrusted_service() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn https_discovery_tunnels_through_an_http_proxy() {
     let (service, file) = service();
     let url = service.new_token("?size=1");

@@ -159,7 +159,7 @@ fn token_page_counts_missing_members_and_escapes_html() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn tokens_and_long_polls_are_limited_per_address() {
     let service = DiscoveryProcess::started(&[]);
     let url = service.new_token("");
@@ -201,7 +201,7 @@ fn tokens_and_long_polls_are_limited_per_address() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn token_expiry_fails_long_polls_without_an_event() {
     let service = DiscoveryProcess::started(&["-token-ttl", "3"]);
     let url = service.new_token("?size=2");

@@ -201,7 +201,7 @@ fn bootstrap_securely_through(program: &Path) {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn cluster_forms_through_quorate_despite_restarts() {
     bootstrap_through(&binary());
 }

@@ -36,7 +36,7 @@ fn cluster_grows_from_one_to_three() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn tls_cluster_grows_from_one_to_three() {
     grow_to_three(Cluster::new(3).with_tls());
 }
@@ -71,7 +71,7 @@ fn grow_to_three(cluster: Cluster) {
 /// In etcd, adding the second member with a wrong URL costs the quorum at once, and nothing can
 /// repair that (etcd's issue 3505).
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_added_with_a_wrong_url_does_not_cost_the_quorum() {
     let mut cluster = partial_cluster(1, 2);
     let url = cluster.url(0, "/v2/members");
@@ -107,7 +107,7 @@ fn member_added_with_a_wrong_url_does_not_cost_the_quorum() {
 
 /// The API says why a new member does not vote yet.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn learner_reports_what_it_waits_for() {
     let mut cluster = partial_cluster(2, 3);
     let leader = cluster.leader();
@@ -166,7 +166,7 @@ fn unstarted_members_do_not_count_towards_the_quorum() {
 
 /// The snapshot supplies the entries that were compacted from the log.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn new_member_catches_up_by_snapshot() {
     let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&["-snapshot-count", "20"]);
     cluster.start(0);
@@ -207,7 +207,7 @@ fn member_that_lost_its_data_is_replaced() {
 /// In etcd, a lagging member admits a member that has lost its data, because it does not know that
 /// this member ran before. The two then accept writes without the up-to-date members.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn lagging_member_alone_cannot_admit_a_joining_member() {
     let mut cluster = partial_cluster(3, 4);
     let id = add(&cluster, 0, 3);
@@ -306,7 +306,7 @@ fn join_compares_peer_urls_by_address() {
 /// One command line works for every machine and every start: bootstrap, restart, join and
 /// replacement.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn auto_state_forms_joins_and_replaces_members() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     let auto = |cluster: &mut Cluster, member: usize, list: &[usize]| {

@@ -124,7 +124,7 @@ fn peer_urls_can_be_updated() {
 /// If all other members are lost, the survivor can continue alone with every write that it has
 /// acknowledged. etcd drops the entries that it does not know to be committed.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn force_new_cluster_keeps_acknowledged_writes() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     for member in 0..3 {

@@ -63,7 +63,7 @@ pub(crate) fn start_on_dir(cluster: &mut Cluster, member: usize, dir: &Path) {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn imported_fixture_resumes_at_the_last_etcd_index() {
     let new = "26a80a9d98cd784b of cluster e267452e28e7a40e";
     let old = "667880157b8812c8 of cluster dc50b8daae93b3e0";

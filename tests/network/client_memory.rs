@@ -212,7 +212,7 @@ async fn run_healthy_client(client: GrpcClient, done: Arc<AtomicBool>) -> usize 
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_with_1_gib_serves_a_healthy_client_among_misbehaving_ones() {
     // The client shares its CPUs with the member, and must not time out.
     let mut cluster = member_with_1_gib(&["-bcrypt-cost", "4", "-election-timeout", "20000"]);
@@ -278,7 +278,7 @@ fn member_with_1_gib_serves_a_healthy_client_among_misbehaving_ones() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_with_1_gib_holds_200_000_watches_and_renews_100_000_leases() {
     let cluster = member_with_1_gib(&[]);
     block_on(async {
@@ -413,7 +413,7 @@ fn v2_listing_over_the_memory_budget_is_refused() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn v2_history_and_stalled_v2_watches_keep_few_large_values() {
     let flags = ["-max-client-memory-bytes", "40000000", "-send-timeout", "0"];
     let mut cluster = member_with_1_gib(&flags);
@@ -439,7 +439,7 @@ fn v2_history_and_stalled_v2_watches_keep_few_large_values() {
 /// Earlier releases built the transaction's response at each WAL replay. They ran out of memory,
 /// and so could never start again.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn log_with_a_huge_transaction_is_replayed_in_little_memory() {
     let mut cluster = Cluster::new(1).with_flags(&["-snapshot-count", "1000000"]);
     let command = |cluster: &Cluster| {

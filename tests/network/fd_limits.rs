@@ -129,7 +129,7 @@ fn peers_connect_when_clients_exhaust_the_connection_limit() {
 
 /// Lowering the limit of the running process leaves it no free descriptor.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_refuses_writes_while_out_of_file_descriptors() {
     let mut cluster = started(1, 1024, 1024);
     let client = Client::pooled();

@@ -146,7 +146,7 @@ fn deletion_beyond_the_budget_reaches_its_client_and_all_kinds_of_watchers() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn writes_beyond_the_budget_wait_and_the_usage_names_their_client() {
     let cluster = launch(Cluster::new(1).with_flags(&[PATIENT]), with_512_mib);
     block_on(async {
@@ -168,7 +168,7 @@ fn writes_beyond_the_budget_wait_and_the_usage_names_their_client() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn store_at_its_memory_limit_survives_the_deletion_of_all_keys() {
     let cluster = launch(Cluster::new(1).with_flags(&[PATIENT]), with_512_mib);
     block_on(async {

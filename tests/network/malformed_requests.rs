@@ -171,7 +171,7 @@ fn request_with_a_truncated_body_is_not_applied() {
 /// Client libraries mistake a complete but empty watch response for an event, and fail. If the
 /// response is aborted, they retry at the next member.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn watch_is_aborted_when_its_member_stops() {
     let mut cluster = Cluster::started(3);
     let proxy = Proxy::started(&["-proxy", "on", "-initial-cluster", &cluster.initial_cluster()]);

@@ -75,7 +75,7 @@ fn readonly_proxy_refuses_writes_with_501() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn proxy_skips_failed_members_until_they_recover() {
     let mut cluster = Cluster::started(3);
     let mut proxy = start_proxy(&cluster);
@@ -118,7 +118,7 @@ fn proxy_without_endpoints_returns_503_and_retries() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn proxy_data_dir_overrides_the_bootstrap_flags() {
     let cluster = Cluster::started(1);
     let mut proxy = start_proxy(&cluster);

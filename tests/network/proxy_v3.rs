@@ -152,7 +152,7 @@ async fn call_that_reached_a_member_is_not_sent_to_another() {
 }
 
 #[tokio::test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 async fn client_connection_moves_on_when_its_member_dies() {
     let mut cluster = Cluster::started(3);
     let proxy = start_proxy(&cluster, "on");

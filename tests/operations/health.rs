@@ -31,7 +31,7 @@ fn health_checks_fail_as_soon_as_the_quorum_is_lost() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn status_fails_while_a_member_is_partitioned() {
     let mut cluster = Cluster::new(3).relayed();
     let partition = Partition::open(&cluster);
@@ -64,7 +64,7 @@ fn log_records_each_membership_change() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn metrics_have_certificate_expiry_and_clock_offsets() {
     let cluster = Cluster::new(2).with_tls().launch();
     let expiry = r#"quorate_certificate_expiry_timestamp_seconds{flag="cert-file"}"#;

@@ -7,7 +7,7 @@ use std::fs;
 const BUGS_SOURCE: &str = include_str!("../../core/src/planted/bugs.rs");
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn binary_contains_no_planted_bug() {
     let daemon = fs::read(env!("CARGO_BIN_EXE_quorate")).expect("the daemon was built");
     // `str::contains` would be compiled with this test, unoptimized, and take half a minute.

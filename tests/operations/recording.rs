@@ -122,7 +122,7 @@ fn busy_cluster(seed: u64) -> Cluster {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn replay_reproduces_members_under_load_and_faults() {
     let clusters = env_number("QUORATE_RECORDINGS").unwrap_or(2);
     let mut recordings = 0;

@@ -209,7 +209,7 @@ fn page_hides_keys_from_guests_of_the_v2_api() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn incident_shows_unknown_lag_timeouts_and_the_time_without_a_quorum() {
     let mut cluster = start(3, &["-warning-unary-request-duration", "2s"]);
     cluster.await_ready();

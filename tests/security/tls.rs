@@ -304,7 +304,7 @@ fn certificate_for_another_host_is_logged_by_both_peers() {
 
 /// Two machines are set up again with another naming policy, while the third has the data.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_with_a_refused_certificate_prevents_a_second_cluster() {
     let mut tls = TlsCluster::new(SIZE);
     tls.start_all();
@@ -514,7 +514,7 @@ fn incomplete_tls_flags_are_refused_before_creating_files() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn follower_fetches_a_large_v2_store_with_its_certificate() {
     let mut tls = TlsCluster::new(SIZE);
     tls.start_all();

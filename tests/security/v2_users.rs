@@ -112,7 +112,7 @@ fn old_password_is_refused_by_every_member_after_a_change() {
 
 /// No request may slip through while a restarted member loads its users.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn restarted_member_requires_auth_from_its_first_response() {
     let mut cluster = auth_cluster();
     cluster.kill_all();
@@ -136,7 +136,7 @@ fn wrong_credentials(number: u8) -> String {
 /// Each wrong password costs a bcrypt hash, and only a few hashes per user may queue. So the
 /// correct password is checked soon, and another user's password immediately.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn password_guessing_does_not_lock_out_valid_users() {
     let mut cluster = auth_cluster();
     // A restart clears the cache of verified passwords.
@@ -162,7 +162,7 @@ fn password_guessing_does_not_lock_out_valid_users() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn concurrent_valid_logins_succeed_after_a_restart() {
     let mut cluster = auth_cluster();
     cluster.kill_all();
@@ -196,7 +196,7 @@ pub(crate) fn reset_root(cluster: &Cluster, member: usize) -> Output {
 
 /// The reset needs only access to the data directory of one member.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn reset_root_replaces_the_root_password_at_the_next_start() {
     let mut cluster = auth_cluster();
     let users = ("GET", "/v2/auth/users", "");
@@ -237,7 +237,7 @@ fn reset_root_replaces_the_root_password_at_the_next_start() {
 
 /// A backup contains the password hashes, and whether auth is enabled.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn backup_requires_root_and_restore_keeps_users() {
     let cluster = auth_cluster();
     let file = cluster.dir().join("backup");

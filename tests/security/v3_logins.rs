@@ -43,7 +43,7 @@ fn has_token(response: &str) -> bool {
 /// Each client has its own user, so no hash is shared, and the restart has cleared the password
 /// cache. One more client sends slowly, and another times out before its password is hashed.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn concurrent_v3_logins_succeed_after_a_restart() {
     let mut cluster = Cluster::new(1);
     start(&mut cluster, "14");

@@ -18,7 +18,7 @@ fn random_delay(rng: &mut SplitMix64, below: usize) -> Duration {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn members_killed_during_discovery_form_one_cluster() {
     let mut rng = SplitMix64::from_env("QUORATE_SOAK_SEED");
     let service = Cluster::started(1);

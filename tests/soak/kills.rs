@@ -19,7 +19,7 @@ const SIZE: usize = 5;
 const MINORITY: usize = (SIZE - 1) / 2;
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn acknowledged_writes_survive_repeated_kills() {
     let kills = env_number("QUORATE_SOAK_KILLS").unwrap_or(DEFAULT_KILLS);
     let mut rng = SplitMix64::from_env("QUORATE_SOAK_SEED");

@@ -86,7 +86,7 @@ impl Transfer {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn follower_catches_up_with_one_snapshot_over_a_slow_link_under_writes() {
     let speedup = default_or_full(4, 1);
     let mut transfer = Transfer::prepare(speedup * 40 * MB / 8);
@@ -114,13 +114,13 @@ fn assert_transfer_resumes(interrupt: impl FnOnce(&mut Transfer)) {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn transfer_resumes_after_its_connections_are_cut() {
     assert_transfer_resumes(|transfer| transfer.link.disconnect());
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn transfer_resumes_after_the_follower_is_killed() {
     assert_transfer_resumes(|Transfer { cluster, follower, .. }| {
         cluster.kill(*follower);
@@ -205,7 +205,7 @@ fn anonymous_memory(id: u32) -> u64 {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     const ROUNDS: usize = 10;
     const COMPACTIONS_PER_ROUND: usize = 10;
@@ -277,7 +277,7 @@ fn flip_middle_byte(segment: &Path) -> String {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
     let mut cluster = Cluster::started(1);
     // Write so much that the oldest WAL files are purged. Then the member cannot rebuild the store
@@ -311,7 +311,7 @@ fn read_after_corruption(damage: impl FnOnce(&Path)) -> Cluster {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_logs_the_file_name_when_it_reads_a_damaged_value() {
     let mut name = String::new();
     let mut cluster = read_after_corruption(|segment| name = flip_middle_byte(segment));
@@ -319,7 +319,7 @@ fn member_logs_the_file_name_when_it_reads_a_damaged_value() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_restarts_from_its_log_when_a_mapped_page_cannot_be_read() {
     let mut cluster =
         read_after_corruption(|segment| fs::write(segment, "").expect("the segment is truncated"));

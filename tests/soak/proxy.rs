@@ -53,7 +53,7 @@ impl EpochMark<'_> {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn proxy_gives_no_wrong_response_while_members_are_killed() {
     let mut rng = SplitMix64::from_env("QUORATE_SOAK_SEED");
     let requests = env_number("QUORATE_SOAK_REQUESTS").unwrap_or(DEFAULT_REQUESTS);

@@ -93,7 +93,7 @@ fn kill(
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn resizing_the_cluster_loses_no_writes() {
     let rounds = env_number("QUORATE_RESIZE_ROUNDS").unwrap_or(1);
     let kills = env_number("QUORATE_RESIZE_KILLS").is_some_and(|kills| kills > 0);

@@ -88,7 +88,7 @@ fn while_writing(cluster: &Cluster, during: impl FnOnce(&AtomicUsize)) -> Vec<u6
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn backup_under_writes_restores_the_same_keys_and_indexes() {
     let old = Cluster::started(3);
     let expires = old.client.put(&old.url(0, "/v2/keys/expires"), "value=late&ttl=80000");
@@ -161,7 +161,7 @@ fn backup_works_over_tls() {
 
 /// The restored cluster has the member list, token and addresses of the old one, but a new ID.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn old_and_restored_members_do_not_mix() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "before");
@@ -352,7 +352,7 @@ fn refused_restore_leaves_no_files() {
 
 /// An interrupted restore leaves no data directory from which a member could start.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn killed_restore_can_be_retried() {
     let (_old, file) = cluster_with_backup();
     let mut new = Cluster::new(1);

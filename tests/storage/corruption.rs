@@ -92,7 +92,7 @@ fn assert_refuses_clients(cluster: &Cluster, member: usize) {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn differing_member_is_out_of_service_until_it_is_replaced() {
     let source = Cluster::started(1);
     let [intact, damaged] = differing_backups(&source);
@@ -165,7 +165,7 @@ fn differing_member_is_out_of_service_until_it_is_replaced() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn operator_can_override_the_verdict() {
     let source = Cluster::started(1);
     let [intact, damaged] = differing_backups(&source);

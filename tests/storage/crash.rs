@@ -10,7 +10,7 @@ use crate::support::wait::wait_until;
 use crate::support::writer::{ACKED_DIR, BackgroundWriter};
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn writes_continue_while_a_minority_is_killed() {
     let mut cluster = Cluster::new(5).with_flags(EARLY_CHECKPOINT).launch();
     let v3_writer = V3Writer::start(&cluster, "minority");
@@ -72,7 +72,7 @@ fn acknowledged_writes_survive_killing_the_whole_cluster() {
 
 /// A member that is killed during bootstrap must restart with the same command line.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn bootstrap_recovers_from_a_kill_at_any_point() {
     for delay in (0..90).step_by(7).map(Duration::from_millis) {
         let mut cluster = Cluster::new(3);
@@ -155,7 +155,7 @@ fn restart_ignores_the_initial_cluster_flags() {
 /// The leader retains a few thousand entries for slow followers. A member that lags further gets a
 /// snapshot.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_behind_the_compaction_point_gets_a_snapshot() {
     let mut cluster = Cluster::new(3).with_flags(&["-snapshot-count", "100"]).launch();
     cluster.put(0, "/before", "it went");

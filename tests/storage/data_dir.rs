@@ -63,7 +63,7 @@ fn move_log(from: &Path, to: &Path) {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn wal_dir_can_be_separate_and_moved() {
     let mut cluster = Cluster::new(2).with_initial(&[0]);
     let separate = cluster.dir().join("log");
@@ -325,7 +325,7 @@ fn member_keeps_running_when_log_output_fails() {
 
 /// A handled signal interrupts the system call that reserves space.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn signals_do_not_fail_wal_preallocation() {
     // Reserving space can be interrupted on a tmpfs.
     let dir =

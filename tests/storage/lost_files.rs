@@ -107,7 +107,7 @@ fn single_member_with_a_truncated_log_starts_only_after_the_printed_command() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn running_member_that_loses_its_files_refuses_writes_and_serves_a_backup() {
     for (has_wal_dir, script) in [
         (false, r#"rm -r "$DATA""#),

@@ -59,7 +59,7 @@ fn cluster_with_stale_copy() -> (Cluster, PathBuf) {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_recovers_from_a_stale_copy_of_an_earlier_boot() {
     let (mut cluster, saved) = cluster_with_stale_copy();
     fill(&cluster, 0, 10);
@@ -100,7 +100,7 @@ fn member_recovers_from_a_stale_copy_of_the_same_boot() {
 /// In etcd, two members that lack a write form a quorum and overwrite it, although it was
 /// acknowledged.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn stale_copy_and_lagging_member_do_not_form_a_quorum() {
     let (mut cluster, saved) = cluster_with_stale_copy();
     await_second_start(&cluster, 1, 2);
@@ -132,7 +132,7 @@ fn stale_copy_and_lagging_member_do_not_form_a_quorum() {
 /// Here the peers detect the loss, and the member is excluded from quorums until its data is
 /// restored.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
     const WRITES: usize = 20;
     for batches in [1, WRITES / 2] {
@@ -178,7 +178,7 @@ fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
 /// No crash corrupts the middle of a WAL, so the start is refused with the offset and a remedy, if
 /// the member has no list of its peers. The other members keep serving, and the remedy works.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_with_a_corrupt_wal_is_refused_and_replaced() {
     let mut cluster = Cluster::started(3);
     fill(&cluster, 2, 20);

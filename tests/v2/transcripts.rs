@@ -38,7 +38,7 @@ fn replay(steps: &[V2Step]) -> Result<(), String> {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn every_recorded_v2_request_gets_the_same_response() {
     let scenarios = expected();
     assert!(scenarios.len() > 20, "only {} scenarios", scenarios.len());

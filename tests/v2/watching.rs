@@ -72,7 +72,7 @@ fn write(
 
 /// In etcd, watchers wait forever for events that arrived in a snapshot.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn watchers_get_events_or_an_error_after_a_snapshot_install() {
     let mut cluster = Cluster::new(3).with_flags(&["-snapshot-count", "100"]).launch();
     let last = cluster.put(0, "/told/first", "0").index();

@@ -41,7 +41,7 @@ fn transfer_leadership(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn lease_keeps_its_remaining_ttl_when_leaders_change_and_members_restart() {
     let mut cluster = cluster_with_lease(660);
     wait_until("the lease ages", || remaining_ttl(&cluster, 0) < 650);
@@ -53,7 +53,7 @@ fn lease_keeps_its_remaining_ttl_when_leaders_change_and_members_restart() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn new_leader_counts_the_time_in_which_the_log_was_idle() {
     let cluster = cluster_with_lease(660);
     let (mut index, mut logged_ttl) = (0, 0);

@@ -43,7 +43,7 @@ fn start_listing(cluster: &Cluster, member: usize) -> TcpStream {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn stalled_listings_use_little_memory_and_cause_no_election() {
     let cluster = Cluster::started(3);
     fill(&cluster, cluster.leader());

@@ -70,7 +70,7 @@ fn metrics_count_probes_leases_compactions_and_alarms() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn metrics_show_a_watcher_that_does_not_read() {
     let cluster = Cluster::started(1);
     let value = |name: &str| metric(&cluster, 0, &format!("etcd_debugging_mvcc_{name}_total"));
@@ -94,7 +94,7 @@ fn metrics_show_a_watcher_that_does_not_read() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn metrics_count_stalled_reads_and_late_heartbeats() {
     let mut cluster = Cluster::new(2).with_flags(&["-election-timeout", "3000"]).launch();
     let leader = cluster.leader();

@@ -48,7 +48,7 @@ fn free_space(cluster: &Cluster, member: usize) {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn nospace_alarm_clears_after_delete_and_compaction() {
     let mut cluster = Cluster::new(1).with_flags(QUOTA).launch();
     let lease = wait_for("the cluster serves the v3 API", || {
@@ -82,7 +82,7 @@ fn nospace_alarm_clears_after_delete_and_compaction() {
 
 /// The delay is a lower bound, so a slow machine cannot fail this test.
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn nospace_alarm_stays_long_enough_for_an_operator_to_disarm_it() {
     let cluster = Cluster::new(1).with_flags(QUOTA).launch();
     fill(&cluster, 0);
@@ -94,7 +94,7 @@ fn nospace_alarm_stays_long_enough_for_an_operator_to_disarm_it() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn nospace_alarm_of_a_down_member_clears_too() {
     let mut cluster = Cluster::new(3).with_flags(QUOTA).launch();
     let leader = cluster.leader();
@@ -132,7 +132,7 @@ fn write_larger_than_the_quota_is_refused_by_an_empty_store() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn member_with_a_lower_quota_raises_the_alarm_for_writes_through_another() {
     let mut cluster = Cluster::new(2);
     cluster.start(0);

@@ -30,7 +30,7 @@ fn replay(steps: &[V3Step]) -> Result<(), String> {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn every_recorded_v3_request_gets_the_same_response() {
     let scenarios = recorded_scenarios();
     assert!(scenarios.len() >= 17, "only {} scenarios", scenarios.len());

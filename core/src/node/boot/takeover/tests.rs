@@ -160,7 +160,7 @@ fn assert_taken_over(disk: &mut MockDisk, wal_dir: &str) {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn takeover_survives_crashes_at_every_step() {
     let mut rng = TestRng(1);
     for wal_dir in WAL_DIRS {
@@ -182,7 +182,7 @@ fn takeover_survives_crashes_at_every_step() {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn takeover_below_member_is_guarded_and_survives_crashes_at_every_step() {
     let (mut rng, wal_dir) = (TestRng(1), WAL_DIRS[0]);
     let mut settings = Settings::new();
@@ -316,7 +316,7 @@ fn migrating() -> Settings {
 }
 
 #[test]
-#[ignore = "slow: runs in CI"]
+#[ignore = "slow"]
 fn migration_survives_crashes_at_every_step_and_never_lets_etcd_start_empty() {
     let mut rng = TestRng(1);
     for (killed, wal_dir) in [(KILLED_3_5, WAL), (KILLED_3_5, WAL_DIRS[0]), (KILLED_3_6, WAL)] {

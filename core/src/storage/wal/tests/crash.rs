@@ -90,7 +90,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    #[ignore = "slow: runs in CI"]
+    #[ignore = "slow"]
     fn durable_batches_survive_any_crash(
         seed in any::<u64>(),
         steps in prop::collection::vec(any_op(), 1..160),
