@@ -174,8 +174,8 @@ impl Explainer {
                 if error.kind == DiskErrorKind::Locked =>
             {
                 self.findings.mark_takeover(
-                    "its settings are valid, and lead to etcd's data. That is too large or too busy to \
-                     be checked while etcd runs: use quorate migrate check".into(),
+                    "its settings are valid, and its data directory is etcd's. The data is too large \
+                     or too busy to be checked while etcd runs: use quorate migrate check".into(),
                 );
             }
             _ => {}

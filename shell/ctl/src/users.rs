@@ -114,7 +114,8 @@ pub(crate) async fn user<P: Platform>(
             console.println(format!("User {name} removed"));
         }
         "passwd" => {
-            // The server would create a user that does not exist.
+            // The PUT would create a user that does not exist. The GET fails for such a user, so a
+            // mistyped name gets no account.
             call(cluster, "GET", path(name), None).await?;
             let body = json!({ "user": name, "password": password });
             call(cluster, "PUT", path(name), Some(body)).await?;

@@ -156,7 +156,7 @@ impl FollowRun<'_> {
         let Some(name) =
             changes.and_then(|name| read_changes(self.to, &name).ok()?.base_name(index))
         else {
-            self.retry_base(&format!("the stored changes do not continue {header}"));
+            self.retry_base(&format!("the stored changes cannot be applied on top of {header}"));
             return Ok(());
         };
         let path = Path::new(self.to).join(name);

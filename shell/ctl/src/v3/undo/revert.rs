@@ -5,7 +5,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write as _};
+use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write};
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -35,13 +35,107 @@ const SKIPPED: u8 = 3;
 const SHOWN_CHANGES: u64 = 20;
 const IN_MEMORY_BYTES: usize = 8 << 20;
 const CACHED_LEASES: usize = 1 << 16;
-const ACTIONS: [&str; 3] = ["create", "update", "delete"];
+/// The revision of the last write to a key that does not exist.
+const ABSENT: i64 = 0;
+const NO_LEASE: i64 = 0;
+
+/// How a key gets its earlier state back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    /// The key has been deleted since.
+    Create,
+    /// The key exists in both states.
+    Update,
+    /// The key has been created since.
+    Delete,
+}
+
+impl Action {
+    const fn verb(self) -> &'static str {
+        match self {
+            Self::Create => "create",
+            Self::Update => "update",
+            Self::Delete => "delete",
+        }
+    }
+}
+
+/// The number of planned changes of each kind.
+#[derive(Default)]
+struct Counts {
+    create: u64,
+    update: u64,
+    delete: u64,
+}
+
+impl Counts {
+    /// Counts a change, and returns the new count of its kind.
+    const fn add(&mut self, action: Action) -> u64 {
+        let count = match action {
+            Action::Create => &mut self.create,
+            Action::Update => &mut self.update,
+            Action::Delete => &mut self.delete,
+        };
+        *count += 1;
+        *count
+    }
+}
+
+/// One key, and the states in which it exists.
+#[derive(Clone, Copy, Debug)]
+enum ComparedKey<'a> {
+    OnlyEarlier(&'a KeyValue),
+    OnlyCurrent(&'a KeyValue),
+    Both { earlier: &'a KeyValue, current: &'a KeyValue },
+}
+
+impl<'a> ComparedKey<'a> {
+    /// The lower of the next keys of both states. Each state is read in the order of its keys, so
+    /// a state whose next key is higher does not have the lower one.
+    fn lowest(earlier: Option<&'a KeyValue>, current: Option<&'a KeyValue>) -> Option<Self> {
+        match (earlier, current) {
+            (None, None) => None,
+            (Some(earlier), None) => Some(Self::OnlyEarlier(earlier)),
+            (None, Some(current)) => Some(Self::OnlyCurrent(current)),
+            (Some(earlier), Some(current)) => Some(match earlier.key.cmp(&current.key) {
+                Ordering::Less => Self::OnlyEarlier(earlier),
+                Ordering::Greater => Self::OnlyCurrent(current),
+                Ordering::Equal => Self::Both { earlier, current },
+            }),
+        }
+    }
+
+    const fn current(self) -> Option<&'a KeyValue> {
+        match self {
+            Self::OnlyEarlier(_) => None,
+            Self::OnlyCurrent(current) | Self::Both { current, .. } => Some(current),
+        }
+    }
+
+    /// The change that restores the earlier state. Its guard is the current state, so it cannot
+    /// overwrite what another client writes after the comparison.
+    fn revert(self) -> (Action, Change) {
+        let put = |earlier: &KeyValue, guard| Change {
+            key: earlier.key.clone(),
+            value: Some(earlier.value.clone()),
+            lease: earlier.lease,
+            guard,
+        };
+        match self {
+            Self::OnlyEarlier(earlier) => (Action::Create, put(earlier, ABSENT)),
+            Self::Both { earlier, current } => (Action::Update, put(earlier, current.mod_revision)),
+            Self::OnlyCurrent(current) => {
+                let (key, guard) = (current.key.clone(), current.mod_revision);
+                (Action::Delete, Change { key, value: None, lease: NO_LEASE, guard })
+            }
+        }
+    }
+}
 
 struct Plan<'a, P> {
     context: &'a Context<'a, P>,
     changes: BufWriter<SpooledTempFile>,
-    /// For each of [`ACTIONS`].
-    counts: [u64; 3],
+    counts: Counts,
     /// The keys that are skipped because their lease is gone.
     orphans: u64,
     /// Whether a lease exists.
@@ -56,6 +150,7 @@ pub(in crate::v3) async fn run<P: Platform>(
     let keys = selected_keys(context, &[Format::Simple])?;
     let point =
         RestorePoint::parse(line.flags.value("rev"), line.flags.value("time")).map_err(refused)?;
+    // A backup is loaded up to any other point, so its newest keys are read: those at revision 0.
     let revision = if let RestorePoint::Revision(revision) = point { revision } else { 0 };
     let source = match line.flags.value("from") {
         Some(path) => {
@@ -74,16 +169,18 @@ pub(in crate::v3) async fn run<P: Platform>(
     };
     let before = current_revision(context, &keys).await?;
     let changes = BufWriter::new(spooled_tempfile_in(IN_MEMORY_BYTES, host.temp_dir()));
-    let mut plan = Plan { context, changes, counts: [0; 3], orphans: 0, leases: BTreeMap::new() };
+    let mut plan =
+        Plan { context, changes, counts: Counts::default(), orphans: 0, leases: BTreeMap::new() };
     let current = KeyPages::new(KeySource::Cluster(client), &keys, before);
     plan.compare(KeyPages::new(source, &keys, revision), current).await?;
-    let Plan { changes, counts: [create, update, delete], orphans, .. } = plan;
+    let Plan { changes, counts: Counts { create, update, delete }, orphans, .. } = plan;
+    let total = create + update + delete;
     printer.line(format!(
         "{create} to create, {update} to update, {delete} to delete, {orphans} to skip"
     ))?;
     if orphans > 0 {
         printer.console.hint("--drop-leases writes the skipped keys without a lease");
-    } else if create + update + delete == 0 {
+    } else if total == 0 {
         printer.console.hint(
             "the keys have that state already; to undo a mistake, give a --rev or --time before it",
         );
@@ -91,7 +188,7 @@ pub(in crate::v3) async fn run<P: Platform>(
     if line.flags.is_set("dry-run") {
         return Ok(());
     }
-    let (total, mut skipped) = (create + update + delete, orphans);
+    let mut skipped = orphans;
     if total > 0 {
         let mut changes = changes.into_inner().map_err(|it| spool_error(it.error()))?;
         changes.rewind().map_err(|cause| spool_error(&cause))?;
@@ -116,19 +213,15 @@ impl<P: Platform> Plan<'_, P> {
     ) -> Result<(), CliError> {
         let progress = Progress::new("comparing", Unit::Keys, 0);
         let (mut old, mut new) = (earlier.next().await?, current.next().await?);
-        loop {
-            let order = match (&old, &new) {
-                (Some(old), Some(new)) => old.key.cmp(&new.key),
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-                (None, None) => break,
-            };
-            self.add(old.take_if(|_| order.is_le()), new.take_if(|_| order.is_ge())).await?;
-            if order.is_le() {
-                old = earlier.next().await?;
-            }
-            if order.is_ge() {
-                new = current.next().await?;
+        while let Some(key) = ComparedKey::lowest(old.as_ref(), new.as_ref()) {
+            self.add(key).await?;
+            match key {
+                ComparedKey::OnlyEarlier(_) => old = earlier.next().await?,
+                ComparedKey::OnlyCurrent(_) => new = current.next().await?,
+                ComparedKey::Both { .. } => {
+                    old = earlier.next().await?;
+                    new = current.next().await?;
+                }
             }
             progress.inc_length(1);
             progress.inc(1);
@@ -137,43 +230,39 @@ impl<P: Platform> Plan<'_, P> {
         Ok(())
     }
 
-    async fn add(&mut self, old: Option<KeyValue>, new: Option<KeyValue>) -> Result<(), CliError> {
+    /// Plans the change for one key, unless the key needs none or the flags exclude it.
+    async fn add(&mut self, key: ComparedKey<'_>) -> Result<(), CliError> {
         let Context { line, printer, .. } = self.context;
-        let Some(key) = old.as_ref().or(new.as_ref()).map(|kv| kv.key.clone()) else {
-            return Ok(());
-        };
-        let mut change = Change {
-            key,
-            guard: new.as_ref().map_or(0, |kv| kv.mod_revision),
-            lease: old.as_ref().map_or(0, |kv| kv.lease),
-            value: old.map(|kv| kv.value),
-        };
-        if change.is_met_by(new.as_ref()) || new.is_some() && line.flags.is_set("deleted-only") {
+        let (action, mut change) = key.revert();
+        if change.is_met_by(key.current()) {
             return Ok(());
         }
-        if change.lease != 0 && !self.has_lease(change.lease).await? {
+        if line.flags.is_set("deleted-only") && action != Action::Create {
+            return Ok(());
+        }
+        if change.lease != NO_LEASE && !self.has_lease(change.lease).await? {
+            // Without its lease the key would never expire, so the user must ask for that.
             if !line.flags.is_set("drop-leases") {
                 self.orphans += 1;
                 return printer.line(describe_skip(&change, &lease_is_gone(&change)));
             }
-            change.lease = 0;
-            if change.is_met_by(new.as_ref()) {
+            change.lease = NO_LEASE;
+            // The lease may have been the only difference.
+            if change.is_met_by(key.current()) {
                 return Ok(());
             }
         }
-        let kind = usize::from(new.is_some()) + usize::from(change.value.is_none());
-        self.counts[kind] += 1;
-        if self.counts[kind] <= SHOWN_CHANGES || line.flags.is_set("dry-run") {
-            printer.line(format!("{} {}", ACTIONS[kind], quote(&change.key)))?;
-        } else if self.counts[kind] == SHOWN_CHANGES + 1 {
-            printer.line(format!("{} more keys, which --dry-run lists", ACTIONS[kind]))?;
+        let is_dry_run = line.flags.is_set("dry-run");
+        let count = self.counts.add(action);
+        if is_dry_run || count <= SHOWN_CHANGES {
+            printer.line(format!("{} {}", action.verb(), quote(&change.key)))?;
+        } else if count == SHOWN_CHANGES + 1 {
+            printer.line(format!("{} more keys, which --dry-run lists", action.verb()))?;
         }
-        if line.flags.is_set("dry-run") {
+        if is_dry_run {
             return Ok(());
         }
-        let encoded = change.encode_to_vec();
-        let written = self.changes.write_all(&encoded.len().to_ne_bytes());
-        written.and_then(|()| self.changes.write_all(&encoded)).map_err(|cause| spool_error(&cause))
+        store_change(&mut self.changes, &change).map_err(|cause| spool_error(&cause))
     }
 
     async fn has_lease(&mut self, id: i64) -> Result<bool, CliError> {
@@ -185,7 +274,10 @@ impl<P: Platform> Plan<'_, P> {
         }
         let request = RpcRequest::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false });
         let response: LeaseTimeToLiveResponse = self.context.client.call(request).await?;
-        Ok(*self.leases.entry(id).or_insert(response.ttl >= 0))
+        // The server reports a TTL of -1 for a lease that has expired or was revoked.
+        let exists = response.ttl >= 0;
+        self.leases.insert(id, exists);
+        Ok(exists)
     }
 }
 
@@ -195,22 +287,32 @@ async fn write_all<P: Platform>(
     mut changes: impl Read,
     total: u64,
 ) -> Result<u64, CliError> {
-    let mut read = || {
-        let mut len = [0; size_of::<usize>()];
-        changes.read_exact(&mut len)?;
-        let mut encoded = vec![0; usize::from_ne_bytes(len)];
-        changes.read_exact(&mut encoded)?;
-        Change::decode(Bytes::from(encoded)).map_err(|it| io::Error::other(it.to_string()))
-    };
     let mut writer = GuardedWriter::new(context);
     let progress = Progress::new("reverting", Unit::Keys, total);
     for _ in 0..total {
-        writer.push(read().map_err(|cause| spool_error(&cause))?).await?;
+        let change = load_change(&mut changes).map_err(|cause| spool_error(&cause))?;
+        writer.push(change).await?;
         progress.inc(1);
     }
     writer.flush().await?;
     progress.finish_and_clear();
     Ok(total - writer.skipped)
+}
+
+/// Appends a change to the temporary file, after its length.
+fn store_change(file: &mut impl Write, change: &Change) -> io::Result<()> {
+    let encoded = change.encode_to_vec();
+    file.write_all(&encoded.len().to_ne_bytes())?;
+    file.write_all(&encoded)
+}
+
+/// Reads the next change that [`store_change`] has written.
+fn load_change(file: &mut impl Read) -> io::Result<Change> {
+    let mut len = [0; size_of::<usize>()];
+    file.read_exact(&mut len)?;
+    let mut encoded = vec![0; usize::from_ne_bytes(len)];
+    file.read_exact(&mut encoded)?;
+    Change::decode(Bytes::from(encoded)).map_err(|it| io::Error::other(it.to_string()))
 }
 
 fn refused(refusal: Refusal) -> CliError {
@@ -222,4 +324,30 @@ fn refused(refusal: Refusal) -> CliError {
 fn spool_error(cause: &io::Error) -> CliError {
     error(FAILED, format!("cannot keep the changes in a temporary file: {cause}"))
         .hint("set TMPDIR to a directory with space for the values to write")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lowest_key_is_reverted_under_the_guard_of_its_current_state() {
+        let kv = |key: &'static str, value: &'static str, mod_revision| KeyValue {
+            key: key.into(),
+            value: value.into(),
+            lease: 9,
+            mod_revision,
+            ..KeyValue::default()
+        };
+        let revert = |earlier: &KeyValue, current: &KeyValue| {
+            let key = ComparedKey::lowest(Some(earlier), Some(current)).unwrap();
+            let (action, Change { key, value, lease, guard }) = key.revert();
+            (action, key, value, lease, guard)
+        };
+        let (earlier, old) = (kv("b", "old", 2), Some(Bytes::from("old")));
+        let [lower, same, higher] = ["a", "b", "c"].map(|key| kv(key, "new", 5));
+        assert_eq!(revert(&earlier, &lower), (Action::Delete, "a".into(), None, 0, 5));
+        assert_eq!(revert(&earlier, &same), (Action::Update, "b".into(), old.clone(), 9, 5));
+        assert_eq!(revert(&earlier, &higher), (Action::Create, "b".into(), old, 9, 0));
+    }
 }
