@@ -27,11 +27,6 @@ pub(crate) struct RuntimeFlags {
 impl RuntimeFlags {
     pub(crate) fn of(config: &Config) -> Self {
         let (parsed, machine) = (config.parsed(), &config.first_start);
-        let extended_quota = if parsed.has_default_quota {
-            machine.extended_quota(config.storage.quota)
-        } else {
-            None
-        };
         Self {
             corruption_checks: parsed.corruption_checks,
             max_learners: parsed.max_learners,
@@ -39,7 +34,7 @@ impl RuntimeFlags {
             connection_bytes: parsed.resources.connection_bytes(),
             memory: machine.memory(),
             disk_capacity: machine.disk_capacity(),
-            extended_quota,
+            extended_quota: machine.extended_quota(config.storage.quota),
             has_default_quota: parsed.has_default_quota,
         }
     }

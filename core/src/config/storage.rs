@@ -102,9 +102,10 @@ impl Settings {
         disk_share(self.disk(), 1)
     }
 
-    /// The higher quota for a store that already exceeds `quota`, if that equals the default.
+    /// The higher quota for a store that already exceeds `quota`, if that is the default.
     pub(super) fn extended_quota(&self, quota: Option<u64>) -> Option<u64> {
-        let is_default = quota == quota_bytes(0, self.memory(), self.disk());
+        let is_default =
+            self.parsed().has_default_quota && quota == quota_bytes(0, self.memory(), self.disk());
         let extended = machine_quota(self.memory(), self.disk()).min(self.disk()?);
         (is_default && extended > quota?).then_some(extended)
     }
