@@ -1,7 +1,11 @@
-//! The public paths of earlier releases, so that programs that use them still compile.
+//! The interface and the public paths of earlier releases, so that programs that use them still work.
 //!
-//! Each module below holds the former names of the module with the same path, which re-exports them
-//! in one line. No other code may use this file. `tests/releases/` names every released path.
+//! `adapter` and `recorded` translate the released inputs and outputs. Each other module holds the
+//! former names of the module with the same path, which re-exports them in one line. No other code may
+//! use this file. `tests/releases/` names every released path.
+
+mod adapter;
+mod recorded;
 
 use alloc::{collections::BTreeMap, collections::BTreeSet, string::String, vec::Vec};
 use bytes::Bytes;
@@ -694,7 +698,10 @@ pub mod interface {
             NodeResponse as Told, WriteRequest as Write};
     }
 }
+pub mod internal { pub use crate::compat::adapter::OutputDecoder; }
 pub mod node {
+    pub use crate::base::timer::Timer;
+    pub use crate::interface::{Exit, Input, Output};
     pub use crate::base::id::{CallId, ClientId};
     pub use crate::interface::{TaskResult as Computed, LinkEvent, ListenError, Peer, Task, output};
     pub mod durability {
@@ -720,7 +727,8 @@ pub mod raft {
 }
 pub mod storage {
     pub mod checkpoint {
-        pub use crate::storage::checkpoint::{CheckpointResult as Outcome, CheckpointTask as Work};
+        pub use crate::compat::adapter::{CheckpointResult, CheckpointResult as Outcome,
+            CheckpointTask, CheckpointTask as Work};
     }
     pub mod directory {
         pub use crate::storage::directory::{DataDirContent as Content, DataDirWriter as Making};
@@ -740,4 +748,7 @@ pub mod storage {
             SnapshotMark as Mark, RecoveredWal as Recovered, WalReader as Replay};
         pub mod place { pub use crate::storage::wal::location::IN_DATA_DIR as WITHIN; }
     }
+}
+pub mod tools {
+    pub mod recording { pub use crate::compat::recorded::{RecordedEvent, RecordingChunk, Replayer}; }
 }

@@ -1,7 +1,6 @@
 //! The interface between a node and its driver: inputs, outputs, requests, responses and the view.
 
 pub mod condition;
-pub(crate) mod effects;
 pub mod input;
 pub mod migration;
 pub mod output;
@@ -15,7 +14,6 @@ pub mod v3;
 pub mod view;
 
 pub use crate::compat::interface::*;
-pub(crate) use effects::Effects;
 pub use input::{Input, LinkEvent, ListenError, TaskResult};
 pub use output::{Exit, Output, Peer, Task};
 pub use request::{MembersRequest, Request};

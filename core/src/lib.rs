@@ -89,6 +89,8 @@ pub mod compat;
 pub mod config;
 pub mod discovery;
 pub mod interface;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(test)]
 #[allow(dead_code, reason = "some items are only for the simulator")]
 #[path = "../models/mod.rs"]

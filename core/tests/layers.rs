@@ -18,6 +18,7 @@ const CORE: &[&str] = &[
     "discovery",
     "config",
     "interface",
+    "internal",
     "node",
     "api",
     "tools",
@@ -54,6 +55,18 @@ fn only_reexports_use_former_paths() {
         for (module, code) in read_sources(root) {
             let reexport = format!("pub use crate::compat::{}::*;", module.join("::"));
             assert!(!code.replace(&reexport, "").contains("compat::"), "{module:?} uses compat.rs");
+        }
+    }
+}
+
+#[test]
+fn only_the_adapter_uses_the_released_inputs_and_outputs() {
+    let sources = read_sources("src");
+    for (module, code) in sources.iter().filter(|(module, _)| module[0] != "interface") {
+        for path in imports(module, code, &sources) {
+            let is_released = ["interface", "node"].contains(&path[0].as_str())
+                && ["Input", "Output", "Exit"].contains(&path[path.len() - 1].as_str());
+            assert!(!is_released, "{module:?} imports {path:?}; use `internal`");
         }
     }
 }

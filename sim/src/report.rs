@@ -8,6 +8,8 @@ mod violation;
 
 use std::any::Any;
 
+use quorate_core::internal::PanicCause;
+
 pub use violation::{Kind, Violation};
 
 use crate::report::record::TraceEntry;
@@ -33,8 +35,9 @@ pub struct Report {
 
 /// The violation for a member that panicked.
 pub(crate) fn panic_violation(panic: &(dyn Any + Send)) -> Violation {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-    let detail = text.unwrap_or("a panic without a message").to_owned();
+    let detail = match PanicCause::of(panic) {
+        PanicCause::Damage(value) => value.to_string(),
+        PanicCause::Bug(message) => message,
+    };
     Violation { kind: Kind::Crash, oracle: "no_panic", node: None, index: None, detail }
 }

@@ -5,7 +5,7 @@ mod convergence;
 mod hosts;
 mod lease_calls;
 pub mod lockstep;
-mod migration;
+pub mod migration;
 mod renewal_batch;
 pub mod script;
 #[cfg(feature = "world")]

@@ -3,7 +3,7 @@
 
 use quorate_core::Node;
 use quorate_core::base::time::Now;
-use quorate_core::interface::{Input, Output};
+use quorate_core::internal::{Input, Output};
 use sim::options::Options;
 use sim::report::Report;
 use sim::report::branches::Branch;
@@ -154,7 +154,7 @@ struct Panicking;
 
 impl NodeWrapper for Panicking {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
-        node.handle(now, input, out);
+        node.step(now, input, out);
         let applied = node.inspect().map_or(0, |member| member.raft.applied_index());
         assert!(applied < 20, "twenty are too many");
     }

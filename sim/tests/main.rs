@@ -1,5 +1,6 @@
 //! The tests of the simulator, in one binary so that it is linked once.
 
+mod adapter;
 mod command_line;
 mod digests;
 mod discovery;

@@ -6,7 +6,7 @@ use std::cell::Cell;
 use std::ops::Range;
 
 use quorate_core::base::time::Now;
-use quorate_core::interface::{Input, Output};
+use quorate_core::internal::{Input, Output};
 use quorate_core::node::{MemberCopy, Node};
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::tools::recording::{Recorder, Recording, RecordingHeader, Redactor, Replayer};
@@ -39,7 +39,7 @@ fn round_trip(node: &Node) -> Option<Node> {
 impl NodeWrapper for CopyingWrapper {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
         let woken = matches!(input, Input::Wake);
-        node.handle(now, input, out);
+        node.step(now, input, out);
         self.iterations += u32::from(woken);
         if woken
             && self.iterations >= Self::ITERATIONS
@@ -97,6 +97,7 @@ impl RecordingWrapper {
             let read =
                 |file: &[u8]| Recording::read(file.to_vec().into(), RELEASE).expect("a recording");
             let recording = read(&self.file);
+            // The released types are adapters around the daemon's, so this checks both.
             let mut replay = Replayer::begin(&recording).expect("a member");
             for event in recording.events() {
                 replay
@@ -104,7 +105,7 @@ impl RecordingWrapper {
                     .unwrap_or_else(|difference| panic!("{difference}"));
             }
             replay.resume(&read(&next)).unwrap_or_else(|difference| panic!("{difference}"));
-            assert_eq!(replay.node().deadline(), node.deadline());
+            assert_eq!(replay.node().next_timer(), node.next_timer());
             REPLAYED.set((files + 1, iterations + replay.iterations()));
         }
         self.file = next;
@@ -116,12 +117,12 @@ impl NodeWrapper for RecordingWrapper {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
         let woken = matches!(input, Input::Wake);
         if let Some(recorder) = &mut self.recorder {
-            recorder.input(now, &input);
+            recorder.record_input(now, &input);
         }
         let before = out.len();
-        node.handle(now, input, out);
+        node.step(now, input, out);
         if let Some(recorder) = &mut self.recorder {
-            recorder.outputs(&out[before..]);
+            recorder.record_outputs(&out[before..]);
             if woken {
                 recorder.end_iteration();
                 self.iterations += 1;

@@ -137,6 +137,14 @@ impl CapacityTracker {
         }
     }
 
+    /// Like [`note`](Self::note), for the memory limit.
+    #[doc(hidden)]
+    pub const fn notice(&mut self, notice: &crate::internal::Notice, size: StoreSize) {
+        if matches!(notice, crate::internal::Notice::MemoryFull { .. }) {
+            self.refused_at = Some(size.total);
+        }
+    }
+
     /// The capacity of the store in `view`, under the given limits.
     pub fn report(
         &self,

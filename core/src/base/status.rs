@@ -1,13 +1,14 @@
 //! The status of a member, which a view carries besides the replicated state.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use super::activity::Activity;
 use super::applied::AppliedEntries;
 use super::corruption::CorruptionStatus;
 use super::migration::MigrationStatus;
 use super::repair::StoredRecords;
-use super::transfer::Transfers;
+use super::transfer::{EtcdSnapshotOrder, Transfers};
 
 /// What a member reports about itself. `View` has an accessor for each field.
 #[derive(Clone, Default)]
@@ -24,4 +25,6 @@ pub(crate) struct MemberStatus {
     pub(crate) is_survivor: bool,
     /// `None` unless the member cannot start, and waits for a repair.
     pub(crate) stored_records: Option<Arc<StoredRecords>>,
+    /// Only `compat` writes and reads this.
+    pub(crate) released_orders: Vec<EtcdSnapshotOrder>,
 }

@@ -76,8 +76,6 @@ pub struct Transfers {
     pub(crate) offered: Option<Arc<BTreeMap<String, Bytes>>>,
     /// Bytes of the entries that this member has applied since its start.
     pub(crate) applied_bytes: u64,
-    /// The transfers that begin with this view.
-    pub(crate) orders: Vec<EtcdSnapshotOrder>,
 }
 
 impl Transfers {
@@ -87,7 +85,6 @@ impl Transfers {
         outgoing: Vec::new(),
         offered: None,
         applied_bytes: 0,
-        orders: Vec::new(),
     };
 
     /// The transfer from the leader to this member. A failed one is kept until the next starts.

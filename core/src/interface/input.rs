@@ -1,4 +1,4 @@
-//! The events that a driver passes to a node.
+//! The events that a driver passes to a node, in their released form.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -16,7 +16,6 @@ use crate::raft::Message;
 use crate::state::cluster::identity::Introduction;
 use crate::state::v3::keyspace::{self, KvHash};
 use crate::storage::checkpoint;
-use crate::storage::checkpoint::CheckpointResult;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::etcd_db;
 use crate::storage::snap::SnapshotChunk;
@@ -116,16 +115,6 @@ pub enum Input {
         /// The peer URLs that the sender claims.
         urls: Vec<Url>,
     },
-}
-
-impl Input {
-    /// Returns the input that starts a repair, if `panic_message` is that of a read of a
-    /// [damaged value](crate::state::v3::keyspace::DAMAGED_VALUE).
-    pub fn for_damaged_value(panic_message: &str) -> Option<Self> {
-        let result = TaskResult::Checkpoint(CheckpointResult::for_damaged_value(panic_message)?);
-        // The IDs of tasks begin at 1.
-        Some(Self::Computed { call: CallId(0), result })
-    }
 }
 
 /// Why a listener failed. The text names the URL or the file.

@@ -1,4 +1,4 @@
-//! The actions that a node asks its driver to perform.
+//! The actions that a node asks its driver to perform, in their released form.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use super::usage::largest_prefixes;
 use super::{Routes, TaskResult, View};
-use crate::base::disk::DiskError;
 use crate::base::disk::Op;
 use crate::base::dns::DnsQuery;
 use crate::base::error::Refusal;
@@ -141,36 +140,6 @@ pub enum Task {
 }
 
 impl Task {
-    /// Like [`run`](Self::run), but also verifies the files of the member.
-    ///
-    /// `read` returns a file of the data directory, if possible from the device and not from a cache.
-    /// It gets the path, and the number of leading bytes that are enough.
-    pub fn run_with_files(
-        self,
-        read: impl FnOnce(&str, u64) -> Result<Bytes, DiskError>,
-    ) -> TaskResult {
-        match self {
-            Self::Checkpoint(work) => TaskResult::Checkpoint(work.run_with_files(read)),
-            other => other.run(),
-        }
-    }
-
-    /// Whether this task applies log entries, so that all later writes wait for it.
-    pub fn applies_entries(&self) -> bool {
-        matches!(self, Self::Checkpoint(task) if matches!(*task.0, checkpoint::TaskKind::Apply(_)))
-    }
-
-    /// Lets the task request the scattered values that it will read.
-    #[must_use]
-    pub fn with_prefetch(mut self, prefetch: keyspace::Prefetch) -> Self {
-        if let Self::Checkpoint(task) = &mut self
-            && let checkpoint::TaskKind::Apply(writes) = &mut *task.0
-        {
-            writes.set_prefetch(prefetch);
-        }
-        self
-    }
-
     /// Computes the result. Drivers call this on a separate thread, or in place.
     pub fn run(self) -> TaskResult {
         match self {

@@ -18,7 +18,7 @@ use crate::base::migration::MigrationStatus;
 use crate::base::repair::StoredRecords;
 use crate::base::status::MemberStatus;
 use crate::base::time::ExpiryClock;
-use crate::base::transfer::Transfers;
+use crate::base::transfer::{EtcdSnapshotOrder, Transfers};
 use crate::peer::etcd_transfer::OutgoingSnapshot;
 use crate::peer::headers::LocalMember;
 use crate::state::cluster::Cluster;
@@ -107,7 +107,7 @@ impl View {
         ClusterMode::of(&self.cluster, &self.store, self.has_v3)
     }
 
-    fn status(&self) -> Option<&MemberStatus> {
+    pub(crate) fn status(&self) -> Option<&MemberStatus> {
         self.keys.view_status.as_deref()
     }
 
@@ -116,7 +116,6 @@ impl View {
         self
     }
 
-    #[cfg(test)]
     pub(crate) fn status_mut(&mut self) -> &mut MemberStatus {
         Arc::make_mut(self.keys.view_status.get_or_insert_default())
     }
@@ -131,16 +130,9 @@ impl View {
         self.status().map_or(Transfers::NONE, |status| &status.transfers)
     }
 
-    /// The snapshots that the driver must now [send to etcd](crate::peer::etcd_transfer). Each is in
-    /// only one view, and has the state of that view.
-    pub fn etcd_snapshots(&self) -> impl Iterator<Item = OutgoingSnapshot> {
-        let orders = self.transfers().orders.iter();
-        let orders = orders.filter(|it| it.last.index == self.applied && !self.is_out_of_service());
-        orders.map(|order| OutgoingSnapshot {
-            order: order.clone(),
-            store: self.store.clone(),
-            database: self.database(),
-        })
+    /// The snapshot for an `order` at the applied index of this view.
+    pub(crate) fn snapshot_for_etcd(&self, order: EtcdSnapshotOrder) -> OutgoingSnapshot {
+        OutgoingSnapshot { order, store: self.store.clone(), database: self.database() }
     }
 
     /// The events and the background work of this member.

@@ -60,7 +60,8 @@ use crate::base::repair::StoredRecords;
 use crate::base::time::Instant;
 use crate::base::url::Url;
 use crate::config::{Config, MemberSource, RejoinCause};
-use crate::interface::{Effects, ListenError, Output, TaskResult};
+use crate::interface::ListenError;
+use crate::internal::{Effects, NodeTaskResult, Output};
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::Completion;
@@ -348,11 +349,11 @@ impl Boot {
         &mut self,
         now: Instant,
         call: CallId,
-        result: &TaskResult,
+        result: &NodeTaskResult,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
         match (core::mem::replace(&mut self.stage, BootStage::Finished), result) {
-            (BootStage::Loading(loader), TaskResult::Checkpoint(outcome)) => {
+            (BootStage::Loading(loader), NodeTaskResult::Storage(outcome)) => {
                 self.advance_loader(now, loader, Completion::Work(call, &outcome.0), fx)?;
             }
             (stage, _) => self.stage = stage,

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::failed_tasks::FailedTasks;
 use super::{Node, NodePhase};
 use crate::base::disk::DiskOps;
 use crate::base::id::LogOwner;
@@ -22,6 +23,7 @@ pub struct MemberCopy {
     replica: Box<Replica>,
     ops: DiskOps,
     last_call: u64,
+    failed_tasks: FailedTasks,
     dirty: bool,
 }
 
@@ -81,6 +83,7 @@ impl Node {
             replica: replica.clone(),
             ops: self.ops.clone(),
             last_call: self.last_call,
+            failed_tasks: self.failed_tasks.clone(),
             dirty: self.dirty,
         })
     }
@@ -88,9 +91,17 @@ impl Node {
 
 impl From<MemberCopy> for Node {
     fn from(copy: MemberCopy) -> Self {
-        let MemberCopy { replica, ops, last_call, dirty } = copy;
+        let MemberCopy { replica, ops, last_call, failed_tasks, dirty } = copy;
         let config = replica.cx.config.clone();
         // Only a booting node uses the seed.
-        Self { config, seed: [0; 32], phase: NodePhase::Running(replica), ops, last_call, dirty }
+        Self {
+            config,
+            seed: [0; 32],
+            phase: NodePhase::Running(replica),
+            ops,
+            last_call,
+            failed_tasks,
+            dirty,
+        }
     }
 }

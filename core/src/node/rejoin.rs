@@ -2,24 +2,18 @@
 
 use super::Node;
 use crate::config::{ClusterState, Config, MemberSource, ProxyMode, RejoinCause};
-use crate::interface::Exit;
+use crate::internal::{Exit, FailureKind, StopCause};
 use crate::state::cluster::list::InitialCluster;
 
 impl Node {
-    /// The configuration of the node that a process runs next, after one with `config` has ended
-    /// with `exit`. `None` if the process exits. `entropy` must be new.
-    ///
-    /// That node asks whether the cluster has a place for the removed or damaged member. If so, it
-    /// sets the old files aside and joins. If it halts by itself with an [`Exit::Stopped`] that has
-    /// no lines, it has changed nothing, and the process ends with `exit`.
-    pub fn successor(config: &Config, exit: &Exit, entropy: [u8; 32]) -> Option<Config> {
+    /// Like [`successor`](Self::successor), with the [internal](crate::internal) type. If that
+    /// node stops as [not readmitted](StopCause::NotReadmitted), the process ends with `exit`.
+    #[doc(hidden)]
+    pub fn successor_after(config: &Config, exit: &Exit, entropy: [u8; 32]) -> Option<Config> {
         let is_automatic = config.auto_join_token().is_some();
         let cause = match exit {
-            // Only a removed member has last words.
-            Exit::Stopped { lines } if !lines.is_empty() => RejoinCause::Removed,
-            Exit::Refused(refusal) if is_automatic && refusal.corruption_hint_index().is_some() => {
-                RejoinCause::Damaged
-            }
+            Exit::Stopped(StopCause::Removed) => RejoinCause::Removed,
+            Exit::Refused(_, FailureKind::DamagedData) if is_automatic => RejoinCause::Damaged,
             _ => return None,
         };
         let has_peers = |list: &str| {

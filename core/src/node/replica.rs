@@ -33,6 +33,7 @@ mod snapshots;
 mod space;
 mod versions;
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -45,10 +46,10 @@ use crate::base::note::Note;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::status::MemberStatus;
 use crate::base::time::{Duration, Instant, Now};
-use crate::base::timer::Timer;
 use crate::config::{Config, RuntimeFlags};
+use crate::interface::View;
 use crate::interface::progress::Progress;
-use crate::interface::{Effects, Exit, Output, View};
+use crate::internal::{Effects, Exit, Output, Timer};
 use crate::node::boot::{BootOutcome, RestoredSnapshot};
 use crate::raft::{Body, InitialState, Message, Raft, RaftSettings};
 use crate::state::cluster::boots::AckPosition;
@@ -401,12 +402,12 @@ impl Replica {
             applied: core::mem::take(&mut self.journal),
             nearer_limit: self.space.nearer_limit(cx),
             extended_quota: self.space.extended_quota,
-            transfers: self.snapshots.take_transfers().unwrap_or_default(),
+            transfers: self.snapshots.transfers().unwrap_or_default(),
             activity: cx.activity,
             corruption: self.corruption.status(),
             migration: cx.migration_status(self.corruption.comparison.last_match()),
             is_survivor: cx.is_survivor(),
-            stored_records: None,
+            ..MemberStatus::default()
         };
         let view = View {
             member: Some(cx.owner.member),
@@ -438,7 +439,14 @@ impl Replica {
             term: cx.raft.term(),
             leader: cx.raft.leader(),
         };
-        fx.out.push(Output::Publish(Arc::new(view.with_status(status))));
+        let view = Arc::new(view.with_status(status));
+        fx.out.push(Output::Publish(Arc::clone(&view)));
+        for order in self.snapshots.etcd_uploads.take_orders() {
+            // A snapshot has the state of the view, so any other order times out and is repeated.
+            if order.last.index == view.applied && !view.is_out_of_service() {
+                fx.out.push(Output::SendSnapshot(Box::new(view.snapshot_for_etcd(order))));
+            }
+        }
     }
 
     /// Asserts the invariants that hold between wakes. No input can violate them.
@@ -459,38 +467,45 @@ impl Replica {
     /// When the next wake is due, and why. The first timer wins a tie.
     pub(crate) fn deadline(&self) -> Option<(Instant, Timer)> {
         if self.is_detached() {
-            return self.repair.restart.deadline().map(|at| (at, Timer::Ask));
+            return self.repair.restart.deadline().map(|at| (at, Timer::RestartCheck));
         }
         let cx = &self.cx;
         let is_leader = cx.is_established_leader();
         let timers = [
             (self.clients.deadline(cx), Timer::Request),
-            (self.snapshots.deadline(), Timer::DiskRetry),
-            (self.log.deadline(), Timer::DiskRetry),
-            (self.log.latency.deadline(cx), Timer::DiskRetry),
+            (self.snapshots.deadline(), Timer::Snapshot),
+            (self.log.deadline(), Timer::Log),
+            (self.log.latency.deadline(cx), Timer::DiskLatency),
             (
                 if planted!(NoIdentityTimer) { None } else { self.data_loss.deadline() },
-                Timer::DiskRetry,
+                Timer::DataLoss,
             ),
-            (self.directory.deadline().filter(|_| !planted!(NoIdentityTimer)), Timer::DiskRetry),
-            (self.peers.deadline(), Timer::Remember),
-            (self.origin.deadline(), Timer::DiskRetry),
-            (self.repair.scrubber.deadline(), Timer::DiskRetry),
-            (cx.raft.leader_silent_at().filter(|_| !cx.activity.is_leader_silent), Timer::Election),
+            (
+                self.directory.deadline().filter(|_| !planted!(NoIdentityTimer)),
+                Timer::DirectoryCheck,
+            ),
+            (self.peers.deadline(), Timer::Peers),
+            (self.origin.deadline(), Timer::Origin),
+            (self.repair.scrubber.deadline(), Timer::Scrubber),
+            (
+                cx.raft.leader_silent_at().filter(|_| !cx.activity.is_leader_silent),
+                Timer::LeaderSilence,
+            ),
             (self.lifecycle.stop.deadline(), Timer::Stop),
             (self.lifecycle.publish_deadline(cx, &self.data_loss), Timer::Publish),
-            (self.expiry.deadline(cx).filter(|_| is_leader), Timer::Expire),
+            (self.expiry.deadline(cx).filter(|_| is_leader), Timer::KeyExpiry),
             (is_leader.then_some(self.versions.next_poll()), Timer::Version),
-            (self.leases.deadline(cx), Timer::Expire),
-            (self.sessions.deadline(cx), Timer::Expire),
-            (self.space.compactor.deadline(), Timer::Expire),
+            (self.leases.deadline(cx), Timer::Leases),
+            (self.sessions.deadline(cx), Timer::Sessions),
+            (self.space.compactor.deadline(), Timer::Compaction),
             (self.clients.v3_deadline(), Timer::Request),
-            (self.space.deadline(cx), Timer::Request),
-            (self.corruption.deadline(cx), Timer::Request),
-            (self.lifecycle.root_reset.deadline(cx), Timer::Request),
+            (self.space.deadline(cx), Timer::Space),
+            (self.corruption.deadline(cx), Timer::CorruptionCheck),
+            (self.lifecycle.root_reset.deadline(cx), Timer::RootReset),
         ];
         let timers = timers.into_iter().filter_map(|(at, timer)| Some((at?, timer)));
-        cx.raft.deadline().into_iter().chain(timers).min_by_key(|(at, _)| *at)
+        let raft = cx.raft.deadline().map(|(at, timer)| (at, timer.into()));
+        raft.into_iter().chain(timers).min_by_key(|(at, _)| *at)
     }
 
     /// The replication progress of all members, if this member leads.

@@ -26,8 +26,9 @@ pub(crate) use files::{SegmentEvent, SegmentFiles, SegmentWriter, StagedSegment}
 pub(crate) use load::{LoadedSnapshot, listed_segments, load, load_with};
 pub(crate) use scrub::StoredFile;
 pub(crate) use verifier::SegmentVerifier;
-pub use work::{CheckpointResult, CheckpointTask};
-pub(crate) use work::{HashProgress, PendingHash, ResultKind, TaskKind};
+pub(crate) use work::{
+    HashProgress, PendingHash, ResultKind, StorageTask, StorageTaskResult, TaskKind,
+};
 pub(crate) use writer::CheckpointWriter;
 
 use super::{etcd_files, snap};

@@ -32,7 +32,8 @@ use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now};
 use crate::config::Config;
 use crate::interface::{ListenError, View};
-use crate::node::{Exit, Input, Node, Output, Timer};
+use crate::internal::{Exit, Input, Output, StopCause, Timer};
+use crate::node::Node;
 use crate::peer::join::JOIN_PATH;
 use crate::proto::call::GrpcCall;
 use crate::state::cluster::Cluster;
@@ -105,8 +106,9 @@ impl Explainer {
         &self.findings
     }
 
-    /// As [`Node::handle`].
-    pub fn handle(&mut self, now: Now, mut input: Input, out: &mut Vec<Output>) {
+    /// As [`Node::step`].
+    #[doc(hidden)]
+    pub fn step(&mut self, now: Now, mut input: Input, out: &mut Vec<Output>) {
         if self.is_done {
             return;
         }
@@ -122,7 +124,7 @@ impl Explainer {
                 self.wait_until = now.mono + WAIT_TIMEOUT;
             }
             let before = out.len();
-            self.step(now, input, out);
+            self.step_node(now, input, out);
             let is_work = |output: &&Output| {
                 matches!(output, Output::Disk(_) | Output::Compute { .. } | Output::Listen { .. })
             };
@@ -144,18 +146,19 @@ impl Explainer {
                 self.findings.mark_removed();
             }
             self.is_done = true;
-            out.push(Output::Halt(Exit::Stopped { lines: Vec::new() }));
+            out.push(Output::Halt(Exit::Stopped(StopCause::Requested)));
         }
     }
 
-    /// As [`Node::deadline`].
-    pub fn deadline(&self) -> Option<(Instant, Timer)> {
+    /// As [`Node::next_timer`].
+    #[doc(hidden)]
+    pub fn next_timer(&self) -> Option<(Instant, Timer)> {
         match &self.survey {
             _ if self.is_done => None,
-            Some(survey) => Some((survey.deadline(), Timer::Ask)),
+            Some(survey) => Some((survey.deadline(), Timer::Boot)),
             None => {
-                let timeout = self.may_be_waiting().then_some((self.wait_until, Timer::Ask));
-                self.node.deadline().into_iter().chain(timeout).min_by_key(|(at, _)| *at)
+                let timeout = self.may_be_waiting().then_some((self.wait_until, Timer::Boot));
+                self.node.next_timer().into_iter().chain(timeout).min_by_key(|(at, _)| *at)
             }
         }
     }
@@ -183,11 +186,11 @@ impl Explainer {
     }
 
     /// Passes an input to the node, followed by the faked results of the outputs that it causes.
-    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+    fn step_node(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let mut outputs = Vec::new();
-            self.node.handle(now, input, &mut outputs);
+            self.node.step(now, input, &mut outputs);
             inputs.extend(outputs.into_iter().filter_map(|output| self.intercept(output, out)));
             let has_started = self.node.has_started() && self.findings.is_conclusive();
             if has_started && self.findings.decision.is_none() {
@@ -216,7 +219,12 @@ impl Explainer {
                 self.lookups.insert(call, query.clone());
                 out.push(output);
             }
-            Output::Http { .. } | Output::Compute { .. } | Output::Listen { .. } => {
+            Output::Http { .. }
+            | Output::Compute { .. }
+            | Output::RetryTask { .. }
+            | Output::DropTask { .. }
+            | Output::Listen { .. }
+            | Output::Notice(_) => {
                 out.push(output);
             }
             Output::Publish(view) => {
@@ -232,19 +240,23 @@ impl Explainer {
                 }
                 out.push(Output::Note(note));
             }
-            Output::Halt(ref exit @ Exit::Refused(ref refusal))
-                if Node::successor(&self.config, exit, [0; 32]).is_some() =>
+            Output::Halt(ref exit @ Exit::Refused(ref refusal, _))
+                if Node::successor_after(&self.config, exit, [0; 32]).is_some() =>
             {
                 self.findings.mark_damaged(refusal);
             }
-            Output::Halt(Exit::Refused(refusal) | Exit::Fault(refusal)) => {
+            Output::Halt(Exit::Refused(refusal, _) | Exit::Fault(refusal)) => {
                 self.findings.refuse(refusal);
             }
-            Output::Halt(Exit::Stopped { lines }) => {
-                self.findings.refuse(Refusal::new(lines.join("; ")));
+            Output::Halt(Exit::Stopped(cause)) => {
+                self.findings.refuse(Refusal::new(cause.log_lines().join("; ")));
             }
             Output::Route(_) => self.findings.mark_proxy(),
-            Output::Send(_) | Output::Reply { .. } | Output::Peers(_) => {}
+            Output::Send(_)
+            | Output::SendSnapshot(_)
+            | Output::Reply { .. }
+            | Output::Peers(_)
+            | Output::Restart(_) => {}
         }
         None
     }

@@ -5,7 +5,7 @@
 //! After each loop iteration, it compares a digest of all outputs with the recorded one.
 //!
 //! ```text
-//! file    = "quorate recording 10\n" frame*
+//! file    = "quorate recording 11\n" frame*
 //! frame   = length (4 bytes) CRC-32 (4 bytes) kind (1 byte) content
 //! content = head | replicated state | copy of the member | events
 //! ```
@@ -29,12 +29,20 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::compat::tools::recording::*;
 pub use crate::node::MemberCopy;
 pub use crate::state::entry::redactor::Redactor;
-pub use event::RecordedEvent;
 pub use frame::{Recording, RecordingError};
-pub use recorder::{Recorder, RecordingChunk};
-pub use replay::{Divergence, Replayer};
+pub use recorder::Recorder;
+pub use replay::Divergence;
+
+/// The types that hold [internal](crate::internal) inputs and outputs. They are no part of the API.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::event::Event;
+    pub use super::recorder::Chunk;
+    pub use super::replay::Playback;
+}
 
 use crate::base::id::LogOwner;
 use crate::base::time::Now;

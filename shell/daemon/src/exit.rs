@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use quorate_core::base::error::Refusal;
-use quorate_core::interface::Exit;
+use quorate_core::internal::Exit;
 use tracing::{error, info};
 
 use crate::console;
@@ -33,12 +33,12 @@ pub(crate) fn report_fatal(fatal: &Refusal) -> ExitCode {
 /// Reports why a member exited, and returns the exit status.
 pub(crate) fn print_exit(exit: &Exit) -> ExitCode {
     match exit {
-        Exit::Stopped { lines } => {
-            for line in lines {
+        Exit::Stopped(cause) => {
+            for line in cause.log_lines() {
                 info!(event = "stopped", "{line}");
             }
         }
-        Exit::Refused(fatal) | Exit::Fault(fatal) => print_fatal(fatal),
+        Exit::Refused(fatal, _) | Exit::Fault(fatal) => print_fatal(fatal),
     }
     ExitCode::from(exit.code())
 }

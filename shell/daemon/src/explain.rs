@@ -10,11 +10,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::base::error::Refusal;
 use quorate_core::base::time::{Instant, Now};
-use quorate_core::base::timer::Timer;
 use quorate_core::config::Settings;
-use quorate_core::interface::{Input, Output};
+use quorate_core::internal::{Input, Output, Timer};
 use quorate_core::tools::explain::{Explainer, Findings};
-use quorate_shell::{Driver, Platform as _, StateMachine};
+use quorate_shell::Platform as _;
+use quorate_shell::internal::{Machine, NodeDriver};
 use serde_json::{Value, json};
 use tracing::level_filters::LevelFilter;
 use tracing::warn;
@@ -57,7 +57,7 @@ fn dry_run(cli: &CommandLine) -> Result<Findings, Refusal> {
         explainer.assume_etcd_stops();
     }
     let shared = SharedExplainer(Arc::new(Mutex::new(explainer)));
-    let driver = Driver::from_config(platform.clone(), shared.clone(), &config, add_signer);
+    let driver = NodeDriver::from_config(platform.clone(), shared.clone(), &config, add_signer);
     runtime.block_on(driver.run());
     let mut findings = shared.explainer().findings().clone();
     for peer in &mut findings.peers {
@@ -78,13 +78,13 @@ impl SharedExplainer {
     }
 }
 
-impl StateMachine for SharedExplainer {
-    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
-        self.explainer().handle(now, input, out);
+impl Machine for SharedExplainer {
+    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+        self.explainer().step(now, input, out);
     }
 
-    fn deadline(&self) -> Option<(Instant, Timer)> {
-        self.explainer().deadline()
+    fn next_timer(&self) -> Option<(Instant, Timer)> {
+        self.explainer().next_timer()
     }
 }
 

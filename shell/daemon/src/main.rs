@@ -22,6 +22,7 @@ mod memory;
 mod mmap;
 mod new_dir;
 mod notify;
+mod panics;
 mod platform;
 mod recording;
 mod repair;
@@ -49,7 +50,7 @@ fn main() -> ExitCode {
     // which makes memory that the store has released resident again. The call fails harmlessly on
     // kernels without huge pages.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
-    repair::install_panic_hook();
+    panics::install_hook();
     mmap::handle_unreadable_pages();
     run().unwrap_or_else(|error| exit::report_fatal(&error))
 }

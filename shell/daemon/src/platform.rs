@@ -20,7 +20,6 @@ pub(crate) use files::{
 };
 pub(crate) use tls::{EndpointTls, read_private_key, read_public_key};
 
-use std::any::Any;
 use std::borrow::Cow;
 use std::future::Future;
 use std::io;
@@ -39,16 +38,19 @@ use quorate_core::config::NetworkConfig;
 use quorate_core::config::logging::Level;
 use quorate_core::interface::condition::{CertificateSummary, HostInfo};
 use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_core::internal::{
+    Necessity, NodeTask, NodeTaskResult, PanicCause, RestartCause, TaskFailure, TaskRemedy,
+};
 use quorate_core::storage::layout::DirLayout;
 use quorate_shell::timer::with_timeout;
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
 use tokio::net::UnixStream;
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::task::JoinError;
+use tokio::task::{JoinError, JoinHandle};
 use tokio::time::Sleep;
 use tracing::{Instrument as _, Span};
 
-use crate::{logging, mmap, repair};
+use crate::{logging, mmap, panics, repair};
 use disk::DiskThread;
 use listener::{BoundListener, ListenerSet};
 use resolver::DnsResolver;
@@ -72,9 +74,6 @@ static SCAN_POOL: LazyLock<Runtime> = LazyLock::new(|| {
     builder.thread_name("scan").on_thread_start(|| _ = rustix::process::nice(5));
     builder.build().expect("a runtime without drivers needs no resources")
 });
-
-/// How long a task waits for the repair of a value that it needs, in seconds.
-const REPAIR_WAIT_S: u32 = 30;
 
 /// The operating system resources of one member.
 #[derive(Clone, Debug)]
@@ -191,12 +190,14 @@ pub(crate) fn wall_time() -> WallTime {
     WallTime::from_unix_nanos(i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX))
 }
 
-/// Returns the panic of a task that has met a damaged value. Any other panic is a bug, which the
-/// hook has printed.
-async fn damage_panic(error: JoinError) -> Box<dyn Any + Send> {
-    match error.try_into_panic() {
-        Ok(panic) if repair::damage_in(&*panic).is_some() => panic,
-        _ => std::future::pending().await,
+/// Returns the result of blocking work, or resumes its panic.
+async fn join<T>(work: JoinHandle<T>) -> T {
+    match work.await.map_err(JoinError::try_into_panic) {
+        Ok(result) => result,
+        // The hook has ended the process, unless the work has met a damaged value.
+        Err(Ok(panic)) => resume_unwind(panic),
+        // The runtime is shutting down, and will drop this task too.
+        Err(Err(_)) => std::future::pending().await,
     }
 }
 
@@ -294,45 +295,59 @@ impl Platform for TokioPlatform {
         Self::random()
     }
 
+    /// Runs a task for a client, by the same rule as those of the node.
     async fn compute(&self, task: Task) -> TaskResult {
-        if matches!(task, Task::EncodePiece { .. }) {
+        let mut failed_at = None;
+        loop {
+            let attempt = task.clone();
+            let panic =
+                match join(self.workers.spawn_blocking(|| panics::catch(|| attempt.run()))).await {
+                    Ok(result) => {
+                        // It may hold the last reference to a large state.
+                        mmap::drop_in_background(task);
+                        return result;
+                    }
+                    Err(panic) => panic,
+                };
+            let waited = failed_at.get_or_insert_with(StdInstant::now).elapsed();
+            let cause = PanicCause::of(&*panic);
+            match (TaskFailure { cause, necessity: Necessity::Optional }).remedy(waited) {
+                TaskRemedy::Retry(delay) => self.sleep(delay).await,
+                // This ends the caller's task, and so fails its request.
+                TaskRemedy::GiveUp => resume_unwind(panic),
+                TaskRemedy::Restart(value) => repair::restart(&value.to_string()),
+                TaskRemedy::Exit(_) => panics::exit_for_bug(),
+            }
+        }
+    }
+
+    async fn run_task(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
+        if matches!(task, NodeTask::Pure(Task::EncodePiece { .. })) {
             self.sleep(SNAPSHOT_CHUNK_DELAY).await;
         }
-        let mut waited_s = 0;
-        loop {
-            let dir = DataDir::with_layout(self.layout, self.data_dir.to_path_buf())
-                .with_wal_dir(self.wal_dir.as_deref());
-            let attempt = task.clone();
-            let run = move || attempt.run_with_files(|path, len| dir.read_uncached(path, len));
-            let panic = match self.workers.spawn_blocking(run).await {
-                Ok(result) => {
-                    // It may hold the last reference to a large state.
-                    mmap::drop_in_background(task);
-                    return result;
-                }
-                Err(error) => damage_panic(error).await,
-            };
-            match task {
-                _ if waited_s < REPAIR_WAIT_S => self.sleep(Duration::from_secs(1)).await,
-                // The member can do without these.
-                Task::HashKeys { .. } | Task::LayOut(_) => resume_unwind(panic),
-                _ => repair::restart(repair::damage_in(&*panic).unwrap_or_default()),
+        let dir = DataDir::with_layout(self.layout, self.data_dir.to_path_buf())
+            .with_wal_dir(self.wal_dir.as_deref());
+        let attempt = task.clone();
+        let run = move || panics::catch(|| attempt.run(|path, len| dir.read_uncached(path, len)));
+        match join(self.workers.spawn_blocking(run)).await {
+            Ok(result) => {
+                // It may hold the last reference to a large state.
+                mmap::drop_in_background(task);
+                Ok(result)
             }
-            waited_s += 1;
+            Err(panic) => Err((task, PanicCause::of(&*panic))),
         }
+    }
+
+    fn restart(&self, cause: RestartCause) {
+        repair::restart_for(cause);
     }
 
     fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Pin<Box<dyn Future<Output = T> + Send>> {
-        let handle = SCAN_POOL.spawn_blocking(work);
-        Box::pin(async {
-            match handle.await {
-                Ok(result) => result,
-                Err(error) => resume_unwind(damage_panic(error).await),
-            }
-        })
+        Box::pin(join(SCAN_POOL.spawn_blocking(work)))
     }
 
     fn for_clients(&self) -> Self {

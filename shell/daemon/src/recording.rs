@@ -4,6 +4,7 @@
 
 mod files;
 
+use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,19 +12,18 @@ use std::time::Duration;
 
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
-use quorate_core::base::timer::Timer;
 use quorate_core::base::transfer::TransferDirection;
 use quorate_core::config::{Config, RecordingConfig};
-use quorate_core::interface::{Input, Output};
+use quorate_core::internal::{Input, Output, Timer};
 use quorate_core::node::Node;
 use quorate_core::tools::recording::{MemberCopy, Recorder, RecordingHeader, Redactor};
-use quorate_shell::StateMachine;
+use quorate_shell::internal::Machine;
 use tracing::{info, warn};
 
 use files::RecordingWriter;
 
-use crate::memory;
 use crate::platform::TokioPlatform;
+use crate::{memory, panics, repair};
 
 pub(crate) use files::{SUFFIX, list};
 
@@ -238,7 +238,7 @@ impl RecordedNode {
         let (Some(recorder), Some(files)) = (&mut self.recorder, &self.files) else { return };
         self.last_flush = now.mono;
         self.written += recorder.buffered_bytes() as u64;
-        if !files.write(recorder.take()) {
+        if !files.write(recorder.take_chunks()) {
             warn!(event = "recording_gap", "the recording has a gap, because its disk is too slow");
             self.recorder = None;
         }
@@ -269,17 +269,22 @@ fn state_limit(memory: Option<u64>) -> u64 {
     memory.map_or(MAX_STATE_BYTES, |memory| MAX_STATE_BYTES.min(memory / STATE_MEMORY_DIVISOR))
 }
 
-impl StateMachine for RecordedNode {
-    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+impl Machine for RecordedNode {
+    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let is_wake = matches!(input, Input::Wake);
         let before = out.len();
         if let Some(recorder) = &mut self.recorder {
-            recorder.input(now, &input);
+            recorder.record_input(now, &input);
         }
-        self.node.handle(now, input, out);
-        crate::repair::observe(&out[before..]);
+        // A panic unwinds the loop before the process ends, so that `drop` completes the recording.
+        if let Err(panic) = panics::catch(|| self.node.step(now, input, out)) {
+            resume_unwind(panic);
+        }
+        if out[before..].iter().any(|it| matches!(it, Output::Note(Note::BootDecided { .. }))) {
+            repair::record_loaded();
+        }
         if let Some(recorder) = &mut self.recorder {
-            recorder.outputs(&out[before..]);
+            recorder.record_outputs(&out[before..]);
             // The recording would have to include the state that the member is about to fetch, so it
             // is switched off if that state is too large.
             if let Some(bytes) = out[before..].iter().find_map(incoming_bytes) {
@@ -297,8 +302,8 @@ impl StateMachine for RecordedNode {
         }
     }
 
-    fn deadline(&self) -> Option<(Instant, Timer)> {
-        self.node.deadline()
+    fn next_timer(&self) -> Option<(Instant, Timer)> {
+        self.node.next_timer()
     }
 }
 
@@ -306,7 +311,7 @@ impl Drop for RecordedNode {
     /// Flushes the remaining events, even after a panic: the last input may show the cause.
     fn drop(&mut self) {
         if let (Some(mut recorder), Some(files)) = (self.recorder.take(), &self.files) {
-            files.write(recorder.take());
+            files.write(recorder.take_chunks());
         }
     }
 }

@@ -4,19 +4,14 @@
 //! fault has failed. The process then executes itself again, and the start repairs the files. It
 //! keeps its process ID, so it needs no supervisor.
 
-use std::any::Any;
+use std::env;
 use std::os::unix::process::CommandExt as _;
 use std::process::{self, Command};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, Thread};
-use std::{env, panic};
 
-use quorate_core::base::corruption::CheckEvent;
-use quorate_core::base::note::Note;
-use quorate_core::base::repair::RepairEvent;
-use quorate_core::interface::Output;
-use quorate_core::state::v3::keyspace::DAMAGED_VALUE;
+use quorate_core::internal::{DamagedValue, RestartCause};
 use quorate_shell::DamageReporter;
 
 use crate::EXIT_FAULT;
@@ -65,34 +60,33 @@ pub(crate) fn is_loading() -> bool {
     RESTARTER.get().is_some() && restarter().is_none()
 }
 
-/// Acts on the outputs of the node.
-pub(crate) fn observe(outputs: &[Output]) {
-    for output in outputs {
-        match output {
-            Output::Note(Note::BootDecided { .. }) => HAS_LOADED.store(true, Ordering::SeqCst),
-            Output::Note(Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::RestartNeeded)))
-                if restarter().is_some() =>
-            {
-                restart("the other members can restore this member's data")
-            }
-            _ => {}
-        }
+/// Records that the member has verified its files.
+pub(crate) fn record_loaded() {
+    HAS_LOADED.store(true, Ordering::SeqCst);
+}
+
+/// Lets the member repair a damaged value. If no member runs, ends the process with a message.
+pub(crate) fn report_or_exit(value: DamagedValue) {
+    if restarter().is_none() {
+        exit(&value.to_string());
+    }
+    if let Some(member) = &*member() {
+        member.report_value(value);
     }
 }
 
-/// Makes each read of a damaged value start a repair, or else end the process with a message.
-pub(crate) fn install_panic_hook() {
-    let default_hook = panic::take_hook();
-    panic::set_hook(Box::new(move |panic| match (damage_in(panic.payload()), restarter()) {
-        (Some(message), Some(_)) => member().iter().for_each(|it| it.report(message)),
-        (Some(message), None) => exit(message),
-        (None, _) => default_hook(panic),
-    }));
-}
-
-/// The message of a panic, if it is about a damaged value.
-pub(crate) fn damage_in(panic: &(dyn Any + Send)) -> Option<&str> {
-    panic.downcast_ref::<String>().map(String::as_str).filter(|it| it.starts_with(DAMAGED_VALUE))
+/// Restarts the process as its member has asked. Returns only if the process is not the member's
+/// alone, as in `quorate dev`.
+pub(crate) fn restart_for(cause: RestartCause) {
+    if restarter().is_none() {
+        return;
+    }
+    match cause {
+        RestartCause::PeersCanRestore => {
+            restart("the other members can restore this member's data")
+        }
+        RestartCause::DamagedValue(value) => restart(&value.to_string()),
+    }
 }
 
 /// Asks another thread to restart the process. Returns false if there is none. It takes no lock
@@ -104,7 +98,7 @@ pub(crate) fn request_restart() -> bool {
 
 /// Replaces the process by a new one with the same arguments. For the files, that is like a kill.
 pub(crate) fn restart(cause: &str) -> ! {
-    tracing::error!(event = "repair_restart", "restarting for a repair: {}", for_any_layout(cause));
+    tracing::error!(event = "repair_restart", "restarting for a repair: {cause}");
     // An upgrade may have replaced the file. Its path is preferred, because it names the process.
     let binary = env::current_exe().ok().filter(|path| path.exists());
     let mut command = Command::new(binary.unwrap_or_else(|| "/proc/self/exe".into()));
@@ -114,12 +108,8 @@ pub(crate) fn restart(cause: &str) -> ! {
 }
 
 fn exit(cause: &str) -> ! {
-    print_fatal(&for_any_layout(cause));
+    print_fatal(cause);
     process::exit(EXIT_FAULT.into())
-}
-
-fn for_any_layout(message: &str) -> String {
-    message.replace("quorate/segments/", "segments/")
 }
 
 /// Writes to standard error without a lock or an allocation.

@@ -1,6 +1,5 @@
 //! Runs a member: combines the node, the driver and the platform, and starts the runtime.
 
-use std::panic::resume_unwind;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -12,11 +11,10 @@ use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Readiness;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
 use quorate_core::config::{Config, RecordingConfig, Settings, grpc_proxy};
-use quorate_core::interface::Exit;
+use quorate_core::internal::{DamagedValue, Exit, StopCause};
 use quorate_core::storage::provenance::Provenance;
-use quorate_shell::{
-    Driver, DriverOptions, FileOps as _, Platform as _, ReadinessListener, Stopper,
-};
+use quorate_shell::internal::NodeDriver;
+use quorate_shell::{DriverOptions, FileOps as _, Platform as _, ReadinessListener, Stopper};
 use rustix::fs::statvfs;
 use tokio::runtime::{Builder, Runtime};
 use tracing::{Instrument as _, Span, info, warn};
@@ -29,15 +27,14 @@ use crate::new_dir::nearest_dir;
 use crate::notify::ServiceManager;
 use crate::platform::{DataDir, EndpointTls, TokioPlatform, layout_of, resolve_wal_dir};
 use crate::recording::{RecordedNode, RecordingToggle};
-use crate::repair;
-use crate::{console, fd_limit, memory, mmap, signals, start_log};
+use crate::{console, fd_limit, memory, mmap, panics, repair, signals, start_log};
 
 /// How many tasks run on the loop's thread before it polls the sockets again.
 const LOOP_EVENT_INTERVAL: u32 = 8;
 
 /// One member in this process.
 pub(crate) struct MemberRunner {
-    driver: Driver<TokioPlatform, RecordedNode>,
+    driver: NodeDriver<TokioPlatform, RecordedNode>,
     recording: RecordingToggle,
     /// Runs the event loop and the peer links, on the thread that calls [`Self::run`].
     runtime: Runtime,
@@ -90,8 +87,8 @@ fn run_successors(
     audit: Option<&AuditWriter>,
     mut exit: Exit,
 ) -> Result<Exit, Refusal> {
-    while let Some(config) = Node::successor(config, &exit, TokioPlatform::random()) {
-        if let Exit::Refused(damage) = &exit {
+    while let Some(config) = Node::successor_after(config, &exit, TokioPlatform::random()) {
+        if let Exit::Refused(damage, _) = &exit {
             warn!(
                 event = "awaiting_replacement",
                 "{}; -auto-join replaces this member once a quorum runs without it", damage.message
@@ -108,9 +105,9 @@ fn run_successors(
             break;
         }
         match member.run() {
-            Exit::Stopped { lines } if lines.is_empty() && !signals::is_stopping() => break,
+            Exit::Stopped(StopCause::NotReadmitted) if !signals::is_stopping() => break,
             // A disk that damages the new files too needs an operator.
-            refused @ Exit::Refused(_) => return Ok(refused),
+            refused @ Exit::Refused(..) => return Ok(refused),
             next => exit = next,
         }
     }
@@ -250,7 +247,7 @@ impl MemberRunner {
         let node = Node::new(config.clone(), platform.entropy(), platform.now());
         let recorded = RecordedNode::new(node, config, recording);
         let recording = recorded.toggle();
-        let driver = Driver::from_config(platform, recorded, config, customize);
+        let driver = NodeDriver::from_config(platform, recorded, config, customize);
         Ok(Self { driver, recording, runtime, span })
     }
 
@@ -296,10 +293,10 @@ impl MemberRunner {
         // A name lookup may still block one of its threads.
         self.runtime.shutdown_background();
         exit.unwrap_or_else(|error| {
-            let panic = error.into_panic();
-            match repair::damage_in(&*panic) {
-                Some(cause) => repair::restart(cause),
-                None => resume_unwind(panic),
+            // The node has panicked in the middle of an input, so it can neither continue nor decide.
+            match DamagedValue::in_panic(&*error.into_panic()) {
+                Some(value) => repair::restart(&value.to_string()),
+                None => panics::exit_for_bug(),
             }
         })
     }
@@ -333,8 +330,7 @@ pub(crate) fn run_all(members: Vec<MemberRunner>) -> Vec<Exit> {
             exit
         }));
     }
-    let fault = || Exit::Fault(Refusal::new("a member exited because of a bug"));
-    threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| fault())).collect()
+    threads.into_iter().map(|thread| thread.join().expect("a panic ends the process")).collect()
 }
 
 /// Starts the tokio runtime.

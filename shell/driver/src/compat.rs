@@ -1,7 +1,10 @@
-//! The public paths of earlier releases, so that programs that use them still compile.
+//! The driver and the public paths of earlier releases, so that programs that use them still work.
 //!
-//! Each module below holds the former names of the module with the same path, which re-exports them
-//! in one line. No other code may use this file. `tests/releases/` names every released path.
+//! `driver` adapts the released interface. Each other module holds the former names of the module with
+//! the same path, which re-exports them in one line. No other code may use this file.
+//! `tests/releases/` names every released path.
+
+mod driver;
 
 use crate::{DiscoveryFrontend, Driver, LivenessProbe, Platform, ReadinessListener, StateMachine};
 
@@ -48,4 +51,7 @@ pub mod platform {
     pub use crate::platform::{ConnectInfo as Caller, PendingConnection as Pending,
         DiskReporter as Reports, ProcessStats as Vitals};
 }
-pub mod run { pub use crate::run::{StateMachine as Machine, DriverOptions as Options}; }
+pub mod run {
+    pub use crate::compat::driver::{Driver, StateMachine, StateMachine as Machine};
+    pub use crate::run::DriverOptions as Options;
+}

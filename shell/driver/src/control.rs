@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quorate_core::interface::Input;
+use quorate_core::internal::{DamagedValue, Input};
 use tokio::sync::mpsc;
 
 /// Asks a node to stop.
@@ -27,11 +27,10 @@ impl Stopper {
 pub struct DamageReporter(pub(crate) mpsc::UnboundedSender<Input>);
 
 impl DamageReporter {
-    /// Reports the message of a panic. See [`Input::for_damaged_value`].
-    pub fn report(&self, panic_message: &str) {
-        if let Some(input) = Input::for_damaged_value(panic_message) {
-            let _ = self.0.send(input);
-        }
+    /// Reports a damaged value. Does nothing after the node has halted.
+    #[doc(hidden)]
+    pub fn report_value(&self, value: DamagedValue) {
+        let _ = self.0.send(Input::DamagedValue(value));
     }
 }
 

@@ -25,6 +25,8 @@ mod fetch;
 mod gateway;
 pub mod grpc_client;
 pub mod http;
+#[doc(hidden)]
+pub mod internal;
 pub mod join;
 pub mod log;
 mod mailbox;

@@ -9,7 +9,8 @@
 mod changes;
 mod corruption;
 mod names;
-mod repair;
+pub(crate) mod notices;
+pub(crate) mod repair;
 mod waiting;
 
 use quorate_core::base::id::MemberId;

@@ -13,7 +13,8 @@ use quorate_core::base::tls::{Certificate, HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::config::logging::Level;
 use quorate_core::interface::condition::{CertificateSummary, HostInfo};
-use quorate_core::interface::{Input, ListenError, Task, TaskResult};
+use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_core::internal::{Input, NodeTask, NodeTaskResult, PanicCause, RestartCause};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 
@@ -92,6 +93,21 @@ pub trait Platform: Clone + Send + Sync + 'static {
 
     /// Runs a long computation without blocking other tasks.
     fn compute(&self, task: Task) -> impl Future<Output = TaskResult> + Send;
+
+    /// Runs a task of the node. If the task panics, returns it with the cause. The default passes it
+    /// to [`compute`](Self::compute), and so leaves panics to that.
+    #[doc(hidden)]
+    fn run_task(
+        &self,
+        task: NodeTask,
+    ) -> impl Future<Output = Result<NodeTaskResult, (NodeTask, PanicCause)>> + Send {
+        async move { Ok(self.compute(task.into()).await.into()) }
+    }
+
+    /// Ends the process as a kill would, and starts it again. Returns only if the platform cannot
+    /// do that, which is the default.
+    #[doc(hidden)]
+    fn restart(&self, _cause: RestartCause) {}
 
     /// Runs `work`, which is slow or may block on the disk, on a thread that serves no connections.
     /// The default runs it inline, which suits a simulation.

@@ -9,6 +9,7 @@ pub mod fuzzing;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::{HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_core::internal::{NodeTask, NodeTaskResult, PanicCause};
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
@@ -46,6 +48,8 @@ struct AcceptQueue(mpsc::Sender<DuplexStream>);
 pub(crate) struct MemoryPlatform {
     pub(crate) network: Network,
     origin: tokio::time::Instant,
+    /// How many of the next tasks of a node fail.
+    pub(crate) failing_tasks: Arc<AtomicU32>,
 }
 
 pub(crate) struct MemoryListener(mpsc::Receiver<DuplexStream>);
@@ -58,7 +62,7 @@ pub(crate) struct NullDisk(DiskReporter);
 
 impl MemoryPlatform {
     pub(crate) fn new(network: Network) -> Self {
-        Self { network, origin: tokio::time::Instant::now() }
+        Self { network, origin: tokio::time::Instant::now(), failing_tasks: Arc::default() }
     }
 
     /// Connects to `port` as a client.
@@ -141,6 +145,15 @@ impl Platform for MemoryPlatform {
             tokio::time::sleep(HASH_TIME).await;
         }
         task.run()
+    }
+
+    async fn run_task(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
+        let count_down = |left: u32| left.checked_sub(1);
+        if self.failing_tasks.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok()
+        {
+            return Err((task, PanicCause::Bug("a planted failure".to_owned())));
+        }
+        Ok(self.compute(task.into()).await.into())
     }
 
     fn disk(&self, reporter: DiskReporter) -> NullDisk {

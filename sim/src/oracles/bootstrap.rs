@@ -21,7 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::base::id::{CallId, ClusterId, MemberId};
-use quorate_core::interface::{Exit, View};
+use quorate_core::interface::View;
+use quorate_core::internal::Exit;
 use quorate_core::raft::EntryKind;
 use quorate_core::state::cluster::Cluster;
 use quorate_core::state::entry::conf_change::ConfChange;
@@ -249,7 +250,7 @@ impl Bootstrap {
     /// # Errors
     /// If it gives no reason, or no remedy.
     pub(super) fn on_exit(&self, node: usize, exit: &Exit) -> Result<(), Violation> {
-        let (Exit::Refused(refusal) | Exit::Fault(refusal)) = exit else { return Ok(()) };
+        let (Exit::Refused(refusal, _) | Exit::Fault(refusal)) = exit else { return Ok(()) };
         let non_empty = |text: &String| !text.trim().is_empty();
         let remedy = !refusal.hints.is_empty() && refusal.hints.iter().all(non_empty);
         if non_empty(&refusal.message) && (remedy || matches!(exit, Exit::Fault(_))) {

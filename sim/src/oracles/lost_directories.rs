@@ -6,7 +6,8 @@
 
 use quorate_core::base::disk::{DiskErrorKind, OpOutput};
 use quorate_core::base::note::Note;
-use quorate_core::interface::{Input, View};
+use quorate_core::interface::View;
+use quorate_core::internal::Input;
 
 use super::Violation;
 use crate::environment::machine::Machine;

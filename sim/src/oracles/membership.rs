@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::base::id::MemberId;
-use quorate_core::interface::Exit;
+use quorate_core::internal::{Exit, StopCause};
 use quorate_core::raft::{Body, Entry, EntryKind, Message};
 use quorate_core::state::cluster::boots::Boot;
 use quorate_core::state::cluster::identity::{Incarnation, Introduction};
@@ -219,13 +219,14 @@ impl Membership {
         exit: &Exit,
         configs: &ConfigHistory,
     ) -> Result<(), Violation> {
-        let Exit::Stopped { lines } = exit else { return Ok(()) };
-        let member = self.members[node].member;
-        if lines.is_empty() || member.is_some_and(|member| configs.was_removed(member)) {
+        if *exit != Exit::Stopped(StopCause::Removed) {
             return Ok(());
         }
-        let detail =
-            format!("{member:?} exits as a removed member, but was not removed: {lines:?}");
+        let member = self.members[node].member;
+        if member.is_some_and(|member| configs.was_removed(member)) {
+            return Ok(());
+        }
+        let detail = format!("{member:?} exits as a removed member, but was not removed");
         Err(Violation::safety(NAME, node, detail))
     }
 

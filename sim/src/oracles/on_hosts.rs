@@ -1,7 +1,7 @@
 //! Passes what happens to processes and data directories to the oracles.
 
 use quorate_core::Config;
-use quorate_core::interface::Exit;
+use quorate_core::internal::Exit;
 
 use super::{Oracles, Violation, health, rules};
 use crate::environment::machine::Machine;

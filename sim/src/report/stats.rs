@@ -247,6 +247,12 @@ counters! {
     all_damaged,
     /// Mapped values that were damaged under a running member.
     values_damaged,
+    /// Tasks that met a damaged value, and ran again.
+    task_retries,
+    /// Restarts of members whose task had waited for a repair in vain.
+    task_restarts,
+    /// Tasks that panicked as if they had a bug.
+    task_panics,
     /// Lost snapshots whose senders learned of the loss late.
     late_news,
     /// Leaders that reached the in-flight limit of a follower. This counter and the next ones count

@@ -27,7 +27,7 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::base::repair::RepairEvent;
 use quorate_core::base::url::Url;
-use quorate_core::interface::Exit;
+use quorate_core::internal::{Exit, StopCause};
 use triggers::Triggers;
 
 use crate::environment::disk::FileSystem;
@@ -230,8 +230,8 @@ impl HostState {
         // A member that never took part finds itself in no member list, and refuses to start.
         self.member.or(self.assigned).is_some_and(|member| configs.was_removed(member))
             && match exit {
-                Exit::Stopped { lines } => !lines.is_empty(),
-                Exit::Refused(_) => true,
+                Exit::Stopped(cause) => *cause == StopCause::Removed,
+                Exit::Refused(..) => true,
                 Exit::Fault(_) => false,
             }
     }

@@ -21,6 +21,7 @@ mod operations;
 mod process;
 mod queue;
 mod script;
+mod tasks;
 mod transport;
 mod v3;
 
@@ -28,7 +29,7 @@ mod v3;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use clients::Client;
 use divergence::DivergencePhase;
@@ -42,7 +43,8 @@ use quorate_core::base::digest::Digest;
 use quorate_core::base::disk::Op;
 use quorate_core::base::http::Call;
 use quorate_core::base::id::{CallId, ClientId, MemberId};
-use quorate_core::interface::{Input, LinkEvent, Output, Response};
+use quorate_core::interface::{LinkEvent, Response};
+use quorate_core::internal::{Input, Output, set_damage_handler};
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::identity::Introduction;
 use script::ScriptRun;
@@ -148,6 +150,8 @@ impl World {
     }
 
     fn create(scenario: Scenario, recorder: Recorder) -> Self {
+        // Unlike `panic_any`, this prints nothing.
+        set_damage_handler(|value| resume_unwind(Box::new(value)));
         let Scenario { seed, options, plan } = scenario;
         let host_count = options.hosts();
         let mut rngs = Rngs::new(seed);
@@ -210,6 +214,11 @@ impl World {
         }
         self.begin_v3();
         self.schedule_bursts(self.seed);
+    }
+
+    /// Makes each node get its inputs through a `W`.
+    pub(super) fn wrapped<W: NodeWrapper + Default + 'static>(self) -> Self {
+        Self { new_wrapper: Some(|| Box::new(W::default())), ..self }
     }
 
     /// Runs to the end, or to the first violation. A panic of a member counts as a violation.
@@ -285,6 +294,7 @@ impl World {
             Event::Deliver(packet) => self.deliver(*packet),
             Event::DiskDone(process) => self.complete_disk_ops(process),
             Event::Input(process, input) => self.deliver_input(process, *input),
+            Event::RetryTask(process, call) => self.retry_task(process, call),
             Event::Link { process, to, event } => self.report_link_event(process, to, event),
             Event::Connect { process, to } => self.connect(process, to),
             Event::Call { from, to, call, request } => self.serve_call(from, to, call, &request),
@@ -355,9 +365,7 @@ pub fn run_wrapped<W: NodeWrapper + Default + 'static>(
     scenario: &Scenario,
     record: bool,
 ) -> Report {
-    let mut world = World::new(scenario.clone(), Recorder::new(record));
-    world.new_wrapper = Some(|| Box::new(W::default()));
-    world.run()
+    World::new(scenario.clone(), Recorder::new(record)).wrapped::<W>().run()
 }
 
 /// Identifies a process by its host and boot count, so that its events never reach a successor.
@@ -400,6 +408,8 @@ enum Event {
     DiskDone(Process),
     /// An input reaches the node: anything except messages and results of disk operations.
     Input(Process, Box<Input>),
+    /// A failed task runs again.
+    RetryTask(Process, CallId),
     /// The state of a connection changes.
     Link { process: Process, to: PeerAddr, event: LinkEvent },
     /// A process first tries to connect to a peer.
@@ -452,6 +462,7 @@ impl Event {
             }
             Self::DiskDone(p) => add_event(digest, 4, p.host),
             Self::Input(p, _) => add_event(digest, 5, p.host),
+            Self::RetryTask(p, _) => add_event(digest, 60, p.host),
             Self::Link { process, to, event } => {
                 add_event(digest, 6, process.host * 64 + to.host);
                 digest.add(*event as u64);

@@ -30,6 +30,7 @@ use crate::oracles::migration::MigrationOracles;
 use crate::report::Report;
 use crate::report::record::Recorder;
 use crate::scenario::Scenario;
+use crate::worlds::lockstep::NodeWrapper;
 use clients::Client;
 use operator::Operator;
 use watchers::Watcher;
@@ -80,9 +81,18 @@ struct Migration<'a> {
 
 /// Runs a scenario to its end, or to the first violation, and records it if `record`.
 pub(crate) fn run(scenario: &Scenario, record: bool) -> Report {
+    run_in(World::with_etcd(scenario.clone(), Recorder::new(record)), scenario)
+}
+
+/// Runs a scenario in which each Quorate node gets its inputs through a `W`.
+pub fn run_wrapped<W: NodeWrapper + Default + 'static>(scenario: &Scenario) -> Report {
+    run_in(World::with_etcd(scenario.clone(), Recorder::new(false)).wrapped::<W>(), scenario)
+}
+
+fn run_in(world: World, scenario: &Scenario) -> Report {
     let Scenario { seed, options, .. } = scenario;
     let (clients, operator) = (Client::all(options), Operator::new(options, *seed));
-    World::with_etcd(scenario.clone(), Recorder::new(record)).run_with(|world| {
+    world.run_with(|world| {
         let (queue, phase) = (EventQueue::new(), Phase::Safety);
         Migration { world, queue, clients, watchers: Default::default(), operator, phase }.run();
     })

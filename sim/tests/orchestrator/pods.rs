@@ -10,11 +10,12 @@ use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::url::Url;
 use quorate_core::config::Settings;
-use quorate_core::interface::{Exit, Request, Response, View};
+use quorate_core::interface::{Request, Response, View};
+use quorate_core::internal::{Exit, Input, Output};
 use quorate_core::state::cluster::identity::Nonce;
 use quorate_core::state::v2::store::{Command, Verb};
 use quorate_core::storage::disk_state::{ROOT, SNAP, WAL};
-use quorate_core::{Config, Input, Node, Output};
+use quorate_core::{Config, Node};
 use sim::environment::disk::Disk;
 use sim::rng::{RngStream, SimRng};
 
@@ -280,7 +281,7 @@ impl World {
         for dir in [WAL, SNAP, ROOT] {
             disk.files().sync_dir(dir);
         }
-        if let Some(config) = Node::successor(&process.config, exit, self.rng.seed()) {
+        if let Some(config) = Node::successor_after(&process.config, exit, self.rng.seed()) {
             self.log(pod, if exit.code() == 0 { "removed" } else { "damaged" });
             return self.start(pod, config);
         }
@@ -302,8 +303,8 @@ impl World {
     fn handle(&mut self, id: u64, input: Input) {
         let (now, mut outputs) = (self.now(), Vec::new());
         let Some(process) = self.processes.get_mut(&id) else { return };
-        process.node.handle(now, input, &mut outputs);
-        if let Some((due, _)) = process.node.deadline() {
+        process.node.step(now, input, &mut outputs);
+        if let Some((due, _)) = process.node.next_timer() {
             let at = due.as_nanos().div_ceil(NANOS_PER_MS).max(self.time + 1);
             if process.wake_at < self.time || at < process.wake_at {
                 process.wake_at = at;
@@ -352,7 +353,9 @@ impl World {
                 });
             }
             Output::Compute { call, task } => {
-                self.deliver(1, id, Input::Computed { call, result: task.run() });
+                let files = self.pods[pod].disk.files();
+                let result = task.run(|path, _| files.read_uncached(path));
+                self.deliver(1, id, Input::Computed { call, result });
             }
             Output::Listen { .. } => {
                 process.is_listening = true;
@@ -372,7 +375,10 @@ impl World {
             }
             Output::Note(note) => self.observe(id, pod, &note),
             Output::Halt(exit) => self.halt(pod, &exit),
+            Output::Notice(_) | Output::Restart(_) => {}
             Output::Route(_) => unreachable!("no pod is a proxy"),
+            Output::SendSnapshot(_) => unreachable!("no pod runs etcd"),
+            Output::RetryTask { .. } | Output::DropTask { .. } => unreachable!("no task fails"),
         }
     }
 

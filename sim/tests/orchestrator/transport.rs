@@ -3,13 +3,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use quorate_core::Input;
 use quorate_core::api::peer::{self, join::JoinStep};
 use quorate_core::base::dns::{DnsError, DnsQuery, DnsRecords, DnsResult, SrvRecord};
 use quorate_core::base::http::{Call, CallResponse, Method, Reply, RequestHead};
 use quorate_core::base::id::{CallId, MemberId};
 use quorate_core::base::time::WallTime;
 use quorate_core::interface::{LinkEvent, Request, View};
+use quorate_core::internal::Input;
 use quorate_core::peer::headers::{KNOWN_INCARNATION, PIPELINE_PATH, StreamKind, sender_peer_urls};
 use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::raft::{Body, Message};

@@ -18,7 +18,7 @@ use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::config::{Config, RejoinCause};
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::peer::join::{JOIN_PATH, JoinRequest, STATUS_OWN_REQUEST, process_id};
 use crate::peer::members::CONFIRM_QUERY;
 

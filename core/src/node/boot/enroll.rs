@@ -26,7 +26,7 @@ use crate::base::secret::redact;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::{FIRST_UNSUPPORTED, Version};
 use api::{Failure, ListedMember, MembersApi, Rejection};

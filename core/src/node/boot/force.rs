@@ -21,7 +21,7 @@ use crate::base::id::{CallId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::Instant;
 use crate::config::Config;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::raft::{Entry, EntryKind, HardState, Log};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::identity::Identity;

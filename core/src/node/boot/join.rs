@@ -35,7 +35,7 @@ use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::config::Config;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::peer::members::CONFIRM_QUERY;
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::list::InitialCluster;

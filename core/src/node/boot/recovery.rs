@@ -29,7 +29,7 @@ use crate::base::member::Member;
 use crate::base::repair::{RepairEvent, StoredRecords};
 use crate::base::time::{Duration, Instant};
 use crate::config::{Config, RuntimeFlags};
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::json;
 use crate::state::v3::keyspace::segment::rebuild::SegmentRebuilder;

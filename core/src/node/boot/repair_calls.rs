@@ -15,7 +15,7 @@ use crate::base::member::Member;
 use crate::base::repair::RepairEvent;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::peer::members::{CONFIRM_QUERY, STATE_HEADER};
 use crate::peer::{records, transfer};
 use crate::state::cluster::identity::{Incarnation, Nonce};

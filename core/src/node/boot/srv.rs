@@ -27,7 +27,7 @@ use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::{ClusterState, SrvDiscovery};
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::state::cluster::list::InitialCluster;
 pub(super) use earlier::earlier_list;
 use own_record::RecordMatch;

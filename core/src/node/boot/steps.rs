@@ -31,7 +31,7 @@ use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Instant};
 use crate::base::url::{Scheme, Url};
 use crate::config::{Bootstrap, ClusterState, Config, FormPolicy, MemberSource};
-use crate::interface::{Effects, Output};
+use crate::internal::{Effects, Output};
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{self, DiskState};

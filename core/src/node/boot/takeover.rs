@@ -33,7 +33,7 @@ use crate::base::disk::{AtomicWrite, DirEntry, DiskOps, Op, OpOutput, OpResult, 
 use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::config::Config;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::state::cluster::Cluster;
 use crate::storage::directory::DataDirWriter;
 use crate::storage::disk_state::{PEERS, SNAP, WAL};

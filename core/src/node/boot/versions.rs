@@ -21,7 +21,7 @@ use crate::base::id::CallId;
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::state::cluster::version::{DEFAULT_VERSION, NOT_DECIDED, Version, VersionProfile};
 
 const TIMEOUT: Duration = Duration::from_secs(5);

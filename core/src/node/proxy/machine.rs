@@ -21,7 +21,8 @@ use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::{Config, ProxyMode};
-use crate::interface::{Effects, Exit, Output, Routes};
+use crate::interface::Routes;
+use crate::internal::{Effects, Exit, Output};
 use crate::node::boot::{optional_file, read_file, refusals};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::PROXY;
@@ -152,7 +153,7 @@ impl Proxy {
             }
         };
         if let Err(refusal) = result {
-            self.exit = Some(Exit::Refused(refusal));
+            self.exit = Some(Exit::refused(refusal));
         }
     }
 
@@ -254,7 +255,7 @@ impl Proxy {
             PeerSearch::Peers(peers) => self.add_peers(now, peers, fx),
             // A proxy that already knows members keeps polling them.
             PeerSearch::Refused(_) if self.poller.is_some() => {}
-            PeerSearch::Refused(refusal) => self.exit = Some(Exit::Refused(refusal)),
+            PeerSearch::Refused(refusal) => self.exit = Some(Exit::refused(refusal)),
         }
     }
 

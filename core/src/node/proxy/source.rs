@@ -14,7 +14,7 @@ use crate::base::time::Instant;
 use crate::base::url::Url;
 use crate::config::{Config, Discovery, MemberSource, SrvDiscovery};
 use crate::discovery::{DiscoveryClient, DiscoveryStatus};
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::node::boot::srv::SrvSearch;
 use crate::state::cluster::list::InitialCluster;
 

@@ -16,7 +16,8 @@ use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeError, NodeResponse, WriteOutcome};
-use crate::interface::{Effects, Exit, RequestFailure, Response};
+use crate::interface::{RequestFailure, Response};
+use crate::internal::{Effects, Exit, NodeTask};
 use crate::proto::log::Proposal;
 use crate::raft::Entry;
 use crate::state::entry::command::ClockUpdate;
@@ -26,7 +27,7 @@ use crate::state::machine::{
 };
 use crate::state::v3::auth::login_index;
 use crate::state::v3::keyspace::{KeyspaceImage, WorkLimit};
-use crate::storage::checkpoint::{CheckpointIo as _, Completion, TaskKind};
+use crate::storage::checkpoint::Completion;
 
 /// Visiting a key counts like this many bytes of a batch.
 const BYTES_PER_KEY: usize = 32;
@@ -120,7 +121,7 @@ impl Replica {
         let responds = |id| self.clients.proposals.contains(id);
         let writes = KeyWrites::new(&cx.state, &entries, responds, cx.flags.connection_bytes);
         let len = writes.len();
-        let call = fx.compute(TaskKind::Apply(writes));
+        let call = fx.run(NodeTask::Apply(writes));
         cx.background_apply = Some(BackgroundApply { call, since: cx.now, len, results: None });
     }
 

@@ -36,7 +36,7 @@ use crate::base::disk::OpResult;
 use crate::base::id::{CallId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::{Instant, Now, WallTime};
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::state::entry::check::CheckEntry;
 use crate::storage::checkpoint::HashProgress;
 use comparison::{HashComparison, Inputs, Outcome};

@@ -23,7 +23,7 @@ use crate::base::disk::{AtomicWrite, DiskOps, OpResult};
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::raft::{Body, Integrity, Message};
 use crate::state::cluster::boots::{AckPosition, BootHistory, PeerHistory};
 use crate::state::cluster::identity::{Identity, Incarnation, Introduction};

@@ -11,7 +11,8 @@ use super::Replica;
 use crate::base::disk::{DiskErrorKind, OpResult};
 use crate::base::error::Refusal;
 use crate::interface::v3::{NodeRequest, NodeResponse};
-use crate::interface::{Effects, Exit, Input, Output, Request, RequestFailure, Response};
+use crate::interface::{Request, RequestFailure, Response};
+use crate::internal::{Effects, Exit, Input, Output};
 use crate::state::v2::store::Verb;
 
 impl Replica {

@@ -11,12 +11,12 @@ use super::{Replica, data_loss, migration, promote};
 use crate::base::disk::OpResult;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::note::Note;
-use crate::base::time::Now;
-use crate::interface::{Effects, Input, LinkEvent, Output, Request, Response, TaskResult};
+use crate::base::time::{Instant, Now};
+use crate::interface::{LinkEvent, Request, Response, TaskResult};
+use crate::internal::{Effects, Input, NodeTaskResult, Output, PanicCause};
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::raft::{Body, Message};
 use crate::state::cluster::identity::Introduction;
-use crate::storage::checkpoint::StoredFile;
 use crate::storage::checkpoint::{Completion, ResultKind};
 use crate::storage::wal::WalEvent;
 
@@ -63,6 +63,13 @@ impl Replica {
                 self.versions.handle_response(cx, call, result);
             }
             Input::Computed { call, result } => self.handle_task_result(call, result, fx),
+            // The node has decided about the task itself.
+            Input::TaskFailed { failure, .. } => {
+                if let PanicCause::Damage(value) = failure.cause {
+                    cx.damage.report_value(value);
+                }
+            }
+            Input::DamagedValue(value) => cx.damage.report_value(value),
             Input::Stop => self.lifecycle.stop.request(cx),
             // A running member has no DNS query or listener pending, and proxies nothing.
             Input::Dns { .. } | Input::Listening { .. } | Input::EndpointFailed { .. } => {}
@@ -254,14 +261,15 @@ impl Replica {
         }
     }
 
-    fn handle_task_result(&mut self, call: CallId, result: TaskResult, fx: &mut Effects<'_>) {
+    fn handle_task_result(&mut self, call: CallId, result: NodeTaskResult, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
         match result {
-            TaskResult::Largest(largest) => self.space.report_largest(cx, largest, fx),
-            TaskResult::Encoded(data) => self.snapshots.handle_encoded(cx, call, data, fx),
-            TaskResult::Piece(chunk) => self.snapshots.handle_encoded_chunk(call, chunk, fx),
-            TaskResult::Decoded(state) => self.snapshots.handle_decoded(cx, call, state, fx),
-            TaskResult::Checkpoint(outcome) => match *outcome.0 {
+            NodeTaskResult::Applied(results) => {
+                if let Some(task) = cx.background_apply.as_mut().filter(|task| task.call == call) {
+                    task.results = Some(results);
+                }
+            }
+            NodeTaskResult::Storage(outcome) => match *outcome.0 {
                 ResultKind::Hashed(progress) => {
                     self.corruption.handle_hashed(cx, call, progress, fx);
                 }
@@ -271,26 +279,29 @@ impl Replica {
                 ResultKind::FoundDamagedValues(found) => {
                     self.repair.values.handle_scanned(cx, found, fx);
                 }
-                ResultKind::Applied(results) => {
-                    if let Some(task) =
-                        cx.background_apply.as_mut().filter(|task| task.call == call)
-                    {
-                        task.results = Some(results);
-                    }
-                }
                 ResultKind::RestoredValues => self.repair.values.is_restoring = false,
-                ResultKind::ReadFailed(Some(id)) => cx.damage.report(StoredFile::Segment(id)),
-                ResultKind::ReadFailed(None) => cx.damage.needs_scan = true,
                 outcome => self.advance_snapshots(Completion::Work(call, &outcome), fx),
             },
-            TaskResult::HashedKeys(Ok(hash)) => {
-                self.corruption.comparison.handle_local_hash(call, hash.hash);
-            }
-            // Only the driver's client tasks request these.
-            TaskResult::Hashed(_)
-            | TaskResult::Verified(_)
-            | TaskResult::HashedKeys(Err(_))
-            | TaskResult::LaidOut(_) => {}
+            NodeTaskResult::Pure(result) => match result {
+                TaskResult::Largest(largest) => self.space.report_largest(cx, largest, fx),
+                TaskResult::Encoded(data) => self.snapshots.handle_encoded(cx, call, data, fx),
+                TaskResult::Piece(chunk) => self.snapshots.handle_encoded_chunk(call, chunk, fx),
+                TaskResult::Decoded(state) => self.snapshots.handle_decoded(cx, call, state, fx),
+                TaskResult::HashedKeys(Ok(hash)) => {
+                    self.corruption.comparison.handle_local_hash(call, hash.hash);
+                }
+                // Only the driver's client tasks request these.
+                TaskResult::Hashed(_)
+                | TaskResult::Verified(_)
+                | TaskResult::HashedKeys(Err(_))
+                | TaskResult::LaidOut(_)
+                | TaskResult::Checkpoint(_) => {}
+            },
         }
+    }
+
+    /// Tells the owner of an optional task that no result will come.
+    pub(crate) fn handle_dropped_task(&mut self, now: Instant, call: CallId) {
+        self.corruption.comparison.handle_dropped_task(now, call);
     }
 }

@@ -16,7 +16,7 @@ use super::context::{Context, Start};
 use super::data_loss::DataLossDetector;
 use crate::base::note::Note;
 use crate::base::time::Instant;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::raft::{Integrity, Log};
 use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::json::Attributes;

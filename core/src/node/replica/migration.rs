@@ -11,7 +11,8 @@ use crate::base::error::Refusal;
 use crate::base::id::{ClientId, MemberId};
 use crate::base::time::Instant;
 use crate::interface::migration::Implementation;
-use crate::interface::{Exit, MembershipConfirmation, Response};
+use crate::interface::{MembershipConfirmation, Response};
+use crate::internal::Exit;
 use crate::raft::{Body, Message};
 use crate::state::cluster::identity::{Introduction, Nonce};
 use crate::state::cluster::mode::ClusterMode;
@@ -105,7 +106,7 @@ pub(super) fn refuse_partial_import(cx: &mut Context, peer: MemberId, intro: Int
             dirs.join(" ")
         ))
         .hint("otherwise, stop etcd on the other members, import them too, and start again");
-        cx.exit.get_or_insert(Exit::Refused(refusal));
+        cx.exit.get_or_insert(Exit::refused(refusal));
     }
 }
 

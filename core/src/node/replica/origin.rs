@@ -22,7 +22,7 @@ use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::interface::{Effects, Exit};
+use crate::internal::{Effects, Exit};
 use crate::node::boot::members_response::ClusterInfo;
 use crate::node::boot::refusals;
 use crate::state::cluster::Cluster;
@@ -124,7 +124,7 @@ impl OriginCheck {
     pub(super) fn handle_written(&mut self, cx: &mut Context, done: &OpResult) {
         match (&cx.origin.kind, &done.result) {
             (OriginKind::Duplicate(clusters), _) => {
-                cx.exit = Some(Exit::Refused(refusals::duplicate_cluster(clusters, &cx.config)));
+                cx.exit = Some(Exit::refused(refusals::duplicate_cluster(clusters, &cx.config)));
             }
             (_, Err(error)) if error.kind.is_resource_exhausted() => {
                 self.write_due = Some(cx.now + RETRY_INTERVAL);

@@ -28,7 +28,7 @@ use crate::base::note::Note;
 use crate::base::release::lacks_v3;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
-use crate::interface::{Effects, Exit};
+use crate::internal::{Effects, Exit};
 use crate::raft::{Body, Integrity, Message};
 use crate::state::cluster::boots::{AckPosition, Boot, BootHistory, KnownPeer, PeerHistory};
 use crate::state::cluster::identity::{Introduction, Nonce};
@@ -303,7 +303,7 @@ impl KnownPeers {
                     known.keys().for_each(|peer| cx.recall_quorate_peer(*peer));
                     self.known = Arc::new(known);
                 }
-                Err(refusal) => cx.exit = Some(Exit::Refused(refusal)),
+                Err(refusal) => cx.exit = Some(Exit::refused(refusal)),
             },
             (_, Err(error)) if error.kind != DiskErrorKind::NotFound => {
                 cx.exit_on_disk_error("reading the peers file failed", error);
@@ -420,7 +420,7 @@ impl KnownPeers {
                      then start it with an empty directory and -initial-cluster-state existing. \
                      quorate join -replace does all that",
             );
-        cx.exit = Some(Exit::Refused(refusal));
+        cx.exit = Some(Exit::refused(refusal));
     }
 }
 

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::Replica;
 use crate::base::disk::Op;
 use crate::base::repair::RepairEvent;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::storage::checkpoint::StoredFile;
 use crate::storage::disk_state::{IDENTITY, PEERS, SNAP};
 use crate::storage::{self, origin};

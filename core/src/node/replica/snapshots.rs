@@ -34,7 +34,7 @@ use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::base::transfer::Transfers;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::peer::transfer::TransferReport;
 use crate::raft::{ConfState, Log, Snapshot};
 use crate::state::cluster::identity::Incarnation;
@@ -246,8 +246,7 @@ impl Snapshots {
     }
 
     /// The transfers, if there are any, for the next view.
-    pub(super) fn take_transfers(&mut self) -> Option<Transfers> {
-        let orders = self.etcd_uploads.take_orders();
+    pub(super) fn transfers(&self) -> Option<Transfers> {
         let failed = self.failed_download.as_ref();
         let incoming = match &self.job {
             SnapshotJob::Downloading(download) => Some(download.status()),
@@ -264,7 +263,6 @@ impl Snapshots {
                 .collect(),
             offered: self.uploads.offered_files(),
             applied_bytes: self.applied_bytes,
-            orders,
         })
     }
 

@@ -18,13 +18,14 @@ use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
-use crate::interface::{Effects, Output, Task};
+use crate::interface::Task;
+use crate::internal::{Effects, NodeTask, Notice, Output};
 use crate::proto::log::Proposal;
 use crate::proto::maintenance::{AlarmAction, AlarmRequest, AlarmType};
 use crate::state::v2::store::Command;
 use crate::state::v3::keyspace::DroppedRecord;
 use compactor::Compactor;
-use quota::{Quota, Usage};
+use quota::{LimitKind, Quota, Usage};
 
 /// How often a member checks whether it can disarm an alarm.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -174,15 +175,14 @@ impl Space {
     pub(super) fn check(&mut self, cx: &mut Context, unsaved_bytes: u64, fx: &mut Effects<'_>) {
         self.observe(cx, unsaved_bytes);
         let bytes = quota_bytes(cx);
-        // The driver tells the limits apart by the quota in the view.
+        // The quota is not final before the member is ready, so a warning could be premature.
         let is_published = cx.ready || self.extended_quota.is_none();
         let should_report = is_published && self.quota.should_report(cx.now, bytes);
-        fx.out.extend(self.quota.take_note(bytes).map(Output::Note));
+        fx.out.extend(self.quota.take_event(bytes));
         if should_report && !core::mem::replace(&mut self.is_scanning, true) {
             let task =
                 Task::FindLargest { keys: cx.state.keys.image(), store: cx.state.store.image() };
-            let call = fx.next_call();
-            fx.out.push(Output::Compute { call, task });
+            fx.run(NodeTask::Pure(task));
         }
         self.raise_alarm_if_exceeded(cx, bytes);
         self.clear_alarms(cx, bytes);
@@ -217,9 +217,13 @@ impl Space {
         fx: &mut Effects<'_>,
     ) {
         self.is_scanning = false;
-        if let Some(Usage { bytes, limit }) = self.quota.fullest_limit(quota_bytes(cx)) {
-            fx.log(Note::StoreFilling { bytes, limit, largest });
-        }
+        let Some((kind, Usage { bytes, limit })) = self.quota.fullest_limit(quota_bytes(cx)) else {
+            return;
+        };
+        fx.out.push(match kind {
+            LimitKind::Quota => Output::Note(Note::StoreFilling { bytes, limit, largest }),
+            LimitKind::Memory => Output::Notice(Notice::MemoryFilling { bytes, limit, largest }),
+        });
     }
 
     fn clear_alarms(&mut self, cx: &mut Context, bytes: u64) {

@@ -14,7 +14,7 @@ use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, MemberId};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::interface::{Effects, Output};
+use crate::internal::{Effects, Output};
 use crate::peer::hash::HASH_MATCHED_HEADER;
 use crate::state::cluster::Cluster;
 use crate::state::cluster::entry::ClusterEntry;

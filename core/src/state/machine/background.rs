@@ -16,7 +16,7 @@ use crate::state::v3::keyspace::{Keyspace, Prefetch, WorkLimit};
 
 /// Consecutive entries that change nothing but keys.
 #[derive(Clone)]
-pub(crate) struct KeyWrites {
+pub struct KeyWrites {
     state: State,
     /// Each entry, and whether a client waits for its v3 response.
     entries: Vec<(Entry, bool)>,
@@ -24,8 +24,8 @@ pub(crate) struct KeyWrites {
 }
 
 /// The effects of [`KeyWrites`]. A recording omits them, and its replay applies the entries itself.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct KeyWriteResults {
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct KeyWriteResults {
     #[serde(skip)]
     pub(crate) results: Vec<KeyWriteResult>,
 }
@@ -34,6 +34,19 @@ pub(crate) struct KeyWriteResults {
 pub(crate) struct KeyWriteResult {
     applied: Applied,
     state: State,
+}
+
+impl core::fmt::Debug for KeyWrites {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "{}", self.entries.len())
+    }
+}
+
+impl core::fmt::Debug for KeyWriteResults {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        // The results hold whole states, and a recording has none.
+        f.write_str("..")
+    }
 }
 
 /// Decodes an entry if it changes nothing but the keyspace.

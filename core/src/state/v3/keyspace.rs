@@ -38,6 +38,7 @@ mod change;
 mod compaction;
 pub(crate) mod copies;
 mod cost;
+pub(crate) mod damage;
 mod digest;
 mod encode;
 mod error;
@@ -74,6 +75,7 @@ use record::KeyRecord;
 pub use change::KeyChange;
 pub(crate) use compaction::DroppedRecord;
 pub(crate) use cost::KEY_OVERHEAD;
+pub use damage::DAMAGED_VALUE;
 pub(crate) use encode::{KEYSPACE_VERSION, KeyspaceEncoder};
 pub use encode::{KeyspaceDecodeError, RecordError, RecordImporter};
 pub use error::KeyspaceError;
@@ -83,7 +85,6 @@ pub use lease::Lease;
 pub use prefetch::Prefetch;
 pub(crate) use record::RecordId;
 pub use rows::{KeyRow, KeyRows};
-pub use value::DAMAGED_VALUE;
 pub(crate) use work::WorkLimit;
 
 /// The estimated memory of a lease, including the leader's timers.

@@ -1,4 +1,4 @@
-//! The node's background tasks: checkpoints, corruption checks, repairs and large writes.
+//! The node's background tasks: checkpoints, corruption checks and repairs.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -16,10 +16,9 @@ use super::{CheckpointLimits, LoadedSnapshot, load};
 use crate::base::disk::DiskError;
 use crate::state::digest::{StateDigest, StateHasher};
 use crate::state::entry::redactor::Redactor;
-use crate::state::machine::{KeyWriteResults, KeyWrites};
 use crate::state::v3::keyspace::copies::DamagedValues;
 use crate::state::v3::keyspace::segment::{self, EncodedSegment, SegmentId};
-use crate::state::v3::keyspace::{DAMAGED_VALUE, DroppedRecord, KeyRows, KeyspaceImage, RecordId};
+use crate::state::v3::keyspace::{DroppedRecord, KeyRows, KeyspaceImage, RecordId};
 use crate::storage::catalog::{Catalog, SegmentInfo};
 use crate::storage::dump::StateSnapshot;
 use crate::storage::error::{DecodeError, corrupt};
@@ -29,17 +28,16 @@ use crate::storage::snap::{self, SnapError};
 /// The bytes of records that one task hashes. A process that exits waits for a running task.
 const HASH_STEP_BYTES: usize = 8 << 20;
 
-/// One step of writing, verifying or loading a checkpoint, or of hashing or changing the state.
+/// One step of writing, verifying or loading a checkpoint, or of hashing or repairing the state.
 #[derive(Clone)]
-pub struct CheckpointTask(pub(crate) Box<TaskKind>);
+pub struct StorageTask(pub(crate) Box<TaskKind>);
 
-/// The result of a [`CheckpointTask`].
+/// The result of a [`StorageTask`].
 #[derive(Clone, Serialize, Deserialize)]
-pub struct CheckpointResult(pub(crate) Box<ResultKind>);
+pub struct StorageTaskResult(pub(crate) Box<ResultKind>);
 
 #[derive(Clone)]
 pub(crate) enum TaskKind {
-    Apply(KeyWrites),
     /// Plans a checkpoint of `keys`. `catalog` belongs to the previous checkpoint.
     Plan {
         keys: KeyspaceImage,
@@ -120,9 +118,6 @@ pub(crate) enum ResultKind {
     Scrubbed(Option<u64>),
     FoundDamagedValues(DamagedValues),
     RestoredValues,
-    /// A reader has met a damaged value in this segment, or in a snapshot file.
-    ReadFailed(Option<SegmentId>),
-    Applied(KeyWriteResults),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -152,21 +147,21 @@ pub(crate) struct PendingRows {
     rows: Option<KeyRows>,
 }
 
-impl CheckpointTask {
+impl StorageTask {
     /// Computes the result.
-    pub fn run(self) -> CheckpointResult {
-        CheckpointResult(Box::new(self.0.run()))
+    pub(crate) fn run(self) -> StorageTaskResult {
+        StorageTaskResult(Box::new(self.0.run()))
     }
 
     pub(crate) fn run_with_files(
         self,
         read: impl FnOnce(&str, u64) -> Result<Bytes, DiskError>,
-    ) -> CheckpointResult {
+    ) -> StorageTaskResult {
         let TaskKind::Scrub { file, durable } = &*self.0 else { return self.run() };
         let len = if matches!(file, StoredFile::Log(_)) { *durable } else { u64::MAX };
         let content = read(&file.path(), len);
         let len = content.as_ref().map_or(u64::MAX, |content| content.len() as u64);
-        CheckpointResult(Box::new(ResultKind::Scrubbed(
+        StorageTaskResult(Box::new(ResultKind::Scrubbed(
             file.is_damaged(*durable, content).then_some(len),
         )))
     }
@@ -180,7 +175,6 @@ impl CheckpointTask {
 impl TaskKind {
     pub(super) fn run(self) -> ResultKind {
         match self {
-            Self::Apply(writes) => ResultKind::Applied(writes.run()),
             Self::Plan { keys, mut catalog, dropped, sizes } => {
                 assert!(catalog.revision <= keys.revision(), "a checkpoint follows the last one");
                 catalog.drop_records(dropped);
@@ -250,12 +244,7 @@ impl TaskKind {
     }
 }
 
-impl CheckpointResult {
-    pub(crate) fn for_damaged_value(panic_message: &str) -> Option<Self> {
-        let name = panic_message.strip_prefix(DAMAGED_VALUE)?.rsplit('/').next();
-        Some(Self(Box::new(ResultKind::ReadFailed(name.and_then(SegmentId::parse)))))
-    }
-
+impl StorageTaskResult {
     /// Returns a copy for a recording, with zeroed segments and a redacted state.
     pub(crate) fn redacted(&self, redactor: &Redactor) -> Self {
         let mut redacted = self.clone();
@@ -275,10 +264,9 @@ impl CheckpointResult {
     }
 }
 
-impl fmt::Debug for CheckpointTask {
+impl fmt::Debug for StorageTask {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
-            TaskKind::Apply(writes) => write!(f, "Apply({})", writes.len()),
             TaskKind::Plan { keys, .. } => write!(f, "Plan({})", keys.revision()),
             TaskKind::Encode { .. } => f.write_str("Encode"),
             TaskKind::Merge(inputs) => write!(f, "Merge({})", inputs.len()),
@@ -295,10 +283,9 @@ impl fmt::Debug for CheckpointTask {
     }
 }
 
-impl fmt::Debug for CheckpointResult {
+impl fmt::Debug for StorageTaskResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
-            ResultKind::Applied(_) => f.write_str("Applied"),
             ResultKind::Planned { rewrites, .. } => write!(f, "Planned({rewrites:?})"),
             ResultKind::Encoded { segment, .. } => {
                 write!(f, "Encoded({:?})", segment.as_ref().map(|segment| segment.id.name()))
@@ -311,7 +298,6 @@ impl fmt::Debug for CheckpointResult {
             ResultKind::Scrubbed(damage) => write!(f, "Scrubbed({damage:?})"),
             ResultKind::FoundDamagedValues(found) => write!(f, "Found({:?})", found.queries),
             ResultKind::RestoredValues => f.write_str("RestoredValues"),
-            ResultKind::ReadFailed(id) => write!(f, "ReadFailed({:?})", id.map(SegmentId::name)),
             ResultKind::Hashed(progress) => progress.fmt(f),
             ResultKind::Converted(state) => write!(f, "Converted({:?})", state.as_ref().map(drop)),
         }

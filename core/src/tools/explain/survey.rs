@@ -11,7 +11,7 @@ use crate::base::id::{CallId, LogOwner};
 use crate::base::member::{Member, display_name};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::interface::{Input, Output};
+use crate::internal::{Input, Output};
 use crate::node::boot::versions;
 use crate::peer::members::{STATE_FORMING, STATE_HEADER};
 use crate::state::cluster::identity::Introduction;

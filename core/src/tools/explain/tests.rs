@@ -31,9 +31,9 @@ fn explain(
         // Local I/O takes longer than the timeout for peers, which must not change the decision.
         if matches!(input, Input::Disk(_) | Input::Listening { .. }) {
             now.mono = now.mono + WAIT_TIMEOUT * 2;
-            explainer.handle(now, Input::Wake, &mut outputs);
+            explainer.step(now, Input::Wake, &mut outputs);
         }
-        explainer.handle(now, input, &mut outputs);
+        explainer.step(now, input, &mut outputs);
         for output in outputs {
             inputs.extend(match output {
                 Output::Disk(Op::List { path, ticket }) => {
@@ -63,13 +63,13 @@ fn explain(
                     Some(Input::Http { call, result: body.map(response) })
                 }
                 Output::Listen { .. } => Some(Input::Listening { result: Ok(()) }),
-                Output::Halt(Exit::Stopped { .. }) => return explainer.findings().clone(),
+                Output::Halt(Exit::Stopped(_)) => return explainer.findings().clone(),
                 Output::Note(_) | Output::Publish(_) => None,
                 other => panic!("{other:?} does more than read"),
             });
         }
         if inputs.is_empty() {
-            now.mono = now.mono.max(explainer.deadline().unwrap().0);
+            now.mono = now.mono.max(explainer.next_timer().unwrap().0);
         }
     }
     panic!("the dry run does not finish");

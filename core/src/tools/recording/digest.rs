@@ -5,7 +5,8 @@
 
 use crate::base::digest::Digest;
 use crate::base::disk::Op;
-use crate::interface::{Output, Response};
+use crate::interface::Response;
+use crate::internal::Output;
 use crate::raft::{Body, Entry, Message};
 
 pub(super) fn add(digest: &mut Digest, outputs: &[Output]) {
@@ -43,8 +44,10 @@ fn add_output(digest: &mut Digest, output: &Output) {
             digest.add(view.applied);
             digest.add(view.term << 1 | u64::from(view.ready));
         }
-        Output::Note(_) => digest.add(7),
+        Output::Note(_) | Output::Notice(_) | Output::Restart(_) => digest.add(7),
         Output::Halt(exit) => digest.add(8 + u64::from(exit.code())),
+        // The released outputs have no form for these, and must give the same digest.
+        Output::RetryTask { .. } | Output::DropTask { .. } | Output::SendSnapshot(_) => {}
         // A running member emits neither.
         Output::Listen { .. } | Output::Route(_) => {}
     }

@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{OpOutput, OpResult};
@@ -10,7 +11,8 @@ use crate::base::http::CallResponse;
 use crate::base::redact::Redact as _;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeRequest, WriteRequest};
-use crate::interface::{Input, Request, TaskResult};
+use crate::interface::{Request, TaskResult};
+use crate::internal::{Input, NodeTaskResult};
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::peer::records::NEXT_RECORD_HEADER;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, CheckpointOffer};
@@ -24,7 +26,7 @@ use crate::storage::snap;
 
 /// An event in a recording.
 #[derive(Clone, Debug, Deserialize)]
-pub enum RecordedEvent {
+pub enum Event {
     /// The time of the inputs that follow.
     Time(Now),
     /// An input.
@@ -33,7 +35,7 @@ pub enum RecordedEvent {
     Turn(u32),
 }
 
-/// A borrowed [`RecordedEvent`], for serialization.
+/// A borrowed [`Event`], for serialization.
 #[derive(Serialize)]
 pub(super) enum EventRef<'a> {
     Time(Now),
@@ -64,7 +66,6 @@ pub(super) fn is_chunk(response: &CallResponse) -> bool {
 
 /// Redacts an input. Returns `None` if it can be recorded as it is.
 pub(super) fn redacted(input: &Input, redactor: &Redactor) -> Option<Input> {
-    let zeros = |len| alloc::vec![0; len].into();
     Some(match input {
         // These snapshot messages carry no state, and the member acts on their content.
         Input::Peer { message: Message { body: Body::Snapshot(snapshot), .. }, .. }
@@ -86,23 +87,13 @@ pub(super) fn redacted(input: &Input, redactor: &Redactor) -> Option<Input> {
         }
         Input::Computed { call, result } => {
             let result = match result {
-                TaskResult::Checkpoint(outcome) => {
-                    TaskResult::Checkpoint(outcome.redacted(redactor))
+                NodeTaskResult::Applied(_) => return None,
+                NodeTaskResult::Pure(result) => {
+                    NodeTaskResult::Pure(redacted_result(result, redactor)?)
                 }
-                TaskResult::Largest(largest) if redactor.redacts_user_data() => {
-                    TaskResult::Largest(
-                        largest
-                            .iter()
-                            .map(|(prefix, bytes)| (redactor.secret(prefix), *bytes))
-                            .collect(),
-                    )
+                NodeTaskResult::Storage(result) => {
+                    NodeTaskResult::Storage(result.redacted(redactor))
                 }
-                TaskResult::Encoded(bytes) => TaskResult::Encoded(zeros(bytes.len())),
-                TaskResult::Piece(chunk) => TaskResult::Piece(chunk.zeroed()),
-                TaskResult::Decoded(Ok(state)) => {
-                    TaskResult::Decoded(StateSnapshot::decode(&state.encode_redacted(redactor)))
-                }
-                _ => return None,
             };
             Input::Computed { call: *call, result }
         }
@@ -133,4 +124,22 @@ pub(super) fn redacted(input: &Input, redactor: &Redactor) -> Option<Input> {
         }
         _ => return None,
     })
+}
+
+fn redacted_result(result: &TaskResult, redactor: &Redactor) -> Option<TaskResult> {
+    Some(match result {
+        TaskResult::Largest(largest) if redactor.redacts_user_data() => TaskResult::Largest(
+            largest.iter().map(|(prefix, bytes)| (redactor.secret(prefix), *bytes)).collect(),
+        ),
+        TaskResult::Encoded(bytes) => TaskResult::Encoded(zeros(bytes.len())),
+        TaskResult::Piece(chunk) => TaskResult::Piece(chunk.zeroed()),
+        TaskResult::Decoded(Ok(state)) => {
+            TaskResult::Decoded(StateSnapshot::decode(&state.encode_redacted(redactor)))
+        }
+        _ => return None,
+    })
+}
+
+fn zeros(len: usize) -> Bytes {
+    alloc::vec![0; len].into()
 }

@@ -7,9 +7,10 @@ use alloc::vec::Vec;
 use bytes::{Buf as _, BufMut as _, Bytes};
 use thiserror::Error;
 
-use super::{RecordedEvent, RecordingHeader};
+use super::RecordingHeader;
+use super::event::Event;
 
-const MAGIC: &[u8] = b"quorate recording 10\n";
+const MAGIC: &[u8] = b"quorate recording 11\n";
 
 /// The start of the first line, which is the same in all layouts.
 const MAGIC_PREFIX: &[u8] = b"quorate recording ";
@@ -123,8 +124,9 @@ impl Recording {
         Ok(Self { head, state, member, events, cut: file.len() })
     }
 
-    /// Iterates over the events in order, and stops after an error.
-    pub fn events(&self) -> impl Iterator<Item = Result<RecordedEvent, RecordingError>> {
+    /// Like [`events`](Self::events), with the [internal](crate::internal) inputs.
+    #[doc(hidden)]
+    pub fn internal_events(&self) -> impl Iterator<Item = Result<Event, RecordingError>> {
         let mut frames = self.events.iter();
         let mut rest: &[u8] = &[];
         core::iter::from_fn(move || {

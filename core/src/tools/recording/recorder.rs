@@ -1,7 +1,7 @@
 //! Records the inputs of a running member.
 //!
 //! The member's loop only buffers its inputs. The slow work is left to another thread, which turns
-//! [chunks](RecordingChunk) into the content of a file.
+//! [chunks](Chunk) into the content of a file.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -12,7 +12,8 @@ use super::{RecordingHeader, Redactor, digest};
 use crate::base::digest::Digest;
 use crate::base::disk::{OpOutput, OpResult};
 use crate::base::time::Now;
-use crate::interface::{Input, Output, Request, TaskResult};
+use crate::interface::{Request, TaskResult};
+use crate::internal::{Input, NodeTaskResult, Output};
 use crate::node::MemberCopy;
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::raft::{Body, Message};
@@ -24,12 +25,12 @@ pub struct Recorder {
     events: Vec<u8>,
     now: Now,
     digest: Digest,
-    chunks: Vec<RecordingChunk>,
+    chunks: Vec<Chunk>,
 }
 
 /// A part of a recording that is not yet framed or fully redacted.
 #[derive(Debug)]
-pub enum RecordingChunk {
+pub enum Chunk {
     /// The beginning of a file.
     Start(Box<(RecordingHeader, MemberCopy)>),
     /// Encoded events.
@@ -41,7 +42,7 @@ pub enum RecordingChunk {
 impl Recorder {
     /// Begins with a copy of the member, which must be taken at the end of a loop iteration.
     pub fn begin(head: RecordingHeader, copy: MemberCopy, redactor: Redactor) -> Self {
-        let chunks = Vec::from([RecordingChunk::Start(Box::new((head, copy)))]);
+        let chunks = Vec::from([Chunk::Start(Box::new((head, copy)))]);
         Self {
             redactor,
             events: Vec::new(),
@@ -52,14 +53,15 @@ impl Recorder {
     }
 
     /// Records an input, before the member handles it.
-    pub fn input(&mut self, now: Now, input: &Input) {
+    #[doc(hidden)]
+    pub fn record_input(&mut self, now: Now, input: &Input) {
         if self.now != now {
             self.now = now;
             EventRef::Time(now).write(&mut self.events);
         }
         if is_large(input) {
             self.flush_events();
-            self.chunks.push(RecordingChunk::Large(Box::new(input.clone())));
+            self.chunks.push(Chunk::Large(Box::new(input.clone())));
         } else {
             let redacted = redacted(input, &self.redactor);
             EventRef::Input(redacted.as_ref().unwrap_or(input)).write(&mut self.events);
@@ -67,7 +69,8 @@ impl Recorder {
     }
 
     /// Adds the outputs of the last input to the digest.
-    pub fn outputs(&mut self, outputs: &[Output]) {
+    #[doc(hidden)]
+    pub fn record_outputs(&mut self, outputs: &[Output]) {
         digest::add(&mut self.digest, outputs);
     }
 
@@ -82,7 +85,8 @@ impl Recorder {
     }
 
     /// Removes and returns everything recorded since the last call.
-    pub fn take(&mut self) -> Vec<RecordingChunk> {
+    #[doc(hidden)]
+    pub fn take_chunks(&mut self) -> Vec<Chunk> {
         self.flush_events();
         core::mem::take(&mut self.chunks)
     }
@@ -90,7 +94,7 @@ impl Recorder {
     fn flush_events(&mut self) {
         if !self.events.is_empty() {
             let buffer = Vec::with_capacity(self.events.len());
-            self.chunks.push(RecordingChunk::Events(core::mem::replace(&mut self.events, buffer)));
+            self.chunks.push(Chunk::Events(core::mem::replace(&mut self.events, buffer)));
         }
     }
 }
@@ -101,10 +105,10 @@ fn is_large(input: &Input) -> bool {
         Input::Client { request: Request::Transfer(_), .. } => true,
         Input::Computed { result, .. } => matches!(
             result,
-            TaskResult::Encoded(_)
-                | TaskResult::Piece(_)
-                | TaskResult::Decoded(_)
-                | TaskResult::Checkpoint(_)
+            NodeTaskResult::Storage(_)
+                | NodeTaskResult::Pure(
+                    TaskResult::Encoded(_) | TaskResult::Piece(_) | TaskResult::Decoded(_)
+                )
         ),
         Input::Disk(OpResult { result: Ok(OpOutput::Bytes(file)), .. }) => is_checkpoint(file),
         Input::Http { result: Ok(response), .. } => is_chunk(response),
@@ -112,7 +116,7 @@ fn is_large(input: &Input) -> bool {
     }
 }
 
-impl RecordingChunk {
+impl Chunk {
     /// The approximate memory usage in bytes, without the data shared with the member.
     pub fn len(&self) -> usize {
         match self {

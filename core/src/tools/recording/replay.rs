@@ -7,16 +7,17 @@ use core::fmt::Debug;
 use thiserror::Error;
 
 use super::diff::first_difference;
-use super::{RecordedEvent, Recording, RecordingError, digest};
+use super::event::Event;
+use super::{Recording, RecordingError, digest};
 use crate::base::digest::Digest;
 use crate::base::time::Now;
-use crate::interface::Output;
+use crate::internal::Output;
 use crate::node::{MemberCopy, Node};
 use crate::storage::dump::{StateSnapshot, V3State};
 
 /// A member that is driven by recorded inputs.
 #[derive(Debug)]
-pub struct Replayer {
+pub struct Playback {
     node: Node,
     now: Now,
     digest: Digest,
@@ -61,7 +62,7 @@ fn decode_member(recording: &Recording) -> Result<MemberCopy, RecordingError> {
     StateSnapshot::decode(&recording.state).and_then(read).map_err(RecordingError::Damaged)
 }
 
-impl Replayer {
+impl Playback {
     /// Restores the member as it was at the start of a recording.
     ///
     /// # Errors
@@ -115,16 +116,16 @@ impl Replayer {
     ///
     /// # Errors
     /// The outputs of the loop iteration differ from the recorded ones.
-    pub fn play(&mut self, event: RecordedEvent) -> Result<(), Divergence> {
+    pub fn play(&mut self, event: Event) -> Result<(), Divergence> {
         self.outputs.clear();
         match event {
-            RecordedEvent::Time(now) => self.now = now,
-            RecordedEvent::Input(input) => {
+            Event::Time(now) => self.now = now,
+            Event::Input(input) => {
                 self.inputs += 1;
-                self.node.handle(self.now, *input, &mut self.outputs);
+                self.node.step(self.now, *input, &mut self.outputs);
                 digest::add(&mut self.digest, &self.outputs);
             }
-            RecordedEvent::Turn(recorded) => {
+            Event::Turn(recorded) => {
                 self.iterations += 1;
                 let found = self.digest.value() as u32;
                 if found != recorded {

@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{self, JoinHandle};
 
-use quorate_core::tools::recording::{RecordingChunk, Redactor};
+use quorate_core::tools::recording::Redactor;
+use quorate_core::tools::recording::internal::Chunk;
 use tracing::warn;
 
 /// The suffix of a recording file's name, after its sequence number.
@@ -22,7 +23,7 @@ const MAX_PENDING_BYTES: usize = 64 << 20;
 /// Writes the files on a dedicated thread, which is joined on drop.
 #[derive(Debug)]
 pub(super) struct RecordingWriter {
-    sender: Option<Sender<Vec<RecordingChunk>>>,
+    sender: Option<Sender<Vec<Chunk>>>,
     state: Arc<WriterState>,
     thread: Option<JoinHandle<()>>,
 }
@@ -56,9 +57,9 @@ impl RecordingWriter {
     }
 
     /// Queues chunks for writing. Drops them and returns false if the queue is full.
-    pub(super) fn write(&self, chunks: Vec<RecordingChunk>) -> bool {
+    pub(super) fn write(&self, chunks: Vec<Chunk>) -> bool {
         let Some(sender) = &self.sender else { return false };
-        let len = chunks.iter().map(RecordingChunk::len).sum();
+        let len = chunks.iter().map(Chunk::len).sum();
         if self.state.pending_bytes.load(Ordering::Relaxed) + len > MAX_PENDING_BYTES {
             return false;
         }
@@ -90,7 +91,7 @@ impl Drop for RecordingWriter {
 }
 
 fn write_all(
-    receiver: &Receiver<Vec<RecordingChunk>>,
+    receiver: &Receiver<Vec<Chunk>>,
     redactor: &Redactor,
     ring: &mut FileRing,
     state: &WriterState,
@@ -99,7 +100,7 @@ fn write_all(
     for chunks in receiver {
         for chunk in chunks {
             let len = chunk.len();
-            let is_start = matches!(chunk, RecordingChunk::Start(_));
+            let is_start = matches!(chunk, Chunk::Start(_));
             content.clear();
             chunk.write(redactor, &mut content);
             if is_start {

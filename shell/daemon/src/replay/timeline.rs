@@ -8,7 +8,7 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
 use quorate_core::base::time::Now;
 use quorate_core::base::time::rfc3339::Rfc3339;
-use quorate_core::interface::{Input, Output};
+use quorate_core::internal::{Input, Output};
 use quorate_core::node::{Inspection, Node};
 use quorate_core::raft::Message;
 use quorate_core::tools::recording::RecordingHeader;

@@ -7,7 +7,8 @@ use quorate_core::base::note::Readiness;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::config::Resources;
-use quorate_core::interface::{Exit, Input};
+use quorate_core::interface::Exit;
+use quorate_core::internal::Input;
 use tokio::sync::mpsc;
 
 use super::remote::RemoteStore;

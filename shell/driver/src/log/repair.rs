@@ -35,10 +35,12 @@ pub(super) fn log(event: &RepairEvent) {
             event = "repair_reset",
             "repair: the leader will restore this member's data: {cause}. The disk may be failing"
         ),
-        RepairEvent::RestartNeeded => error!(
-            event = "repair_needs_restart",
-            "restart this member, so that its peers repair it"
-        ),
+        RepairEvent::RestartNeeded => log_restart_request(),
         _ => info!(event = "repair", "repair: {event:?}"),
     }
+}
+
+/// Asks the operator for a restart that the platform cannot perform.
+pub(crate) fn log_restart_request() {
+    error!(event = "repair_needs_restart", "restart this member, so that its peers repair it");
 }

@@ -7,7 +7,8 @@ use hyper::{Method, Request};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
-use quorate_core::interface::{Input, LinkEvent};
+use quorate_core::interface::LinkEvent;
+use quorate_core::internal::Input;
 
 use super::CONNECT_TIMEOUT;
 use crate::http::{ClientBody, ClientConnection, HttpError, authority};

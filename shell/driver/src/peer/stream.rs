@@ -6,7 +6,8 @@ use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
 use quorate_core::base::id::MemberId;
-use quorate_core::interface::{Input, LinkEvent};
+use quorate_core::interface::LinkEvent;
+use quorate_core::internal::Input;
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::raft::Message;
 use tokio::sync::mpsc;

@@ -12,10 +12,12 @@ use quorate_core::base::note::Note;
 use quorate_core::base::time::Now;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
-use quorate_core::interface::{Exit, Input, LinkEvent, ListenError, Output, Task, View};
+use quorate_core::interface::{LinkEvent, ListenError, View};
+use quorate_core::internal::{Exit, Input, Output};
 
 use super::inbox::InputBatch;
 use super::replies::ReplyRouter;
+use super::tasks::TaskRunner;
 use crate::bind::bind;
 use crate::client::{self, Audience};
 use crate::discovery_service::{DiscoveryHandler, DiscoveryPort};
@@ -43,6 +45,7 @@ pub(super) struct Effects<P: Platform> {
     replies: ReplyRouter,
     links: Links<P>,
     http: Arc<HttpClient<P>>,
+    runner: TaskRunner<P>,
     disk: P::Disk,
     ops: Vec<Op>,
     feedback: Vec<Input>,
@@ -60,9 +63,22 @@ impl<P: Platform> Effects<P> {
         let links = Links::new(platform.clone(), tasks.clone(), shared.clone());
         let replies = ReplyRouter::default();
         let http = Arc::new(HttpClient::in_group(platform.clone(), tasks.clone()));
+        let runner = TaskRunner::new(platform.clone(), Arc::clone(&shared.metrics));
         let ops = Vec::new();
         let feedback = Vec::new();
-        Self { platform, tasks, shared, replies, links, http, disk, ops, feedback, listener }
+        Self {
+            platform,
+            tasks,
+            shared,
+            replies,
+            links,
+            http,
+            runner,
+            disk,
+            ops,
+            feedback,
+            listener,
+        }
     }
 
     pub(super) fn into_disk(self) -> P::Disk {
@@ -159,7 +175,16 @@ impl<P: Platform> Effects<P> {
             }
             Output::Http { call, request } => self.spawn_call(call, request),
             Output::Dns { call, query } => self.resolve(call, query),
-            Output::Compute { call, task } => self.compute(call, task),
+            Output::Compute { call, task } => self.spawn_input(self.runner.clone().run(call, task)),
+            Output::RetryTask { call, delay } => {
+                self.spawn_input(self.runner.clone().retry(call, delay))
+            }
+            Output::DropTask { call } => {
+                // The task may hold the last reference to a large state.
+                let task = self.runner.take_failed(call);
+                self.tasks.spawn(&self.platform, self.platform.run_blocking(|| drop(task)));
+            }
+            Output::SendSnapshot(snapshot) => self.links.send_to_etcd(*snapshot),
             Output::Listen { peer, client } => self.listen(peer, client),
             Output::Peers(peers) => self.links.set_peers(peers),
             Output::Route(routes) => self.shared.published.set_routes(routes),
@@ -167,9 +192,6 @@ impl<P: Platform> Effects<P> {
                 self.shared.metrics.capacity.record_view(now.mono, &self.shared.published);
                 self.observe_compaction(now, &view);
                 self.shared.published.with_view(|before| log::view_changes(before, &view));
-                for snapshot in view.etcd_snapshots() {
-                    self.links.send_to_etcd(snapshot);
-                }
                 lock(&self.shared.changes).record(&view, now);
                 if let Some(queue) = &self.shared.audit {
                     lease_lines(&view, now.wall).for_each(|line| queue.push(&line));
@@ -179,22 +201,22 @@ impl<P: Platform> Effects<P> {
             Output::Note(note) => {
                 self.shared.metrics.record_note(now, &note);
                 self.shared.metrics.capacity.record_note(&note, &self.shared.published);
-                let configured = self.shared.options.v3.quota;
-                let quota = || {
-                    self.shared
-                        .published
-                        .with_view(|view| view.quota(configured))
-                        .unwrap_or(configured)
-                };
-                if !super::memory_limit::log(&note, quota) {
-                    log::note_with_names(&note, MemberNames::new(&self.shared));
-                }
+                log::note_with_names(&note, MemberNames::new(&self.shared));
                 if let Note::Applied { .. } = note {
                     self.shared.metrics.record_apply(now.mono, self.platform.mono());
                 }
                 if let Some(listener) = &self.listener {
                     readiness::notify(listener, &note);
                 }
+            }
+            Output::Notice(notice) => {
+                self.shared.metrics.capacity.record_notice(&notice, &self.shared.published);
+                log::notices::log_notice(&notice);
+            }
+            Output::Restart(cause) => {
+                self.platform.restart(cause);
+                // The process is still here, so the operator must do it.
+                log::repair::log_restart_request();
             }
             // `execute_all` handles it.
             Output::Halt(_) => {}
@@ -242,19 +264,6 @@ impl<P: Platform> Effects<P> {
     fn resolve(&self, call: CallId, query: DnsQuery) {
         let platform = self.platform.clone();
         self.spawn_input(async move { Input::Dns { call, answer: platform.resolve(query).await } });
-    }
-
-    fn compute(&self, call: CallId, task: Task) {
-        let platform = self.platform.clone();
-        let metrics = task.applies_entries().then(|| Arc::clone(&self.shared.metrics));
-        self.spawn_input(async move {
-            let started = platform.mono();
-            let result = platform.compute(task.with_prefetch(P::prefetch)).await;
-            if let Some(metrics) = metrics {
-                metrics.requests.record_background_apply(started, platform.mono());
-            }
-            Input::Computed { call, result }
-        });
     }
 
     fn listen(&self, peer: Vec<Url>, client: Vec<Url>) {

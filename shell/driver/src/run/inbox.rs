@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 
 use futures_util::task::AtomicWaker;
-use quorate_core::interface::Input;
+use quorate_core::internal::Input;
 use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 use tokio::sync::{Notify, mpsc};

@@ -8,5 +8,6 @@ mod metrics;
 mod peers;
 mod pipeline;
 mod script;
+mod tasks;
 mod users;
 mod v3;

@@ -291,7 +291,7 @@ impl FileSystem {
     }
 
     /// Reads a file for the scrubber.
-    pub(crate) fn read_uncached(&self, path: &str) -> Result<Bytes, DiskError> {
+    pub fn read_uncached(&self, path: &str) -> Result<Bytes, DiskError> {
         self.peek(path).ok_or_else(|| error(DiskErrorKind::NotFound, "no such file"))
     }
 

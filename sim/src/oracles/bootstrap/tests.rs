@@ -1,3 +1,4 @@
+use quorate_core::internal::StopCause;
 use std::sync::Arc;
 
 use quorate_core::base::error::Refusal;
@@ -131,13 +132,13 @@ fn fresh_start_on_existing_data_is_detected() {
 #[test]
 fn refusal_without_message_or_hint_is_detected() {
     let bootstrap = booted();
-    let refused = |refusal| bootstrap.on_exit(0, &Exit::Refused(refusal));
+    let refused = |refusal| bootstrap.on_exit(0, &Exit::refused(refusal));
     assert_eq!(refused(Refusal::new("cause").hint("remedy")), Ok(()));
     assert!(refused(Refusal::new("cause")).is_err());
     assert!(refused(Refusal::new("cause").hint(" ")).is_err());
     assert!(refused(Refusal::new("").hint("remedy")).is_err());
     assert_eq!(bootstrap.on_exit(0, &Exit::Fault(Refusal::new("cause"))), Ok(()));
-    assert_eq!(bootstrap.on_exit(0, &Exit::Stopped { lines: Vec::new() }), Ok(()));
+    assert_eq!(bootstrap.on_exit(0, &Exit::Stopped(StopCause::Requested)), Ok(()));
 }
 
 /// Node 0 joins, as a learner or a voter. `committed` was the commit index when it sent its

@@ -1,6 +1,7 @@
 use quorate_core::base::error::Refusal;
 use quorate_core::base::id::LogId;
 use quorate_core::base::member::Member;
+use quorate_core::internal::StopCause;
 use quorate_core::state::cluster::boots::BootHistory;
 use quorate_core::state::cluster::record::attributes_path;
 use quorate_core::state::entry::conf_change::ConfChangeKind;
@@ -165,9 +166,9 @@ fn second_pending_conf_change_is_detected() {
 #[test]
 fn false_removal_exit_is_detected() {
     let (membership, mut configs, mut member) = with_leader();
-    let removed = Exit::Stopped { lines: vec!["removed"] };
+    let removed = Exit::Stopped(StopCause::Removed);
     assert!(membership.on_exit(0, &removed, &configs).is_err());
-    assert_eq!(membership.on_exit(0, &Exit::Stopped { lines: Vec::new() }, &configs), Ok(()));
+    assert_eq!(membership.on_exit(0, &Exit::Stopped(StopCause::Requested), &configs), Ok(()));
     assert_eq!(membership.on_exit(0, &Exit::Fault(Refusal::new("x")), &configs), Ok(()));
     member.push(2, EntryKind::ConfChange, change(ConfChangeKind::RemoveNode, 1));
     for entry in &member.entries[4..] {

@@ -6,7 +6,8 @@ use quorate_core::Config;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Duration;
 use quorate_core::config::Bounds;
-use quorate_core::interface::{LinkEvent, Output};
+use quorate_core::interface::LinkEvent;
+use quorate_core::internal::Output;
 use quorate_core::raft::{Body, Entry, Integrity, Log, Message, Raft};
 
 /// The settings of a process that its rules depend on.

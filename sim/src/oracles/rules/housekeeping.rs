@@ -7,7 +7,8 @@
 
 use quorate_core::base::id::CallId;
 use quorate_core::base::note::Note;
-use quorate_core::interface::{Input, Output, Task, TaskResult};
+use quorate_core::interface::{Task, TaskResult};
+use quorate_core::internal::{Input, NodeTask, NodeTaskResult, Output};
 use quorate_core::raft::EntryKind;
 
 use super::Violation;
@@ -37,7 +38,7 @@ impl Housekeeping {
         if let Input::Computed { call, result } = input {
             self.tasks.retain(|task| task != call);
             self.applying.take_if(|task| task == call);
-            if let TaskResult::Encoded(data) = result {
+            if let NodeTaskResult::Pure(TaskResult::Encoded(data)) = result {
                 self.encoded = Some(data.len() as u64);
             }
         }
@@ -98,7 +99,7 @@ impl Housekeeping {
                 Output::Compute { task, .. } if task.applies_entries() => {}
                 Output::Compute { call, task } => {
                     self.tasks.push(*call);
-                    if !matches!(task, Task::Encode(_)) {
+                    if !matches!(task, NodeTask::Pure(Task::Encode(_))) {
                         (self.encoded, self.small_snapshot) = (None, None);
                     }
                 }

@@ -13,7 +13,8 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Duration, Instant};
 use quorate_core::interface::v3::NodeRequest;
-use quorate_core::interface::{Exit, Input, LinkEvent, MembersRequest, Output, Request};
+use quorate_core::interface::{LinkEvent, MembersRequest, Request};
+use quorate_core::internal::{Exit, Input, Output};
 use quorate_core::raft::{Body, Entry, EntryKind};
 use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
@@ -80,7 +81,7 @@ impl LeadershipTransfer {
             self.removed_at = self.removed_at.or(Some(now));
         }
         let stops = match outputs.last() {
-            Some(Output::Halt(Exit::Stopped { .. })) => true,
+            Some(Output::Halt(Exit::Stopped(_))) => true,
             _ if process.is_wake() && node.unsent_messages().is_some() => false,
             _ => return Ok(()),
         };

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::time::Instant;
-use quorate_core::interface::Input;
+use quorate_core::internal::Input;
 use quorate_core::raft::{Body, Integrity, Message};
 
 use super::Violation;

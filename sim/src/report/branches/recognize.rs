@@ -2,7 +2,7 @@
 
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::note::Note;
-use quorate_core::interface::{Exit, Input, Output};
+use quorate_core::internal::{Exit, Input, Output};
 use quorate_core::peer::members::{STATE_FORMED, STATE_HEADER};
 use quorate_core::storage::disk_state::{IDENTITY, REGISTRATION, WAL};
 
@@ -105,7 +105,7 @@ impl BootObserver {
         for output in outputs {
             match output {
                 Output::Note(note) => self.on_note(machine, note, counts),
-                Output::Halt(Exit::Refused(refusal)) => {
+                Output::Halt(Exit::Refused(refusal, _)) => {
                     counts.count(find(REFUSALS, &refusal.message).unwrap_or(Branch::RefuseOther));
                 }
                 _ if was_booting => self.on_boot_output(output, counts),
@@ -146,7 +146,7 @@ impl BootObserver {
                 self.is_learner = local.is_some_and(|member| member.learner);
             }
             Output::Route(_) => self.has_booted = true,
-            Output::Halt(Exit::Stopped { .. }) => counts.count(Branch::StopWhileBooting),
+            Output::Halt(Exit::Stopped(_)) => counts.count(Branch::StopWhileBooting),
             _ => {}
         }
     }

@@ -4,7 +4,7 @@
 use quorate_core::base::disk::{DiskErrorKind, OpResult};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Note;
-use quorate_core::interface::Exit;
+use quorate_core::internal::{Exit, Input, PanicCause};
 
 use super::{DataLoss, HostState, HostStates};
 use crate::environment::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE};
@@ -22,6 +22,8 @@ pub(crate) struct ExitReasons {
     lacks_space_or_fds: bool,
     /// Whether the node knows of a failed operation.
     must_halt: bool,
+    /// Whether the node knows that a task has a bug.
+    has_bug: bool,
     /// Whether the process has not yet decided how to start.
     booting: bool,
     /// The error in the `-initial-cluster` list that the process started with.
@@ -94,6 +96,7 @@ impl ExitReasons {
         Self {
             lacks_space_or_fds: false,
             must_halt: false,
+            has_bug: false,
             booting: true,
             wrong_list: host_state.wrong_list,
             bad_dns: false,
@@ -141,6 +144,13 @@ impl ExitReasons {
         }
     }
 
+    /// Records an input that the node receives.
+    pub(crate) const fn on_input(&mut self, input: &Input) {
+        if let Input::TaskFailed { failure, .. } = input {
+            self.has_bug |= matches!(failure.cause, PanicCause::Bug(_));
+        }
+    }
+
     /// Whether the refusal names a disk error that the process has encountered.
     fn explains(&self, refusal: &Refusal) -> bool {
         let mentions = |cause: &str| refusal.message.contains(cause);
@@ -150,7 +160,7 @@ impl ExitReasons {
 
     /// Whether the process must exit in its next loop iteration.
     pub(crate) const fn must_halt(&self) -> bool {
-        self.must_halt
+        self.must_halt || self.has_bug
     }
 
     /// How the process terminates when it halts: a failed sync may also cost the machine its power.
@@ -205,24 +215,24 @@ impl HostStates {
         let ProcessExit { host, exit, stop_requested, files } = *process;
         let swapped = self.is_swapped(host).then_some(RefusalCause::Swapped);
         let host_state = &mut self.all[host];
-        let wrong_dir = swapped.is_some() && matches!(exit, Exit::Refused(_));
+        let wrong_dir = swapped.is_some() && matches!(exit, Exit::Refused(..));
         let removed = !wrong_dir && host_state.is_removal_exit(exit, configs);
         stats.removed += u64::from(removed);
         stats.stopped += u64::from(stop_requested && exit.code() == 0);
         // The operator follows the hint, and removes the flag.
-        let is_force_refused = matches!(exit, Exit::Refused(refusal) if refusal.message.starts_with("-force-new-cluster"))
+        let is_force_refused = matches!(exit, Exit::Refused(refusal, _) if refusal.message.starts_with("-force-new-cluster"))
             && std::mem::take(&mut host_state.has_force_flag);
         let explained = match exit {
             _ if removed || is_force_refused => true,
-            Exit::Stopped { .. } => stop_requested,
-            Exit::Refused(refusal) | Exit::Fault(refusal) if reasons.explains(refusal) => {
+            Exit::Stopped(_) => stop_requested,
+            Exit::Refused(refusal, _) | Exit::Fault(refusal) if reasons.explains(refusal) => {
                 let lacks_fds = reasons.booting && refusal.message.contains(NO_FILES);
                 stats.files_refused += u64::from(lacks_fds);
                 true
             }
-            Exit::Refused(refusal) if files.can_undo_loss() => !refusal.hints.is_empty(),
+            Exit::Refused(refusal, _) if files.can_undo_loss() => !refusal.hints.is_empty(),
             // An interrupted reset leaves no log. Only a quorum can continue it, and no forced start.
-            Exit::Refused(refusal)
+            Exit::Refused(refusal, _)
                 if host_state.data_lost
                     && files.may_refuse_start()
                     && refusal.message.starts_with("the log of this member is missing") =>
@@ -232,23 +242,23 @@ impl HostStates {
                     || reasons.cause(host_state, files).is_some()
             }
             // All members run the same release, so a version mismatch explains nothing.
-            Exit::Refused(refusal)
+            Exit::Refused(refusal, _)
                 if refusal.hints.iter().any(|hint| hint.contains(" reports 3.")) =>
             {
                 false
             }
-            Exit::Refused(refusal)
+            Exit::Refused(refusal, _)
                 if host_state.may_be_misnamed && refusal.message.contains("but -name") =>
             {
                 refusal.hints.iter().any(|hint| hint.contains("start it with -name"))
             }
-            Exit::Refused(refusal) => {
+            Exit::Refused(refusal, _) => {
                 let cause = swapped.or_else(|| reasons.cause(host_state, files));
                 count_refusal(cause, stats);
                 cause.is_some() && !refusal.message.is_empty() && !refusal.hints.is_empty()
             }
-            // A running member repairs damage.
-            Exit::Fault(_) => false,
+            // Damage explains no such exit, because a running member repairs it.
+            Exit::Fault(_) => reasons.has_bug,
         };
         if explained {
             return Ok(ExitAction { removed, restart: host_state.should_restart(removed) });

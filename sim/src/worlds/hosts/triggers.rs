@@ -12,7 +12,7 @@ use std::mem::discriminant;
 use quorate_core::base::digest::Digest;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
-use quorate_core::interface::{Input, Output};
+use quorate_core::internal::{Input, NodeTask, Output};
 use quorate_core::tools::timeline::message_kind;
 
 use crate::report::record::brief;
@@ -63,7 +63,10 @@ impl<'a> HostEvent<'a> {
                 let resource = request.url.split(['/', '?']).nth(3).unwrap_or_default();
                 Self::new("output", resource).with_variant(output)
             }
-            Output::Compute { task, .. } => Self::new("output", "").with_variant(task),
+            Output::Compute { task: NodeTask::Pure(task), .. } => {
+                Self::new("output", "").with_variant(task)
+            }
+            Output::Compute { .. } => Self::new("output", "Checkpoint"),
             _ => Self::new("output", "").with_variant(output),
         })
     }

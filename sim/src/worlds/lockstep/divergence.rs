@@ -3,7 +3,8 @@
 //!
 //! The other oracles assume equal states, so they have ended before, and the clients are idle.
 
-use quorate_core::interface::{Output, View};
+use quorate_core::interface::View;
+use quorate_core::internal::Output;
 use quorate_core::node::{MemberCopy, Node};
 
 use super::host::Server;

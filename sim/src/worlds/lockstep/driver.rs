@@ -3,14 +3,16 @@
 //! The node handles each input at once. The first input of a batch schedules the end of the batch
 //! after a random delay, which wakes the node. Deadlines also wake it, slightly late.
 
+use std::fmt::Debug;
+
 use quorate_core::Node;
 use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::Op;
 use quorate_core::base::id::ClientId;
 use quorate_core::base::note::Note;
-use quorate_core::base::repair::RepairEvent;
 use quorate_core::base::transfer::TransferDirection;
-use quorate_core::interface::{Input, Output, Response};
+use quorate_core::interface::Response;
+use quorate_core::internal::{Input, Output, RestartCause};
 use quorate_core::raft::Body;
 
 use super::host::{LiveProcess, PeerCall, Server};
@@ -73,7 +75,7 @@ impl World {
         let host = &self.hosts[process.host];
         if host.clock.now(self.time).mono >= instant {
             self.recorder.record(self.time, Actor::Node(process.host), || {
-                let timer = host.node().and_then(Node::deadline).map(|(_, timer)| brief(&timer));
+                let timer = host.node().and_then(Node::next_timer).map(|(_, timer)| brief(&timer));
                 Traced::Timer(timer.unwrap_or_default())
             });
             self.wake(process);
@@ -93,7 +95,7 @@ impl World {
         let running = self.hosts[process.host].process(process);
         let is_running = running.map(|running| running.exit_reasons.on_loop_iteration()).is_some();
         if must_halt && is_running && !self.oracles.lost_directories.has_noticed(process.host) {
-            let detail = "keeps running after a failed sync".to_owned();
+            let detail = "keeps running after a failed sync, or a bug in a task".to_owned();
             self.fail(Violation::safety("fault_halts", process.host, detail));
         }
         self.schedule_deadline(process);
@@ -127,15 +129,16 @@ impl World {
             return self.fail(violation);
         }
         let now = self.hosts[process.host].clock.now(self.time);
-        let Some(LiveProcess { server: Server::Quorate(node), wrapper, .. }) =
+        let Some(LiveProcess { server: Server::Quorate(node), wrapper, exit_reasons, .. }) =
             self.hosts[process.host].process(process)
         else {
             return;
         };
+        exit_reasons.on_input(&input);
         let mut outputs = std::mem::take(&mut self.outputs);
         match wrapper {
             Some(wrapper) => wrapper.handle(node, now, input, &mut outputs),
-            None => node.handle(now, input, &mut outputs),
+            None => node.step(now, input, &mut outputs),
         }
         let branches = &mut self.stats.branches;
         self.host_states[process.host].boot.on_outputs(&**node, &outputs, branches);
@@ -226,16 +229,10 @@ impl World {
             Output::Disk(op) => self.submit_disk_op(process, op),
             Output::Http { call, request } => self.send_call(process, call, request),
             Output::Dns { call, query } => self.resolve(process, call, &query),
-            Output::Compute { call, task } => {
-                let files = self.hosts[process.host].disk.files();
-                // All later writes wait for an apply, so few of those are slow.
-                let is_quick = task.applies_entries() && self.rngs.hosts.below(20) > 0;
-                let result = task.run_with_files(|path, _| files.read_uncached(path));
-                let input = Box::new(Input::Computed { call, result });
-                let max_delay = self.options.max_compute_time(self.healthy.is_some() || is_quick);
-                let delay = self.rngs.hosts.below(max_delay);
-                self.queue.push(self.time + delay, Event::Input(process, input));
-            }
+            Output::Compute { call, task } => self.run_task(process, call, task),
+            Output::RetryTask { call, delay } => self.schedule_retry(process, call, delay),
+            Output::DropTask { call } => drop(self.take_failed_task(process, call)),
+            Output::SendSnapshot(snapshot) => self.send_etcd_snapshot(process, *snapshot),
             Output::Listen { .. } => {
                 if let Some(running) = self.hosts[process.host].process(process) {
                     running.listening = true;
@@ -246,8 +243,7 @@ impl World {
             Output::Peers(peers) => self.set_peers(process, &peers),
             Output::Publish(view) if self.mixed.is_some() => {
                 if let Some(running) = self.hosts[process.host].process(process) {
-                    running.view = Some(view.clone());
-                    self.send_etcd_snapshots(process, &view);
+                    running.view = Some(view);
                 }
             }
             Output::Publish(view) => {
@@ -263,6 +259,8 @@ impl World {
             // The clients of this world do not use HTTP, so no request is forwarded.
             Output::Route(_) => {}
             Output::Note(note) => self.handle_note(process, &note),
+            Output::Notice(_) => {}
+            Output::Restart(cause) => self.restart_for_repair(process, cause),
             Output::Halt(exit) => self.halt(process, &exit),
         }
     }
@@ -280,7 +278,7 @@ impl World {
                 self.on_election(process);
             }
             Note::Formed => self.crash_first_member(process),
-            Note::CorruptionCheck(CheckEvent::Repair(event)) => self.handle_repair(process, event),
+            Note::CorruptionCheck(CheckEvent::Repair(event)) => self.check_repair(process, event),
             Note::ClusterVersion { .. } => self.import_version(process),
             Note::SnapshotInstalled { .. } => self.oracles.v3().admission.on_snapshot(process.host),
             Note::Voted { .. } => self.on_election(process),
@@ -304,14 +302,25 @@ impl World {
         }
     }
 
-    fn handle_repair(&mut self, process: Process, event: &RepairEvent) {
+    /// Checks that some fault explains an event of a repair.
+    fn check_repair(&mut self, process: Process, event: &dyn Debug) {
         let Stats { rotten, files_lost, directories_lost, divergences, values_damaged, .. } =
             self.stats;
         let misreads = self.hosts[process.host].disk.files().misreads();
         if rotten + files_lost + directories_lost + divergences + values_damaged + misreads == 0 {
             let detail = format!("no file was damaged, but: {event:?}");
             self.check(Err(Violation::safety("false_alarms", process.host, detail)));
-        } else if *event == RepairEvent::RestartNeeded && self.follows_restart_requests() {
+        }
+    }
+
+    /// Restarts a process as the daemon does.
+    fn restart_for_repair(&mut self, process: Process, cause: RestartCause) {
+        if self.hosts[process.host].process(process).is_none() {
+            return;
+        }
+        self.check_repair(process, &cause);
+        if self.violation.is_none() && self.follows_restart_requests() {
+            self.stats.task_restarts += u64::from(matches!(cause, RestartCause::DamagedValue(_)));
             self.kill_process(process.host, Crash::Kill);
             self.schedule_start(process.host, 0);
         }

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use quorate_core::interface::{Input, MembersRequest, Request};
+use quorate_core::interface::{MembersRequest, Request};
+use quorate_core::internal::Input;
 use quorate_core::state::cluster::record::VERSION_KEY;
 use quorate_core::state::v2::store::{Command, Verb};
 

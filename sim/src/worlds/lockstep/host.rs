@@ -10,7 +10,8 @@ use quorate_core::base::http::RequestHead;
 use quorate_core::base::id::{CallId, ClientId, ClusterId, MemberId};
 use quorate_core::base::member::Member;
 use quorate_core::base::time::{Instant, Now};
-use quorate_core::interface::{Exit, Input, Output, View};
+use quorate_core::interface::View;
+use quorate_core::internal::{Exit, Input, NodeTask, Output};
 use quorate_core::peer::etcd_transfer::TransferRequest;
 use quorate_core::raft::Raft;
 use quorate_core::state::cluster::Cluster;
@@ -96,6 +97,10 @@ pub(super) struct LiveProcess {
     pub(super) batch_open: bool,
     /// The time of the earliest scheduled deadline check.
     pub(super) deadline_at: Option<u64>,
+    /// The tasks that have panicked, until the node decides about them.
+    pub(super) failed_tasks: BTreeMap<CallId, NodeTask>,
+    /// Whether the next task panics as if it had a bug.
+    pub(super) has_bug_in_next_task: bool,
     pub(super) disk_queue: VecDeque<QueuedOp>,
     pub(super) disk_free_at: u64,
     /// The pending v2 requests, each as a client and its sequence number.
@@ -204,7 +209,7 @@ impl LiveProcess {
     /// When the process must be woken.
     pub(super) fn deadline(&self) -> Option<Instant> {
         match &self.server {
-            Server::Quorate(node) => node.deadline().map(|(at, _)| at),
+            Server::Quorate(node) => node.next_timer().map(|(at, _)| at),
             Server::Etcd(member) => member.deadline(),
         }
     }
@@ -219,6 +224,8 @@ impl LiveProcess {
             paused: None,
             batch_open: false,
             deadline_at: None,
+            failed_tasks: BTreeMap::new(),
+            has_bug_in_next_task: false,
             disk_queue: VecDeque::new(),
             disk_free_at: 0,
             requests: BTreeMap::new(),

@@ -7,7 +7,8 @@ use quorate_core::base::http::{Call, CallResponse, Reply, RequestHead};
 use quorate_core::base::id::{CallId, ClientId};
 use quorate_core::base::time::WallTime;
 use quorate_core::base::url::Url;
-use quorate_core::interface::{Input, Request, Response};
+use quorate_core::interface::{Request, Response};
+use quorate_core::internal::Input;
 use quorate_core::proto::call::GrpcCall;
 
 use super::host::{PeerCall, PeerQuery};

@@ -13,8 +13,9 @@ use std::collections::BTreeMap;
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
 use quorate_core::base::id::{ClientId, MemberId};
 use quorate_core::base::note::Note;
+use quorate_core::interface::Response;
 use quorate_core::interface::migration::{FinishError, finish_request, finish_result};
-use quorate_core::interface::{Exit, Output, Response};
+use quorate_core::internal::{Exit, Output};
 
 use super::host::PeerCall;
 use super::v3::{CallOrigin, RpcClient};
@@ -172,7 +173,7 @@ impl World {
                 Output::Publish(view) => {
                     self.check_mixed(|it| it.on_state(host, time, Observed::Quorate(view)));
                 }
-                Output::Halt(Exit::Refused(_) | Exit::Fault(_)) => {
+                Output::Halt(Exit::Refused(..) | Exit::Fault(_)) => {
                     self.stats.takeovers_failed += u64::from(self.hosts[host].is_taking_over);
                 }
                 _ => {}

@@ -20,7 +20,8 @@ mod users;
 use std::sync::Arc;
 
 use quorate_core::base::time::Now;
-use quorate_core::interface::{Input, Request, Response, View};
+use quorate_core::interface::{Request, Response, View};
+use quorate_core::internal::Input;
 use quorate_core::state::v2::auth::PasswordCache;
 
 use super::{Event, MS, World};

@@ -3,7 +3,7 @@
 use quorate_core::base::http::{Call, CallResponse, Method};
 use quorate_core::base::id::CallId;
 use quorate_core::base::time::Duration;
-use quorate_core::interface::Input;
+use quorate_core::internal::Input;
 
 use crate::environment::discovery::DiscoveryFault;
 use crate::options::Options;

@@ -7,7 +7,8 @@
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
-use quorate_core::interface::{Input, LinkEvent, Peer};
+use quorate_core::interface::{LinkEvent, Peer};
+use quorate_core::internal::Input;
 use quorate_core::peer::message::{PeerFrame, decode_message, encode_message};
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::identity::Introduction;

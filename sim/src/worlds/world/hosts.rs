@@ -4,8 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::Node;
-use quorate_core::interface::Exit;
-use quorate_shell::{Driver, DriverOptions, QueueSizes};
+use quorate_core::internal::Exit;
+use quorate_shell::internal::NodeDriver;
+use quorate_shell::{DriverOptions, QueueSizes};
 
 use super::host::LiveProcess;
 use super::machine::ObservedNode;
@@ -53,8 +54,10 @@ impl World {
         let Some(spawner) = state.runtime.get_node(host.id) else { return };
         let platform = SimPlatform::new(self.clone(), process, spawner.clone());
         let machine = ObservedNode { world: self.clone(), process, node: Arc::clone(&node) };
-        let driver =
-            Driver::from_config(platform, machine, &config, |it| DriverOptions { queues, ..it });
+        let driver = NodeDriver::from_config(platform, machine, &config, |it| DriverOptions {
+            queues,
+            ..it
+        });
         let host_state = &state.host_states[process.host];
         let reasons = ExitReasons::new(host_state, &host.files);
         host.running = Some(LiveProcess::new(node, driver.stopper(), reasons));

@@ -7,8 +7,8 @@ use quorate_core::base::http::CallResponse;
 use quorate_core::base::id::{CallId, ClusterId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
-use quorate_core::base::timer::Timer;
-use quorate_core::interface::{Input, Output, View};
+use quorate_core::interface::View;
+use quorate_core::internal::{Input, Output, Timer};
 use quorate_core::peer::members::{MEMBER_HEADER, STATE_HEADER};
 use quorate_core::raft::Message;
 use quorate_core::state::cluster::json;
@@ -26,8 +26,8 @@ pub(super) struct ObservedNode {
     pub(super) node: Arc<Mutex<Node>>,
 }
 
-impl quorate_shell::StateMachine for ObservedNode {
-    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+impl quorate_shell::internal::Machine for ObservedNode {
+    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let process = self.process;
         let before = out.len();
         let woken = matches!(input, Input::Wake);
@@ -36,12 +36,12 @@ impl quorate_shell::StateMachine for ObservedNode {
             self.world.lock().on_input(process, &node, &input);
         }
         self.world.lock().oracles.on_input(process.host, &*node, now, &input);
-        node.handle(now, input, out);
+        node.step(now, input, out);
         self.world.lock().on_outputs(process, &node, &out[before..], woken);
     }
 
-    fn deadline(&self) -> Option<(Instant, Timer)> {
-        self.node.lock().unwrap_or_else(PoisonError::into_inner).deadline()
+    fn next_timer(&self) -> Option<(Instant, Timer)> {
+        self.node.lock().unwrap_or_else(PoisonError::into_inner).next_timer()
     }
 }
 

@@ -12,6 +12,7 @@ use quorate_core::base::time::Now;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_core::internal::{NodeTask, NodeTaskResult, PanicCause};
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform};
 
 use super::sleep::Sleep;
@@ -133,11 +134,16 @@ impl Platform for SimPlatform {
     }
 
     async fn compute(&self, task: Task) -> TaskResult {
+        let latency = self.world.lock().compute_time(false);
+        Sleep::new(self.world.clone(), latency).await;
+        task.run()
+    }
+
+    /// No value is damaged in this world, so any panic is a violation.
+    async fn run_task(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
         let latency = self.world.lock().compute_time(task.applies_entries());
         Sleep::new(self.world.clone(), latency).await;
-        task.run_with_files(|path, _| {
-            self.world.lock().files(self.process.host).read_uncached(path)
-        })
+        Ok(task.run(|path, _| self.world.lock().files(self.process.host).read_uncached(path)))
     }
 
     fn run_blocking<T: Send + 'static>(

@@ -5,7 +5,7 @@ use prost::Message as _;
 
 use super::*;
 use crate::base::disk::DiskOps;
-use crate::interface::Output;
+use crate::internal::Output;
 use crate::proto::auth::{AuthenticateRequest, AuthenticateResponse};
 use crate::proto::call::{self, GrpcCall, GrpcFailure};
 use crate::proto::cluster::{Member, MemberAddRequest, MembersResponse};

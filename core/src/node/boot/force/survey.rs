@@ -14,7 +14,7 @@ use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::node::boot::members_response::{ClusterInfo, ConfirmedBy};
 use crate::node::boot::refusals;
 use crate::peer::members::CONFIRM_QUERY;

@@ -7,7 +7,7 @@ use super::inventory::Inventory;
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, LogOwner};
 use crate::base::time::Instant;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::node::boot::members_response::ClusterInfo;
 use crate::node::boot::repair_calls::{QuorumPoll, RETRY_INTERVAL, RecordFetch, state_request};
 use crate::node::boot::restore::RebuiltSegments;

@@ -9,7 +9,7 @@ use crate::base::disk::mock::MockDisk;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::url::Url;
 use crate::config::Settings;
-use crate::interface::Effects;
+use crate::internal::Effects;
 
 /// Executes disk operations until their results cause no further ones.
 fn run_to_idle(

@@ -11,7 +11,7 @@ use crate::base::dns::{DnsError, DnsQuery, DnsRecords, DnsResult, SrvRecord};
 use crate::base::id::CallId;
 use crate::base::url::{Scheme, Url};
 use crate::config::SrvDiscovery;
-use crate::interface::Effects;
+use crate::internal::Effects;
 
 /// A round in progress.
 #[derive(Debug)]

@@ -15,7 +15,8 @@ use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::time::{Instant, Now};
 use crate::base::tls::TlsRole;
 use crate::interface::request::ClientToken;
-use crate::interface::{Effects, MembersFailure, MembersRequest, RequestFailure, Response};
+use crate::interface::{MembersFailure, MembersRequest, RequestFailure, Response};
+use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::peer::members::{PROMOTE_PREFIX, UNKNOWN_MEMBER};
 

@@ -16,7 +16,7 @@ use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, ClusterId, MemberId};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::peer::members::{
     CONFIRM_QUERY, CONFIRMED_BY_QUORUM, CONFIRMED_HEADER, MEMBER_HEADER, UNCONFIRMED_AS_MIXED,

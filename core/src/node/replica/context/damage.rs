@@ -4,6 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::internal::DamagedValue;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::StoredFile;
 
@@ -19,6 +20,14 @@ pub(crate) struct DamagedFiles {
 impl DamagedFiles {
     pub(crate) fn report(&mut self, file: StoredFile) {
         self.report_with_len(file, u64::MAX);
+    }
+
+    /// Records that a read has met a damaged value.
+    pub(crate) fn report_value(&mut self, value: DamagedValue) {
+        match value.segment {
+            Some(id) => self.report(StoredFile::Segment(SegmentId(id))),
+            None => self.needs_scan = true,
+        }
     }
 
     pub(crate) fn report_with_len(&mut self, file: StoredFile, len: u64) {

@@ -20,7 +20,7 @@ use crate::base::member::Member;
 use crate::base::migration::Implementation;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now};
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::state::cluster::Cluster;
 use crate::state::v3::keyspace::KeyspaceImage;
 use round::{References, Round};
@@ -129,6 +129,14 @@ impl HashComparison {
     pub(crate) fn handle_local_hash(&mut self, call: CallId, hash: u32) {
         if let Some(round) = &mut self.round {
             round.handle_local_hash(call, hash);
+        }
+    }
+
+    /// Ends the round whose local hash has failed. The next one would meet the same damage, so it
+    /// leaves time for a repair.
+    pub(crate) fn handle_dropped_task(&mut self, now: Instant, call: CallId) {
+        if self.round.take_if(|round| round.awaits_task(call)).is_some() {
+            self.due = Some(now + MIN_PAUSE);
         }
     }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::id::CallId;
 use crate::base::time::{Duration, Instant};
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::state::digest::{StateDigest, StateHasher};
 use crate::state::entry::check::CheckEntry;

@@ -9,7 +9,7 @@ use crate::base::corruption::CheckEvent;
 use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::config::Config;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::node::replica::promote::promotion_request;
 use crate::raft::EntryKind;

@@ -17,8 +17,9 @@ use super::{Leases, seconds};
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId};
 use crate::base::time::Instant;
+use crate::interface::Response;
 use crate::interface::v3::{NodeError, NodeRequest, NodeResponse};
-use crate::interface::{Effects, Output, Response};
+use crate::internal::{Effects, Output};
 use crate::node::replica::clients::reads::{LeaseRequest, ReadKind, ReadQueue};
 use crate::node::replica::context::Context;
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::{DiskErrorKind, Op, OpOutput, OpResult};
 use crate::base::note::Note;
 use crate::base::time::Instant;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::state::v2::auth::{self, ROOT_NAME, new_root};
 use crate::state::v2::store::{Command, Verb};

@@ -1,21 +1,13 @@
 //! Shuts a member down, when it is asked to stop or after its removal from the cluster.
 
-use alloc::vec::Vec;
-
 use serde::{Deserialize, Serialize};
 
 use crate::base::time::{Duration, Instant};
-use crate::interface::Exit;
+use crate::internal::{Exit, StopCause};
 use crate::node::replica::context::Context;
 
 /// How long a removed member keeps running, so that its peers can learn of the commit.
 const REMOVAL_GRACE: Duration = Duration::from_secs(1);
-
-/// The last log lines of a removed member. Tools match these words of etcd.
-const REMOVED_LINES: [&str; 2] = [
-    "the member has been permanently removed from the cluster",
-    "the data-dir used by this member must be removed.",
-];
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum StopState {
@@ -77,8 +69,8 @@ impl StopState {
         true
     }
 
-    pub(crate) fn exit(&self) -> Exit {
+    pub(crate) const fn exit(&self) -> Exit {
         let is_removed = matches!(self, Self::Removed { .. });
-        Exit::Stopped { lines: if is_removed { REMOVED_LINES.to_vec() } else { Vec::new() } }
+        Exit::Stopped(if is_removed { StopCause::Removed } else { StopCause::Requested })
     }
 }

@@ -12,7 +12,7 @@ use alloc::string::String;
 use crate::base::error::Refusal;
 use crate::base::id::MemberId;
 use crate::config::Config;
-use crate::interface::Exit;
+use crate::internal::Exit;
 use crate::node::boot::member_flags;
 use crate::node::replica::context::Context;
 use crate::state::cluster::Cluster;
@@ -46,7 +46,7 @@ pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
             .hint(SWAP_BACK_HINT)
             .hint(format!("if this is member {owner}, start it with -name {owner}"))
             .hint("a member that has moved can be renamed once all members have started");
-            cx.exit = Some(Exit::Refused(refusal));
+            cx.exit = Some(Exit::refused(refusal));
         }
         return;
     };
@@ -60,7 +60,7 @@ pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
         "if the directory of member {name} is lost, remove {other} from the cluster and add it \
          again, then start it with an empty directory and -initial-cluster-state existing"
     ));
-    cx.exit = Some(Exit::Refused(refusal));
+    cx.exit = Some(Exit::refused(refusal));
 }
 
 /// Whether `flags` may be those of a peer, although the names in `cluster` show no conflict.

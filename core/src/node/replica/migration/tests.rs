@@ -13,7 +13,7 @@ use crate::base::member::Member;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Now, WallTime};
 use crate::config::{Config, Settings};
-use crate::interface::{Effects, Output};
+use crate::internal::{Effects, Output};
 use crate::node::replica::clients::reads::{LeaseRequest, ReadQueue};
 use crate::node::replica::context::InternalRequest as _;
 use crate::node::replica::leases::Leases;

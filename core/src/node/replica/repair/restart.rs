@@ -12,9 +12,8 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::{Op, OpOutput, OpResult, Ticket};
 use crate::base::http::CallResponse;
 use crate::base::id::CallId;
-use crate::base::repair::RepairEvent;
 use crate::base::time::{Duration, Instant};
-use crate::interface::Effects;
+use crate::internal::{Effects, Output, RestartCause};
 use crate::node::boot::repair_calls::{QuorumPoll, RETRY_INTERVAL};
 use crate::node::replica::context::Context;
 use crate::storage::disk_state::{DIVERGED, IDENTITY, ROOT, find_file};
@@ -90,7 +89,7 @@ impl RestartCheck {
             && info.has_majority(|voter| poll.has_confirmed(voter))
         {
             self.step = RestartStep::Done;
-            fx.log_repair(RepairEvent::RestartNeeded);
+            fx.out.push(Output::Restart(RestartCause::PeersCanRestore));
         }
     }
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::{Op, OpOutput, OpResult, Ticket};
 use crate::base::id::CallId;
 use crate::base::time::{Duration, Instant};
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::storage::checkpoint::{CheckpointIo as _, SEGMENT_DIR, StoredFile, TaskKind};
 use crate::storage::disk_state::{SNAP, WAL};

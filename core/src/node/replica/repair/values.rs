@@ -13,7 +13,7 @@ use crate::base::http::CallResponse;
 use crate::base::id::CallId;
 use crate::base::repair::RepairEvent;
 use crate::base::time::Instant;
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::node::boot::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch, peer_urls};
 use crate::node::replica::context::Context;
 use crate::state::cluster::identity::Incarnation;

@@ -16,7 +16,7 @@ use super::{Installed, SavedSnapshot, SnapshotJob, Snapshots};
 use crate::base::disk::{DiskError, Op, OpOutput, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{CallId, LogId};
-use crate::interface::{Effects, Exit};
+use crate::internal::{Effects, Exit};
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_log::DurableLog;
 use crate::raft::Snapshot;
@@ -157,5 +157,5 @@ fn exit_for(last: LogId, error: &ConversionError) -> Option<Exit> {
     let refusal = Refusal::new(format!("cannot install the snapshot at index {index}: {error}"))
         .hint(format!("{remedy}, or compact the history of the cluster; then start again"))
         .hint("nothing was installed");
-    Some(Exit::Refused(refusal))
+    Some(Exit::refused(refusal))
 }

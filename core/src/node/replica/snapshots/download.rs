@@ -18,7 +18,7 @@ use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::transfer::{TransferDirection, TransferStatus};
-use crate::interface::{Effects, Output};
+use crate::internal::{Effects, Output};
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, CheckpointOffer, TransferReport, chunk_request};
 use crate::raft::Snapshot;
 use crate::state::cluster::identity::Incarnation;

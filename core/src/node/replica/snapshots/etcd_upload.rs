@@ -13,7 +13,7 @@ use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::transfer::{EtcdSnapshotOrder, TransferDirection, TransferStatus};
-use crate::interface::Effects;
+use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::raft::ConfState;
 
@@ -65,7 +65,7 @@ impl EtcdUploads {
         self.followers.iter().map(|(id, upload)| (*id, upload.status.clone()))
     }
 
-    pub(super) fn take_orders(&mut self) -> Vec<EtcdSnapshotOrder> {
+    pub(crate) fn take_orders(&mut self) -> Vec<EtcdSnapshotOrder> {
         core::mem::take(&mut self.orders)
     }
 

@@ -11,7 +11,8 @@ use crate::base::error::Refusal;
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
-use crate::interface::{Effects, Exit, Output, Task};
+use crate::interface::Task;
+use crate::internal::{Effects, Exit, NodeTask};
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_log::DurableLog;
 use crate::peer::transfer::CheckpointOffer;
@@ -46,8 +47,7 @@ impl Snapshots {
         } else if CheckpointOffer::is_offer(&snapshot.data) {
             self.begin_download(cx, log, snapshot, incarnation, fx);
         } else {
-            let call = fx.next_call();
-            fx.out.push(Output::Compute { call, task: Task::Decode(snapshot.data.clone()) });
+            let call = fx.run(NodeTask::Pure(Task::Decode(snapshot.data.clone())));
             self.job = SnapshotJob::Decoding { call, snapshot: Box::new(snapshot) };
         }
     }

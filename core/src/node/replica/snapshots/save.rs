@@ -18,7 +18,8 @@ use crate::base::disk::{DiskError, DiskErrorKind, OpResult};
 use crate::base::id::{CallId, LogId};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
-use crate::interface::{Effects, Output, Task};
+use crate::interface::Task;
+use crate::internal::{Effects, NodeTask};
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_log::DurableLog;
 use crate::raft::{Entry, Raft, Snapshot};
@@ -233,8 +234,7 @@ impl Snapshots {
         let save = save && !(sends_whole && is_large);
         let draft = self.new_draft(saved);
         if sends_whole || !is_large {
-            let call = fx.next_call();
-            fx.out.push(Output::Compute { call, task: Task::Encode(state) });
+            let call = fx.run(NodeTask::Pure(Task::Encode(state)));
             self.job = SnapshotJob::Encoding { call, last, conf, draft: save.then_some(draft) };
         } else if self.uses_segments(cx) {
             self.write_segments(cx, state, draft, fx);
@@ -456,8 +456,7 @@ impl Snapshots {
         let grown = self.applied_bytes - draft.applied_bytes;
         let bytes = chunk_bytes(base, draft.size, grown, is_urgent(&cx.raft));
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        let call = fx.next_call();
-        fx.out.push(Output::Compute { call, task: Task::EncodePiece { rest, bytes } });
+        let call = fx.run(NodeTask::Pure(Task::EncodePiece { rest, bytes }));
         self.job = SnapshotJob::EncodingChunk { call, saver, draft };
     }
 

@@ -15,7 +15,7 @@ use crate::base::disk::mock::TestRng;
 use crate::base::id::LogId;
 use crate::base::time::Duration;
 use crate::config::Settings;
-use crate::interface::Exit;
+use crate::internal::Exit;
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::proto::kv::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use crate::proto::lease::LeaseGrantRequest;
@@ -179,7 +179,7 @@ fn member_that_cannot_hold_the_store_exits_without_acknowledging() {
     ] {
         let mut member = Member::start(settings);
         assert!(member.receive(&member.etcd_body(&keys(2500))).is_err());
-        let Some(Exit::Refused(refusal)) = &member.exit else { panic!("{:?}", member.exit) };
+        let Some(Exit::Refused(refusal, _)) = &member.exit else { panic!("{:?}", member.exit) };
         assert!(refusal.message.contains(cause), "{refusal:?}");
         assert!(member.sent.iter().all(|sent| !matches!(sent.body, Body::Appended { .. })));
         member.assert_untouched();

@@ -21,7 +21,7 @@ use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::base::tls::TlsRole;
 use crate::base::transfer::{TransferDirection, TransferStatus};
-use crate::interface::{Effects, Output};
+use crate::internal::{Effects, Output};
 use crate::node::replica::context::Context;
 use crate::node::replica::peers::KnownPeers;
 use crate::peer::stream::MAX_FRAME_LEN;

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::config::store_memory_limit;
+use crate::internal::{Notice, Output};
 use crate::proto::log::Proposal;
 use crate::state::machine::{has_put, may_grow};
 use crate::state::v2::store::{Command, StoreImage, Verb};
@@ -44,6 +45,15 @@ pub(super) struct Quota {
     full_reported_at: Option<Instant>,
     /// The last compacted revision, and the writes of Kubernetes' compaction key since then.
     compaction_key_writes: (i64, u32),
+}
+
+/// The limits of a store. Their remedies differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LimitKind {
+    /// `-quota-backend-bytes`, for all keys and values.
+    Quota,
+    /// The limit for the part of the store that stays in memory.
+    Memory,
 }
 
 /// A size and its limit, in bytes.
@@ -89,16 +99,21 @@ impl Quota {
         });
     }
 
-    /// The usage of each limit. `bytes` is the size of all keys.
+    /// Each limit and its usage. `bytes` is the size of all keys.
+    fn limits(&self, bytes: u64) -> impl Iterator<Item = (LimitKind, Usage)> {
+        let quota = self.limit.map(|limit| (LimitKind::Quota, Usage { bytes, limit }));
+        quota.into_iter().chain(self.heap.map(|usage| (LimitKind::Memory, usage)))
+    }
+
     fn usages(&self, bytes: u64) -> impl Iterator<Item = Usage> {
-        self.limit.map(|limit| Usage { bytes, limit }).into_iter().chain(self.heap)
+        self.limits(bytes).map(|(_, usage)| usage)
     }
 
     /// The limit with the highest utilization.
-    pub(super) fn fullest_limit(&self, bytes: u64) -> Option<Usage> {
+    pub(super) fn fullest_limit(&self, bytes: u64) -> Option<(LimitKind, Usage)> {
         let share =
             |usage: &Usage| (u128::from(usage.bytes) << 32) / u128::from(usage.limit.max(1));
-        self.usages(bytes).max_by_key(share)
+        self.limits(bytes).max_by_key(|(_, usage)| share(usage))
     }
 
     /// The size at which a store of `bytes` fills the memory or the disk, if that is below the quota.
@@ -129,7 +144,7 @@ impl Quota {
     }
 
     /// Whether to report the largest prefixes, because the store has just become full or has
-    /// reached 80 % of a limit. Must be called before [`take_note`](Self::take_note).
+    /// reached 80 % of a limit. Must be called before [`take_event`](Self::take_event).
     pub(super) fn should_report(&mut self, now: Instant, bytes: u64) -> bool {
         let is_due =
             |last: Option<Instant>, interval| last.is_none_or(|last| now.since(last) >= interval);
@@ -220,19 +235,23 @@ impl Quota {
     }
 
     /// Returns a log event when the store has become full, and when it has room again.
-    pub(super) fn take_note(&mut self, bytes: u64) -> Option<Note> {
+    pub(super) fn take_event(&mut self, bytes: u64) -> Option<Output> {
         match self.state {
             QuotaState::Reached => {
                 self.state = QuotaState::Reported;
                 // The limit with the fewest free bytes is the one that has refused the write.
                 let free = |usage: &Usage| usage.limit.saturating_sub(usage.bytes);
-                let Usage { bytes, limit } = self.usages(bytes).min_by_key(free)?;
-                Some(Note::StoreFull { bytes, limit })
+                let (kind, Usage { bytes, limit }) =
+                    self.limits(bytes).min_by_key(|(_, usage)| free(usage))?;
+                Some(match kind {
+                    LimitKind::Quota => Output::Note(Note::StoreFull { bytes, limit }),
+                    LimitKind::Memory => Output::Notice(Notice::MemoryFull { bytes, limit }),
+                })
             }
             // The margin of 10 % avoids a log event each time a key is deleted and written again.
             QuotaState::Reported if self.has_room(bytes) => {
                 self.state = QuotaState::Within;
-                Some(Note::StoreHasRoom)
+                Some(Output::Note(Note::StoreHasRoom))
             }
             QuotaState::Reported | QuotaState::Within => None,
         }
@@ -263,6 +282,15 @@ mod tests {
 
     fn command(verb: Verb, path: &str, len: usize) -> Command {
         Command { value: Bytes::from(alloc::vec![b'x'; len]), ..Command::new(verb, path) }
+    }
+
+    impl Quota {
+        fn take_note(&mut self, bytes: u64) -> Option<Note> {
+            match self.take_event(bytes)? {
+                Output::Note(note) => Some(note),
+                other => panic!("{other:?} is not about the quota"),
+            }
+        }
     }
 
     #[test]
@@ -395,11 +423,12 @@ mod tests {
             assert!(!quota.admits_v2(&store, total, &command(Verb::Put, "/1/new", 0)));
             assert!(quota.admits_v3(total, &delete));
             assert!(quota.should_report(Instant::default(), total));
-            assert_eq!(quota.fullest_limit(total), Some(Usage { bytes: 40_000, limit: 40_000 }));
-            assert_eq!(
-                quota.take_note(total),
-                Some(Note::StoreFull { bytes: 40_000, limit: 40_000 })
-            );
+            let usage = Usage { bytes: 40_000, limit: 40_000 };
+            assert_eq!(quota.fullest_limit(total), Some((LimitKind::Memory, usage)));
+            assert!(matches!(
+                quota.take_event(total),
+                Some(Output::Notice(Notice::MemoryFull { bytes: 40_000, limit: 40_000 }))
+            ));
 
             quota.observe_heap(36_000, 0, memory);
             assert_eq!(quota.take_note(total), Some(Note::StoreHasRoom));

@@ -18,18 +18,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use spin::RwLock;
 
+use super::damage::DamagedValue;
+
 /// The directory of the segments, relative to the data directory.
 pub(crate) const DIR: &str = "quorate/segments";
 
 /// The length of the checksum that follows each value in a segment.
 pub(super) const CRC_LEN: usize = 4;
-
-/// The prefix of the panic message when a value read from disk is corrupt.
-///
-/// Segments are verified before use, but the OS may read a mapped page from disk again later.
-/// The panic leaves an image unchanged, so a driver may catch it, fail that read, and pass
-/// `Input::for_damaged_value` to the node. After a panic in the node itself, the node must restart.
-pub const DAMAGED_VALUE: &str = "a stored value has a wrong checksum";
 
 /// The ID of a [segment](super::segment), which is both its name and its checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -116,9 +111,9 @@ impl LongValue {
     /// Returns the verified value. Do not store the result: the OS may read it from disk again.
     ///
     /// # Panics
-    /// If the value is corrupt on disk: see [`DAMAGED_VALUE`].
+    /// If the value is corrupt on disk: see [`damage`](super::damage).
     pub(super) fn get(&self) -> Bytes {
-        self.try_get().unwrap_or_else(|| panic!("{}", self.damage_message()))
+        self.try_get().unwrap_or_else(|| self.as_damaged().raise())
     }
 
     /// Like [`get`](Self::get), but returns `None` if the value is corrupt.
@@ -155,9 +150,8 @@ impl LongValue {
         }
     }
 
-    fn damage_message(&self) -> String {
-        let file = self.segment().map_or_else(|| "a snapshot file".into(), SegmentId::path);
-        format!("{DAMAGED_VALUE} in {file}")
+    fn as_damaged(&self) -> DamagedValue {
+        DamagedValue { segment: self.segment().map(|id| id.0) }
     }
 
     /// Whether the value is mapped, and `copy` has its length and checksum.
@@ -170,11 +164,11 @@ impl LongValue {
         }
     }
 
-    /// Points a value in a segment to the wrong bytes. Returns the panic message of a read.
-    pub(super) fn damage(&self) -> Option<String> {
+    /// Points a value in a segment to the wrong bytes.
+    pub(super) fn damage(&self) -> Option<DamagedValue> {
         let ValueLocation::Segment { segment, range, crc } = self.location() else { return None };
         self.relocate(ValueLocation::Segment { segment, range: 0..range.len(), crc });
-        Some(self.damage_message())
+        Some(self.as_damaged())
     }
 
     pub(super) fn location(&self) -> ValueLocation {

@@ -16,8 +16,8 @@ use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Request, Response, View};
+use quorate_core::internal::DamagedValue;
 use quorate_core::proto::watch::WatchCreateRequest;
-use quorate_core::state::v3::keyspace::DAMAGED_VALUE;
 
 use super::CallMetadata;
 use crate::audit::AuditGuard;
@@ -292,7 +292,7 @@ impl<P: Platform> ClientPort<P> {
         };
         // A view is immutable, so the panic for a damaged value concerns only this call.
         catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| {
-            if !panic.downcast_ref::<String>().is_some_and(|it| it.starts_with(DAMAGED_VALUE)) {
+            if DamagedValue::in_panic(&*panic).is_none() {
                 resume_unwind(panic);
             }
             Err(damaged_value())

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use quorate_core::base::error::Refusal;
-use quorate_core::interface::{Exit, Input, Output, Peer};
+use quorate_core::interface::Peer;
+use quorate_core::internal::{Exit, Input, Output, StopCause};
 use quorate_core::peer::snapshot::encode_snapshot_body;
 use quorate_core::raft::Body;
 
@@ -57,7 +58,7 @@ impl World {
                     return self.halt(process, &Exit::Fault(Refusal::new(error.message)));
                 }
             },
-            Input::Stop => return self.halt(process, &Exit::Stopped { lines: Vec::new() }),
+            Input::Stop => return self.halt(process, &Exit::Stopped(StopCause::Requested)),
             _ => return,
         };
         self.step_etcd(process, input);
@@ -89,7 +90,7 @@ impl World {
                 EtcdOutput::Disk(op) => outputs.push(Output::Disk(op)),
                 EtcdOutput::Note(note) => outputs.push(Output::Note(note)),
                 EtcdOutput::Removed => {
-                    outputs.push(Output::Halt(Exit::Stopped { lines: vec!["removed"] }));
+                    outputs.push(Output::Halt(Exit::Stopped(StopCause::Removed)));
                 }
                 EtcdOutput::Rpc { id, result } => self.finish_rpc(id, result),
                 EtcdOutput::Route { id, response } => {

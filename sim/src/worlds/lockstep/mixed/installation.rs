@@ -4,7 +4,7 @@ use quorate_core::Config;
 use quorate_core::base::id::{ClusterId, LogOwner, MemberId};
 use quorate_core::base::member::Member;
 use quorate_core::base::time::Duration;
-use quorate_core::interface::Exit;
+use quorate_core::internal::Exit;
 use quorate_core::raft::RaftSettings;
 use quorate_core::storage::disk_state::LOCK;
 
@@ -151,7 +151,7 @@ impl World {
         exit: &Exit,
     ) -> bool {
         let host = &mut self.hosts[number];
-        let (Exit::Refused(refusal), Some(storage), Some(installed), Some(mixed)) =
+        let (Exit::Refused(refusal, _), Some(storage), Some(installed), Some(mixed)) =
             (exit, &host.etcd_storage, host.installation.clone(), &mut self.mixed)
         else {
             return false;

@@ -4,7 +4,9 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf as _, Bytes};
-use quorate_core::interface::{Input, LinkEvent, Request, Response, View};
+use quorate_core::interface::{LinkEvent, Request, Response};
+use quorate_core::internal::Input;
+use quorate_core::peer::etcd_transfer::OutgoingSnapshot;
 use quorate_core::peer::etcd_transfer::TransferRequest;
 use quorate_core::peer::message::{PeerFrame, decode_message, encode_message};
 use quorate_core::peer::snapshot::SnapshotDecoder;
@@ -35,18 +37,16 @@ pub(super) fn open_body(mut body: Bytes) -> (Message, Bytes) {
 }
 
 impl World {
-    /// Sends the snapshots for etcd that a published view orders.
-    pub(in crate::worlds::lockstep) fn send_etcd_snapshots(
+    /// Sends a snapshot to a member that runs etcd.
+    pub(in crate::worlds::lockstep) fn send_etcd_snapshot(
         &mut self,
         process: Process,
-        view: &View,
+        snapshot: OutgoingSnapshot,
     ) {
-        for snapshot in view.etcd_snapshots() {
-            let transfer = Some(snapshot.id());
-            let body: Vec<Bytes> = snapshot.into_body().collect();
-            let (message, database) = open_body(body.concat().into());
-            self.send_database(process, message, Attachment { database, transfer });
-        }
+        let transfer = Some(snapshot.id());
+        let body: Vec<Bytes> = snapshot.into_body().collect();
+        let (message, database) = open_body(body.concat().into());
+        self.send_database(process, message, Attachment { database, transfer });
     }
 
     pub(super) fn send_database(

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quorate_core::api::health::HealthVerdict;
 use quorate_core::interface::v3::{NodeRequest, NodeResponse, WriteRequest};
-use quorate_core::interface::{Input, Request, Response, View};
+use quorate_core::interface::{Request, Response, View};
+use quorate_core::internal::Input;
 use quorate_core::proto::kv::{PutRequest, RangeRequest};
 use quorate_core::proto::log::Proposal;
 
@@ -67,7 +68,8 @@ impl Operator<'_> {
         self.await_repair(None)?;
         self.expects_restarts = true;
         self.world.stats.all_damaged = 1;
-        self.damage_mapped_values(&expected)?;
+        let has_checks = self.world.options.corrupt_check_ms > 0 && self.survive_bug_in_task()?;
+        self.damage_mapped_values(&expected, has_checks)?;
         self.rng.shuffle(&mut self.hosts);
         let is_stopped = self.rng.coin();
         if is_stopped {
@@ -108,22 +110,40 @@ impl Operator<'_> {
         Ok(values(&*self.view(leader)?))
     }
 
-    /// Lets a client of each member meet a damaged value. A corruption check would meet it too, and
-    /// this driver cannot retry a task.
-    fn damage_mapped_values(&mut self, expected: &Values) -> Result<(), Failure> {
-        if self.world.options.corrupt_check_ms > 0 {
-            return Ok(());
-        }
+    /// Lets a client of each member meet a damaged value. The task of a corruption check may meet
+    /// it too, and must then wait for the repair.
+    fn damage_mapped_values(&mut self, expected: &Values, has_checks: bool) -> Result<(), Failure> {
+        // If all members have lost the same value, no peer can supply it. Their files are still
+        // intact, so the failed task must restart a member, which then repairs the others.
+        let is_same_value = has_checks && self.rng.coin();
         for host in self.hosts.clone() {
-            let panic = self.view(host)?.keys.damage_mapped_value(key(host).as_bytes());
-            let input = panic.and_then(|message| Input::for_damaged_value(&message));
-            if let (Some(process), Some(input)) = (self.world.process_on(host), input) {
+            let key = key(if is_same_value { 0 } else { host });
+            let value = self.view(host)?.keys.damage_value(key.as_bytes());
+            if let (Some(process), Some(value)) = (self.world.process_on(host), value) {
                 self.world.stats.values_damaged += 1;
-                self.world.deliver_input(process, input);
+                self.world.deliver_input(process, Input::DamagedValue(value));
             }
         }
         self.await_repair(None)?;
         self.await_repair(Some(expected))
+    }
+
+    /// Lets the next task of one member panic. The oracle `fault_halts` demands that the member
+    /// exits, and its supervisor starts it again. Returns false if no task came: after a slow
+    /// corruption check, the leader pauses for minutes.
+    fn survive_bug_in_task(&mut self) -> Result<bool, Failure> {
+        let host = self.hosts[self.rng.index(self.hosts.len())];
+        let process = self.world.process_on(host).ok_or(Failure::Inconclusive)?;
+        let set_bug = |world: &mut World, has_bug| {
+            if let Some(running) = world.hosts[host].process(process) {
+                running.has_bug_in_next_task = has_bug;
+            }
+        };
+        set_bug(self.world, true);
+        self.sleep(LISTING_TIME)?;
+        set_bug(self.world, false);
+        self.await_repair(None)?;
+        Ok(self.world.stats.task_panics > 0)
     }
 
     /// Damages another value on each member, with or without its checksum.
@@ -161,9 +181,7 @@ impl Operator<'_> {
             self.world.files(host).corrupt(&Rot { file, age, place_ppm, damage })
         } else {
             let age = (self.rng.below(4) > 0).then_some(age);
-            // A corruption check would read the truncated values.
-            let is_hashed = file == FileKind::Segment && finds_rot && self.view(host).is_ok();
-            let kept_ppm = (self.rng.coin() && !is_hashed).then_some(place_ppm);
+            let kept_ppm = self.rng.coin().then_some(place_ppm);
             self.world.files(host).lose_files(FileLoss { file, age, kept_ppm })
         };
         self.world.stats.rotten += u64::from(is_hit);

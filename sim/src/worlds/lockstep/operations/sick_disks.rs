@@ -4,7 +4,8 @@
 //! are equally slow, leadership must stay in place. In both cases the lease must survive.
 
 use quorate_core::interface::v3::{NodeRequest, NodeResponse, WriteRequest};
-use quorate_core::interface::{Input, Request, Response};
+use quorate_core::interface::{Request, Response};
+use quorate_core::internal::Input;
 use quorate_core::proto::lease::LeaseGrantRequest;
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v2::store::Verb;

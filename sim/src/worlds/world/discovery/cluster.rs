@@ -12,12 +12,13 @@ use hyper::header::{CONTENT_TYPE, HOST};
 use hyper::{Request, StatusCode};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::time::{Instant, Now};
-use quorate_core::base::timer::Timer;
 use quorate_core::base::url::Url;
 use quorate_core::config::{Security, Settings};
-use quorate_core::interface::{Input, Output, View};
+use quorate_core::interface::View;
+use quorate_core::internal::{Input, Output, Timer};
 use quorate_core::{Config, Node};
-use quorate_shell::{Driver, Platform as _, StateMachine};
+use quorate_shell::Platform as _;
+use quorate_shell::internal::{Machine, NodeDriver};
 
 use super::super::http::connect;
 use super::super::platform::SimPlatform;
@@ -61,10 +62,10 @@ struct DiscoveryNode {
     node: Node,
 }
 
-impl StateMachine for DiscoveryNode {
-    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+impl Machine for DiscoveryNode {
+    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let before = out.len();
-        self.node.handle(now, input, out);
+        self.node.step(now, input, out);
         for output in &out[before..] {
             if let Output::Publish(view) = output
                 && view.ready
@@ -74,8 +75,8 @@ impl StateMachine for DiscoveryNode {
         }
     }
 
-    fn deadline(&self) -> Option<(Instant, Timer)> {
-        self.node.deadline()
+    fn next_timer(&self) -> Option<(Instant, Timer)> {
+        self.node.next_timer()
     }
 }
 
@@ -99,7 +100,7 @@ impl World {
         let Some(spawner) = state.runtime.get_node(service_host.id) else { return };
         let platform = SimPlatform::new(self.clone(), process, spawner.clone());
         let machine = DiscoveryNode { world: self.clone(), node };
-        let driver = Driver::from_config(platform, machine, &config, identity);
+        let driver = NodeDriver::from_config(platform, machine, &config, identity);
         drop(spawner.spawn(async move {
             // The driver runs until the power fails.
             drop(driver.run().await);

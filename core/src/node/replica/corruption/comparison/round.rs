@@ -13,7 +13,8 @@ use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClusterId, MemberId};
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
-use crate::interface::{Effects, Output, Task};
+use crate::interface::Task;
+use crate::internal::{Effects, NodeTask};
 use crate::peer::hash::HashRequest;
 use crate::state::v3::keyspace::KeyspaceImage;
 
@@ -71,8 +72,9 @@ impl Round {
         references: References,
         fx: &mut Effects<'_>,
     ) -> Self {
-        let (call, revision) = (fx.next_call(), keys.revision());
-        let round = Self {
+        let revision = keys.revision();
+        let call = fx.run(NodeTask::Pure(Task::HashKeys { keys: keys.clone(), revision }));
+        Self {
             cluster,
             revision,
             compacted: keys.compacted(),
@@ -86,9 +88,7 @@ impl Round {
             retries: 0,
             hashes: BTreeMap::new(),
             failures: Vec::new(),
-        };
-        fx.out.push(Output::Compute { call, task: Task::HashKeys { keys, revision } });
-        round
+        }
     }
 
     const fn hash_request(&self) -> HashRequest {
@@ -107,8 +107,12 @@ impl Round {
         }
     }
 
+    pub(super) fn awaits_task(&self, call: CallId) -> bool {
+        self.local == Err(call)
+    }
+
     pub(super) fn handle_local_hash(&mut self, call: CallId, hash: u32) {
-        if self.local == Err(call) {
+        if self.awaits_task(call) {
             self.local = Ok(hash);
         }
     }

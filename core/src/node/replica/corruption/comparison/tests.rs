@@ -7,7 +7,8 @@ use crate::base::disk::DiskOps;
 use crate::base::id::ClusterId;
 use crate::base::time::WallTime;
 use crate::base::url::Url;
-use crate::interface::{Output, TaskResult};
+use crate::interface::TaskResult;
+use crate::internal::{NodeTaskResult, Output};
 use crate::proto::kv::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use crate::state::cluster::version::Version;
 use crate::state::v3::keyspace::Keyspace;
@@ -90,7 +91,9 @@ impl Harness {
             for output in out {
                 match output {
                     Output::Compute { call, task } => {
-                        let TaskResult::HashedKeys(Ok(hash)) = task.run() else {
+                        let NodeTaskResult::Pure(TaskResult::HashedKeys(Ok(hash))) =
+                            task.run_without_files()
+                        else {
                             panic!("no hash")
                         };
                         self.comparison.handle_local_hash(call, hash.hash);

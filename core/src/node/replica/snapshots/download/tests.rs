@@ -8,7 +8,7 @@ use super::*;
 use crate::base::disk::DiskOps;
 use crate::base::disk::mock::MockDisk;
 use crate::base::id::{ClusterId, LogId};
-use crate::interface::TaskResult;
+use crate::internal::NodeTaskResult;
 use crate::proto::kv::PutRequest;
 use crate::raft::ConfState;
 use crate::state::v3::keyspace::Keyspace;
@@ -96,7 +96,7 @@ fn settle(
         }
         for output in mem::take(fx.out) {
             if let Output::Compute { call, task } = output
-                && let TaskResult::Checkpoint(result) = task.run()
+                && let NodeTaskResult::Storage(result) = task.run_without_files()
             {
                 download.handle(Completion::Work(call, &result.0), files, fx)?;
             }

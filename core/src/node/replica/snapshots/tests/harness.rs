@@ -14,7 +14,8 @@ use crate::base::id::{ClientId, LogId, MemberId};
 use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::base::transfer::EtcdSnapshotOrder;
 use crate::config::{Config, Settings};
-use crate::interface::{Exit, Input, Output, Request, Response, View};
+use crate::interface::{Request, Response, View};
+use crate::internal::{Exit, Input, Output};
 use crate::node::Node;
 use crate::peer::etcd_transfer::{OutgoingSnapshot, TransferRequest};
 use crate::peer::members::{STATE_FORMING, STATE_HEADER};
@@ -110,7 +111,7 @@ impl Member {
         while idle_wakes < 2 {
             let mut outputs = Vec::new();
             for input in mem::take(&mut self.inputs).into_iter().chain([Input::Wake]) {
-                self.node.handle(self.now, input, &mut outputs);
+                self.node.step(self.now, input, &mut outputs);
             }
             let is_idle = outputs.is_empty();
             outputs.into_iter().for_each(|output| self.execute(output));
@@ -126,7 +127,7 @@ impl Member {
         match output {
             Output::Disk(op) => self.disk.push(op),
             Output::Compute { call, task } => {
-                self.inputs.push(Input::Computed { call, result: task.run() });
+                self.inputs.push(Input::Computed { call, result: task.run_without_files() });
             }
             Output::Listen { .. } => self.inputs.push(Input::Listening { result: Ok(()) }),
             Output::Http { call, request } if request.url.ends_with("/members") => {
@@ -143,10 +144,8 @@ impl Member {
                 let response = CallResponse { status: 404, headers: vec![], body: Bytes::new() };
                 self.inputs.push(Input::Http { call, result: Ok(response) });
             }
-            Output::Publish(view) => {
-                self.snapshots.extend(view.etcd_snapshots());
-                self.view = view;
-            }
+            Output::Publish(view) => self.view = view,
+            Output::SendSnapshot(snapshot) => self.snapshots.push(*snapshot),
             Output::Send(message) => self.sent.push(message),
             Output::Reply { id, response, .. } => self.responses.push((id, *response)),
             Output::Halt(exit) => self.exit = Some(exit),

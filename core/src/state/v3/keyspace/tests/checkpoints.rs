@@ -13,8 +13,8 @@ use crate::state::v2::store::Store;
 use crate::state::v3::alarms::Alarms;
 use crate::state::v3::auth::Users;
 use crate::storage::checkpoint::{
-    self, Catalog, CheckpointIo, CheckpointLimits, CheckpointTask, CheckpointWriter, Completion,
-    LoadedSnapshot, SegmentFiles, TaskKind,
+    self, Catalog, CheckpointIo, CheckpointLimits, CheckpointWriter, Completion, LoadedSnapshot,
+    SegmentFiles, StorageTask, TaskKind,
 };
 use crate::storage::dump::{StateSnapshot, V3State};
 use crate::storage::snap::{self, SaveEvent, SnapshotEncoder, SnapshotWriter};
@@ -78,7 +78,7 @@ impl Member {
                 is_done |= writer.handle(Completion::Disk(&done), 50_000, files, io).unwrap();
             }
             for (call, work) in (1..).zip(core::mem::take(&mut io.work)) {
-                let outcome = CheckpointTask(work.into()).run();
+                let outcome = StorageTask(work.into()).run();
                 let completion = Completion::Work(CallId(call), &outcome.0);
                 is_done |= writer.handle(completion, 50_000, files, io).unwrap();
             }

@@ -3,7 +3,8 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::{Output, Task};
+use super::output::Output;
+use super::task::NodeTask;
 use crate::base::corruption::CheckEvent;
 use crate::base::disk::DiskOps;
 use crate::base::dns::DnsQuery;
@@ -11,7 +12,7 @@ use crate::base::http::Call;
 use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::repair::RepairEvent;
-use crate::storage::checkpoint::{CheckpointIo, CheckpointTask, TaskKind};
+use crate::storage::checkpoint::{CheckpointIo, StorageTask, TaskKind};
 
 /// The effects of one input, from all parts of a node.
 pub(crate) struct Effects<'a> {
@@ -57,6 +58,13 @@ impl<'a> Effects<'a> {
         call
     }
 
+    /// Starts a task, and returns the ID that its result will carry.
+    pub(crate) fn run(&mut self, task: NodeTask) -> CallId {
+        let call = self.next_call();
+        self.out.push(Output::Compute { call, task });
+        call
+    }
+
     /// Allocates a new call ID.
     pub(crate) const fn next_call(&mut self) -> CallId {
         *self.last_call += 1;
@@ -70,9 +78,6 @@ impl CheckpointIo for Effects<'_> {
     }
 
     fn compute(&mut self, work: TaskKind) -> CallId {
-        let call = self.next_call();
-        let task = Task::Checkpoint(CheckpointTask(Box::new(work)));
-        self.out.push(Output::Compute { call, task });
-        call
+        self.run(NodeTask::Storage(StorageTask(Box::new(work))))
     }
 }

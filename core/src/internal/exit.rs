@@ -1,0 +1,72 @@
+//! Why a node halts.
+
+use crate::base::error::Refusal;
+
+/// The reason why a node has halted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Exit {
+    /// Nothing has failed: status 0.
+    Stopped(StopCause),
+    /// The node refuses to start or to continue: status 1, or 2 for a malformed command line.
+    Refused(Refusal, FailureKind),
+    /// A write or sync failed, or an invariant is broken: status 70.
+    Fault(Refusal),
+}
+
+/// Why a node has stopped without a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StopCause {
+    /// The operator asked for it, or the node has done its job.
+    Requested,
+    /// The member was removed from its cluster.
+    Removed,
+    /// The [successor](crate::Node::successor_after) of a removed member was not added again. It
+    /// has changed nothing.
+    NotReadmitted,
+}
+
+/// The kind of a failure. Decisions depend on it, never on the text for the operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureKind {
+    /// A file of the data directory is damaged, missing or unreadable, so the member must be replaced.
+    DamagedData,
+    /// Any other cause.
+    Other,
+}
+
+impl Exit {
+    /// The remedy after a panic.
+    pub const BUG_HINT: &str = "this is a bug in quorate; no acknowledged write is lost. Start it again, and report the bug with its log";
+
+    /// The exit for a refusal.
+    pub fn refused(refusal: Refusal) -> Self {
+        let is_damage = refusal.corruption_hint_index().is_some();
+        Self::Refused(
+            refusal,
+            if is_damage { FailureKind::DamagedData } else { FailureKind::Other },
+        )
+    }
+
+    /// The exit status of the process.
+    pub const fn code(&self) -> u8 {
+        match self {
+            Self::Stopped(_) => 0,
+            Self::Refused(refusal, _) => refusal.code(),
+            Self::Fault(_) => 70,
+        }
+    }
+}
+
+impl StopCause {
+    /// The last lines of the log.
+    pub const fn log_lines(self) -> &'static [&'static str] {
+        match self {
+            // These are etcd's words, because tools match them.
+            Self::Removed => &[
+                "the member has been permanently removed from the cluster",
+                "the data-dir used by this member must be removed.",
+            ],
+            Self::Requested | Self::NotReadmitted => &[],
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The events that a driver passes to a node.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::task::NodeTaskResult;
+use super::task_failure::TaskFailure;
+use crate::base::disk::OpResult;
+use crate::base::dns;
+use crate::base::http::CallResponse;
+use crate::base::id::{CallId, ClientId, MemberId};
+use crate::base::url::Url;
+use crate::interface::{LinkEvent, ListenError, Request};
+use crate::raft::Message;
+use crate::state::cluster::identity::Introduction;
+use crate::state::v3::keyspace::damage::DamagedValue;
+
+/// An event for a node to handle.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Input {
+    /// The end of a batch of inputs, or a deadline that has passed. The node now acts on everything
+    /// since the last wake: one write to the log, one sync, one message for each follower.
+    Wake,
+    /// A Raft message came in from a peer whose headers were valid.
+    Peer {
+        /// The message.
+        message: Message,
+        /// The peer's introduction (its identity and capabilities) that came with the message.
+        said: Introduction,
+    },
+    /// A peer has introduced itself on a connection.
+    Met {
+        /// The peer.
+        peer: MemberId,
+        /// Its introduction.
+        said: Introduction,
+    },
+    /// The driver refused a request from a member of another cluster.
+    Stranger {
+        /// The ID that the sender claims.
+        from: MemberId,
+        /// The cause, for the log.
+        cause: String,
+    },
+    /// The driver refused a sender that claims to belong to this cluster, but that this member does
+    /// not know.
+    Unlisted {
+        /// The ID that the sender claims.
+        from: MemberId,
+    },
+    /// A client sent a request.
+    Client {
+        /// The ID that the response will carry.
+        id: ClientId,
+        /// The request.
+        request: Request,
+    },
+    /// The client has disconnected, so the response is no longer needed.
+    Gone {
+        /// The request.
+        id: ClientId,
+    },
+    /// The result of a disk operation that carried a ticket.
+    Disk(OpResult),
+    /// The result of an HTTP call: a response, or an error message.
+    Http {
+        /// The call.
+        call: CallId,
+        /// The result.
+        result: Result<CallResponse, String>,
+    },
+    /// The result of a DNS lookup.
+    Dns {
+        /// The lookup.
+        call: CallId,
+        /// The result.
+        answer: dns::DnsResult,
+    },
+    /// A proxy could not forward a request to a member: the connection failed or broke off.
+    EndpointFailed {
+        /// The client URL of the member.
+        endpoint: Url,
+    },
+    /// The result of a background [`NodeTask`](super::NodeTask).
+    Computed {
+        /// The task.
+        call: CallId,
+        /// The result.
+        result: NodeTaskResult,
+    },
+    /// A background task has panicked. The driver keeps the task until the node
+    /// [decides](super::Output::RetryTask) about it.
+    TaskFailed {
+        /// The task.
+        call: CallId,
+        /// The failure.
+        failure: TaskFailure,
+    },
+    /// A read outside the node has met a damaged value.
+    DamagedValue(DamagedValue),
+    /// An event on the link to a peer.
+    Link {
+        /// The peer.
+        peer: MemberId,
+        /// What happened.
+        event: LinkEvent,
+    },
+    /// All listeners are bound, or one has failed.
+    Listening {
+        /// The result.
+        result: Result<(), ListenError>,
+    },
+    /// Shut down gracefully: transfer leadership, respond to pending requests, then halt.
+    Stop,
+    /// As [`Input::Unlisted`], with the sender's address. The node can then ask the sender whether
+    /// it belongs to an earlier cluster with the same ID.
+    UnlistedAt {
+        /// The ID that the sender claims.
+        from: MemberId,
+        /// The peer URLs that the sender claims.
+        urls: Vec<Url>,
+    },
+}

@@ -1,0 +1,60 @@
+//! The timers of a node, each named after the part that owns it.
+
+/// The reason for a node's next deadline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Timer {
+    /// Buffered work is waiting for the next wake.
+    Flush,
+    /// A starting member retries a request to other members, DNS or a discovery service.
+    Boot,
+    /// A proxy refreshes its member list, or retries a failed member.
+    Proxy,
+    /// The election timeout expires, or a candidate resends its vote requests.
+    Election,
+    /// The leader's next heartbeat.
+    Heartbeat,
+    /// The leader checks whether a quorum still responds.
+    CheckQuorum,
+    /// The leader begins to count as silent.
+    LeaderSilence,
+    /// A client request times out, or is retried.
+    Request,
+    /// A snapshot, or its transfer, is retried or times out.
+    Snapshot,
+    /// The log checks whether a full disk has space again.
+    Log,
+    /// The disk begins or ceases to count as stalled.
+    DiskLatency,
+    /// The member checks that its data directory still exists.
+    DirectoryCheck,
+    /// The member writes its identity, or has waited long enough for its peers' records of it.
+    DataLoss,
+    /// The member persists its records of its peers.
+    Peers,
+    /// The member writes the origin of its cluster.
+    Origin,
+    /// The scrubber verifies the next file.
+    Scrubber,
+    /// The member asks its peers whether they can repair it after a restart.
+    RestartCheck,
+    /// A corruption check is due, or times out.
+    CorruptionCheck,
+    /// A leadership transfer, or the shutdown of this member, times out.
+    Stop,
+    /// The member proposes its name and client URLs again.
+    Publish,
+    /// The member proposes root's new password again.
+    RootReset,
+    /// The leader asks the other members for their versions.
+    Version,
+    /// The leader proposes to remove expired v2 keys.
+    KeyExpiry,
+    /// A lease expires, or a renewal is forwarded or times out.
+    Leases,
+    /// A login session expires.
+    Sessions,
+    /// The leader proposes a compaction.
+    Compaction,
+    /// The member sweeps compacted history, or clears an alarm.
+    Space,
+}

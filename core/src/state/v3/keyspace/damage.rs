@@ -1,0 +1,62 @@
+//! How a read reports a value whose checksum is wrong.
+//!
+//! Segments are verified before use, but the OS may read a mapped page from disk again later. Almost
+//! every operation reads values, so such a read panics instead of returning an error. The panic
+//! leaves an image unchanged. So a driver may catch it, fail that read, and tell the node.
+
+use alloc::boxed::Box;
+use core::any::Any;
+use core::fmt;
+use core::num::NonZeroU64;
+
+use once_cell::race::OnceBox;
+use serde::{Deserialize, Serialize};
+
+/// The prefix of the panic message when a value read from disk is corrupt.
+///
+/// The panic leaves an image unchanged, so a driver may catch it, fail that read, and pass
+/// `Input::for_damaged_value` to the node. After a panic in the node itself, the node must restart.
+pub const DAMAGED_VALUE: &str = "a stored value has a wrong checksum";
+
+static HANDLER: OnceBox<fn(DamagedValue) -> !> = OnceBox::new();
+
+/// A mapped value with a wrong checksum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DamagedValue {
+    /// The ID of its segment, or `None` if it is in a snapshot file.
+    pub(crate) segment: Option<NonZeroU64>,
+}
+
+/// Makes each read of a damaged value in this process call `handler`, which must panic with its
+/// argument as the payload. Only the first call has an effect.
+///
+/// Without `std`, a panic can carry only a text. So the core needs this help to raise a typed one.
+pub fn set_damage_handler(handler: fn(DamagedValue) -> !) {
+    HANDLER.get_or_init(|| Box::new(handler));
+}
+
+impl DamagedValue {
+    /// The damaged value that has caused a panic with this payload, if any.
+    pub fn in_panic(payload: &(dyn Any + Send)) -> Option<Self> {
+        payload.downcast_ref().copied().or_else(|| Self::in_released_panic(payload))
+    }
+
+    /// Aborts the read.
+    #[cold]
+    pub(super) fn raise(self) -> ! {
+        match HANDLER.get() {
+            Some(handler) => handler(self),
+            None => self.raise_released_panic(),
+        }
+    }
+}
+
+/// Names the file relative to the folder of the member's data, so the text holds in every layout.
+impl fmt::Display for DamagedValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.segment {
+            Some(id) => write!(f, "{DAMAGED_VALUE} in segments/{id:016x}.seg"),
+            None => write!(f, "{DAMAGED_VALUE} in a snapshot file"),
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! What a panic does to the process.
+//!
+//! A read of a damaged value panics by design, and starts a [repair](crate::repair). Any other panic
+//! is a bug, and ends the process with status 70. A thread or task that just died instead would
+//! leave a member that looks alive, and may even lead, but has stopped doing a part of its work.
+
+use std::cell::Cell;
+use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
+use std::{process, thread};
+
+use quorate_core::internal::{self, DamagedValue, Exit};
+
+use crate::{EXIT_FAULT, repair};
+
+thread_local! {
+    /// Whether this thread is within [`catch`].
+    static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Applies these rules to every thread of the process.
+pub(crate) fn install_hook() {
+    internal::set_damage_handler(|value| panic::panic_any(value));
+    let print_panic = panic::take_hook();
+    panic::set_hook(Box::new(move |panic: &PanicHookInfo<'_>| {
+        if let Some(value) = DamagedValue::in_panic(panic.payload()) {
+            return repair::report_or_exit(value);
+        }
+        print_panic(panic);
+        if !IS_CATCHING.get() {
+            exit_for_bug();
+        }
+    }));
+}
+
+/// Runs `work`, and returns its panic instead of ending the process. The caller must see to that.
+pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> thread::Result<T> {
+    let was_catching = IS_CATCHING.replace(true);
+    let result = panic::catch_unwind(AssertUnwindSafe(work));
+    IS_CATCHING.set(was_catching);
+    result
+}
+
+/// Ends the process after a panic that the hook has printed.
+pub(crate) fn exit_for_bug() -> ! {
+    // The panicking thread may hold the lock of standard error.
+    for text in ["quorate: a thread has panicked\n  hint: ", Exit::BUG_HINT, "\n"] {
+        let _ = rustix::io::write(rustix::stdio::stderr(), text.as_bytes());
+    }
+    process::exit(EXIT_FAULT.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::env;
+    use std::process::Command;
+
+    use super::*;
+
+    /// Tells the test, in a child process, where to panic.
+    const PLACE: &str = "QUORATE_TEST_PANIC";
+
+    fn panic_in(place: &str) {
+        install_hook();
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let bug = || panic!("planted bug");
+        match place {
+            "thread" => drop(thread::spawn(bug).join()),
+            "task" => drop(runtime.block_on(runtime.spawn(async move { bug() }))),
+            "blocking task" => drop(runtime.block_on(runtime.spawn_blocking(bug))),
+            "caught" => assert!(catch(bug).is_err()),
+            "after a catch" => drop(thread::spawn(move || (catch(bug), bug())).join()),
+            _ => unreachable!("{place}"),
+        }
+    }
+
+    #[test]
+    fn bug_on_any_thread_ends_the_process_with_status_70() {
+        if let Ok(place) = env::var(PLACE) {
+            return panic_in(&place);
+        }
+        let name = thread::current().name().unwrap().to_owned();
+        for (place, status) in [
+            ("thread", 70),
+            ("task", 70),
+            ("blocking task", 70),
+            ("after a catch", 70),
+            ("caught", 0),
+        ] {
+            let mut child = Command::new(env::current_exe().unwrap());
+            let output = child.args([&name, "--exact", "--nocapture"]).env(PLACE, place).output();
+            let output = output.unwrap();
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(output.status.code(), Some(status), "{place}: {stderr}");
+            assert!(stderr.contains("planted bug"), "{place}: {stderr}");
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! The driver as Quorate's own daemon and simulator use it, with the core's
+//! [internal](quorate_core::internal) types.
+//!
+//! **This module is no part of the API.** It changes with any release. Programs use
+//! [`Driver`](crate::Driver), which is an adapter around it.
+
+pub use crate::run::driver::{Machine, NodeDriver};

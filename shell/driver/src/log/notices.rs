@@ -1,0 +1,28 @@
+//! The log lines of [notices](Notice).
+
+use quorate_core::internal::Notice;
+use tracing::{error, warn};
+
+use super::format_prefixes;
+
+const MEMORY_REMEDY: &str = "delete keys and compact, or give all members more memory";
+
+pub(crate) fn log_notice(notice: &Notice) {
+    match notice {
+        Notice::MemoryFull { bytes, limit } => error!(
+            event = "store_full",
+            bytes,
+            limit,
+            "the store holds {bytes} bytes in memory, and the memory limit is {limit}: writes that \
+             would make it larger are refused, regardless of -quota-backend-bytes; {MEMORY_REMEDY}"
+        ),
+        Notice::MemoryFilling { bytes, limit, largest } => warn!(
+            event = "store_filling",
+            bytes,
+            limit,
+            "the store holds {}% of its memory limit; {MEMORY_REMEDY}; most space is taken by {}",
+            bytes.saturating_mul(100) / (*limit).max(1),
+            format_prefixes(largest)
+        ),
+    }
+}

@@ -1,0 +1,232 @@
+//! Sets up the driver of one node, and runs its event loop.
+
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+
+use quorate_core::Config;
+use quorate_core::api::budget::Budget;
+use quorate_core::api::peer::join::JoinPolicy;
+use quorate_core::base::time::{Instant, Now};
+use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
+use quorate_core::internal::{Exit, Input, Output, Timer};
+use quorate_core::node::Node;
+use quorate_core::tools::backup::continuous::ChangeFeed;
+
+use super::effects::Effects;
+use super::inbox::{self, Inbox, InputBatch};
+use crate::audit::AuditQueue;
+use crate::control::{DamageReporter, LivenessProbe, Stopper};
+use crate::mailbox::Mailbox;
+use crate::metrics::NodeMetrics;
+use crate::node_client::NodeClient;
+use crate::platform::{Disk as _, DiskReporter, Platform};
+use crate::published::PublishedView;
+use crate::readiness::ReadinessListener;
+use crate::shared::{DriverOptions, Shared};
+use crate::shutdown::TaskGroup;
+use crate::timer::DeadlineTimer;
+
+/// The state machine that the event loop drives: a [`Node`], or a wrapper that observes one.
+pub trait Machine: Send + 'static {
+    /// See [`Node::step`].
+    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>);
+    /// See [`Node::next_timer`].
+    fn next_timer(&self) -> Option<(Instant, Timer)>;
+}
+
+impl Machine for Node {
+    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+        Self::step(self, now, input, out);
+    }
+
+    fn next_timer(&self) -> Option<(Instant, Timer)> {
+        Self::next_timer(self)
+    }
+}
+
+/// Drives one node.
+pub struct NodeDriver<P: Platform, M> {
+    platform: P,
+    machine: M,
+    options: DriverOptions,
+    pub(crate) exposure: Arc<Exposure>,
+    pub(crate) resources: Resources,
+    pub(crate) peer_links: PeerLinkConfig,
+    pub(crate) monitoring: Monitoring,
+    join_policy: Arc<JoinPolicy>,
+    inbox: Inbox,
+    mailbox: Mailbox,
+    probe: LivenessProbe,
+    listener: Option<ReadinessListener>,
+    audit: Option<Arc<AuditQueue>>,
+}
+
+impl<P: Platform, M: Machine> NodeDriver<P, M> {
+    /// Creates a driver that follows every setting of `config`, for a state machine that has not
+    /// started yet. `customize` adds the options that are not part of a configuration, such as a
+    /// [signer](DriverOptions::signing). Pass [`identity`](std::convert::identity) to add none.
+    pub fn from_config(
+        platform: P,
+        machine: M,
+        config: &Config,
+        customize: impl FnOnce(DriverOptions) -> DriverOptions,
+    ) -> Self {
+        let mut driver = Self::new(platform, machine, customize(DriverOptions::of(config)));
+        driver.configure(config);
+        driver
+    }
+
+    /// Applies the settings of `config` that are not among the options.
+    pub(crate) fn configure(&mut self, config: &Config) {
+        self.join_policy = Arc::new(JoinPolicy::of(config));
+        self.exposure = Arc::new(config.exposure());
+        self.resources = Resources::of(config);
+        self.peer_links = PeerLinkConfig::of(config);
+        self.monitoring = Monitoring::of(config);
+    }
+
+    /// Creates a driver that uses the flags' default values for all settings outside `options`.
+    pub(crate) fn new(platform: P, machine: M, options: DriverOptions) -> Self {
+        let (mailbox, inbox) = inbox::channels(options.queues.inputs);
+        let probe = LivenessProbe::new(mailbox.control.clone());
+        let exposure = Arc::default();
+        let resources = Resources::default();
+        let peer_links = PeerLinkConfig::default();
+        let monitoring = Monitoring::default();
+        let listener = None;
+        Self {
+            platform,
+            machine,
+            options,
+            exposure,
+            resources,
+            peer_links,
+            monitoring,
+            join_policy: Arc::default(),
+            inbox,
+            mailbox,
+            probe,
+            listener,
+            audit: None,
+        }
+    }
+
+    /// Adds the lines of the audit log to `queue`. By default, there is no audit log.
+    pub fn audit_to(&mut self, queue: Arc<AuditQueue>) {
+        self.audit = Some(queue);
+    }
+
+    /// Reports the readiness of the node to `listener`.
+    pub fn on_readiness(&mut self, listener: ReadinessListener) {
+        self.listener = Some(listener);
+    }
+
+    /// Returns a handle that detects a hung loop. It can be used from any thread.
+    pub fn liveness_probe(&self) -> LivenessProbe {
+        self.probe.clone()
+    }
+
+    /// Returns a handle that stops this node. It can be used from any thread.
+    pub fn stopper(&self) -> Stopper {
+        Stopper::new(self.mailbox.control.clone())
+    }
+
+    /// Returns a handle for a panic hook. It can be used from any thread.
+    pub fn damage_reporter(&self) -> DamageReporter {
+        DamageReporter(self.mailbox.control.clone())
+    }
+
+    /// Runs the node until it halts, then shuts down its tasks and closes its disk.
+    pub async fn run(self) -> Exit {
+        let Self {
+            platform,
+            mut machine,
+            options,
+            exposure,
+            resources,
+            peer_links,
+            monitoring,
+            join_policy,
+            mut inbox,
+            mailbox,
+            probe,
+            listener,
+            audit,
+        } = self;
+        let (tasks, mut shutdown) = TaskGroup::new();
+        let disk = platform.disk(DiskReporter(mailbox.control.clone()));
+        let metrics = Arc::new(NodeMetrics::new(platform.now(), monitoring));
+        let node = NodeClient::new(mailbox.clone());
+        let published = Arc::new(PublishedView::new());
+        let (clients, view) = (platform.for_clients(), Arc::clone(&published));
+        tasks.spawn_cancelable(&clients, async move { view.notify_listeners().await });
+        tasks.spawn_cancelable(&clients, inbox.relay_wakeups());
+        let budget = Budget::new(resources.memory_bytes);
+        let shared = Shared {
+            options,
+            exposure,
+            resources,
+            peer_links,
+            join_policy,
+            budget,
+            eviction: Arc::default(),
+            mailbox,
+            node,
+            published,
+            metrics,
+            changes: Arc::new(Mutex::new(ChangeFeed::new(resources.memory_bytes))),
+            audit,
+        };
+        let mut effects = Effects::new(platform.clone(), tasks, shared, disk, listener);
+        let exit = run_loop(&platform, &mut machine, &mut inbox, &mut effects, &probe).await;
+        let disk = effects.into_disk();
+        // Close the channels, so that tasks blocked on a full one do not wait forever.
+        drop(inbox);
+        shutdown.shutdown(&platform).await;
+        disk.close().await;
+        exit
+    }
+}
+
+async fn run_loop<P: Platform, M: Machine>(
+    platform: &P,
+    machine: &mut M,
+    inbox: &mut Inbox,
+    effects: &mut Effects<P>,
+    probe: &LivenessProbe,
+) -> Exit {
+    let mut timer = DeadlineTimer::new();
+    let mut batch = InputBatch::default();
+    let mut outputs = Vec::new();
+    loop {
+        let now = platform.now();
+        effects.feed_inputs(now, &mut batch, |input| machine.step(now, input, &mut outputs));
+        machine.step(now, Input::Wake, &mut outputs);
+        if let Some(exit) = effects.execute_all(now, &mut outputs) {
+            return exit;
+        }
+        probe.record_iteration();
+        if !effects.has_feedback() {
+            timer.set(machine.next_timer().map(|(at, _)| at));
+            let mut due = false;
+            let mut yielded = false;
+            poll_fn(|cx| {
+                let has_input = inbox.poll_batch(cx, &mut batch) || effects.has_backlog();
+                due = due || !has_input && timer.poll(platform, cx).is_ready();
+                if !has_input && !due {
+                    return Poll::Pending;
+                }
+                if yielded {
+                    return Poll::Ready(());
+                }
+                // Yield once, so that the other tasks of this thread can add their inputs to this
+                // batch. Many writes then share one sync.
+                yielded = true;
+                cx.waker().wake_by_ref();
+                Poll::Pending
+            })
+            .await;
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Runs the background tasks of nodes, and reports their panics as the daemon does.
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::time::Duration;
+
+use quorate_core::base::id::CallId;
+use quorate_core::internal::{DamagedValue, Input, NodeTask, NodeTaskResult, PanicCause};
+
+use super::{Event, Process, World};
+
+impl World {
+    pub(super) fn run_task(&mut self, process: Process, call: CallId, task: NodeTask) {
+        // All later writes wait for an apply, so few of those are slow.
+        let is_quick = task.applies_entries() && self.rngs.hosts.below(20) > 0;
+        let input = match self.attempt_task(process, task.clone()) {
+            Ok(result) => Input::Computed { call, result },
+            Err(cause) => {
+                let failure = task.failure(cause);
+                if let Some(running) = self.hosts[process.host].process(process) {
+                    running.failed_tasks.insert(call, task);
+                }
+                Input::TaskFailed { call, failure }
+            }
+        };
+        let max_delay = self.options.max_compute_time(self.healthy.is_some() || is_quick);
+        let delay = self.rngs.hosts.below(max_delay);
+        self.queue.push(self.time + delay, Event::Input(process, Box::new(input)));
+    }
+
+    fn attempt_task(
+        &mut self,
+        process: Process,
+        task: NodeTask,
+    ) -> Result<NodeTaskResult, PanicCause> {
+        let host = &mut self.hosts[process.host];
+        if host.process(process).is_some_and(|it| std::mem::take(&mut it.has_bug_in_next_task)) {
+            self.stats.task_panics += 1;
+            return Err(PanicCause::Bug("a simulated bug".to_owned()));
+        }
+        let files = host.disk.files();
+        let run = || task.run(|path, _| files.read_uncached(path));
+        catch_unwind(AssertUnwindSafe(run)).map_err(|panic| match DamagedValue::in_panic(&*panic) {
+            Some(value) => PanicCause::Damage(value),
+            // A real bug ends the run.
+            None => resume_unwind(panic),
+        })
+    }
+
+    pub(super) fn schedule_retry(&mut self, process: Process, call: CallId, delay: Duration) {
+        self.stats.task_retries += 1;
+        self.queue.push(self.time + delay.as_nanos() as u64, Event::RetryTask(process, call));
+    }
+
+    pub(super) fn retry_task(&mut self, process: Process, call: CallId) {
+        if let Some(task) = self.take_failed_task(process, call) {
+            self.run_task(process, call, task);
+        }
+    }
+
+    /// Removes a failed task. `None` if its process has ended.
+    pub(super) fn take_failed_task(&mut self, process: Process, call: CallId) -> Option<NodeTask> {
+        let task = self.hosts[process.host].process(process)?.failed_tasks.remove(&call);
+        Some(task.expect("the node decides once about each failure"))
+    }
+}

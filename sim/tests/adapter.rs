@@ -1,0 +1,73 @@
+//! A member behaves the same through the released `Node::handle` as through the internal interface.
+
+use std::cell::Cell;
+
+use quorate_core::Node;
+use quorate_core::base::note::Note;
+use quorate_core::base::time::Now;
+use quorate_core::internal::{Input, Notice, Output, OutputDecoder};
+use sim::scenario::Scenario;
+use sim::worlds::lockstep::{self, NodeWrapper};
+use sim::worlds::{WorldKind, migration};
+
+thread_local! {
+    /// The snapshots for etcd that have passed through the adapter.
+    static ETCD_SNAPSHOTS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Translates each input to its released form, and each released output back.
+#[derive(Default)]
+struct ReleasedInterface;
+
+impl NodeWrapper for ReleasedInterface {
+    fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
+        // A released driver retries a task by itself, so it has no output for that.
+        if matches!(input, Input::TaskFailed { .. }) {
+            return node.step(now, input, out);
+        }
+        let mut released = Vec::new();
+        node.handle(now, input.into(), &mut released);
+        let before = out.len();
+        for output in released {
+            // No simulated member has a memory limit, so a limit that it reaches is its quota.
+            let quota = match output {
+                quorate_core::Output::Note(
+                    Note::StoreFull { limit, .. } | Note::StoreFilling { limit, .. },
+                ) => Some(limit),
+                _ => None,
+            };
+            OutputDecoder::new(quota).decode(output, out);
+        }
+        let snapshots = out[before..].iter().filter(|it| matches!(it, Output::SendSnapshot(_)));
+        ETCD_SNAPSHOTS.set(ETCD_SNAPSHOTS.get() + snapshots.count() as u64);
+        assert_eq!(node.deadline().map(|(at, _)| at), node.next_timer().map(|(at, _)| at));
+    }
+}
+
+#[test]
+fn lockstep_runs_are_equal_through_the_adapter() {
+    for seed in 4000..4008 {
+        let scenario = Scenario::draw(seed);
+        let adapted = lockstep::run_wrapped::<ReleasedInterface>(&scenario, false);
+        assert_eq!(adapted, WorldKind::Lockstep.run(&scenario, false), "seed {seed}");
+    }
+}
+
+#[test]
+fn migrations_are_equal_through_the_adapter() {
+    for seed in 4000..4004 {
+        let scenario = WorldKind::Migration.scenario(seed);
+        let adapted = migration::run_wrapped::<ReleasedInterface>(&scenario);
+        assert_eq!(adapted, WorldKind::Migration.run(&scenario, false), "seed {seed}");
+    }
+    assert!(ETCD_SNAPSHOTS.get() > 0, "no seed sends etcd a snapshot");
+}
+
+#[test]
+fn memory_limit_survives_the_released_form() {
+    let notice = Notice::MemoryFull { bytes: 99, limit: 100 };
+    let (mut released, mut decoded) = (Vec::new(), Vec::new());
+    Output::Notice(notice.clone()).push_released(&mut released);
+    OutputDecoder::new(Some(5000)).decode(released.remove(0), &mut decoded);
+    assert!(matches!(&decoded[..], [Output::Notice(it)] if *it == notice), "{decoded:?}");
+}
