@@ -25,6 +25,7 @@ pub(crate) mod prefixes;
 pub(crate) mod redact;
 pub(crate) mod release;
 pub mod repair;
+pub(crate) mod retry;
 pub mod rng;
 pub(crate) mod scan;
 pub mod secret;
