@@ -5,6 +5,7 @@
 //! use this file. `tests/releases/` names every released path.
 
 mod adapter;
+mod call_error;
 mod recorded;
 
 use alloc::{collections::BTreeMap, collections::BTreeSet, string::String, vec::Vec};
@@ -698,7 +699,10 @@ pub mod interface {
             NodeResponse as Told, WriteRequest as Write};
     }
 }
-pub mod internal { pub use crate::compat::adapter::OutputDecoder; }
+pub mod internal {
+    pub use crate::api::diagnosis::survey::record_survey_results;
+    pub use crate::compat::adapter::OutputDecoder;
+}
 pub mod node {
     pub use crate::base::timer::Timer;
     pub use crate::interface::{Exit, Input, Output};

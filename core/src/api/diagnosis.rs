@@ -12,7 +12,7 @@ mod migration;
 mod report;
 mod responses;
 mod status;
-mod survey;
+pub(crate) mod survey;
 
 pub use leadership::LeadershipPeriod;
 pub use migration::MigrationProgress;

@@ -4,6 +4,7 @@
 //! request, and a typed result into a [`Reply`]. An outgoing request is a [`Call`], whose response
 //! comes back as an input.
 
+pub(crate) mod call_error;
 pub mod framing;
 pub mod gate;
 pub mod head;

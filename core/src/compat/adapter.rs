@@ -1,7 +1,7 @@
 //! The released interface of a node, as an adapter around the [internal](crate::internal) one.
 //!
 //! The released types cannot gain variants, so newer meaning travels in disguise. All those
-//! encodings are in this file:
+//! encodings are in this file, or in `call_error.rs`:
 //!
 //! | meaning | released form |
 //! |---|---|
@@ -12,6 +12,7 @@
 //! | the data is damaged | a hint of the refusal |
 //! | send etcd a snapshot | an order in the view |
 //! | the memory limit is reached | the note for the quota, with another limit |
+//! | a call failed because of a certificate | a word in its message |
 //! | why the node wakes | the nearest released timer |
 
 use alloc::boxed::Box;
@@ -105,7 +106,9 @@ impl From<Input> for internal::Input {
             Input::Client { id, request } => Self::Client { id, request },
             Input::Gone { id } => Self::Gone { id },
             Input::Disk(done) => Self::Disk(done),
-            Input::Http { call, result } => Self::Http { call, result },
+            Input::Http { call, result } => {
+                Self::Http { call, result: result.map_err(super::call_error::from_message) }
+            }
             Input::Dns { call, answer } => Self::Dns { call, answer },
             Input::EndpointFailed { endpoint } => Self::EndpointFailed { endpoint },
             Input::Computed { call, result: TaskResult::Checkpoint(opaque) } => match *opaque.0 {
@@ -133,7 +136,9 @@ impl From<internal::Input> for Input {
             New::Client { id, request } => Self::Client { id, request },
             New::Gone { id } => Self::Gone { id },
             New::Disk(done) => Self::Disk(done),
-            New::Http { call, result } => Self::Http { call, result },
+            New::Http { call, result } => {
+                Self::Http { call, result: result.map_err(|error| error.message) }
+            }
             New::Dns { call, answer } => Self::Dns { call, answer },
             New::EndpointFailed { endpoint } => Self::EndpointFailed { endpoint },
             New::Computed { call, result } => Self::Computed { call, result: result.into() },

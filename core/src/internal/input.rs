@@ -10,6 +10,7 @@ use super::task_failure::TaskFailure;
 use crate::base::disk::OpResult;
 use crate::base::dns;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::url::Url;
 use crate::interface::{LinkEvent, ListenError, Request};
@@ -64,12 +65,12 @@ pub enum Input {
     },
     /// The result of a disk operation that carried a ticket.
     Disk(OpResult),
-    /// The result of an HTTP call: a response, or an error message.
+    /// The result of an HTTP call: a response, or why there is none.
     Http {
         /// The call.
         call: CallId,
         /// The result.
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     },
     /// The result of a DNS lookup.
     Dns {

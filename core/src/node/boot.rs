@@ -53,6 +53,7 @@ use crate::base::disk::{
 use crate::base::dns;
 use crate::base::error::Refusal;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::note::Note;
@@ -579,9 +580,11 @@ impl Boot {
         &mut self,
         now: Instant,
         call: CallId,
-        result: Result<CallResponse, String>,
+        outcome: Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
+        // Only a takeover depends on the kind of an error. The other stages print its message.
+        let result = outcome.clone().map_err(|error| error.message);
         if let Some(search) = &mut self.search {
             if !self.stage.allows_search() {
                 search.discard_response(now, call);
@@ -595,7 +598,7 @@ impl Boot {
                 self.stage = self.after_forming(now, cluster, forming, decision, fx)?;
             }
             BootStage::CheckingTakeover(mut preflight) => {
-                preflight.handle_response(call, &result);
+                preflight.handle_response(call, outcome);
                 self.advance_preflight(now, preflight, fx)?;
             }
             BootStage::Forcing(mut forcing) => {

@@ -66,7 +66,5 @@ impl Connection {
 }
 
 fn refusal(error: &CliError) -> Refusal {
-    let mut lines = error.text.trim_start_matches("Error: ").trim_end().split("\nhint: ");
-    let refusal = Refusal::new(lines.next().unwrap_or_default());
-    lines.fold(refusal, Refusal::hint)
+    error.hints.iter().cloned().fold(Refusal::new(error.message.trim_end()), Refusal::hint)
 }

@@ -11,18 +11,29 @@ pub(crate) const SERVER_ERROR: u8 = 4;
 /// The cluster is unhealthy.
 pub(crate) const NOT_HEALTHY: u8 = 5;
 
+/// The `errorCode` of the v2 keys API for a missing key.
+pub(crate) const KEY_NOT_FOUND: i64 = 100;
+/// The `errorCode` of the v2 keys API for a key that must not exist, but does.
+pub(crate) const KEY_EXISTS: i64 = 105;
+
 /// Why a command has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CliError {
     pub(crate) status: u8,
-    /// The message for standard error, including line feeds.
-    pub(crate) text: String,
+    /// What precedes the message, such as `Error: `.
+    pub(crate) label: &'static str,
+    /// The message, including line feeds.
+    pub(crate) message: String,
+    /// The remedies and details, one a line.
+    pub(crate) hints: Vec<String>,
 }
 
 /// Why a request has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RequestError {
     pub(crate) text: String,
+    /// The `errorCode` of the v2 keys API, if the request was refused with one.
+    pub(crate) code: Option<i64>,
     /// The cause at each endpoint, if all have failed.
     pub(crate) causes: Vec<String>,
     /// Whether every endpoint was unreachable.
@@ -32,7 +43,12 @@ pub(crate) struct RequestError {
 impl RequestError {
     /// Creates an error with a single cause.
     pub(crate) fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), causes: Vec::new(), unreachable: false }
+        Self { text: text.into(), code: None, causes: Vec::new(), unreachable: false }
+    }
+
+    /// Creates an error of the v2 keys API.
+    pub(crate) fn of_keys_api(code: i64, message: &str, cause: &str, index: u64) -> Self {
+        Self { code: Some(code), ..Self::new(format!("{code}: {message} ({cause}) [{index}]")) }
     }
 
     /// Creates the error for a request that failed at every endpoint.
@@ -41,7 +57,7 @@ impl RequestError {
         for (number, cause) in causes.iter().enumerate() {
             text.push_str(&format!("; error #{number}: {cause}\n"));
         }
-        Self { text, causes, unreachable }
+        Self { text, code: None, causes, unreachable }
     }
 
     /// Formats the error as key commands report it, with the given exit status.
@@ -53,7 +69,7 @@ impl RequestError {
             }
             text.push('\n');
         }
-        CliError { status, text }
+        CliError::with_status(status, text)
     }
 
     /// Formats the error as key commands report it, with [`SERVER_ERROR`].
@@ -70,12 +86,26 @@ impl RequestError {
 impl CliError {
     /// Creates an error with the status [`BAD_ARGUMENTS`].
     pub(crate) fn new(text: impl Into<String>) -> Self {
-        Self { status: BAD_ARGUMENTS, text: text.into() }
+        Self::with_status(BAD_ARGUMENTS, text.into())
+    }
+
+    /// Creates an error whose message is printed as it is.
+    pub(crate) const fn with_status(status: u8, message: String) -> Self {
+        Self { status, label: "", message, hints: Vec::new() }
+    }
+
+    /// Returns the whole text for standard error.
+    pub(crate) fn text(&self) -> String {
+        let mut text = format!("{}{}", self.label, self.message);
+        for hint in &self.hints {
+            text.push_str(&format!("hint: {hint}\n"));
+        }
+        text
     }
 
     /// Appends a line with a remedy, or with a detail that etcdctl's message lacks.
     pub(crate) fn hint(mut self, hint: impl std::fmt::Display) -> Self {
-        self.text.push_str(&format!("hint: {hint}\n"));
+        self.hints.push(hint.to_string());
         self
     }
 

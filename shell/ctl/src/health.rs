@@ -32,7 +32,7 @@ pub(crate) async fn print<P: Platform>(
             _ => "cluster is degraded",
         });
         if !forever {
-            let failure = CliError { status: NOT_HEALTHY, text: String::new() };
+            let failure = CliError::with_status(NOT_HEALTHY, String::new());
             return if healthy == members.len() { Ok(()) } else { Err(failure) };
         }
         console.println("\nnext check after 10 second...\n");

@@ -114,9 +114,9 @@ pub async fn run(
     };
     match result {
         Ok(()) => 0,
-        Err(CliError { status, text }) => {
-            console.eprint(text);
-            status
+        Err(error) => {
+            console.eprint(error.text());
+            error.status
         }
     }
 }
@@ -233,7 +233,7 @@ fn unknown_command(commands: &'static [Command], name: &str) -> CliError {
     if let Some(suggestion) = quorate_core::config::closest(name, names) {
         text.push_str(&format!("did you mean '{suggestion}'?\n"));
     }
-    CliError { status: NO_COMMAND, text }
+    CliError::with_status(NO_COMMAND, text)
 }
 
 fn parse<'a>(

@@ -32,7 +32,7 @@ pub(crate) async fn prompt(console: Console, prompt: &str) -> Result<String, Cli
     }
     console.print("\n");
     match read {
-        None => Err(CliError { status: INTERRUPTED, text: String::new() }),
+        None => Err(CliError::with_status(INTERRUPTED, String::new())),
         Some(Ok(Ok(line))) => Ok(line.trim_end_matches(['\n', '\r']).to_owned()),
         Some(Ok(Err(error))) => Err(CliError::new(format!("Error reading password: {error}\n"))),
         Some(Err(error)) => Err(CliError::new(format!("Error reading password: {error}\n"))),

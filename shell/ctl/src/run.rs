@@ -10,7 +10,7 @@ use quorate_shell::Platform;
 
 use crate::args::{Command, ParsedArgs};
 use crate::console::Console;
-use crate::failure::{CliError, NO_COMMAND, RequestError};
+use crate::failure::{CliError, KEY_NOT_FOUND, NO_COMMAND, RequestError};
 use crate::keys::{self, KeyAction, KeysResponse, Precondition};
 use crate::net::{ClusterClient, basic_auth};
 use crate::settings::{Api, Format, Settings};
@@ -127,11 +127,7 @@ impl CommandRun<'_> {
                 let store = KeysClient::new(self.settings.api, &cluster, user).await;
                 let store = store.map_err(RequestError::into_server_error)?;
                 self.warn_about_v3_range();
-                let result = self.run_key_command(&store, first).await;
-                match result {
-                    Err(error) => Err(self.with_v3_hint(error, &cluster, first).await),
-                    Ok(()) => Ok(()),
-                }
+                self.run_key_command(&store, &cluster, first).await
             }
         }
     }
@@ -145,15 +141,17 @@ impl CommandRun<'_> {
         }
     }
 
-    /// Adds a hint if a v2 `get` has found no key, and the v3 API has it.
+    /// Converts an error. Adds a hint if a v2 `get` has found no key, and the v3 API has it.
     async fn with_v3_hint<P: Platform>(
         &self,
-        error: CliError,
+        error: RequestError,
         cluster: &ClusterClient<P>,
         key: &str,
     ) -> CliError {
         let is_v2_get = self.settings.api == Api::V2 && self.command.name == "get";
-        if !is_v2_get || !error.text.starts_with("Error:  100: ") {
+        let is_missing = error.code == Some(KEY_NOT_FOUND);
+        let error = error.into_server_error();
+        if !is_v2_get || !is_missing {
             return error;
         }
         if self.count_v3_key(cluster, key).await.unwrap_or(0) == 0 {
@@ -183,6 +181,7 @@ impl CommandRun<'_> {
     async fn run_key_command<P: Platform>(
         &self,
         store: &KeysClient<'_, P>,
+        cluster: &ClusterClient<P>,
         key: &str,
     ) -> Result<(), CliError> {
         let args = self.args;
@@ -196,7 +195,10 @@ impl CommandRun<'_> {
             _ => {}
         }
         let action = self.action(key)?;
-        let response = store.execute(&action).await.map_err(RequestError::into_server_error)?;
+        let response = match store.execute(&action).await {
+            Ok(response) => response,
+            Err(error) => return Err(self.with_v3_hint(error, cluster, key).await),
+        };
         let simple = self.settings.format == Format::Simple;
         match self.command.name {
             "get" if response.node.dir => {
@@ -249,7 +251,7 @@ impl CommandRun<'_> {
                 previous: previous("with-value", "with-index"),
             },
             name => {
-                return Err(CliError { status: NO_COMMAND, text: format!("no command {name}\n") });
+                return Err(CliError::with_status(NO_COMMAND, format!("no command {name}\n")));
             }
         })
     }

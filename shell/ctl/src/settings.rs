@@ -223,7 +223,7 @@ mod tests {
         assert_eq!(v3.user, Some(("u".into(), Some("p:q".into()))));
         assert_eq!((v3.api, v3.tls.ca.as_str()), (Api::V3, "ca.pem"));
         let refused = settings(&[], &[("ETCDCTL_API", "4")]).unwrap_err();
-        assert_eq!(refused.text, "unsupported API version 4\n");
+        assert_eq!(refused.text(), "unsupported API version 4\n");
         assert!(settings(&["--cert-file", "c"], &[]).is_err());
     }
 }

@@ -42,7 +42,7 @@ pub async fn fetch_with_head<P: Platform, E>(
     let timed_out = || FetchResult::Broken(format!("no data arrived within {timeout:?}"));
     let mut pending = match with_timeout(platform, timeout, send(platform, &tasks, call)).await {
         Some(Ok(pending)) => pending,
-        Some(Err(cause)) => return FetchResult::Broken(cause),
+        Some(Err(cause)) => return FetchResult::Broken(cause.message),
         None => return timed_out(),
     };
     if pending.head().status != 200 {

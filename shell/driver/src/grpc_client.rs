@@ -1,7 +1,7 @@
 //! A gRPC client for one server, on any platform. It carries encoded messages, and leaves retries,
 //! deadlines and the choice of a server to its caller.
 
-mod call;
+pub(crate) mod call;
 #[cfg(test)]
 mod tests;
 

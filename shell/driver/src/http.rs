@@ -7,7 +7,7 @@
 mod body;
 mod buffered_stream;
 pub(crate) mod buffers;
-mod client;
+pub(crate) mod client;
 mod download;
 mod forwarded;
 mod http1;
@@ -43,7 +43,7 @@ pub(crate) use body::{
     BodyError, BodySender, ClientBody, CollectedBody, collect_body, collect_body_sized,
 };
 pub use client::HttpClientError;
-pub(crate) use client::{ClientConnection, HttpError, authority};
+pub(crate) use client::{ClientConnection, HttpError, authority, error_kind};
 pub(crate) use download::Download;
 pub(crate) use forwarded::MAX_URI_BYTES;
 pub(crate) use http1::SMALL_BODY_BYTES;

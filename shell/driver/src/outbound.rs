@@ -16,9 +16,12 @@ use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{
     Scheme, is_socket_path, socket_path, split_escaped_host, split_socket_url,
 };
+use quorate_core::internal::CallError;
 use quorate_core::proto::call::GrpcCall;
 
-use crate::http::{ClientBody, ClientConnection, CollectedBody, authority, collect_body_sized};
+use crate::http::{
+    ClientBody, ClientConnection, CollectedBody, authority, collect_body_sized, error_kind,
+};
 use crate::platform::{Endpoint, Platform};
 use crate::shutdown::TaskGroup;
 use crate::timer::with_timeout;
@@ -32,11 +35,11 @@ pub(crate) async fn call<P: Platform>(
     platform: &P,
     tasks: &TaskGroup,
     call: Call,
-) -> Result<CallResponse, String> {
+) -> Result<CallResponse, CallError> {
     let timeout = call.timeout;
     let calling = async {
         match GrpcCall::from_call(&call) {
-            None => send(platform, tasks, &call).await?.collect().await,
+            None => Ok(send(platform, tasks, &call).await?.collect().await?),
             Some(rpc) => {
                 let to = RequestTarget::parse(&rpc.server, call.role)?.endpoint;
                 // Boxed, so that the futures of all other calls stay small.
@@ -47,8 +50,8 @@ pub(crate) async fn call<P: Platform>(
     with_timeout(platform, timeout, calling).await.unwrap_or_else(|| Err(no_response(timeout)))
 }
 
-fn no_response(timeout: Duration) -> String {
-    format!("no response within {timeout:?}")
+fn no_response(timeout: Duration) -> CallError {
+    format!("no response within {timeout:?}").into()
 }
 
 /// A response whose head has arrived.
@@ -105,7 +108,7 @@ pub(crate) async fn get_all<P: Platform>(
     url: &str,
     paths: &[&str],
     timeout: Duration,
-) -> Vec<Result<CallResponse, String>> {
+) -> Vec<Result<CallResponse, CallError>> {
     let role = TlsRole::Client;
     let mut responses = Vec::new();
     let requesting = async {
@@ -136,14 +139,17 @@ pub(crate) async fn send<P: Platform>(
     platform: &P,
     tasks: &TaskGroup,
     call: &Call,
-) -> Result<PendingResponse, String> {
+) -> Result<PendingResponse, CallError> {
     let target = RequestTarget::parse(&call.url, call.role)?;
     let request = build_request(&target, call)?;
     let mut connection = match &call.via {
         None => ClientConnection::open(platform, tasks, &target.endpoint, call.timeout).await?,
-        Some(via) => connect_via_proxy(platform, tasks, via, &target, call.timeout)
-            .await
-            .map_err(|cause| format!("the proxy {}: {cause}", authority(&via.host, via.port)))?,
+        Some(via) => connect_via_proxy(platform, tasks, via, &target, call.timeout).await.map_err(
+            |cause| {
+                let proxy = authority(&via.host, via.port);
+                CallError::new(cause.kind, format!("the proxy {proxy}: {cause}"))
+            },
+        )?,
     };
     let response = connection.send(request.map(ClientBody::Full)).await?;
     Ok(PendingResponse { response, server: target.endpoint, connection })
@@ -157,7 +163,7 @@ async fn connect_via_proxy<P: Platform>(
     via: &HttpProxy,
     target: &RequestTarget,
     timeout: Duration,
-) -> Result<ClientConnection, String> {
+) -> Result<ClientConnection, CallError> {
     let host = via.host.clone();
     let proxy = Endpoint { role: TlsRole::Public, scheme: Scheme::Http, host, port: via.port };
     let connection = ClientConnection::open(platform, tasks, &proxy, timeout).await?;
@@ -168,7 +174,9 @@ async fn connect_via_proxy<P: Platform>(
     let address = authority(host, *port);
     let stream = connection.tunnel::<P>(&address, via.credentials.as_deref()).await?;
     let secured = platform.secure(stream, &target.endpoint, timeout).await;
-    let stream = secured.map_err(|error| format!("{address} behind it: {error}"))?;
+    let stream = secured.map_err(|error| {
+        CallError::new(error_kind(&error), format!("{address} behind it: {error}"))
+    })?;
     Ok(ClientConnection::handshake(platform, tasks, stream).await?)
 }
 

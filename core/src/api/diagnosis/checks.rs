@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use super::report::{ClusterReport, Finding, MemberReport, MemberRole, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, Responses};
 use crate::api::capacity::Capacity;
+use crate::base::http::call_error::CallErrorKind;
 use crate::base::time::{WallTime, rfc3339};
 
 /// This many elections within an hour indicate a problem.
@@ -51,7 +52,7 @@ pub(super) fn findings(
     }
     health::check_leaders(report, results, &mut found);
     let has_disk_fault = members.iter().any(|(_, own)| own.verdict().disk_fault().is_some());
-    let has_quorum = check_quorum(report, has_disk_fault, &mut found);
+    let has_quorum = check_quorum(report, results, has_disk_fault, &mut found);
     health::check(report, members, has_quorum, &mut found);
     if let Some((capacity, source)) = store {
         capacity::check(capacity, source, &mut found);
@@ -76,7 +77,7 @@ pub(super) fn findings(
     check_topology(report, &mut found);
     let responses = results.iter().flat_map(|result| &result.outcome);
     let is_migrating = responses.into_iter().any(|state| state.vars.migration.is_some());
-    check_releases(report, is_migrating, &mut found);
+    check_releases(report, members, is_migrating, &mut found);
     found.0
 }
 
@@ -154,9 +155,17 @@ fn check_topology(report: &ClusterReport, found: &mut FindingList) {
 }
 
 /// During a migration, etcd runs beside Quorate on purpose.
-fn check_releases(report: &ClusterReport, is_migrating: bool, found: &mut FindingList) {
-    let releases = report.members.iter().map(|member| member.release.as_str());
-    let releases = releases.filter(|release| !(is_migrating && release.starts_with("etcd ")));
+fn check_releases(
+    report: &ClusterReport,
+    members: &[(&MemberReport, &Responses)],
+    is_migrating: bool,
+    found: &mut FindingList,
+) {
+    let is_etcd = |member: &MemberReport| {
+        members.iter().any(|(other, responses)| other.id == member.id && responses.is_etcd())
+    };
+    let compared = report.members.iter().filter(|member| !(is_migrating && is_etcd(member)));
+    let releases = compared.map(|member| member.release.as_str());
     let releases: BTreeSet<&str> = releases.filter(|release| !release.is_empty()).collect();
     if releases.len() > 1 {
         found.advise(
@@ -167,13 +176,20 @@ fn check_releases(report: &ClusterReport, is_migrating: bool, found: &mut Findin
 }
 
 /// Returns whether a leader has a quorum, and reports how many more failures the cluster tolerates.
-fn check_quorum(report: &ClusterReport, has_disk_fault: bool, found: &mut FindingList) -> bool {
+fn check_quorum(
+    report: &ClusterReport,
+    results: &[EndpointResult],
+    has_disk_fault: bool,
+    found: &mut FindingList,
+) -> bool {
     let voters: Vec<&MemberReport> = report.members.iter().filter(|member| member.votes).collect();
     let present = voters.iter().filter(|member| member.is_reachable()).count();
     let majority = voters.len() / 2 + 1;
     // A member that fails a TLS handshake is running, and may be healthy.
     let is_unverified = |member: &MemberReport| {
-        report.silent.iter().any(|it| it.url == member.url && it.cause.contains("certificate"))
+        let own = results.iter().filter(|result| result.url == member.url);
+        let mut errors = own.filter_map(|result| result.outcome.as_ref().err());
+        errors.any(|error| error.kind == CallErrorKind::Certificate)
     };
     let running = voters.iter().filter(|it| it.is_reachable() || is_unverified(it)).count();
     let (problem, writes_fail) = match report.leader.is_empty() {

@@ -14,6 +14,7 @@ use crate::api::migration::MigrationReport;
 use crate::api::progress;
 use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::transfer::TransferStatus;
 use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
@@ -22,11 +23,15 @@ use crate::proto::cluster::MembersResponse;
 /// How `/debug/vars` prints an absent member ID.
 pub(super) const NO_MEMBER: &str = "0";
 
+/// The reasons in `/health` for an alarm. etcd defines these texts, so they are protocol.
+const ALARM_CORRUPT: &str = "ALARM CORRUPT";
+const ALARM_NOSPACE: &str = "ALARM NOSPACE";
+
 /// The outcome of querying one URL.
 #[derive(Clone, Debug)]
 pub(super) struct EndpointResult {
     pub(super) url: String,
-    pub(super) outcome: Result<Responses, String>,
+    pub(super) outcome: Result<Responses, CallError>,
 }
 
 /// The responses of one URL. Resources that the member does not serve keep their default.
@@ -162,14 +167,19 @@ impl Responses {
             .problems
             .with(HealthProblem::OutOfService, !corruption.out_of_service.is_empty())
             .with(HealthProblem::DiskFull, condition.is_some_and(|it| !it.disk_full.is_empty()))
-            .with(HealthProblem::AlarmCorrupt, self.health.reason == "ALARM CORRUPT")
+            .with(HealthProblem::AlarmCorrupt, self.health.reason == ALARM_CORRUPT)
             .with(HealthProblem::AlarmNospace, self.has_nospace_alarm())
             .with(HealthProblem::NoLeader, raft.lead == NO_MEMBER)
             .with(HealthProblem::DataLost, condition.is_some_and(|it| !it.lost_data.is_empty()))
     }
 
+    /// Whether the server is etcd: it shows no sign of any release of Quorate.
+    pub(super) const fn is_etcd(&self) -> bool {
+        self.vars.quorate.is_none() && !self.is_quorate
+    }
+
     pub(super) fn has_nospace_alarm(&self) -> bool {
-        self.health.reason == "ALARM NOSPACE"
+        self.health.reason == ALARM_NOSPACE
     }
 
     /// The capacity of the member's store. For etcd and earlier releases, it comes from the metrics.

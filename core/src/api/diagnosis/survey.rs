@@ -16,6 +16,7 @@ use crate::api::capacity::Capacity;
 use crate::api::health::HealthProblem;
 use crate::api::usage;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::release::UNREPORTED_RELEASE;
 use crate::base::time::WallTime;
 use crate::interface::condition::Election;
@@ -30,6 +31,15 @@ pub const STATUS_PATHS: [&str; 7] = {
     let [members, vars, metrics, health, version, progress] = SURVEY_PATHS;
     [members, vars, metrics, health, version, progress, usage::PATH]
 };
+
+/// Like [`Survey::answered`], for errors that have a kind.
+pub fn record_survey_results(
+    survey: &mut Survey,
+    url: &str,
+    results: Vec<Result<CallResponse, CallError>>,
+) {
+    survey.record(url, results);
+}
 
 /// A crawl of a cluster: first the given endpoints, then the members that they list.
 #[derive(Clone, Debug)]
@@ -64,16 +74,16 @@ impl Survey {
 
     /// Records a URL's results for [`SURVEY_PATHS`] or [`STATUS_PATHS`]. One response is enough to
     /// count as reachable.
-    pub fn answered(&mut self, url: &str, replies: Vec<Result<CallResponse, String>>) {
+    pub(crate) fn record(&mut self, url: &str, replies: Vec<Result<CallResponse, CallError>>) {
         let mut responses: Option<Responses> = None;
-        let mut cause = "no response".to_owned();
+        let mut first_error = None;
         for (path, reply) in STATUS_PATHS.iter().zip(replies) {
             if let ("/health", Err(error), Some(responses)) = (*path, &reply, &mut responses) {
-                responses.health_failure = Some(error.clone());
+                responses.health_failure = Some(error.message.clone());
             }
             match reply {
                 Ok(response) => responses.get_or_insert_default().record(path, &response),
-                Err(error) if cause == "no response" => cause = error,
+                Err(error) if first_error.is_none() => first_error = Some(error),
                 Err(_) => {}
             }
         }
@@ -81,7 +91,8 @@ impl Survey {
         for url in members.flat_map(|member| &member.client_urls) {
             self.add(url);
         }
-        self.results.push(EndpointResult { url: url.to_owned(), outcome: responses.ok_or(cause) });
+        let outcome = responses.ok_or_else(|| first_error.unwrap_or_else(|| "no response".into()));
+        self.results.push(EndpointResult { url: url.to_owned(), outcome });
     }
 
     /// Returns the URL of an etcd member to ask for the members by the v3 API, if no endpoint has
@@ -153,8 +164,9 @@ impl Survey {
                         report.clusters.push(cluster_id.clone());
                     }
                 }
-                Err(cause) => {
-                    report.silent.push(UnavailableUrl { url: url.clone(), cause: cause.clone() });
+                Err(error) => {
+                    let cause = error.message.clone();
+                    report.silent.push(UnavailableUrl { url: url.clone(), cause });
                 }
             }
         }
@@ -286,8 +298,8 @@ fn member_report(
     report.url.clone_from(url);
     report.release = match &responses.vars.quorate {
         Some(condition) => condition.version.clone(),
-        None if responses.is_quorate => format!("{UNREPORTED_RELEASE}"),
-        None => format!("etcd {}", responses.version.etcdserver),
+        None if responses.is_etcd() => format!("etcd {}", responses.version.etcdserver),
+        None => format!("{UNREPORTED_RELEASE}"),
     };
     let commit = leader.map(|leader| leader.vars.raft.commit);
     let reported_lag = commit.map(|commit| commit.saturating_sub(responses.vars.raft.applied));

@@ -334,3 +334,19 @@ fn new_learner_shows_its_transfer_and_is_not_called_unstarted() {
     }
     assert_eq!(with_new_learner(false, &Value::Null).members[0].role, MemberRole::Unstarted);
 }
+
+#[test]
+fn kind_of_an_error_decides_and_its_message_does_not() {
+    use crate::base::http::call_error::{CallError, CallErrorKind};
+
+    let suggests_forced_start = |kind, message| {
+        let mut survey = Survey::new(&[url(1)]);
+        survey.record(&url(1), responses(1, 0, &healthy_condition()).into_iter().map(Ok).collect());
+        for member in [2, 3] {
+            survey.record(&url(member), vec![Err(CallError::new(kind, message))]);
+        }
+        survey.report(now()).findings.iter().any(|it| it.remedy.contains("-force-new-cluster"))
+    };
+    assert!(!suggests_forced_start(CallErrorKind::Certificate, "refused"));
+    assert!(suggests_forced_start(CallErrorKind::Other, "cannot resolve certificate.example"));
+}

@@ -79,7 +79,10 @@ impl Replica {
                 self.handle_listing(&done, fx);
             }
             Input::Disk(done) => drop(self.repair.restart.handle_listing(&self.cx, &done)),
-            Input::Http { call, result } => self.repair.restart.handle_response(call, &result, fx),
+            Input::Http { call, result } => {
+                let result = result.map_err(|error| error.message);
+                self.repair.restart.handle_response(call, &result, fx);
+            }
             Input::Stop => self.cx.exit = Some(self.lifecycle.stop.exit()),
             _ => {}
         }

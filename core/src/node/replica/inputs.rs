@@ -51,6 +51,7 @@ impl Replica {
             }
             // Each part ignores the calls that it has not made.
             Input::Http { call, result } => {
+                let result = result.map_err(|error| error.message);
                 self.snapshots.handle_report(cx, call, &result, fx);
                 self.snapshots.handle_chunk(cx, &mut self.log, call, &result, fx);
                 self.origin.handle_response(cx, call, &result);

@@ -91,7 +91,7 @@ impl Survey {
         let Input::Http { call, result } = input else { return };
         let Some((index, query)) = self.calls.remove(&call) else { return };
         let Some(peer) = peers.get_mut(index) else { return };
-        let parsed = result.and_then(|response| match query {
+        let parsed = result.map_err(|error| error.message).and_then(|response| match query {
             SurveyQuery::Members => {
                 parse_members(peer, &response).map(|listed| self.count_listing(&response, &listed))
             }

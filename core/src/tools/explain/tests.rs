@@ -55,8 +55,7 @@ fn explain(
                 Output::Disk(op) => panic!("{op:?} changes the disk"),
                 Output::Http { call, request } => {
                     assert!(request.method.is_safe(), "{request:?}");
-                    let body =
-                        body_of(&request.url).ok_or_else(|| "connection refused".to_string());
+                    let body = body_of(&request.url).ok_or_else(|| "connection refused".into());
                     let headers = vec![("x-etcd-cluster-id".into(), "1f".into())];
                     let response =
                         |body| CallResponse { status: 200, headers, body: Bytes::from(body) };

@@ -98,7 +98,11 @@ impl ObservedMember {
     pub fn record(&mut self, path: &str, response: &CallResponse) {
         let text = String::from_utf8_lossy(&response.body);
         match (path, response.status) {
-            (_, 421) => self.is_quorate_grpc_port = text.contains("-listen-client-http-urls"),
+            // A host whitelist responds with 421 too, in etcd and in Quorate, but in plain text.
+            (_, 421) => {
+                let body = serde_json::from_str::<serde_json::Value>(&text);
+                self.is_quorate_grpc_port = body.is_ok_and(|body| body["message"].is_string());
+            }
             ("/debug/vars", 200) => self.vars = serde_json::from_str(&text).unwrap_or_default(),
             ("/metrics", 200) => {
                 let metric = "etcd_debugging_mvcc_compact_revision ";
@@ -237,5 +241,24 @@ impl Observation {
         let mut members: Vec<MigratingMember> = self.members.iter().map(describe).collect();
         members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
         members
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::discovery_service::to_response;
+    use crate::api::router::refuse_on_grpc_port;
+    use crate::base::http::reply;
+
+    #[test]
+    fn grpc_port_is_told_from_a_host_whitelist() {
+        let is_grpc_port = |reply| {
+            let mut member = ObservedMember::new(Member::default(), Err(String::new()));
+            member.record("/version", &to_response(reply));
+            member.is_quorate_grpc_port
+        };
+        assert!(is_grpc_port(refuse_on_grpc_port()));
+        assert!(!is_grpc_port(reply::text(421, String::from("the host is not listed"))));
     }
 }

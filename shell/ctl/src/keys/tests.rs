@@ -46,6 +46,7 @@ fn errors_name_their_code_and_cause() {
     let refused = r#"{"errorCode":100,"message":"Key not found","cause":"/a","index":3}"#;
     let error = parse_response(&http_response(404, refused)).unwrap_err();
     assert_eq!(error.text, "100: Key not found (/a) [3]");
+    assert_eq!(error.code, Some(crate::failure::KEY_NOT_FOUND));
     assert!(
         parse_response(&http_response(200, "<html>")).unwrap_err().text.contains("invalid json")
     );

@@ -136,7 +136,7 @@ pub(crate) fn parse_response(http: &CallResponse) -> Result<Option<KeysResponse>
     if !matches!(http.status, 200 | 201) {
         let body: ErrorBody = serde_json::from_slice(&http.body).map_err(|_| invalid_json())?;
         let ErrorBody { error_code, message, cause, index } = body;
-        return Err(RequestError::new(format!("{error_code}: {message} ({cause}) [{index}]")));
+        return Err(RequestError::of_keys_api(error_code, &message, &cause, index));
     }
     if http.body.is_empty() {
         return Ok(None);

@@ -21,7 +21,7 @@ use quorate_shell::Platform;
 use serde_json::{Value, json};
 
 use super::{ByteString, KeyAction, KeysResponse, Node, Precondition, WatchOptions};
-use crate::failure::RequestError;
+use crate::failure::{KEY_EXISTS, KEY_NOT_FOUND, RequestError};
 use crate::net::{ClusterClient, Request, decode};
 use messages::{GatewayResponse, JsonInt, KeyValue, ResponseOp};
 use range::KeyRange;
@@ -30,10 +30,6 @@ use range::KeyRange;
 pub(crate) struct V3Client<'a, P> {
     pub(crate) cluster: &'a ClusterClient<P>,
     token: Option<String>,
-}
-
-fn v2_error(code: u16, message: &str, cause: &str, revision: u64) -> RequestError {
-    RequestError::new(format!("{code}: {message} ({cause}) [{revision}]"))
 }
 
 impl<'a, P: Platform> V3Client<'a, P> {
@@ -68,7 +64,12 @@ impl<'a, P: Platform> V3Client<'a, P> {
                 let response = self.call("kv/range", &KeyRange::single(key).json()).await?;
                 let revision = response.header.revision.0.cast_unsigned();
                 let Some(kv) = response.kvs.first() else {
-                    return Err(v2_error(100, "Key not found", key, revision));
+                    return Err(RequestError::of_keys_api(
+                        KEY_NOT_FOUND,
+                        "Key not found",
+                        key,
+                        revision,
+                    ));
                 };
                 let mut node = kv.to_node();
                 node.ttl = self.ttl(kv.lease).await?;
@@ -190,7 +191,7 @@ impl<'a, P: Platform> V3Client<'a, P> {
         };
         let revision = revision.0.cast_unsigned();
         let Some(kv) = deleted.first() else {
-            return Err(v2_error(100, "Key not found", key, revision));
+            return Err(RequestError::of_keys_api(KEY_NOT_FOUND, "Key not found", key, revision));
         };
         let prev_node = kv.to_node();
         let node = Node {
@@ -228,10 +229,10 @@ impl<'a, P: Platform> V3Client<'a, P> {
         let index = revision.0.cast_unsigned();
         let found = op.response_range.unwrap_or_default().kvs.first().map(KeyValue::to_node);
         Err(match found {
-            None => v2_error(100, "Key not found", key, index),
+            None => RequestError::of_keys_api(KEY_NOT_FOUND, "Key not found", key, index),
             Some(node) => match compare_failure(&node, previous) {
-                Some(cause) => v2_error(101, "Compare failed", &cause, index),
-                None => v2_error(105, "Key already exists", key, index),
+                Some(cause) => RequestError::of_keys_api(101, "Compare failed", &cause, index),
+                None => RequestError::of_keys_api(KEY_EXISTS, "Key already exists", key, index),
             },
         })
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::base::http::CallResponse;
+use quorate_core::internal::{CallError, CallErrorKind};
 use quorate_core::tools::client::{EndpointError, Endpoints};
 use quorate_shell::Platform;
 use quorate_shell::outbound::{HttpClient, PendingResponse};
@@ -242,11 +243,11 @@ impl<P: Platform> ClusterClient<P> {
         &self,
         url: &str,
         request: &Request,
-    ) -> Result<CallResponse, String> {
+    ) -> Result<CallResponse, CallError> {
         let sending = async { self.collect(self.start_request(url, request).await?, |_| {}).await };
         match with_timeout(self.platform(), self.total_timeout, sending).await {
-            Some(result) => result.map_err(|error| error.cause),
-            None => Err("context deadline exceeded".to_owned()),
+            Some(result) => result.map_err(|error| CallError::new(error.kind, error.cause)),
+            None => Err("context deadline exceeded".into()),
         }
     }
 
@@ -257,13 +258,14 @@ impl<P: Platform> ClusterClient<P> {
     ) -> Result<PendingResponse, TransportError> {
         self.debug_print(|| curl_command(url, request));
         let timeout = self.timeout.filter(|_| !request.long_poll);
+        let kind = CallErrorKind::Other;
         let (server, message) = request
             .to_message(url, self.credentials.as_deref())
-            .map_err(|cause| TransportError { cause, unsent: true, unreachable: false })?;
+            .map_err(|cause| TransportError { kind, cause, unsent: true, unreachable: false })?;
         let sending = self.http.send(&server, message, CONNECT_TIMEOUT);
         let Some(result) = with_timeout(self.platform(), timeout, sending).await else {
             let cause = format!("client: endpoint {url} exceeded header timeout");
-            return Err(TransportError { cause, unsent: false, unreachable: false });
+            return Err(TransportError { kind, cause, unsent: false, unreachable: false });
         };
         result.map_err(|error| TransportError::new(&server, error))
     }

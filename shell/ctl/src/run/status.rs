@@ -10,6 +10,7 @@ use std::time::Duration;
 use quorate_core::api::diagnosis::{ClusterStatus, STATUS_PATHS, Survey};
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::time::rfc3339::Rfc3339;
+use quorate_core::internal::{CallError, record_survey_results};
 use quorate_shell::Platform;
 use quorate_shell::join::join_all;
 use tokio::time::sleep;
@@ -53,7 +54,7 @@ pub(crate) async fn run<P: Platform>(
         };
         run.console.print(text);
         if !watch {
-            let failure = CliError { status: NOT_HEALTHY, text: String::new() };
+            let failure = CliError::with_status(NOT_HEALTHY, String::new());
             let is_healthy = status.report.well;
             return if is_healthy { Ok(()) } else { Err(failure) };
         }
@@ -80,7 +81,7 @@ async fn survey<P: Platform>(
         let queries = urls.iter().map(|url| query_member(cluster, url, user));
         let responses = join_all(queries).await;
         for (url, response) in urls.iter().zip(responses) {
-            survey.answered(url, response);
+            record_survey_results(&mut survey, url, response);
         }
     }
 }
@@ -90,7 +91,7 @@ async fn query_member<P: Platform>(
     cluster: &ClusterClient<P>,
     url: &str,
     user: User<'_>,
-) -> Vec<Result<CallResponse, String>> {
+) -> Vec<Result<CallResponse, CallError>> {
     // The users of both APIs log in with basic authentication here.
     let token = user.map(|(name, password)| basic_auth(name, password));
     let requests = STATUS_PATHS.map(|path| Request { token: token.clone(), ..Request::get(path) });

@@ -9,7 +9,7 @@ use quorate_shell::Platform;
 use quorate_shell::join::join_all;
 
 use super::CommandRun;
-use crate::failure::{CliError, RequestError};
+use crate::failure::{CliError, KEY_EXISTS, RequestError};
 use crate::keys::export::{ExportedNode, ImportEntry};
 use crate::keys::{KeyAction, Precondition};
 use crate::progress::{Progress, Unit};
@@ -91,7 +91,7 @@ pub(crate) async fn import<P: Platform>(
                 if let Err(error) = import_entry(store, run, entry, &counts).await {
                     failed.store(true, Ordering::Relaxed);
                     let mut failure = error.into_server_error();
-                    failure.text.push_str(&format!("{key} was not imported\n"));
+                    failure.message.push_str(&format!("{key} was not imported\n"));
                     return Err(failure);
                 }
                 progress.inc(1);
@@ -145,8 +145,8 @@ async fn import_entry<P: Platform>(
     let action = KeyAction::Set { key, value, ttl, exist, previous: Precondition::default() };
     let counter = match store.execute(&action).await {
         Ok(_) => &counts.imported,
-        // Error 105, "Key already exists", is expected for directories and with `--new`.
-        Err(error) if exist.is_some() && error.text.starts_with("105:") => &counts.skipped,
+        // An existing key is expected for directories and with `--new`.
+        Err(error) if exist.is_some() && error.code == Some(KEY_EXISTS) => &counts.skipped,
         Err(error) => return Err(error),
     };
     counter.fetch_add(u64::from(is_key), Ordering::Relaxed);

@@ -278,7 +278,7 @@ mod tests {
             ("get a --pasword=secret", "unknown flag: --pasword\n"),
         ] {
             let error = CommandLine::of(text).unwrap_err();
-            assert!(error.text.contains(expected), "{text}: {}", error.text);
+            assert!(error.text().contains(expected), "{text}: {}", error.text());
         }
     }
 }

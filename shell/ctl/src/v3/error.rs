@@ -22,7 +22,7 @@ pub(super) const BAD_ARGUMENTS: u8 = 128;
 pub(super) const BROKEN_PIPE: u8 = 141;
 
 pub(super) fn error(status: u8, cause: impl Display) -> CliError {
-    CliError { status, text: format!("Error: {cause}\n") }
+    CliError { label: "Error: ", ..CliError::with_status(status, format!("{cause}\n")) }
 }
 
 pub(super) fn bad_arguments(cause: impl Display) -> CliError {
@@ -31,5 +31,5 @@ pub(super) fn bad_arguments(cause: impl Display) -> CliError {
 
 /// Creates an error whose cause has been printed already, or needs no message.
 pub(super) const fn silent(status: u8) -> CliError {
-    CliError { status, text: String::new() }
+    CliError::with_status(status, String::new())
 }

@@ -58,11 +58,11 @@ const CONNECTION_FLAGS: [&str; 11] = [
 /// Runs `quorate migrate` with the arguments after its name, and returns the exit status.
 pub async fn run(args: Vec<OsString>, variables: Vec<(String, String)>, host: &impl Host) -> u8 {
     let console = Console::new();
-    let Err(CliError { status, text }) = start(args, variables, host, console).await else {
+    let Err(failure) = start(args, variables, host, console).await else {
         return 0;
     };
-    console.eprint(text);
-    status
+    console.eprint(failure.text());
+    failure.status
 }
 
 async fn start(
@@ -204,6 +204,6 @@ mod tests {
     #[test]
     fn settings_from_two_sources_are_refused() {
         let refused = etcd_settings(&line("check --manifest a -- etcd"), Vec::new()).unwrap_err();
-        assert!(refused.text.contains("given twice"), "{refused:?}");
+        assert!(refused.text().contains("given twice"), "{refused:?}");
     }
 }

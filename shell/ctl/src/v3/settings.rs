@@ -231,6 +231,6 @@ mod tests {
     #[test]
     fn malformed_variable_is_refused_by_name() {
         let error = settings("get", &[("ETCDCTL_DIAL_TIMEOUT", "5")]).unwrap_err();
-        assert!(error.text.contains("ETCDCTL_DIAL_TIMEOUT: time: missing unit"), "{error:?}");
+        assert!(error.text().contains("ETCDCTL_DIAL_TIMEOUT: time: missing unit"), "{error:?}");
     }
 }

@@ -161,7 +161,7 @@ mod tests {
             line in r#"(put |get |del |mod\(|value\(")([-"'`\\()=<!w é01xu]|--rev|--prefix){0,14}"#,
         ) {
             let errors = [parse_compare(line.as_bytes()).err(), parse_request(line.as_bytes()).err()];
-            prop_assert!(errors.iter().flatten().all(|error| error.text.starts_with("Error: ")));
+            prop_assert!(errors.iter().flatten().all(|error| error.text().starts_with("Error: ")));
             prop_assert!(errors.iter().any(Option::is_some));
         }
     }

@@ -135,7 +135,7 @@ async fn run_for_each_event<P>(
         process::execute(command, &variables).await.map_err(|failure| {
             let words: Vec<String> = command.iter().map(|word| quote(word)).collect();
             let text = format!("command [{}] error ({})\n", words.join(" "), failure.cause);
-            CliError { status: FAILED, text }
+            CliError::with_status(FAILED, text)
         })?;
     }
     Ok(())
@@ -172,7 +172,7 @@ async fn run_interactive<P: Platform>(context: &Context<'_, P>) -> Result<(), Cl
                         let watcher = watcher.with_progress_requests(progress.subscribe());
                         watches.push(Box::pin(follow(context, watcher, command)));
                     }
-                    Err(error) => context.printer.console.eprint(error.text),
+                    Err(error) => context.printer.console.eprint(error.text()),
                 }
             }
             _ => invalid("only support watch"),

@@ -176,8 +176,9 @@ impl TlsManager {
         stream: Socket,
         protocols: &[&[u8]],
     ) -> io::Result<MaybeTlsStream> {
+        let unusable = |cause: String| explain::certificate_error(io::ErrorKind::Other, &cause);
         if role != TlsRole::Public {
-            self.ensure_loaded().map_err(io::Error::other)?;
+            self.ensure_loaded().map_err(unusable)?;
         }
         let revocation = RevocationCheck::new(self, role);
         let discovery = self.discovery.as_ref().filter(|_| role == TlsRole::Public);
@@ -190,7 +191,7 @@ impl TlsManager {
             (None, None) => self.with_context(role, TlsContext::client_config),
         };
         let config = config.unwrap_or_else(|| Err("the TLS files were not read".to_owned()));
-        let config = config.map_err(io::Error::other)?;
+        let config = config.map_err(unusable)?;
         let name = server_name(host);
         let name = ServerName::try_from(name.to_owned())
             .map_err(|_| io::Error::other(format!("{name:?} is not a valid host name for TLS")))?;
@@ -199,7 +200,7 @@ impl TlsManager {
         match rejection::with_reason(connecting).await {
             (Ok(stream), _) => Ok(MaybeTlsStream::tls(stream.into(), revocation)),
             (Err(error), Some(reason)) => {
-                Err(io::Error::new(error.kind(), HandshakeError::Theirs(reason).to_string()))
+                Err(explain::certificate_error(error.kind(), &HandshakeError::Theirs(reason)))
             }
             (Err(error), None) => Err(explain::describe(error)),
         }

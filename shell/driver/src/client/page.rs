@@ -5,6 +5,7 @@ use quorate_core::api::page::{self, MAX_SURVEY_URLS, PageResource, REPORT_TTL, S
 use quorate_core::api::{Route, discovery_service, route, usage};
 use quorate_core::base::http::{CallResponse, Method, Reply, RequestHead};
 use quorate_core::interface::View;
+use quorate_core::internal::{CallError, record_survey_results};
 use quorate_core::state::v2::auth::Access;
 
 use super::ClientPort;
@@ -81,13 +82,13 @@ impl<P: Platform> ClientPort<P> {
             });
             let responses = join::join_all(queries).await;
             for (url, response) in urls.iter().zip(responses) {
-                survey.answered(url, response);
+                record_survey_results(&mut survey, url, response);
             }
         }
     }
 
     /// Returns this member's responses to the survey requests.
-    async fn local_responses(&self) -> Vec<Result<CallResponse, String>> {
+    async fn local_responses(&self) -> Vec<Result<CallResponse, CallError>> {
         let mut responses = Vec::new();
         for path in STATUS_PATHS {
             let head = RequestHead {
@@ -111,7 +112,7 @@ impl<P: Platform> ClientPort<P> {
             };
             responses.push(match with_timeout(&self.platform, SURVEY_TIMEOUT, responding).await {
                 Some(Ok(reply) | Err(reply)) => Ok(discovery_service::to_response(reply)),
-                None => Err(format!("no response within {SURVEY_TIMEOUT:?}")),
+                None => Err(format!("no response within {SURVEY_TIMEOUT:?}").into()),
             });
         }
         responses

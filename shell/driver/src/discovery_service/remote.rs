@@ -39,7 +39,7 @@ impl<P: Platform> RemoteStore<P> {
     }
 
     async fn call(&self, call: Call) -> Result<CallResponse, String> {
-        outbound::call(&self.platform, &self.tasks, call).await
+        outbound::call(&self.platform, &self.tasks, call).await.map_err(|error| error.message)
     }
 
     /// Tries `call` on each member in turn. Returns the first response that is not a server error,

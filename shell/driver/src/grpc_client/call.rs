@@ -54,6 +54,13 @@ impl Display for GrpcError {
 
 impl std::error::Error for GrpcError {}
 
+/// Whether connecting has failed because the server does not speak HTTP/2. The first bytes of a TLS
+/// alert or of an HTTP/1 response read as the length of a frame, and that length is invalid.
+pub fn is_not_http2(error: &std::io::Error) -> bool {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<h2::Error>());
+    cause.and_then(h2::Error::reason) == Some(Reason::FRAME_SIZE_ERROR)
+}
+
 /// Sends the messages of a call.
 #[derive(Debug)]
 pub struct MessageSender(SendStream<Bytes>);

@@ -9,6 +9,7 @@ use hyper::client::conn::http1;
 use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION};
 use hyper::{Method, Request, Response};
 use quorate_core::base::url::{is_socket_path, server_name};
+use quorate_core::internal::{CallError, CallErrorKind};
 
 use super::{ClientBody, Io};
 use crate::platform::{Endpoint, Platform};
@@ -41,6 +42,34 @@ impl std::error::Error for HttpClientError {}
 impl From<HttpClientError> for HttpError {
     fn from(error: HttpClientError) -> Self {
         error.to_string()
+    }
+}
+
+impl From<HttpClientError> for CallError {
+    fn from(error: HttpClientError) -> Self {
+        Self::new(client_error_kind(&error), error.to_string())
+    }
+}
+
+/// The kind of failure of a request.
+pub fn client_error_kind(error: &HttpClientError) -> CallErrorKind {
+    match error {
+        HttpClientError::Connect(error) => error_kind(error),
+        HttpClientError::Http(error) => error_kind(error),
+    }
+}
+
+/// The kind of the [`CallError`] that the platform has put among the causes of an error, if any.
+pub(crate) fn error_kind(error: &(dyn std::error::Error + 'static)) -> CallErrorKind {
+    if let Some(error) = error.downcast_ref::<CallError>() {
+        return error.kind;
+    }
+    // The `source` of an I/O error skips the error that it wraps, so that one is asked for.
+    let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+    match (wrapped, error.source()) {
+        (Some(wrapped), _) => error_kind(wrapped),
+        (None, Some(source)) => error_kind(source),
+        (None, None) => CallErrorKind::Other,
     }
 }
 
@@ -166,5 +195,49 @@ fn describe(error: impl std::error::Error) -> HttpError {
     match error.source() {
         Some(source) => format!("{error}: {source}"),
         None => error.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::Pin;
+    use std::task::{Context, Poll};
+
+    use tokio::io::{AsyncRead, ReadBuf};
+
+    use super::*;
+
+    fn rejection() -> io::Error {
+        io::Error::other(CallError::new(CallErrorKind::Certificate, "rejected"))
+    }
+
+    /// With TLS 1.3, a client learns only when it reads that its certificate was rejected.
+    struct RejectingReader;
+
+    impl AsyncRead for RejectingReader {
+        fn poll_read(
+            self: Pin<&mut Self>,
+            _: &mut Context<'_>,
+            _: &mut ReadBuf<'_>,
+        ) -> Poll<io::Result<()>> {
+            Poll::Ready(Err(rejection()))
+        }
+    }
+
+    #[test]
+    fn connect_error_keeps_the_kind_that_the_platform_gave() {
+        let convert = |error| CallError::from(HttpClientError::Connect(error));
+        assert_eq!(convert(rejection()), CallError::new(CallErrorKind::Certificate, "rejected"));
+        assert_eq!(convert(io::Error::other("certificate.example")).kind, CallErrorKind::Other);
+    }
+
+    #[tokio::test]
+    async fn rejection_after_the_handshake_keeps_its_kind() {
+        let stream = tokio::io::join(RejectingReader, tokio::io::sink());
+        let (mut sender, connection) = http1::handshake(Io::new(stream)).await.unwrap();
+        let response = sender.send_request(Request::new(ClientBody::empty()));
+        let (response, _) = tokio::join!(response, connection);
+        let error = CallError::from(HttpClientError::Http(response.unwrap_err()));
+        assert_eq!(error.kind, CallErrorKind::Certificate, "{error}");
     }
 }

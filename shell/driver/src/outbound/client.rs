@@ -8,6 +8,7 @@ use hyper::Request;
 use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::time::Instant;
 use quorate_core::base::url::Scheme;
+use quorate_core::internal::CallError;
 
 use super::{PendingResponse, RequestTarget, build_request, is_keep_alive, no_response};
 use crate::http::{ClientBody, ClientConnection, HttpClientError};
@@ -82,7 +83,7 @@ impl<P: Platform> HttpClient<P> {
 
     /// Makes a call of the node within its timeout. Only a successful call that has the header
     /// `Connection: keep-alive` leaves its connection in the pool.
-    pub(crate) async fn call(&self, call: Call) -> Result<CallResponse, String> {
+    pub(crate) async fn call(&self, call: Call) -> Result<CallResponse, CallError> {
         if !is_keep_alive(&call) {
             return super::call(&self.platform, &self.tasks, call).await;
         }

@@ -3,9 +3,11 @@
 use bytes::Bytes;
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::url::Scheme;
+use quorate_core::internal::CallError;
 use quorate_core::proto::call::{GrpcCall, GrpcFailure, encode_result};
 
 use crate::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
+use crate::http::error_kind;
 use crate::platform::{Endpoint, Platform};
 use crate::timer::with_timeout;
 
@@ -14,9 +16,9 @@ pub(super) async fn call<P: Platform>(
     platform: &P,
     to: &Endpoint,
     call: &GrpcCall,
-) -> Result<CallResponse, String> {
+) -> Result<CallResponse, CallError> {
     let channel = GrpcChannel::connect(platform, to, &ChannelOptions::new(call.dial_timeout)).await;
-    let channel = channel.map_err(|error| error.to_string())?;
+    let channel = channel.map_err(|error| CallError::new(error_kind(&error), error.to_string()))?;
     match with_timeout(platform, call.timeout, exchange(&channel, call)).await {
         None => Err(super::no_response(call.timeout)),
         Some(Ok(message)) => Ok(encode_result(Ok(message))),
@@ -25,9 +27,10 @@ pub(super) async fn call<P: Platform>(
         }
         // A wrong port shows only here, as an obscure error of HTTP/2.
         Some(Err(error)) if to.scheme == Scheme::Http => {
-            Err(format!("{error}; if this persists, check that it is a client port without TLS"))
+            Err(format!("{error}; if this persists, check that it is a client port without TLS")
+                .into())
         }
-        Some(Err(error)) => Err(error.to_string()),
+        Some(Err(error)) => Err(error.to_string().into()),
     }
 }
 

@@ -22,14 +22,14 @@ fn put(url: &str) -> Call {
 
 /// Calls a server that sends `response` and keeps the connection open. Returns the result, and the
 /// request that the server received.
-async fn call_server(response: &'static str) -> (Result<CallResponse, String>, String) {
+async fn call_server(response: &'static str) -> (Result<CallResponse, CallError>, String) {
     call_server_with(put("http://node:1/a/b?c=d%20e"), response).await
 }
 
 async fn call_server_with(
     request: Call,
     response: &'static str,
-) -> (Result<CallResponse, String>, String) {
+) -> (Result<CallResponse, CallError>, String) {
     let platform = MemoryPlatform::new(Network::default());
     let mut listeners =
         platform.bind(&Url::parse("http://node:1").unwrap(), TlsRole::Client).await.unwrap();
@@ -74,7 +74,7 @@ async fn proxy_receives_the_absolute_url_and_credentials() {
     let platform = MemoryPlatform::new(Network::default());
     let (tasks, _shutdown) = TaskGroup::new();
     let unreachable = Call { via: Some(via), ..put("http://far.example/") };
-    let cause = call(&platform, &tasks, unreachable).await.unwrap_err();
+    let cause = call(&platform, &tasks, unreachable).await.unwrap_err().message;
     assert_eq!(cause, "the proxy node:1: connection refused");
 }
 
@@ -82,7 +82,7 @@ async fn proxy_receives_the_absolute_url_and_credentials() {
 /// proxy, and the tunneled request.
 async fn call_through_tunnel(
     response: &'static str,
-) -> (Result<CallResponse, String>, String, String) {
+) -> (Result<CallResponse, CallError>, String, String) {
     let platform = MemoryPlatform::new(Network::default());
     let mut listeners =
         platform.bind(&Url::parse("http://node:1").unwrap(), TlsRole::Client).await.unwrap();
@@ -124,22 +124,29 @@ async fn failed_tunnel_error_names_the_proxy_and_cause() {
     let head = "HTTP/1.1 407 Who are you\r\nContent-Length: 0\r\n\r\n";
     let (result, _, tunneled) = call_through_tunnel(head).await;
     let cause = "the proxy node:1: it refused to connect to far.example:443: status 407";
-    assert_eq!((result.unwrap_err().as_str(), tunneled.as_str()), (cause, ""));
+    assert_eq!((result.unwrap_err().message.as_str(), tunneled.as_str()), (cause, ""));
     let (result, ..) = self::call_through_tunnel("HTTP/1.1 200 OK\r\n\r\nSSH-2.0-x").await;
     let cause = "the proxy node:1: far.example:443 sent data before the TLS handshake";
-    assert_eq!(result.unwrap_err(), cause);
+    assert_eq!(result.unwrap_err().message, cause);
 }
 
 #[tokio::test(start_paused = true)]
 async fn call_times_out_without_a_complete_response() {
     for partial in ["", "HTTP/1.1 200 OK\r\n", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nab"] {
-        assert_eq!(call_server(partial).await.0.unwrap_err(), "no response within 2s");
+        assert_eq!(call_server(partial).await.0.unwrap_err().message, "no response within 2s");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn call_errors_describe_their_cause() {
-    assert!(call_server("SSH-2.0-x\r\n\r\n").await.0.unwrap_err().contains("invalid HTTP version"));
+    assert!(
+        call_server("SSH-2.0-x\r\n\r\n")
+            .await
+            .0
+            .unwrap_err()
+            .message
+            .contains("invalid HTTP version")
+    );
     let platform = MemoryPlatform::new(Network::default());
     let (tasks, _shutdown) = TaskGroup::new();
     for (url, cause) in [
@@ -148,7 +155,7 @@ async fn call_errors_describe_their_cause() {
         ("/members", "/members: not an http or https URL"),
         ("http://a b/", "http://a b/: invalid uri character"),
     ] {
-        assert_eq!(call(&platform, &tasks, put(url)).await.unwrap_err(), cause);
+        assert_eq!(call(&platform, &tasks, put(url)).await.unwrap_err().message, cause);
     }
 }
 

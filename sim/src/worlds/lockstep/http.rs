@@ -130,7 +130,7 @@ impl World {
         result: Result<CallResponse, String>,
         delay: u64,
     ) {
-        let input = Box::new(Input::Http { call, result });
+        let input = Box::new(Input::Http { call, result: result.map_err(Into::into) });
         self.queue.push(self.time + delay, Event::Input(caller, input));
     }
 

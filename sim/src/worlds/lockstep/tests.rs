@@ -19,7 +19,7 @@ fn next_http_result(world: &mut World) -> (CallId, Result<CallResponse, String>)
             Event::Call { from, to, call, request } => world.serve_call(from, to, call, &request),
             Event::Input(_, input) => {
                 if let Input::Http { call, result } = *input {
-                    return (call, result);
+                    return (call, result.map_err(|error| error.message));
                 }
             }
             _ => {}

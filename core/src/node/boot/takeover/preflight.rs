@@ -7,11 +7,11 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::source::TakeoverPlan;
 use crate::base::error::Refusal;
+use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, ClusterId};
 use crate::base::member::Member;
@@ -73,7 +73,7 @@ enum Query {
 struct Peer {
     member: Member,
     /// Its cluster ID, or why it gave none.
-    cluster: Result<ClusterId, String>,
+    cluster: Result<ClusterId, CallError>,
     is_quorate: bool,
     version: Option<Version>,
     hash: Option<u32>,
@@ -129,7 +129,11 @@ impl Preflight {
         !self.calls.is_empty()
     }
 
-    pub(crate) fn handle_response(&mut self, call: CallId, result: &Result<CallResponse, String>) {
+    pub(crate) fn handle_response(
+        &mut self,
+        call: CallId,
+        result: Result<CallResponse, CallError>,
+    ) {
         let Some((position, query)) = self.calls.remove(&call) else { return };
         let peer = &mut self.peers[position];
         match (query, result) {
@@ -142,12 +146,12 @@ impl Preflight {
                 }
             }
             (Query::Members, Err(cause)) if peer.cluster.is_err() => {
-                peer.cluster = Err(cause.clone());
+                peer.cluster = Err(cause);
             }
             (Query::Version, Ok(response)) => {
-                peer.version = server_version(response).ok().flatten();
+                peer.version = server_version(&response).ok().flatten();
             }
-            (Query::Hash(request), Ok(_)) => peer.hash = request.parse(result).ok(),
+            (Query::Hash(request), Ok(response)) => peer.hash = request.parse(&Ok(response)).ok(),
             _ => {}
         }
     }
@@ -227,7 +231,7 @@ impl Preflight {
                     format!("belongs to cluster {other}, not {own}"),
                     "remove that member, or restore it again and give it -migrate-from-etcd".into(),
                 ),
-                Err(cause) if running == 0 && cause.contains("certificate") => (
+                Err(cause) if running == 0 && cause.kind == CallErrorKind::Certificate => (
                     format!("cannot be reached with these TLS settings: {cause}"),
                     "correct the peer certificates".into(),
                 ),

@@ -1,4 +1,7 @@
 //! Why a call has failed, whether it may be retried, and how `etcdctl` words that.
+//!
+//! etcd's errors share a few gRPC codes, so its clients tell them apart by their texts. Those texts
+//! are protocol. Only this file compares them, and only in a status that a server has sent.
 
 use std::fmt::{self, Display};
 
@@ -29,12 +32,20 @@ const CODE_NAMES: [&str; 17] = [
     "Unauthenticated",
 ];
 
+/// The start of all errors that etcd's server defines.
+const SERVER_PREFIX: &str = "etcdserver: ";
+/// etcd's error if a downgrade is validated during another.
+const DOWNGRADE_IN_PROGRESS: &str = "etcdserver: cluster has a downgrade job in progress";
+/// A part of each of gRPC's errors for a message that exceeds a limit.
+const MESSAGE_TOO_LARGE: &str = "larger than max";
+
 /// A failed call.
 #[derive(Clone, Debug)]
 pub(in crate::v3) struct CallError {
     kind: Kind,
     /// The gRPC status code, if there is one.
     code: Option<u32>,
+    origin: Origin,
     message: String,
     hints: Vec<String>,
     is_login: bool,
@@ -50,9 +61,21 @@ enum Kind {
     Final,
 }
 
+/// Where an error arose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Origin {
+    /// The server has sent it as a gRPC status.
+    Server,
+    /// A message exceeds a limit of this client.
+    SizeLimit,
+    /// Anything else in this client or its connection.
+    Client,
+}
+
 impl CallError {
     fn new(kind: Kind, code: Option<u32>, message: impl Into<String>) -> Self {
-        Self { kind, code, message: message.into(), hints: Vec::new(), is_login: false }
+        let origin = Origin::Client;
+        Self { kind, code, origin, message: message.into(), hints: Vec::new(), is_login: false }
     }
 
     pub(super) fn fatal(message: String) -> Self {
@@ -73,7 +96,8 @@ impl CallError {
 
     fn too_large(action: &str, len: usize, limit: usize, flag: &str) -> Self {
         let message = format!("{action} message larger than max ({len} vs. {limit})");
-        Self::new(Kind::Final, Some(GrpcCode::ResourceExhausted as u32), message)
+        let error = Self::new(Kind::Final, Some(GrpcCode::ResourceExhausted as u32), message);
+        Self { origin: Origin::SizeLimit, ..error }
             .with_hints([format!("{flag} sets this limit of the client")])
     }
 
@@ -98,8 +122,30 @@ impl CallError {
         Self { kind: Kind::Final, ..self }
     }
 
+    /// The text of the gRPC status, if the server has sent one.
+    fn status_text(&self) -> Option<&str> {
+        (self.origin == Origin::Server).then_some(self.message.as_str())
+    }
+
     pub(in crate::v3) fn is(&self, error: RpcError) -> bool {
-        self.message == error.text()
+        self.status_text() == Some(error.text())
+    }
+
+    pub(in crate::v3) fn is_permission_denied(&self) -> bool {
+        self.has_code(GrpcCode::PermissionDenied)
+            || self.status_text().is_some_and(|it| is_auth_error(it, RpcError::PermissionDenied))
+    }
+
+    pub(in crate::v3) fn is_downgrade_in_progress(&self) -> bool {
+        self.has_code(GrpcCode::FailedPrecondition)
+            && self.status_text() == Some(DOWNGRADE_IN_PROGRESS)
+    }
+
+    /// Whether a message exceeds a gRPC limit of this client or of the server.
+    pub(in crate::v3) fn is_message_too_large(&self) -> bool {
+        let is_refused = self.has_code(GrpcCode::ResourceExhausted)
+            && self.status_text().is_some_and(|text| text.contains(MESSAGE_TOO_LARGE));
+        is_refused || self.origin == Origin::SizeLimit
     }
 
     pub(in crate::v3) fn has_code(&self, code: GrpcCode) -> bool {
@@ -116,7 +162,7 @@ impl CallError {
     }
 
     pub(in crate::v3) fn needs_login(&self) -> bool {
-        needs_login(&self.message)
+        self.status_text().is_some_and(needs_login)
     }
 
     /// Returns the message without the status code.
@@ -150,10 +196,14 @@ impl CallError {
 
 /// Whether a refusal says that the token has expired, or that auth has been enabled meanwhile.
 pub(in crate::v3) fn needs_login(message: &str) -> bool {
-    // etcd's maintenance service sends these errors with the prefix `auth: `.
     [RpcError::InvalidAuthToken, RpcError::OldAuthRevision, RpcError::EmptyUserName]
-        .iter()
-        .any(|error| message.ends_with(error.text().trim_start_matches("etcdserver")))
+        .into_iter()
+        .any(|error| is_auth_error(message, error))
+}
+
+/// etcd's maintenance service sends auth errors with the prefix `auth: `, so any prefix matches.
+fn is_auth_error(message: &str, error: RpcError) -> bool {
+    message.ends_with(error.text().trim_start_matches("etcdserver"))
 }
 
 impl From<GrpcError> for CallError {
@@ -174,7 +224,8 @@ impl From<GrpcError> for CallError {
                     "this member is not promoted yet; wait, or add a voter to --endpoints"
                         .to_owned()
                 });
-                Self::new(kind, Some(code), message).with_hints(hint)
+                Self { origin: Origin::Server, ..Self::new(kind, Some(code), message) }
+                    .with_hints(hint)
             }
             broken => Self::new(Kind::Uncertain, Some(UNAVAILABLE), broken.to_string()),
         }
@@ -191,9 +242,40 @@ impl Display for CallError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.code.and_then(|code| CODE_NAMES.get(code as usize));
         // etcd's client shows its server's own errors without the code.
-        match name.filter(|_| !self.message.starts_with("etcdserver: ")) {
-            Some(name) => write!(f, "rpc error: code = {name} desc = {}", self.message),
-            None => f.write_str(&self.message),
+        let is_etcd_error = self.status_text().is_some_and(|text| text.starts_with(SERVER_PREFIX));
+        match name {
+            Some(name) if !is_etcd_error => {
+                write!(f, "rpc error: code = {name} desc = {}", self.message)
+            }
+            _ => f.write_str(&self.message),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status(code: GrpcCode, message: &str) -> CallError {
+        GrpcError::Status { code: code as u32, message: message.into() }.into()
+    }
+
+    #[test]
+    fn only_the_status_of_a_server_is_matched() {
+        let denied = RpcError::PermissionDenied.text();
+        assert!(status(GrpcCode::PermissionDenied, denied).is_permission_denied());
+        let local = CallError::from(GrpcError::Unsent(denied.into()));
+        assert!(!local.is_permission_denied() && !local.is(RpcError::PermissionDenied));
+        assert!(!CallError::timed_out().with_hints([denied.into()]).is_permission_denied());
+    }
+
+    #[test]
+    fn size_limits_of_both_sides_are_recognized() {
+        let exhausted = |message| status(GrpcCode::ResourceExhausted, message);
+        assert!(CallError::too_large_to_send(2, 1).is_message_too_large());
+        assert!(
+            exhausted("grpc: received message larger than max (2 vs. 1)").is_message_too_large()
+        );
+        assert!(!exhausted(RpcError::NoSpace.text()).is_message_too_large());
     }
 }

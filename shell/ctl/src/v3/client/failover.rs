@@ -10,6 +10,7 @@ use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
 use quorate_core::base::secret::redact;
 use quorate_shell::Platform;
 use quorate_shell::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
+use quorate_shell::internal::is_not_http2;
 use quorate_shell::timer::with_timeout;
 use tokio::time::sleep;
 
@@ -166,10 +167,8 @@ impl<P: Platform> Client<P> {
 }
 
 fn describe_connect_error(error: &io::Error) -> String {
-    let cause = error.to_string();
-    // That is how HTTP/2 reads the first bytes of a TLS alert or of an HTTP/1 response.
-    if !cause.contains("frame with invalid size") {
-        return cause;
+    if !is_not_http2(error) {
+        return error.to_string();
     }
     "the endpoint does not respond with gRPC: this is a TLS port (use https:// and --cacert), or \
      not a client port"

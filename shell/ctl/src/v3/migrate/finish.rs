@@ -4,6 +4,7 @@ use quorate_core::api::migration::{FINISH_PATH, MigrationReport, Software};
 use quorate_core::api::v3::RpcRequest;
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::secret::redact;
+use quorate_core::internal::CallError;
 use quorate_core::proto::cluster::{Member, MemberListRequest, MembersResponse};
 use quorate_shell::Platform;
 use quorate_shell::join::join_all;
@@ -95,8 +96,8 @@ fn still_etcd(names: &str) -> CliError {
         .hint("replace those members first; quorate migrate check prints the next step")
 }
 
-fn unreachable(urls: &[String], responses: &[Result<CallResponse, String>]) -> CliError {
-    let describe = |(url, response): (&String, &Result<CallResponse, String>)| match response {
+fn unreachable(urls: &[String], responses: &[Result<CallResponse, CallError>]) -> CliError {
+    let describe = |(url, response): (&String, &Result<CallResponse, CallError>)| match response {
         Ok(response) => {
             format!("{}: status {}: {}", redact(url), response.status, message(response))
         }

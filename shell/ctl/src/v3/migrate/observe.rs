@@ -25,8 +25,6 @@ use crate::v3::client::{CallError, Client};
 const SAMPLE_KEYS: i64 = 100;
 /// The time limit for a pass over a store assumes this speed, in bytes per second.
 const SLOWEST_SCAN: u64 = 10 << 20;
-/// etcd's error if a downgrade is validated during another.
-const DOWNGRADE_IN_PROGRESS: &str = "downgrade job in progress";
 
 pub(super) async fn cluster<P: Platform>(
     context: &Context<'_, P>,
@@ -58,7 +56,7 @@ pub(super) async fn cluster<P: Platform>(
         let status = reader.call(RpcRequest::AuthStatus(EmptyRequest {})).await;
         observation.has_auth = match status {
             Ok(AuthStatusResponse { enabled, .. }) => enabled,
-            Err(error) => error.needs_login() || error.summary().contains("permission denied"),
+            Err(error) => error.needs_login() || error.is_permission_denied(),
         };
     }
     // etcd 3.6 has the downgrade in its status. 3.5 reveals it only by refusing another.
@@ -66,8 +64,7 @@ pub(super) async fn cluster<P: Platform>(
         let action = DowngradeAction::Validate.into();
         let request = RpcRequest::Downgrade(DowngradeRequest { action, version: "3.4".into() });
         let result = reader.call::<DowngradeResponse>(request).await;
-        observation.is_downgrading =
-            result.is_err_and(|error| error.summary().contains(DOWNGRADE_IN_PROGRESS));
+        observation.is_downgrading = result.is_err_and(|error| error.is_downgrade_in_progress());
     }
     Ok(observation)
 }

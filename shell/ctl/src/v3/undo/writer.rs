@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorate_core::api::v3::{GrpcCode, RpcError, RpcRequest};
+use quorate_core::api::v3::{RpcError, RpcRequest};
 use quorate_core::proto::kv::{
     Compare, CompareTarget, DeleteRangeRequest, KeyValue, Operand, Operation, PutRequest,
     RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse,
@@ -118,9 +118,7 @@ impl<'a, P: Platform> GuardedWriter<'a, P> {
 
 fn depends_on_keys(cause: &CallError) -> bool {
     let errors = [RpcError::LeaseNotFound, RpcError::TooManyOperations, RpcError::RequestTooLarge];
-    errors.into_iter().any(|error| cause.is(error))
-        || cause.has_code(GrpcCode::ResourceExhausted)
-            && cause.summary().contains("larger than max")
+    errors.into_iter().any(|error| cause.is(error)) || cause.is_message_too_large()
 }
 
 pub(super) fn lease_is_gone(change: &Change) -> String {

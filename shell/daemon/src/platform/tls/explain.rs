@@ -4,17 +4,55 @@ use std::io::{self, ErrorKind};
 
 use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_core::base::tls::HandshakeError;
+use quorate_core::internal::{CallError, CallErrorKind};
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
 use super::endpoint::EndpointTls;
 
-/// Replaces the message of a TLS error with a helpful one. Other errors are returned unchanged.
+/// Replaces a TLS error with a [`CallError`] that has a helpful message. Other errors are returned
+/// unchanged.
 pub(super) fn describe(error: io::Error) -> io::Error {
-    match failure(&error) {
-        Some(failure) => io::Error::new(error.kind(), failure.to_string()),
-        None => error,
-    }
+    let Some(failure) = failure(&error) else { return error };
+    let kind = if tls_error(&error).is_some_and(concerns_certificate) {
+        CallErrorKind::Certificate
+    } else {
+        CallErrorKind::Other
+    };
+    io::Error::new(error.kind(), CallError::new(kind, failure.to_string()))
+}
+
+/// The error for a certificate that is rejected here, or for TLS files that cannot be used.
+pub(super) fn certificate_error(kind: ErrorKind, cause: &impl ToString) -> io::Error {
+    io::Error::new(kind, CallError::new(CallErrorKind::Certificate, cause.to_string()))
+}
+
+fn tls_error(error: &io::Error) -> Option<&Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+/// Whether a certificate of either side is at fault, and not the protocol or the network.
+const fn concerns_certificate(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::NoCertificatesPresented
+            | Error::InvalidCertificate(_)
+            | Error::InvalidCertRevocationList(_)
+            | Error::PeerIncompatible(
+                PeerIncompatible::NoSignatureSchemesInCommon
+                    | PeerIncompatible::NoCertificateRequestSignatureSchemesInCommon
+            )
+            | Error::AlertReceived(
+                AlertDescription::UnknownCA
+                    | AlertDescription::CertificateExpired
+                    | AlertDescription::CertificateRevoked
+                    | AlertDescription::AccessDenied
+                    | AlertDescription::CertificateRequired
+                    | AlertDescription::BadCertificate
+                    | AlertDescription::CertificateUnknown
+                    | AlertDescription::UnsupportedCertificate
+            )
+    )
 }
 
 /// Returns the reason why a handshake failed.
@@ -23,8 +61,7 @@ pub(super) fn handshake(error: &io::Error) -> HandshakeError {
 }
 
 fn failure(error: &io::Error) -> Option<HandshakeError> {
-    let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
-    match inner {
+    match tls_error(error) {
         Some(error) => Some(from_tls_error(error)),
         None if error.kind() == ErrorKind::UnexpectedEof => Some(HandshakeError::Other(
             "the remote side closed the TLS connection unexpectedly".to_owned(),
@@ -121,4 +158,22 @@ pub(super) fn format_time(time: UnixTime) -> String {
 pub(super) fn format_unix(seconds: u64) -> String {
     let nanos = i64::try_from(seconds).unwrap_or(i64::MAX).saturating_mul(1_000_000_000);
     Rfc3339(nanos).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_errors_about_certificates_have_that_kind() {
+        let kind = |error: Error| {
+            let described = describe(io::Error::other(error));
+            described.get_ref().unwrap().downcast_ref::<CallError>().unwrap().kind
+        };
+        let (certificate, other) = (CallErrorKind::Certificate, CallErrorKind::Other);
+        assert_eq!(kind(Error::InvalidCertificate(CertificateError::BadSignature)), certificate);
+        assert_eq!(kind(Error::AlertReceived(AlertDescription::UnknownCA)), certificate);
+        assert_eq!(kind(Error::AlertReceived(AlertDescription::ProtocolVersion)), other);
+        assert_eq!(kind(Error::InvalidMessage(InvalidMessage::InvalidContentType)), other);
+    }
 }

@@ -12,6 +12,7 @@ use rustls::pki_types::CertificateDer;
 
 use super::TlsManager;
 use super::context::TlsContext;
+use super::explain::certificate_error;
 
 /// The role of a connection, and the generation of the files that it was last checked against.
 #[derive(Debug)]
@@ -37,7 +38,7 @@ impl RevocationCheck {
         if self.tls.with_context(self.role, revoked).unwrap_or_default() {
             let failure =
                 HandshakeError::Theirs("it was revoked while the connection was open".to_owned());
-            return Err(io::Error::new(io::ErrorKind::PermissionDenied, failure.to_string()));
+            return Err(certificate_error(io::ErrorKind::PermissionDenied, &failure));
         }
         self.generation = current;
         Ok(())

@@ -49,7 +49,9 @@ impl World {
             }
             Input::Peer { message, .. } => EtcdInput::Peer { message, database: Bytes::new() },
             Input::Link { peer, event } => EtcdInput::Link { peer, event },
-            Input::Http { call, result } => EtcdInput::Http { call, result },
+            Input::Http { call, result } => {
+                EtcdInput::Http { call, result: result.map_err(|error| error.message) }
+            }
             Input::Disk(done) => match done.result {
                 Ok(_) => EtcdInput::Synced,
                 // Unlike Quorate, etcd exits at a full disk too.
