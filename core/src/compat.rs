@@ -24,7 +24,7 @@ use crate::discovery::{DiscoveryClient, DiscoveryToken};
 use crate::interface::{Response, Routes, View, condition::RecentSeries, progress::PromotionBlocker,
     stats::MemberStats, stats::RecentStats, v3::NodeRequest, v3::WriteRequest};
 use crate::node::{boot::forming::ClusterFormation, boot::forming::FormDecision,
-    replica::durability::Durability, replica::durability::PendingBatch};
+    replica::disk::durability::Durability, replica::disk::durability::PendingBatch};
 use crate::peer::headers::LocalMember;
 use crate::proto::{log::Proposal, log::RequestHeader, maintenance::AlarmMember,
     maintenance::AlarmRequest};
@@ -710,6 +710,11 @@ pub mod node {
     pub use crate::interface::{TaskResult as Computed, LinkEvent, ListenError, Peer, Task, output};
     pub mod durability {
         pub use crate::node::replica::durability::{Durability, PendingBatch as Pending};
+    }
+    pub mod replica {
+        pub mod durability {
+            pub use crate::node::replica::disk::durability::{Durability, PendingBatch};
+        }
     }
     pub mod input {
         pub use crate::Input;

@@ -1,37 +1,37 @@
 //! A running member of a cluster.
 //!
-//! `Replica` is a coordinator. Each of its parts owns its state, and borrows the shared `Context`
-//! plus the few other parts that its signatures name. An input only updates one or two parts
-//! (`inputs.rs`, `requests.rs`). `Replica::wake` then does all pending work in a fixed order, so
-//! that many inputs share one disk sync and one message to each follower.
+//! `Replica` is a coordinator. Its parts are grouped by the question that they answer:
+//!
+//! | group | question |
+//! |---|---|
+//! | `membership` | Who is in the cluster? |
+//! | `disk` | What is on the disk? |
+//! | `participation` | May this member take part? |
+//! | `serving` | What do clients get? |
+//! | `ttl` | What expires? |
+//!
+//! A group imports only from those above it in this table. Each part owns its state, and borrows
+//! the shared `Context` plus the few other parts that its signatures name.
+//!
+//! An input only updates one or two parts (`inputs.rs`, `requests.rs`), and so does a committed
+//! entry (`apply.rs`). `Replica::wake` then does all pending work in a fixed order, so that many
+//! inputs share one disk sync and one message to each follower.
 
-mod apply;
-mod clients;
+// What all parts share.
 mod context;
-mod corruption;
-mod data_loss;
-mod detached;
-mod directory_check;
-mod disk_latency;
-pub mod durability;
-mod durable_log;
-mod etcd_ttls;
-mod expiry;
-mod inputs;
-mod journal;
-mod leases;
-mod lifecycle;
-mod migration;
-mod origin;
-mod peers;
-mod promote;
-mod repair;
-mod requests;
-mod sessions;
 mod small_files;
-mod snapshots;
-mod space;
-mod versions;
+
+// The groups.
+pub(crate) mod disk;
+mod membership;
+mod participation;
+mod serving;
+mod ttl;
+
+// What reaches the parts.
+mod apply;
+mod inputs;
+mod requests;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -40,6 +40,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+
+pub use crate::compat::node::replica::*;
 
 use crate::base::applied::AppliedEntries;
 use crate::base::note::Note;
@@ -56,24 +58,25 @@ use crate::state::cluster::boots::AckPosition;
 use crate::state::cluster::identity::Introduction;
 use crate::state::entry::redactor::Redactor;
 use crate::storage::dump::StateSnapshot;
-use clients::Clients;
 use context::{Context, Start};
-use corruption::CorruptionDetector;
-use data_loss::DataLossDetector;
-use directory_check::DirectoryCheck;
-use durable_log::DurableLog;
-use expiry::KeyExpiry;
-use leases::Leases;
-use lifecycle::Lifecycle;
-use lifecycle::swapped_directory::refuse_swapped_directory;
-use origin::OriginCheck;
-use peers::KnownPeers;
-use repair::Repair;
-use sessions::SessionExpiry;
+use disk::directory_check::DirectoryCheck;
+use disk::durable_log::DurableLog;
+use disk::repair::Repair;
+use disk::snapshots::Snapshots;
+use membership::origin::OriginCheck;
+use membership::peers::KnownPeers;
+use membership::versions::Versions;
+use membership::{migration, promote};
+use participation::corruption::CorruptionDetector;
+use participation::data_loss::DataLossDetector;
+use participation::lifecycle::Lifecycle;
+use participation::lifecycle::swapped_directory::refuse_swapped_directory;
+use serving::clients::Clients;
+use serving::space::Space;
 use small_files::{SmallFile, SmallFiles};
-use snapshots::Snapshots;
-use space::Space;
-use versions::Versions;
+use ttl::expiry::KeyExpiry;
+use ttl::leases::Leases;
+use ttl::sessions::SessionExpiry;
 
 /// The timeout of a client's request: 5 s plus two election timeouts, as in etcd.
 pub(crate) fn request_timeout(config: &Config) -> Duration {

@@ -9,9 +9,11 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use super::Replica;
 use super::context::Context;
 use super::context::background_apply::BackgroundApply;
-use super::{Replica, etcd_ttls, promote};
+use super::membership::promote;
+use super::ttl::etcd_ttls;
 use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::base::time::Now;

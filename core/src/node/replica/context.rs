@@ -81,7 +81,7 @@ pub(crate) struct Context {
 
 /// Whether a replica has just created its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Start {
+pub(crate) enum Start {
     First,
     Restart,
 }

@@ -3,11 +3,14 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::clients::conf_changes::admit_forwarded;
-use super::peers::Admission;
-use super::peers::connections::Connections;
+use super::Replica;
+use super::membership::migration;
+use super::membership::peers::Admission;
+use super::membership::peers::connections::Connections;
+use super::membership::promote;
+use super::participation::data_loss;
+use super::serving::clients::conf_changes::admit_forwarded;
 use super::small_files::{FileEvent, SmallFile};
-use super::{Replica, data_loss, migration, promote};
 use crate::base::disk::OpResult;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::note::Note;

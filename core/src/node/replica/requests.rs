@@ -2,8 +2,11 @@
 
 use alloc::boxed::Box;
 
-use super::clients::reads::ReadKind;
-use super::{Replica, etcd_ttls, promote, sessions};
+use super::Replica;
+use super::membership::promote;
+use super::serving::clients::reads::ReadKind;
+use super::ttl::etcd_ttls;
+use super::ttl::sessions;
 use crate::base::id::ClientId;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeRequest, WriteRequest};

@@ -19,7 +19,7 @@ use crate::storage::wal::location;
 const RESERVE_DIVISOR: u64 = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum SmallFile {
+pub(crate) enum SmallFile {
     /// This member's records of its peers.
     Peers,
     /// The incarnation (random ID) of the data directory, and the IDs of its starts (boot IDs).
@@ -49,7 +49,7 @@ pub(super) enum FileEvent {
 
 /// The operations in flight, at most one for each file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct SmallFiles {
+pub(crate) struct SmallFiles {
     reads: Vec<(SmallFile, Ticket)>,
     writes: Vec<(SmallFile, AtomicWrite)>,
     reserve: Reserve,

@@ -1,0 +1,15 @@
+//! What is on the disk?
+//!
+//! - [`durable_log`] writes Raft's log, and handles a full disk.
+//! - [`durability`] holds back the messages that depend on those writes.
+//! - [`disk_latency`] measures how long the writes take.
+//! - [`snapshots`] saves, sends and installs snapshots.
+//! - [`directory_check`] notices if the data directory disappears.
+//! - [`repair`] finds damaged files, and replaces them.
+
+pub(super) mod directory_check;
+pub(super) mod disk_latency;
+pub(crate) mod durability;
+pub(super) mod durable_log;
+pub(super) mod repair;
+pub(super) mod snapshots;

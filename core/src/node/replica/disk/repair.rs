@@ -1,0 +1,98 @@
+//! Repairs the files of a running member.
+//!
+//! The memory has everything that the files have, except for the values that are mapped from them.
+//! So a repair fetches the damaged values from peers. Then the member writes snapshots and starts a
+//! new log file, until it needs no damaged file.
+//!
+//! Retries have no timers here, because the directory check wakes the node every second.
+
+pub(crate) mod restart;
+pub(crate) mod roster;
+mod scrubber;
+mod values;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::disk::Op;
+use crate::base::repair::RepairEvent;
+use crate::internal::Effects;
+use crate::node::replica::Replica;
+use crate::storage::checkpoint::StoredFile;
+use crate::storage::disk_state::{IDENTITY, PEERS, SNAP};
+use crate::storage::{self, origin};
+use restart::RestartCheck;
+use roster::RosterFile;
+use scrubber::Scrubber;
+use values::ValueRepair;
+
+const SMALL_FILES: [&str; 4] = [IDENTITY, PEERS, origin::PATH, storage::roster::PATH];
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Repair {
+    pub(crate) scrubber: Scrubber,
+    pub(crate) values: ValueRepair,
+    pub(crate) roster: RosterFile,
+    pub(crate) restart: RestartCheck,
+    /// The damaged files that the log has named.
+    logged: BTreeSet<StoredFile>,
+}
+
+impl Replica {
+    /// Looks for damage, and advances its repair.
+    pub(crate) fn repair_files(&mut self, fx: &mut Effects<'_>) {
+        let Self { cx, log, snapshots, repair, .. } = self;
+        repair.roster.advance(cx, &mut self.files, fx.ops);
+        let is_out = self.corruption.is_durably_out_of_service();
+        repair.restart.advance(cx, is_out && !self.lifecycle.stop.is_stopping(), fx);
+        if self.directory.stores_files() {
+            let needed = || {
+                let small = SMALL_FILES.map(|path| (StoredFile::Small(path.into()), 0));
+                let logs = log.wal().durable_files().map(|(it, end)| (StoredFile::Log(it), end));
+                BTreeMap::from_iter(small.into_iter().chain(logs).chain(snapshots.needed_files()))
+            };
+            repair.scrubber.advance(cx, needed, !self.directory.is_idle(), fx);
+        }
+        repair.values.advance(cx, self.data_loss.incarnation(), fx);
+        if !cx.damage.files.is_empty() || !repair.logged.is_empty() {
+            self.replace_damaged_files(fx);
+        }
+        self.cx.activity.has_damaged_files = !self.cx.damage.files.is_empty();
+    }
+
+    fn replace_damaged_files(&mut self, fx: &mut Effects<'_>) {
+        let Self { cx, log, snapshots, repair, .. } = self;
+        for file in Vec::from_iter(cx.damage.files.iter().cloned()) {
+            if repair.logged.insert(file.clone()) {
+                fx.log_repair(RepairEvent::Damaged { path: file.path() });
+                // The whole directory may be gone.
+                fx.ops.push(Op::MakeDir { path: SNAP.into() });
+            }
+            let is_needed = match &file {
+                StoredFile::Small(path) => {
+                    match path.as_str() {
+                        IDENTITY => self.data_loss.rewrite(),
+                        PEERS => self.peers.rewrite(cx.now),
+                        origin::PATH => self.origin.rewrite(cx.now),
+                        _ => repair.roster = RosterFile::default(),
+                    }
+                    false
+                }
+                StoredFile::Log(path) => log.retire_file(path, fx.ops),
+                StoredFile::Snapshot(id) => snapshots.retire_snapshot(*id, fx.ops),
+                StoredFile::Segment(id) => {
+                    cx.damage.suspects.contains_key(id) || snapshots.lists_segment(*id)
+                }
+            };
+            if !is_needed {
+                cx.damage.files.remove(&file);
+            }
+        }
+        for file in repair.logged.extract_if(.., |file| !cx.damage.files.contains(file)) {
+            cx.activity.repairs += 1;
+            fx.log_repair(RepairEvent::Repaired { path: file.path() });
+        }
+    }
+}

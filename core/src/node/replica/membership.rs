@@ -1,0 +1,13 @@
+//! Who is in the cluster?
+//!
+//! - [`peers`] records the data directory of each peer, and admits or refuses its messages.
+//! - [`origin`] stops a founder whose cluster duplicates an earlier one.
+//! - [`promote`] makes voters of the learners that have caught up.
+//! - [`versions`] tracks what the members run, and raises the cluster version.
+//! - [`migration`] finishes a migration from etcd, and keeps it safe until then.
+
+pub(super) mod migration;
+pub(super) mod origin;
+pub(super) mod peers;
+pub(super) mod promote;
+pub(super) mod versions;

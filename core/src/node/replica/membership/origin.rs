@@ -1,0 +1,194 @@
+//! Stops a founder whose cluster duplicates an earlier one, and keeps the origin file current.
+//!
+//! Founders that have all lost their data form their cluster again, unless a member that was added
+//! later reaches them in time. That member keeps dialling them. Its request proves nothing, so a
+//! founder asks for its member list, and exits if that shows an earlier cluster.
+//!
+//! A restore or a forced start replaces a cluster on purpose, so such a directory never asks.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::disk::{DiskOps, OpResult};
+use crate::base::http::{Call, CallResponse};
+use crate::base::id::{CallId, MemberId};
+use crate::base::member::Member;
+use crate::base::time::{Duration, Instant};
+use crate::base::tls::TlsRole;
+use crate::base::url::Url;
+use crate::internal::{Effects, Exit};
+use crate::node::boot::members_response::ClusterInfo;
+use crate::node::boot::refusals;
+use crate::node::replica::context::Context;
+use crate::node::replica::small_files::{SmallFile, SmallFiles};
+use crate::state::cluster::Cluster;
+use crate::state::cluster::list::describe_members;
+use crate::storage::origin::{DuplicateCluster, Origin, OriginKind};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The delay before a sender is asked again, and before a write to a full disk is retried.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Limits the calls that unknown senders can cause.
+const MAX_CALLS: usize = 16;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct OriginCheck {
+    /// The recent calls: the sender, and for a finished call, when that sender may be asked again.
+    calls: BTreeMap<CallId, (MemberId, Option<Instant>)>,
+    write_due: Option<Instant>,
+}
+
+impl OriginCheck {
+    /// Adopts the `stored` origin, and records whether this start has `-force-new-cluster`.
+    pub(crate) fn load(&mut self, cx: &mut Context, stored: Origin) {
+        cx.origin = stored;
+        let is_flag_left = cx.config.force_new_cluster;
+        if is_flag_left || matches!(cx.origin.kind, OriginKind::Forced { .. }) {
+            self.set_kind(cx, OriginKind::Forced { is_flag_left });
+        }
+    }
+
+    fn set_kind(&mut self, cx: &mut Context, kind: OriginKind) {
+        if cx.origin.kind != kind {
+            cx.origin.kind = kind;
+            self.write_due = Some(cx.now);
+        }
+    }
+
+    /// Requests the member list of an unknown sender that has this cluster's ID.
+    pub(crate) fn handle_contact(
+        &mut self,
+        cx: &Context,
+        from: MemberId,
+        urls: &[Url],
+        fx: &mut Effects<'_>,
+    ) {
+        self.calls.retain(|_, (_, retry_at)| retry_at.is_none_or(|at| cx.now < at));
+        let is_founder = matches!(cx.origin.kind, OriginKind::Formed { .. });
+        let was_asked = self.calls.values().any(|(sender, _)| *sender == from);
+        if !is_founder || was_asked || !cx.mode().is_pure() || planted!(IgnoreEarlierCluster) {
+            return;
+        }
+        for url in urls.iter().take(MAX_CALLS - self.calls.len()) {
+            let call = fx.http(Call::get(format!("{url}/members"), TlsRole::Peer, CALL_TIMEOUT));
+            self.calls.insert(call, (from, None));
+        }
+    }
+
+    pub(crate) fn handle_response(
+        &mut self,
+        cx: &mut Context,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+    ) {
+        let Some((sender, retry_at)) = self.calls.get_mut(&call) else { return };
+        *retry_at = Some(cx.now + RETRY_INTERVAL);
+        let OriginKind::Formed { founders } = cx.origin.kind else { return };
+        let Some(remote) = ClusterInfo::of(cx.owner.cluster, result) else { return };
+        let local = &cx.state.cluster;
+        if must_yield(local, founders, *sender, &remote) {
+            let clusters = DuplicateCluster {
+                id: cx.owner.cluster.to_string(),
+                earlier_members: describe_members(&remote.members),
+                local_members: describe_members(&local.iter().cloned().collect::<Vec<_>>()),
+            };
+            self.set_kind(cx, OriginKind::Duplicate(clusters));
+        }
+    }
+
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
+        self.write_due
+    }
+
+    /// Writes the file again, because it is damaged.
+    pub(crate) const fn rewrite(&mut self, now: Instant) {
+        self.write_due = Some(now);
+    }
+
+    /// Starts to write the file, if that is due.
+    pub(crate) fn write(&mut self, cx: &Context, files: &mut SmallFiles, ops: &mut DiskOps) {
+        if !files.is_busy(SmallFile::Origin)
+            && self.write_due.take_if(|due| *due <= cx.now).is_some()
+        {
+            files.track(SmallFile::Origin, cx.origin.write(ops));
+        }
+    }
+
+    /// Handles the end of that write. A duplicate exits only now, so that no restart serves it.
+    pub(crate) fn handle_written(&mut self, cx: &mut Context, done: &OpResult) {
+        match (&cx.origin.kind, &done.result) {
+            (OriginKind::Duplicate(clusters), _) => {
+                cx.exit = Some(Exit::refused(refusals::duplicate_cluster(clusters, &cx.config)));
+            }
+            (_, Err(error)) if error.kind.is_resource_exhausted() => {
+                self.write_due = Some(cx.now + RETRY_INTERVAL);
+            }
+            (_, Err(error)) => cx.exit_on_disk_error("writing the origin file failed", error),
+            (_, Ok(_)) => {}
+        }
+    }
+}
+
+/// Whether the response of `sender` shows an earlier cluster, for which the `local` one must stop.
+/// The local cluster has a nonce.
+fn must_yield(local: &Cluster, founders: usize, sender: MemberId, remote: &ClusterInfo) -> bool {
+    let is_unknown = |id| !local.members.contains_key(&id) && !local.removed.contains(&id);
+    let is_sender = |member: &&Member| member.id == remote.responder.unwrap_or(sender);
+    let Some(sender) = remote.members.iter().find(is_sender) else { return false };
+    let is_other_cluster = match remote.nonce {
+        Some(nonce) => Some(nonce) != local.nonce,
+        // A new member of the local cluster applies the nonce before its own client URLs.
+        None => !sender.client_urls.is_empty(),
+    };
+    // One forgotten machine must not stop several founders, unless it can commit writes.
+    is_unknown(sender.id) && is_other_cluster && (founders == 1 || remote.has_majority(is_unknown))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::ClusterId;
+    use crate::node::boot::members_response::ConfirmedBy;
+    use crate::state::cluster::identity::Nonce;
+
+    /// Whether the founders yield to the last of `size` members. Their own nonce is 1.
+    fn yields(founders: usize, size: usize, nonce: Option<u8>, has_started: bool) -> bool {
+        let member = |id: usize| {
+            let (name, peer_urls) = Default::default();
+            let client_urls = Vec::from_iter(has_started.then(|| "http://h:1".into()));
+            Member { id: MemberId(id as u64), name, peer_urls, client_urls, learner: false }
+        };
+        let local =
+            Cluster { nonce: Some(Nonce::new(&[1; 32])), ..(1..=founders).map(member).collect() };
+        let remote = ClusterInfo {
+            responder: None,
+            cluster: ClusterId(1),
+            nonce: nonce.map(|byte| Nonce::new(&[byte; 32])),
+            members: (1..=size).map(member).collect(),
+            confirmed_by: ConfirmedBy::Mixed,
+            incarnations_header: String::new(),
+        };
+        must_yield(&local, founders, member(size).id, &remote)
+    }
+
+    #[test]
+    fn sole_founder_yields_only_to_another_cluster() {
+        assert!(yields(1, 2, Some(2), true));
+        assert!(yields(1, 2, None, true), "the sender runs etcd");
+        assert!(!yields(1, 2, Some(1), true), "the founder lags");
+        assert!(!yields(1, 2, None, false), "the sender has just joined");
+        assert!(!yields(1, 1, Some(2), true), "the sender is a copy of the founder");
+    }
+
+    #[test]
+    fn several_founders_yield_only_to_a_possible_quorum() {
+        assert!(!yields(2, 4, Some(2), true));
+        assert!(yields(2, 5, Some(2), true));
+    }
+}

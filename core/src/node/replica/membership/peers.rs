@@ -1,0 +1,452 @@
+//! Records the data directory of each peer, to detect wiped and replaced directories.
+//!
+//! A peer is identified by its incarnation (the random ID of its data directory), and its messages
+//! are held until that ID is durable here. A member whose directory was wiped has lost its votes
+//! and acknowledgements, and must not participate under its old member ID.
+//!
+//! The peer's last boot ID (which identifies one start) and acknowledgement are recorded too, but
+//! written lazily. A peer that lacks its own last boot ID runs on an older copy of its directory.
+//! It receives the record on every connection, and its messages are ignored until it has stored
+//! that boot ID.
+
+pub(crate) mod connections;
+mod refusals;
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::disk::{DiskErrorKind, OpOutput, OpResult};
+use crate::base::error::Refusal;
+use crate::base::id::MemberId;
+use crate::base::note::Note;
+use crate::base::release::lacks_v3;
+use crate::base::time::{Duration, Instant};
+use crate::config::Config;
+use crate::internal::{Effects, Exit};
+use crate::node::replica::context::Context;
+use crate::raft::{Body, Integrity, Message};
+use crate::state::cluster::boots::{AckPosition, Boot, BootHistory, KnownPeer, PeerHistory};
+use crate::state::cluster::identity::{Introduction, Nonce};
+use crate::state::cluster::mode::ClusterMode;
+use crate::state::cluster::version::Version;
+use crate::storage::origin::OriginKind;
+use crate::storage::peers::{self, PeerRecords};
+use connections::Connections;
+use refusals::RefusalLimiter;
+
+/// How long a change of a peer's history may stay unwritten.
+const WRITE_DELAY: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct KnownPeers {
+    pub(crate) connections: Connections,
+    /// Peers whose incarnations are durable.
+    known: Arc<PeerRecords>,
+    /// First contacts that are not durable yet.
+    pending: PeerRecords,
+    file: PeersFile,
+    write_due: Option<Instant>,
+    /// Peers that have introduced themselves to this process as Quorate.
+    quorate_peers: BTreeSet<MemberId>,
+    /// Peers that have introduced themselves as etcd.
+    etcd_peers: BTreeSet<MemberId>,
+    /// Messages of peers whose incarnations are not durable yet.
+    pub(crate) held: VecDeque<(Message, Introduction)>,
+    refusals: RefusalLimiter,
+    /// Peers that have another data directory on record for this member.
+    rejected_by: BTreeSet<MemberId>,
+    /// Members whose release of etcd or Quorate cannot apply the entries of this cluster.
+    incompatible: BTreeSet<MemberId>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+enum PeersFile {
+    #[default]
+    Reading,
+    Idle,
+    Writing(PeerRecords),
+}
+
+/// How to treat the messages of a peer.
+pub(crate) enum Admission {
+    Accepted,
+    /// The peer's incarnation is not durable yet.
+    Deferred,
+    /// The sender lacks one of its earlier boot IDs: the message or its directory is outdated.
+    StaleBoot,
+    Refused(String),
+}
+
+impl KnownPeers {
+    pub(crate) const fn known(&self) -> &Arc<PeerRecords> {
+        &self.known
+    }
+
+    /// Whether the records of earlier runs have been read.
+    pub(crate) const fn is_loaded(&self) -> bool {
+        !matches!(self.file, PeersFile::Reading)
+    }
+
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
+        match self.file {
+            PeersFile::Idle => self.write_due,
+            PeersFile::Reading | PeersFile::Writing(_) => None,
+        }
+    }
+
+    /// Decides whether this member works with a peer that has introduced itself like this.
+    pub(crate) fn admit(&mut self, cx: &Context, from: MemberId, intro: Introduction) -> Admission {
+        // A message from before the peer's upgrade may arrive late.
+        let record = self.known.get(&from).or_else(|| self.pending.get(&from));
+        let is_late = record.zip(intro.boots).is_some_and(|(it, boots)| !boots.holds(it.past.boot));
+        if cx.state.mode().has_v3() && intro.is_quorate_without_v3() && !is_late {
+            self.incompatible.insert(from);
+            return Admission::Refused(lacks_v3(from));
+        }
+        if cx.mode() == ClusterMode::Restored
+            && intro.incarnation.is_none()
+            && intro.server.is_some()
+        {
+            self.etcd_peers.insert(from);
+            self.incompatible.insert(from);
+            return Admission::Refused(
+                "it runs etcd: stop it, and import it like this member".into(),
+            );
+        }
+        self.check(cx.now, from, intro, cx.state.cluster.nonce, cx.is_migrating())
+    }
+
+    /// Checks a peer's introduction (its handshake) against its record, and against `local_nonce`:
+    /// the random ID that the cluster adopts once all members run Quorate.
+    fn check(
+        &mut self,
+        now: Instant,
+        from: MemberId,
+        intro: Introduction,
+        local_nonce: Option<Nonce>,
+        is_migrating: bool,
+    ) -> Admission {
+        if !self.is_loaded() {
+            return Admission::Deferred;
+        }
+        let Some(incarnation) = intro.incarnation else {
+            return match (self.check_etcd(from, intro, is_migrating), local_nonce) {
+                (Admission::Accepted, Some(_)) => Admission::Refused(
+                    "it does not run Quorate, but all members of this cluster do".into(),
+                ),
+                (admission, _) => admission,
+            };
+        };
+        self.etcd_peers.remove(&from);
+        // The member may have replaced an unsupported etcd, and kept its ID.
+        self.incompatible.remove(&from);
+        if let (Some(local), Some(remote)) = (local_nonce, intro.nonce)
+            && local != remote
+        {
+            return Admission::Refused(format!(
+                "it belongs to another cluster with the same list and token: {remote}, not {local}"
+            ));
+        }
+        let Some(known) = self.known.get(&from) else {
+            let past = PeerHistory { boot: last_boot(intro.boots), acked: AckPosition::default() };
+            let peer = KnownPeer { incarnation, past };
+            if planted!(MeetBeforeSync) {
+                // Bug: accept the peer before its incarnation is durable.
+                Arc::make_mut(&mut self.known).insert(from, peer);
+                self.write_due = self.write_due.or(Some(now + WRITE_DELAY));
+                return Admission::Accepted;
+            }
+            self.pending.entry(from).or_insert(peer);
+            return Admission::Deferred;
+        };
+        if known.incarnation != incarnation {
+            let known = known.incarnation;
+            return Admission::Refused(format!(
+                "its data directory has changed: it is {incarnation}, and was {known} before"
+            ));
+        }
+        let before = known.past.boot;
+        if intro.boots.is_some_and(|boots| !boots.holds(before)) {
+            return Admission::StaleBoot;
+        }
+        if intro.boots.is_some_and(|boots| boots.last() != before) {
+            self.update(now, from, |past| past.boot = last_boot(intro.boots));
+        }
+        self.quorate_peers.insert(from);
+        Admission::Accepted
+    }
+
+    /// Checks the version of an etcd member. The version is known before anything is sent to that
+    /// member, because etcd connects to its peers before it listens.
+    fn check_etcd(&mut self, from: MemberId, intro: Introduction, is_migrating: bool) -> Admission {
+        self.etcd_peers.insert(from);
+        let incompatibility = if is_migrating {
+            Version::migration_incompatibility
+        } else {
+            Version::incompatibility
+        };
+        match intro.server.and_then(incompatibility) {
+            Some(cause) => {
+                self.incompatible.insert(from);
+                Admission::Refused(cause)
+            }
+            None => {
+                self.incompatible.remove(&from);
+                Admission::Accepted
+            }
+        }
+    }
+
+    /// Whether the `others` confirm that this member had another data directory. That takes a
+    /// majority, because one peer may have met a copy first. After data loss, one peer is enough,
+    /// because a leader that refuses this member will never restore its data.
+    fn confirms_replacement(
+        &self,
+        others: impl Iterator<Item = MemberId>,
+        data_lost: bool,
+    ) -> bool {
+        let mut total = 0;
+        let mut agree = 0;
+        for other in others {
+            total += 1;
+            agree += usize::from(self.rejected_by.contains(&other));
+        }
+        agree * 2 > total || data_lost && agree > 0
+    }
+
+    /// Whether a peer can handle the entries of this cluster.
+    pub(crate) fn is_compatible(&self, peer: MemberId) -> bool {
+        !self.incompatible.contains(&peer)
+    }
+
+    /// Changes the history of a peer, and schedules a write.
+    fn update(&mut self, now: Instant, peer: MemberId, change: impl FnOnce(&mut PeerHistory)) {
+        if let Some(known) = Arc::make_mut(&mut self.known).get_mut(&peer) {
+            change(&mut known.past);
+            self.write_due = self.write_due.or(Some(now + WRITE_DELAY));
+        }
+    }
+
+    /// Writes the file again, because it is damaged.
+    pub(crate) const fn rewrite(&mut self, now: Instant) {
+        self.write_due = Some(now);
+    }
+
+    fn record_ack(&mut self, now: Instant, peer: MemberId, acked: AckPosition) {
+        if self.known.get(&peer).is_some_and(|known| known.past.acked < acked) {
+            self.update(now, peer, |past| past.acked = acked);
+        }
+    }
+
+    /// Returns the records, without removed members, if the caller must write them now. New peers
+    /// are written at once, other changes after a delay.
+    pub(crate) fn begin_write(
+        &mut self,
+        now: Instant,
+        removed: &BTreeSet<MemberId>,
+    ) -> Option<PeerRecords> {
+        self.pending.retain(|peer, _| !removed.contains(peer));
+        if planted!(SkipLazyWrite) {
+            self.write_due = None;
+        }
+        let due = self.write_due.is_some_and(|due| due <= now);
+        if !matches!(self.file, PeersFile::Idle) || self.pending.is_empty() && !due {
+            return None;
+        }
+        self.write_due = None;
+        let all = self.known.iter().chain(&self.pending).map(|(peer, known)| (*peer, *known));
+        let records: PeerRecords = all.filter(|(peer, _)| !removed.contains(peer)).collect();
+        self.file = PeersFile::Writing(records.clone());
+        Some(records)
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        let mut pending = self.pending.keys();
+        assert!(pending.all(|peer| !self.known.contains_key(peer)), "a peer has one record");
+    }
+
+    /// Moves the peers in a written file from `pending` to `known`. Returns whether there were any.
+    fn mark_durable(&mut self, content: &PeerRecords) -> bool {
+        let before = self.known.len();
+        for peer in content.keys() {
+            if let Some(known) = self.pending.remove(peer) {
+                Arc::make_mut(&mut self.known).insert(*peer, known);
+            }
+        }
+        self.known.len() > before
+    }
+
+    /// Handles the end of a read or write of the file. Returns the held messages to retry.
+    pub(crate) fn handle_file(
+        &mut self,
+        cx: &mut Context,
+        done: &OpResult,
+    ) -> VecDeque<(Message, Introduction)> {
+        let mut has_new_records = !self.is_loaded();
+        match (core::mem::replace(&mut self.file, PeersFile::Idle), &done.result) {
+            (PeersFile::Writing(records), Ok(_)) => has_new_records = self.mark_durable(&records),
+            (PeersFile::Writing(_), Err(error)) if error.kind.is_resource_exhausted() => {
+                // The next message of a new peer adds it again.
+                self.pending.clear();
+                self.write_due = Some(cx.now + WRITE_DELAY);
+            }
+            (PeersFile::Writing(_), Err(error)) => {
+                cx.exit_on_disk_error("writing the peers file failed", error);
+            }
+            (_, Ok(OpOutput::Bytes(file))) => match peers::decode(file) {
+                Ok(known) => {
+                    known.keys().for_each(|peer| cx.recall_quorate_peer(*peer));
+                    self.known = Arc::new(known);
+                }
+                Err(refusal) => cx.exit = Some(Exit::refused(refusal)),
+            },
+            (_, Err(error)) if error.kind != DiskErrorKind::NotFound => {
+                cx.exit_on_disk_error("reading the peers file failed", error);
+            }
+            _ => {}
+        }
+        cx.view_dirty |= has_new_records;
+        if has_new_records { core::mem::take(&mut self.held) } else { VecDeque::new() }
+    }
+
+    /// Whether a member is known to run etcd. A follower may know only about its leader.
+    pub(crate) fn is_mixed(&self, cx: &Context) -> bool {
+        cx.state.cluster.iter().any(|member| self.etcd_peers.contains(&member.id))
+    }
+
+    /// Whether a peer runs Quorate, if that is known. A recorded incarnation proves it, because
+    /// etcd has none; so the peer need not have connected to this process.
+    pub(crate) fn runs_quorate(&self, peer: MemberId) -> Option<bool> {
+        if self.etcd_peers.contains(&peer) && !self.quorate_peers.contains(&peer) {
+            return Some(false);
+        }
+        if planted!(IgnoreRecordedPeers) {
+            return self.quorate_peers.contains(&peer).then_some(true);
+        }
+        (self.quorate_peers.contains(&peer) || self.known.contains_key(&peer)).then_some(true)
+    }
+
+    pub(crate) fn check_message(
+        &mut self,
+        cx: &Context,
+        message: &Message,
+        intro: Introduction,
+    ) -> Admission {
+        let Message { from, to, .. } = *message;
+        if to != cx.owner.member {
+            Admission::Refused(format!("its message is addressed to {to}"))
+        } else if from == cx.owner.member {
+            Admission::Refused("it uses the ID of this member".into())
+        } else if cx.state.cluster.removed.contains(&from) {
+            Admission::Refused("it was removed from the cluster".into())
+        } else if is_from_earlier_cluster(cx, intro) {
+            Admission::Refused("it belongs to an earlier cluster with the same ID".into())
+        } else {
+            self.admit(cx, from, intro)
+        }
+    }
+
+    /// Holds a deferred message, unless it is a snapshot or too many are held.
+    pub(crate) fn hold(&mut self, cx: &mut Context, message: Message, intro: Introduction) {
+        let is_small = !matches!(message.body, Body::Snapshot(_));
+        let is_full = self.held.len() >= cx.config.bounds.held_messages;
+        cx.bounds_reached.held_messages |= is_small && is_full;
+        if is_small && !is_full {
+            self.held.push_back((message, intro));
+        }
+    }
+
+    /// Records the vote or acknowledgement in a peer's message.
+    pub(crate) fn record_peer_ack(&mut self, cx: &mut Context, message: &Message) {
+        let Some(acked) = ack_of(message) else { return };
+        let term = cx.raft.term();
+        // An acknowledgement refers to this log only if this member leads its term. The record of a
+        // term covers only entries of that term.
+        let leads_acked_term = cx.raft.leads() && acked.term == term;
+        let is_of_current_term =
+            leads_acked_term && cx.raft.log().term_at(acked.index) == Some(term);
+        if matches!(message.body, Body::Appended { .. }) && !is_of_current_term {
+            return;
+        }
+        // A new term needs a new view. An index of an earlier term proves little, because the
+        // peer's log may hold other entries of that term.
+        let known = self.known.get(&message.from);
+        cx.view_dirty |= known.is_some_and(|known| known.past.acked.term < acked.term);
+        self.record_ack(cx.now, message.from, acked);
+    }
+
+    /// Logs why a peer is refused, unless that was logged before.
+    pub(crate) fn refuse(
+        &mut self,
+        cx: &Context,
+        from: MemberId,
+        cause: String,
+        fx: &mut Effects<'_>,
+    ) {
+        if self.refusals.should_log(cx.now, from, &cause) {
+            fx.log(Note::PeerRefused { peer: Some(from), cause });
+        }
+    }
+
+    /// Handles a peer's report that it has another data directory on record for this member.
+    pub(crate) fn handle_replaced(&mut self, cx: &mut Context, peer: MemberId) {
+        self.rejected_by.insert(peer);
+        self.exit_if_replaced(cx);
+    }
+
+    /// Exits the process if enough peers have made that report.
+    pub(crate) fn exit_if_replaced(&self, cx: &mut Context) {
+        let local = cx.owner.member;
+        let others = cx.members().iter().filter(|m| m.id != local && !m.learner).map(|m| m.id);
+        let data_lost = cx.raft.integrity() == Integrity::Behind;
+        if !self.confirms_replacement(others, data_lost) {
+            return;
+        }
+        let Config { name, data_dir: dir, .. } = &*cx.config;
+        let refusal = Refusal::new(format!("member {local} had another data directory before"))
+            .hint(format!(
+                "the other members of cluster {} knew {name} before it was started on {dir}, which \
+                 lacks the data that it had acknowledged",
+                cx.owner.cluster
+            ))
+            .hint("if its data is in another directory, start it with that -data-dir")
+            .hint(
+                "if its data is lost, remove the member from the cluster and add it again, \
+                     then start it with an empty directory and -initial-cluster-state existing. \
+                     quorate join -replace does all that",
+            );
+        cx.exit = Some(Exit::refused(refusal));
+    }
+}
+
+/// Whether this member is alone, and the sender is from a cluster that this one has replaced. Its
+/// leader would overwrite the log, even before a nonce tells the clusters apart.
+fn is_from_earlier_cluster(cx: &Context, intro: Introduction) -> bool {
+    let cluster = &cx.state.cluster;
+    // An older copy of a directory must hear from the members that were added since.
+    let may_be_older_copy = intro.nonce.is_some()
+        && intro.nonce == cluster.nonce
+        && !matches!(cx.origin.kind, OriginKind::Forced { .. });
+    !may_be_older_copy && !cx.is_restoring && cluster.members.keys().eq([&cx.owner.member])
+}
+
+/// The vote or acknowledgement in a message, if any.
+pub(crate) const fn ack_of(message: &Message) -> Option<AckPosition> {
+    let term = message.term;
+    match message.body {
+        Body::VoteResponse { pre: false, granted: true } => Some(AckPosition { term, index: 0 }),
+        Body::Appended { index } => Some(AckPosition { term, index }),
+        _ => None,
+    }
+}
+
+fn last_boot(boots: Option<BootHistory>) -> Boot {
+    boots.map(|boots| boots.last()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests;

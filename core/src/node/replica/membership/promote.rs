@@ -1,0 +1,148 @@
+//! Promotes learners to voters.
+//!
+//! Once all members run Quorate, a new member starts as a learner. So a wrong URL, or a member that
+//! never starts, cannot cost the quorum. The leader promotes the learner when it has caught up. A
+//! member that was explicitly added *as a learner* also waits for a client's request.
+//!
+//! Only the leader knows whether a learner has caught up. So a client's request is proposed as a
+//! promotion that names no member, which every release rejects on apply. The leader fills in the
+//! member if the learner is ready. Either way, the client gets its response when the entry is
+//! applied.
+//!
+//! While the cluster is migrating from etcd, every promotion needs a request, and reaches the leader
+//! by HTTP (see `clients::promotions`).
+
+use bytes::Bytes;
+
+use crate::base::id::MemberId;
+use crate::base::member::Member;
+use crate::interface::progress::{MemberProgress, Progress, PromotionBlocker};
+use crate::node::replica::context::Context;
+use crate::raft::{Entry, EntryKind, FollowerStatus, LagReason, ReplicationMode};
+use crate::state::cluster::json::{ConfChangeContext, encode_member};
+use crate::state::cluster::learner::{add_manual_mark, needs_manual_promotion};
+use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
+
+/// The member in a promotion that the leader has not approved.
+pub(crate) const UNAPPROVED: MemberId = MemberId(0);
+
+/// The unapproved change with which a client requests the promotion of a learner.
+pub(crate) fn promotion_request(id: u64, learner: MemberId) -> ConfChange {
+    let (name, peer_urls, client_urls) = Default::default();
+    let member = Member { id: learner, name, peer_urls, client_urls, learner: false };
+    let context = ConfChangeContext { member, promote: true }.encode().into();
+    ConfChange { id, kind: ConfChangeKind::AddNode, node: UNAPPROVED, context }
+}
+
+/// Proposes to promote the first learner that is ready and needs no client request.
+pub(crate) fn promote_learner(cx: &mut Context) {
+    if cx.is_migrating() {
+        return;
+    }
+    let store = cx.state.store.as_image();
+    let is_automatic =
+        |id| if planted!(PromoteUnasked) { true } else { !needs_manual_promotion(store, id) };
+    let ready = |member: &&Member| is_promotable(cx, member) && is_automatic(member.id);
+    let Some(node) = cx.state.cluster.iter().find(ready).map(|member| member.id) else {
+        return;
+    };
+    let change = ConfChange { node, ..promotion_request(cx.next_request_id(), node) };
+    cx.propose_entry(EntryKind::ConfChange, change.encode());
+}
+
+/// Encodes a change. The leader approves a promotion if the learner is ready.
+pub(crate) fn encode_approved(cx: &Context, change: ConfChange) -> Bytes {
+    let node = approve(cx, &change).unwrap_or(change.node);
+    ConfChange { node, ..change }.encode()
+}
+
+/// Approves the promotions that other members have forwarded.
+pub(crate) fn approve_forwarded(cx: &Context, entries: &mut [Entry]) {
+    if planted!(RefuseForwardedPromotion) {
+        return;
+    }
+    for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::ConfChange) {
+        if let Ok(change) = ConfChange::decode(entry.data.clone())
+            && change.node == UNAPPROVED
+        {
+            entry.data = encode_approved(cx, change);
+        }
+    }
+}
+
+fn approve(cx: &Context, change: &ConfChange) -> Option<MemberId> {
+    let ConfChangeContext { member, promote } = ConfChangeContext::decode(&change.context).ok()?;
+    let learner = cx.state.cluster.members.get(&member.id)?;
+    (promote && is_promotable(cx, learner)).then_some(learner.id)
+}
+
+fn is_promotable(cx: &Context, member: &Member) -> bool {
+    member.learner && promotion_blocker(cx, member).is_none()
+}
+
+/// Marks one learner of a mixed cluster for manual promotion, because only a client can have
+/// added it. Returns false once all are marked, so that automatic promotion can begin.
+pub(crate) fn mark_learner(cx: &mut Context) -> bool {
+    let store = cx.state.store.as_image();
+    let is_unmarked =
+        |member: &&Member| member.learner && !needs_manual_promotion(store, member.id);
+    let Some(learner) = cx.state.cluster.iter().find(is_unmarked) else { return false };
+    // This update must not undo a pending one.
+    if !cx.raft.change_is_pending() {
+        let node = learner.id;
+        let context = add_manual_mark(encode_member(learner)).into();
+        let id = cx.next_request_id();
+        let change = ConfChange { id, kind: ConfChangeKind::UpdateNode, node, context };
+        cx.propose_entry(EntryKind::ConfChange, change.encode());
+    }
+    true
+}
+
+/// Why the leader does not promote a learner yet.
+fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker> {
+    if !cx.mode().excludes_old_etcd() {
+        return Some(PromotionBlocker::Mixed);
+    }
+    if planted!(PromoteAtOnce) && !cx.raft.change_is_pending() {
+        return None;
+    }
+    let has_started = if planted!(PromoteUnstarted) { true } else { !learner.name.is_empty() };
+    if !has_started {
+        return Some(PromotionBlocker::NotStarted);
+    }
+    let max_lag = cx.config.bounds.raft.learner_lag;
+    match cx.raft.follower_status(learner.id).map(|status| status.lag_beyond(max_lag)) {
+        Some(None) if cx.awaits_hash_match(learner) => {
+            Some(PromotionBlocker::Lags(LagReason::Unmatched))
+        }
+        Some(None) if cx.raft.change_is_pending() => Some(PromotionBlocker::AnotherChange),
+        Some(lag) => lag.map(PromotionBlocker::Lags),
+        None => Some(PromotionBlocker::Lags(LagReason::Silent)),
+    }
+}
+
+/// The replication progress of all members, if this member leads.
+pub(crate) fn progress(cx: &Context) -> Option<Progress> {
+    let last = cx.raft.log().last().index;
+    let caught_up = FollowerStatus {
+        matched: last,
+        behind: 0,
+        feed: ReplicationMode::Log,
+        heard: true,
+        counts: true,
+    };
+    let progress_of = |member: &Member| MemberProgress {
+        id: member.id,
+        followed: if member.id == cx.owner.member {
+            Some(caught_up)
+        } else {
+            cx.raft.follower_status(member.id)
+        },
+        hurdle: if member.learner { promotion_blocker(cx, member) } else { None },
+    };
+    cx.raft.leads().then(|| Progress {
+        committed: cx.raft.commit(),
+        last,
+        members: cx.state.cluster.iter().map(progress_of).collect(),
+    })
+}

@@ -1,0 +1,181 @@
+//! Tracks the versions of the members. The leader polls them, and raises the cluster version.
+
+mod release;
+mod upgrade;
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::http::{Call, CallResponse};
+use crate::base::id::{CallId, MemberId};
+use crate::base::time::{Duration, Instant};
+use crate::base::tls::TlsRole;
+use crate::internal::{Effects, Output};
+use crate::node::replica::context::Context;
+use crate::peer::hash::HASH_MATCHED_HEADER;
+use crate::state::cluster::Cluster;
+use crate::state::cluster::entry::ClusterEntry;
+use crate::state::cluster::identity::Introduction;
+use crate::state::cluster::version::{Version, VersionProfile};
+
+/// How often the leader polls the versions of its peers.
+const POLL_INTERVAL: Duration = Duration::from_secs(4);
+
+/// The poll interval while the cluster has no version.
+const FAST_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long the leader waits for all responses before it chooses the lowest possible version.
+const DECISION_TIMEOUT: Duration = Duration::from_secs(4);
+
+const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Versions {
+    /// Whether a peer has reported an etcd version before 3.0.
+    has_v2_peer: bool,
+    /// Whether each peer that has connected supports the v3 API.
+    v3_support: BTreeMap<MemberId, bool>,
+    poll_due: Instant,
+    poll: VersionPoll,
+    /// Since when this member has led a cluster without a version.
+    undecided_since: Option<Instant>,
+    /// Whether this member has led the cluster before it had a version, just after bootstrap.
+    is_first_leader: bool,
+    /// The terms in which this member last proposed each of the two upgrades.
+    nonce_term: Option<u64>,
+    enable_v3_term: Option<u64>,
+}
+
+/// One round of `GET /version` requests to all peers.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct VersionPoll {
+    calls: BTreeMap<CallId, MemberId>,
+    lowest: Option<Version>,
+    failed: bool,
+}
+
+impl Versions {
+    pub(crate) fn new(poll_due: Instant) -> Self {
+        Self { poll_due, ..Self::default() }
+    }
+
+    /// Records the version and the capabilities that a peer has announced.
+    pub(crate) fn record_peer(&mut self, cx: &mut Context, peer: MemberId, intro: Introduction) {
+        if !self.has_v2_peer && intro.server.is_some_and(release::is_v2) {
+            self.has_v2_peer = true;
+            cx.view_dirty = true;
+        }
+        // The last report counts, because the peer may have been rolled back.
+        self.v3_support.insert(peer, intro.knows_v3);
+    }
+
+    pub(crate) const fn next_poll(&self) -> Instant {
+        self.poll_due
+    }
+
+    pub(crate) const fn stop_monitoring(&mut self) {
+        self.undecided_since = None;
+    }
+
+    /// Polls the versions of the peers, if that is due. Only the leader calls this.
+    pub(crate) fn monitor(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+        if cx.state.cluster.version.is_none() && self.undecided_since.is_none() {
+            self.undecided_since = Some(cx.now);
+            self.poll_due = cx.now;
+        }
+        if cx.now < self.poll_due {
+            return;
+        }
+        let undecided = cx.state.cluster.version.is_none();
+        self.poll_due = cx.now + if undecided { FAST_POLL_INTERVAL } else { POLL_INTERVAL };
+        if cx.other_members().any(|member| cx.awaits_hash_match(member)) {
+            self.poll_due = self.poll_due.min(cx.now + VERSION_TIMEOUT);
+        }
+        let local = self.profile(cx).server;
+        self.lower_version(cx);
+        self.poll = VersionPoll { lowest: Some(local), ..VersionPoll::default() };
+        for member in cx.other_members() {
+            let Some(url) = member.peer_urls.first() else { continue };
+            let call = fx.next_call();
+            let request = Call::get(format!("{url}/version"), TlsRole::Peer, VERSION_TIMEOUT);
+            self.poll.calls.insert(call, member.id);
+            fx.out.push(Output::Http { call, request });
+        }
+        self.decide_version(cx);
+    }
+
+    /// Lowers a cluster version that is above this member's own, as after an import or a migration.
+    /// The peers' versions cannot raise the minimum, so this works while some of them are down.
+    fn lower_version(&self, cx: &mut Context) {
+        if planted!(KeepImportedVersion) {
+            return;
+        }
+        let local = self.profile(cx).cluster;
+        if !cx.is_migrating() && cx.cluster_version().is_some_and(|current| current > local) {
+            propose_version(cx, local);
+        }
+    }
+
+    pub(crate) fn handle_response(
+        &mut self,
+        cx: &mut Context,
+        call: CallId,
+        result: Result<CallResponse, String>,
+    ) {
+        let Some(peer) = self.poll.calls.remove(&call) else { return };
+        let response = result.ok().filter(|response| response.status == 200);
+        let confirmation =
+            response.as_ref().and_then(|response| response.header(HASH_MATCHED_HEADER));
+        cx.record_confirmation(peer, confirmation.is_some());
+        match response.and_then(|response| parse_version(&response.body)) {
+            Some(version) => {
+                let lowest = self.poll.lowest.map_or(version, |lowest| lowest.min(version));
+                if !planted!(IgnorePeerVersions) {
+                    self.poll.lowest = Some(lowest);
+                }
+            }
+            None => self.poll.failed = true,
+        }
+        self.decide_version(cx);
+    }
+
+    /// Once all peers have responded, raises the cluster version to the lowest member version.
+    fn decide_version(&self, cx: &mut Context) {
+        let VersionPoll { calls, lowest, failed } = &self.poll;
+        if !calls.is_empty() || !cx.raft.leads() {
+            return;
+        }
+        let timed_out =
+            self.undecided_since.is_some_and(|since| cx.now.since(since) >= DECISION_TIMEOUT);
+        let wanted = match (lowest, failed) {
+            // The migration may have finished since the poll began.
+            (Some(lowest), false) => lowest.without_patch().min(self.profile(cx).cluster),
+            (_, true) if timed_out => VersionProfile::among(self.etcd_release(cx)).min_cluster,
+            _ => return,
+        };
+        if cx.cluster_version().is_none_or(|current| current < wanted) {
+            propose_version(cx, wanted);
+        }
+    }
+}
+
+fn cluster_version(cluster: &Cluster) -> Option<Version> {
+    cluster.version.as_deref().and_then(Version::parse)
+}
+
+fn propose_version(cx: &mut Context, version: Version) {
+    cx.propose_record(ClusterEntry::Version(format!("{version}")));
+}
+
+/// The server's version in the body of `GET /version`.
+fn parse_version(body: &[u8]) -> Option<Version> {
+    #[derive(Deserialize)]
+    struct Body {
+        etcdserver: String,
+    }
+    let body: Body = serde_json::from_slice(body).ok()?;
+    Version::parse(&body.etcdserver)
+}

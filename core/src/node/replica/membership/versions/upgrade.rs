@@ -1,0 +1,74 @@
+//! The two irreversible upgrades of a cluster. Each is a log entry that the leader proposes.
+//!
+//! 1. **Leaving mixed mode.** etcd knows neither the cluster nonce (a random ID of the cluster) nor
+//!    that new members start as learners. Both are used only once all members run Quorate, and etcd
+//!    is refused from then on. A migration from etcd 3.5 to 3.7 waits for the operator instead.
+//! 2. **Enabling the v3 API.** Earlier releases cannot apply v3 requests, so every member must
+//!    first have announced its support.
+
+use alloc::format;
+
+use super::Versions;
+use crate::node::replica::context::Context;
+use crate::node::replica::membership::peers::KnownPeers;
+use crate::node::replica::membership::promote;
+use crate::state::cluster::identity::Nonce;
+use crate::state::cluster::mode::ClusterMode;
+use crate::state::cluster::record::NONCE_PATH;
+use crate::state::machine::ENABLE_V3_PATH;
+use crate::state::v2::store::{Command, Verb};
+
+impl Versions {
+    /// Proposes a nonce once the leader knows that every member runs Quorate.
+    pub(crate) fn propose_nonce(&mut self, cx: &mut Context, peers: &KnownPeers) {
+        let term = cx.raft.term();
+        let is_due = match cx.mode() {
+            ClusterMode::Mixed | ClusterMode::Restored => true,
+            ClusterMode::Migrating => planted!(FinishUnasked),
+            ClusterMode::PureV2 | ClusterMode::Pure => false,
+        };
+        if !is_due || self.nonce_term == Some(term) {
+            return;
+        }
+        let presume_quorate = expects_no_etcd(cx);
+        let all_run_quorate =
+            cx.other_members().all(|peer| peers.runs_quorate(peer.id).unwrap_or(presume_quorate));
+        if !all_run_quorate || promote::mark_learner(cx) {
+            return;
+        }
+        let value = format!("{}", Nonce::new(&cx.config.entropy)).into();
+        if cx.propose(Command { value, ..Command::new(Verb::Quorate, NONCE_PATH) }).is_some() {
+            self.nonce_term = Some(term);
+        }
+    }
+
+    /// Proposes to enable the v3 API once the leader knows that every member supports it. The first
+    /// leader of a new cluster does not wait for silent members.
+    pub(crate) fn propose_enable_v3(&mut self, cx: &mut Context) {
+        let term = cx.raft.term();
+        let is_leader = cx.is_established_leader();
+        self.is_first_leader |= is_leader && cx.state.cluster.version.is_none();
+        if !is_leader || cx.mode() != ClusterMode::PureV2 || self.enable_v3_term == Some(term) {
+            return;
+        }
+        let presume_v3_support = if planted!(V3WaitsForAll) { false } else { self.is_first_leader };
+        if cx
+            .other_members()
+            .all(|peer| *self.v3_support.get(&peer.id).unwrap_or(&presume_v3_support))
+            && cx.propose(Command::new(Verb::Quorate, ENABLE_V3_PATH)).is_some()
+        {
+            self.enable_v3_term = Some(term);
+        }
+    }
+}
+
+/// Whether a member that has never connected is presumed to run Quorate.
+///
+/// A cluster with v3 data from a restore or import has no etcd members. A cluster formed by a
+/// majority cannot wait for absent members, and a running etcd connects during the first election.
+fn expects_no_etcd(cx: &Context) -> bool {
+    if planted!(V3WaitsForAll) {
+        return false;
+    }
+    cx.state.mode().has_v3() || cx.state.cluster.version.is_none() && cx.flags.forms_by_majority
+}

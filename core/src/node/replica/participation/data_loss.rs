@@ -1,0 +1,388 @@
+//! Detects whether this member has lost data that it had acknowledged.
+//!
+//! Its data directory may have been truncated, or replaced by an older copy, which the member
+//! cannot detect alone. But each peer records this member's last boot ID (which identifies one
+//! start) and last acknowledgement, and sends that record on every connection. A restarted member
+//! is [`Integrity::Unsure`] until its data is verified: it neither votes nor acknowledges until all
+//! voters have connected, or an election timeout has passed.
+//!
+//! After data loss ([`Integrity::Behind`], which does not mean replication lag), the member stays
+//! out of the quorum until it has applied an entry that it proposed afterwards. That state is
+//! durable. After recovery, a peer's record of an unknown earlier boot ID no longer indicates data
+//! loss. A recorded acknowledgement beyond the end of the log still does.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::disk::{AtomicWrite, DiskOps, OpResult};
+use crate::base::id::MemberId;
+use crate::base::note::Note;
+use crate::base::time::{Duration, Instant};
+use crate::internal::Effects;
+use crate::node::replica::context::{Context, Start};
+use crate::node::replica::membership::peers::ack_of;
+use crate::node::replica::small_files::free_reserved_disk_space;
+use crate::raft::{Body, Integrity, Message};
+use crate::state::cluster::boots::{AckPosition, BootHistory, PeerHistory};
+use crate::state::cluster::identity::{Identity, Incarnation, Introduction};
+
+/// The delay before a write that found the disk full is retried.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The identity of this member, and the acknowledgements that it has sent.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct DataLossDetector {
+    identity: Identity,
+    /// The highest position that this member could have acknowledged, given its log at process
+    /// start or at the last recovery from data loss.
+    baseline: AckPosition,
+    /// The highest acknowledgement sent to each peer since then.
+    sent_acks: BTreeMap<MemberId, AckPosition>,
+    /// The peers that have connected to this process.
+    contacted: BTreeSet<MemberId>,
+    /// When to stop waiting for the other peers.
+    wait_until: Instant,
+    file: IdentityFile,
+    /// Whether the file marks this directory as part of a migration. The mark is never removed.
+    pub(crate) is_marked_migrating: bool,
+    /// The boot IDs on disk. Peers must not learn of a boot ID before it is durable.
+    durable_boots: Option<BootHistory>,
+    retry_at: Instant,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum IdentityFile {
+    Saved,
+    Dirty,
+    /// This identity is being written. The current one may have changed since.
+    Writing(Identity),
+}
+
+impl DataLossDetector {
+    pub(crate) fn new(
+        identity: Identity,
+        is_marked_migrating: bool,
+        baseline: AckPosition,
+        wait_until: Instant,
+        start: Start,
+    ) -> Self {
+        // Bootstrap has already written the identity of a new directory.
+        let is_saved = start == Start::First;
+        Self {
+            identity,
+            baseline,
+            sent_acks: BTreeMap::new(),
+            contacted: BTreeSet::new(),
+            wait_until,
+            file: if is_saved { IdentityFile::Saved } else { IdentityFile::Dirty },
+            is_marked_migrating,
+            durable_boots: is_saved.then_some(identity.boots),
+            retry_at: Instant::default(),
+        }
+    }
+
+    pub(crate) const fn incarnation(&self) -> Incarnation {
+        self.identity.incarnation
+    }
+
+    pub(crate) const fn durable_boots(&self) -> Option<BootHistory> {
+        self.durable_boots
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        matches!(self.file, IdentityFile::Dirty).then_some(self.retry_at)
+    }
+
+    /// Writes the file again, because it is damaged.
+    pub(crate) fn rewrite(&mut self) {
+        self.set_identity(self.identity);
+    }
+
+    fn set_identity(&mut self, identity: Identity) {
+        self.identity = identity;
+        if !matches!(self.file, IdentityFile::Writing(..)) {
+            self.file = IdentityFile::Dirty;
+        }
+    }
+
+    /// Records the acknowledgement in an outgoing message, because its receiver may remember it.
+    pub(crate) fn record_sent(&mut self, message: &Message) {
+        if let Some(acked) = ack_of(message) {
+            let sent = self.sent_acks.entry(message.to).or_default();
+            *sent = acked.max(*sent);
+        }
+    }
+
+    /// Describes the data that `peer` has on record and this member lacks, if any.
+    fn find_loss(&self, peer: MemberId, history: PeerHistory) -> Option<String> {
+        let PeerHistory { boot, acked } = history;
+        let boots: &BootHistory = &self.identity.boots;
+        if !boots.holds(boot) {
+            return Some(format!(
+                "this member had start number {}, which is not recorded here",
+                boot.number
+            ));
+        }
+        // A record with the current boot ID, or with none, may cover acknowledgements of this run.
+        let sent = self.sent_acks.get(&peer).copied().unwrap_or_default();
+        let is_current = [boots.last().id, 0].contains(&boot.id);
+        let local = if is_current { self.baseline.max(sent) } else { self.baseline };
+        if acked.term > local.term {
+            Some(format!(
+                "this member took part in term {}, but its data ends in term {}",
+                acked.term, local.term
+            ))
+        } else if acked.term == local.term && acked.index > local.index {
+            let AckPosition { term, index } = acked;
+            Some(match local.index {
+                // Its log may have entries, but of earlier terms.
+                0 => format!(
+                    "this member acknowledged entry {index} of term {term}, but its log has no \
+                     entry of that term"
+                ),
+                end => format!("this member acknowledged entry {index}, but its log ends at {end}"),
+            })
+        } else {
+            None
+        }
+    }
+
+    pub(crate) fn init_integrity(&mut self, cx: &mut Context, start: Start, fx: &mut Effects<'_>) {
+        let identity = self.identity;
+        let is_only_voter = cx.is_only_voter();
+        let has_lost_data = identity.behind;
+        let integrity = match has_lost_data {
+            // No other voter is left that could rely on the lost acknowledgements.
+            true if is_only_voter => {
+                self.set_identity(Identity { behind: false, ..identity });
+                Integrity::Sound
+            }
+            true => {
+                let cause = if cx.is_restoring {
+                    "a repair has discarded its log"
+                } else {
+                    "it stopped before the leader had restored it"
+                };
+                let cause = cause.into();
+                fx.log(Note::Behind { cause });
+                Integrity::Behind
+            }
+            false if start == Start::First || is_only_voter => Integrity::Sound,
+            false => Integrity::Unsure,
+        };
+        cx.raft.set_integrity(cx.now, integrity);
+    }
+
+    /// Compares a peer's record of this member with the local data. Describes the loss, if any.
+    pub(crate) fn check_peer_record(
+        &mut self,
+        cx: &Context,
+        peer: MemberId,
+        intro: Introduction,
+    ) -> Option<String> {
+        self.contacted.insert(peer);
+        let identity = self.identity;
+        // The record may be of another data directory that had this member's ID.
+        let peer_record =
+            intro.evidence.filter(|record| record.incarnation == identity.incarnation)?;
+        let history = peer_record.past;
+        let cause = self.find_loss(peer, history)?;
+        if !identity.boots.holds(history.boot) {
+            self.set_identity(Identity {
+                boots: identity.boots.with_boot(history.boot),
+                ..identity
+            });
+        }
+        let name = cx.state.cluster.display_name(peer);
+        Some(format!("member {name} has recorded that {cause}"))
+    }
+
+    /// Takes this member out of the quorum. Returns false if its data loss was already known.
+    pub(crate) fn mark_data_lost(&mut self, cx: &mut Context) -> bool {
+        let is_first_report = cx.raft.integrity() != Integrity::Behind;
+        if is_first_report {
+            self.set_identity(Identity { behind: true, ..self.identity });
+            cx.raft.set_integrity(cx.now, Integrity::Behind);
+        }
+        is_first_report
+    }
+
+    /// Ends the wait after a restart, once all other voters have connected or the time is up.
+    pub(crate) fn finish_integrity_check(&mut self, cx: &mut Context) {
+        if cx.raft.integrity() != Integrity::Unsure {
+            return;
+        }
+        let local = cx.owner.member;
+        let mut others = cx.raft.conf().voters.iter().filter(|id| **id != local).peekable();
+        let has_others = others.peek().is_some();
+        if cx.now >= self.wait_until || has_others && others.all(|id| self.contacted.contains(id)) {
+            cx.raft.set_integrity(cx.now, Integrity::Sound);
+        }
+    }
+
+    /// Rejoins the quorum after data loss, because an entry proposed since then has been applied.
+    pub(crate) fn mark_recovered(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+        if cx.raft.integrity() != Integrity::Behind {
+            return;
+        }
+        let identity = self.identity;
+        // The log now covers the acknowledgements of all earlier runs, even of unknown ones.
+        let mut boots = identity.boots.with_earlier_boots_expired();
+        if planted!(DistrustEarlierBoots) {
+            boots = identity.boots;
+        }
+        self.set_identity(Identity { behind: false, boots, ..identity });
+        self.baseline = AckPosition::from_log(cx.raft.term(), cx.raft.log().last());
+        self.sent_acks.clear();
+        cx.is_restoring = false;
+        cx.raft.set_integrity(cx.now, Integrity::Sound);
+        fx.log(Note::BroughtBack);
+    }
+
+    /// Whether messages may be sent. The boot ID, and any known data loss, must be durable first.
+    pub(crate) fn may_send(&self, cx: &Context) -> bool {
+        let data_lost = cx.raft.integrity() == Integrity::Behind;
+        self.durable_boots.is_some() && (!data_lost || matches!(self.file, IdentityFile::Saved))
+    }
+
+    pub(crate) fn mark_if_migrating(&mut self, cx: &Context) {
+        if !self.is_marked_migrating && cx.is_migrating() {
+            self.is_marked_migrating = true;
+            self.set_identity(self.identity);
+        }
+    }
+
+    /// Starts to write the identity, if that is due.
+    pub(crate) fn begin_write(&mut self, cx: &Context, ops: &mut DiskOps) -> Option<AtomicWrite> {
+        self.mark_if_migrating(cx);
+        self.deadline().filter(|due| *due <= cx.now)?;
+        self.file = IdentityFile::Writing(self.identity);
+        Some(if self.is_marked_migrating {
+            self.identity.write_migrating(ops)
+        } else {
+            self.identity.write(ops)
+        })
+    }
+
+    /// Handles the end of that write. Returns whether the durable boot IDs have changed.
+    pub(crate) fn handle_written(
+        &mut self,
+        cx: &mut Context,
+        done: &OpResult,
+        ops: &mut DiskOps,
+    ) -> bool {
+        match (core::mem::replace(&mut self.file, IdentityFile::Dirty), &done.result) {
+            (_, Err(error)) if error.kind.is_resource_exhausted() => {
+                free_reserved_disk_space(ops);
+                self.retry_at = cx.now + RETRY_INTERVAL;
+            }
+            (_, Err(error)) => cx.exit_on_disk_error("writing the identity failed", error),
+            (IdentityFile::Writing(written), Ok(_)) if written == self.identity => {
+                self.file = IdentityFile::Saved;
+                let before = self.durable_boots.replace(written.boots);
+                return before.is_some_and(|before| before != written.boots);
+            }
+            (_, Ok(_)) => {}
+        }
+        false
+    }
+}
+
+/// Describes the data loss that a heartbeat reveals. Its commit index covers only entries that this
+/// member has acknowledged, so the index cannot be beyond the end of an intact log.
+pub(crate) fn check_heartbeat(cx: &Context, message: &Message) -> Option<String> {
+    if planted!(CommitOutOfRange) {
+        return None;
+    }
+    let Body::Heartbeat { commit, .. } = message.body else { return None };
+    let last = cx.raft.log().last().index;
+    (message.term >= cx.raft.term() && commit > last).then(|| {
+        let from = cx.state.cluster.display_name(message.from);
+        let log = if last == 0 { "is empty".into() } else { format!("ends at {last}") };
+        format!(
+            "leader {from} reports that this member acknowledged entry {commit}, but its log {log}"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::LogId;
+    use crate::state::cluster::boots::Boot;
+
+    const PEER: MemberId = MemberId(2);
+
+    fn detector(boots: u8, baseline: AckPosition) -> DataLossDetector {
+        let mut identity = Identity::next(None, &[0; 32]).unwrap();
+        for byte in 1..boots {
+            identity.boots = identity.boots.next(&[byte; 32]);
+        }
+        DataLossDetector::new(identity, false, baseline, Instant::from_nanos(0), Start::First)
+    }
+
+    #[test]
+    fn tail_of_earlier_term_does_not_cover_later_acks() {
+        let log = |term, index| AckPosition::from_log(5, LogId { term, index });
+        let local = detector(3, log(4, 177));
+        let find_loss = |term, index| {
+            let acked = AckPosition { term, index };
+            local.find_loss(PEER, PeerHistory { boot: local.identity.boots.last(), acked })
+        };
+        assert_eq!(find_loss(4, 900), None, "a later leader may have truncated those entries");
+        assert_eq!(find_loss(5, 0), None, "the member has the term of its vote");
+        assert!(find_loss(5, 175).is_some(), "the acknowledged entry 175 was of term 5");
+        assert_eq!(log(5, 177), AckPosition { term: 5, index: 177 });
+    }
+
+    #[test]
+    fn loss_message_says_if_log_has_no_entry_of_term() {
+        let loss = |baseline, acked| {
+            let local = detector(3, baseline);
+            local.find_loss(PEER, PeerHistory { boot: local.identity.boots.last(), acked }).unwrap()
+        };
+        let acked = |index| AckPosition { term: 5, index };
+        let cause = loss(acked(0), acked(7));
+        let expected = "this member acknowledged entry 7 of term 5, but its log has no entry of \
+                        that term";
+        assert_eq!(cause, expected);
+        let cause = loss(acked(6), acked(7));
+        assert_eq!(cause, "this member acknowledged entry 7, but its log ends at 6");
+    }
+
+    #[test]
+    fn peer_evidence_is_compared_with_local_boots_and_acks() {
+        let acked = |term, index| AckPosition { term, index };
+        let after_boots = |boots| detector(boots, acked(5, 100));
+        let old = after_boots(2);
+        let mut local = after_boots(3);
+        let appended = |to, term, index| {
+            let body = Body::Appended { index };
+            Message { from: MemberId(1), to, term, body }
+        };
+        local.record_sent(&appended(PEER, 7, 120));
+        local.record_sent(&appended(MemberId(3), 9, 0));
+        let before = old.identity.boots.last();
+        let table = [
+            (before, acked(5, 100), false),
+            (before, acked(4, 900), false),
+            (before, acked(5, 101), true),
+            (before, acked(6, 0), true),
+            (local.identity.boots.last(), acked(7, 120), false),
+            (local.identity.boots.last(), acked(7, 121), true),
+            // This member has since sent an acknowledgement in a higher term, but to another peer.
+            (local.identity.boots.last(), acked(8, 1), true),
+            (after_boots(4).identity.boots.last(), acked(0, 0), true),
+            (Boot::default(), acked(0, 0), false),
+            (Boot::default(), acked(7, 120), false),
+            (Boot::default(), acked(7, 121), true),
+        ];
+        for (boot, acked, is_lost) in table {
+            let found = local.find_loss(PEER, PeerHistory { boot, acked });
+            assert_eq!(found.is_some(), is_lost, "{boot:?} {acked:?}: {found:?}");
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Client requests on their way through the log.
+//!
+//! A request waits until a leader is known, and gets its response when its entry is applied here.
+//! No request is proposed twice, because the first proposal may have succeeded unnoticed.
+//! A request that the previous leader has lost times out early, so that its client can continue.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::base::id::ClientId;
+use crate::base::time::{Duration, Instant};
+use crate::config::Bounds;
+use crate::interface::{MembershipConfirmation, RequestFailure, Response};
+use crate::internal::Effects;
+use crate::node::replica::context::Context;
+use crate::node::replica::disk::durable_log::DurableLog;
+use crate::raft::{EntryKind, ProposeResult};
+use crate::state::cluster::record::MEMBERS_DIR;
+use crate::state::entry::redactor::Redactor;
+use crate::state::v2::store::{Command, Verb};
+
+/// How long a barrier (a read through the log) waits for a quorum. It must be shorter than the
+/// client's own timeout.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The requests that wait for their entries to be applied.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct PendingRequests {
+    by_id: BTreeMap<u64, PendingRequest>,
+    by_client: BTreeMap<ClientId, u64>,
+    /// Sorted by deadline. A completed request is removed only when it reaches the front.
+    deadlines: VecDeque<(Instant, u64)>,
+    unproposed: VecDeque<(u64, EntryDraft)>,
+    unproposed_bytes: usize,
+    /// The sum of [`PendingRequest::reused_bytes`].
+    reused_bytes: u64,
+    /// The term of the last applied entry.
+    term: u64,
+    /// When the requests time out that were proposed before that term.
+    lost_at: Option<Instant>,
+}
+
+/// The data of an entry that is to be proposed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct EntryDraft {
+    pub(crate) data: Bytes,
+    /// Whether the entry has a TTL, which the leader may have to restart on its own clock.
+    pub(crate) has_ttl: bool,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct PendingRequest {
+    client: ClientId,
+    since: Instant,
+    /// The term in which the request was proposed.
+    term: Option<u64>,
+    /// Whether the client only waits for the entry to be applied, and ignores its result.
+    is_barrier: bool,
+    /// Bytes of existing values that the request writes again without carrying them.
+    reused_bytes: u64,
+}
+
+impl PendingRequests {
+    pub(crate) fn has_capacity(&self, bounds: &Bounds) -> bool {
+        self.by_id.len() < bounds.requests && self.unproposed_bytes < bounds.request_bytes
+    }
+
+    pub(crate) fn add(
+        &mut self,
+        cx: &Context,
+        id: u64,
+        client: ClientId,
+        draft: EntryDraft,
+        reused_bytes: u64,
+    ) {
+        let request =
+            PendingRequest { client, since: cx.now, term: None, is_barrier: false, reused_bytes };
+        self.insert(id, request, draft, cx.now + cx.request_timeout());
+    }
+
+    /// Confirms the membership by a read through the log. Once that entry is applied here, so is
+    /// everything that was committed before it.
+    pub(crate) fn add_barrier(&mut self, cx: &mut Context, client: ClientId) {
+        let id = cx.next_request_id();
+        let data = Command { id, ..Command::new(Verb::Get, MEMBERS_DIR) }.encode();
+        let request =
+            PendingRequest { client, since: cx.now, term: None, is_barrier: true, reused_bytes: 0 };
+        self.insert(id, request, EntryDraft { data, has_ttl: false }, cx.now + BARRIER_TIMEOUT);
+    }
+
+    fn insert(&mut self, id: u64, request: PendingRequest, draft: EntryDraft, deadline: Instant) {
+        self.by_id.insert(id, request);
+        self.by_client.insert(request.client, id);
+        // The newest request usually has the latest deadline.
+        let after = self.deadlines.iter().rev().take_while(|(other, _)| *other > deadline).count();
+        self.deadlines.insert(self.deadlines.len() - after, (deadline, id));
+        self.reused_bytes += request.reused_bytes;
+        self.unproposed_bytes += draft.data.len();
+        self.unproposed.push_back((id, draft));
+    }
+
+    /// The bytes by which the pending requests grow the store beyond their own length.
+    pub(crate) const fn reused_bytes(&self) -> u64 {
+        self.reused_bytes
+    }
+
+    pub(crate) fn contains(&self, id: u64) -> bool {
+        self.by_id.contains_key(&id)
+    }
+
+    /// Proposes the waiting requests, as long as there is a leader and room in the log.
+    /// `stamp_ttl` turns a draft into the final data of its entry.
+    pub(crate) fn propose(
+        &mut self,
+        cx: &mut Context,
+        log: &mut DurableLog,
+        mut stamp_ttl: impl FnMut(&mut Context, EntryDraft) -> Bytes,
+        fx: &mut Effects<'_>,
+    ) {
+        while let Some(&(id, ref draft)) = self.unproposed.front() {
+            let failure = match log.may_propose_request(cx, &draft.data, fx) {
+                Ok(false) => return,
+                Ok(true) => {
+                    let data = stamp_ttl(cx, draft.clone());
+                    match cx.propose_entry(EntryKind::Normal, data) {
+                        Some(ProposeResult::Appended | ProposeResult::Forwarded) => None,
+                        Some(ProposeResult::NoLeader) => return,
+                        Some(ProposeResult::Full) => Some(RequestFailure::TooManyRequests),
+                        None => Some(RequestFailure::UnknownMethod),
+                    }
+                }
+                Err(failure) => Some(failure),
+            };
+            if planted!(ProposeTwice) && failure.is_none() {
+                cx.raft.propose(EntryKind::Normal, draft.data.clone());
+            }
+            self.remove_unproposed(id);
+            if let Some(request) = self.by_id.get_mut(&id) {
+                request.term = Some(cx.raft.term());
+            }
+            if let Some(failure) = failure
+                && let Some(request) = self.take(id)
+            {
+                cx.fail(request.client, failure);
+            }
+        }
+    }
+
+    /// Responds to the client of an applied request, if that client waits at this member.
+    pub(crate) fn complete(&mut self, cx: &mut Context, id: u64, response: Response) {
+        if let Some(request) = self.take(id) {
+            let confirmed = Response::Confirmed(MembershipConfirmation::Quorum);
+            cx.reply(request.client, if request.is_barrier { confirmed } else { response });
+        }
+    }
+
+    pub(crate) fn cancel(&mut self, client: ClientId) {
+        if let Some(&id) = self.by_client.get(&client) {
+            self.take(id);
+            self.remove_unproposed(id);
+        }
+    }
+
+    /// Records the term of the last applied entry. No entry of an earlier term can follow it. But a
+    /// deposed etcd leader passes proposals on to its successor, so they get a little more time.
+    pub(crate) fn observe_term(&mut self, cx: &Context) {
+        if core::mem::replace(&mut self.term, cx.state.term) < self.term && !self.by_id.is_empty() {
+            self.lost_at = Some(cx.now + cx.config.election_timeout / 2);
+        }
+    }
+
+    pub(crate) fn expire(&mut self, cx: &mut Context) {
+        if self.lost_at.take_if(|at| *at <= cx.now).is_some() {
+            let lost = self.by_id.iter().filter(|(_, it)| it.term.is_some_and(|it| it < self.term));
+            for (id, request) in lost.map(|(id, request)| (*id, *request)).collect::<Vec<_>>() {
+                self.take(id);
+                cx.time_out(request.client, request.since);
+            }
+        }
+        while let Some(&(_, id)) = self.deadlines.front().filter(|(at, _)| *at <= cx.now) {
+            self.remove_unproposed(id);
+            let Some(request) = self.take(id) else { return };
+            cx.time_out(request.client, request.since);
+        }
+    }
+
+    pub(crate) fn take_clients(&mut self) -> impl Iterator<Item = ClientId> {
+        core::mem::take(self).by_id.into_values().map(|request| request.client)
+    }
+
+    fn take(&mut self, id: u64) -> Option<PendingRequest> {
+        let request = self.by_id.remove(&id)?;
+        self.by_client.remove(&request.client);
+        self.reused_bytes -= request.reused_bytes;
+        while self.deadlines.pop_front_if(|(_, id)| !self.by_id.contains_key(id)).is_some() {}
+        Some(request)
+    }
+
+    fn remove_unproposed(&mut self, id: u64) {
+        if let Some(at) = self.unproposed.iter().position(|(unproposed, _)| *unproposed == id)
+            && let Some((_, draft)) = self.unproposed.remove(at)
+        {
+            self.unproposed_bytes -= draft.data.len();
+        }
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.deadlines.front().map(|(deadline, _)| *deadline).into_iter().chain(self.lost_at).min()
+    }
+
+    pub(crate) fn redact(&mut self, redactor: &Redactor) {
+        for (_, draft) in &mut self.unproposed {
+            redactor.redact(&mut draft.data);
+        }
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        assert!(self.deadlines.len() >= self.by_id.len(), "every request has a deadline");
+        assert!(self.unproposed_bytes == 0 || !self.unproposed.is_empty(), "bytes are released");
+        assert!(self.reused_bytes == 0 || !self.by_id.is_empty(), "bytes are released");
+    }
+}
