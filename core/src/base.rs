@@ -12,6 +12,7 @@ pub mod disk;
 pub mod dns;
 pub mod error;
 pub(crate) mod escape;
+pub(crate) mod failure;
 pub mod go_sort;
 pub mod happy_eyeballs;
 pub mod http;

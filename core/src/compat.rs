@@ -6,6 +6,7 @@
 
 mod adapter;
 mod call_error;
+mod failure;
 mod recorded;
 
 use alloc::{collections::BTreeMap, collections::BTreeSet, string::String, vec::Vec};
@@ -747,7 +748,9 @@ pub mod storage {
     }
     pub mod dump { pub use crate::storage::dump::{StateSnapshot as Dump, V3State as V3}; }
     pub mod etcd { pub use crate::storage::etcd::EtcdDatabaseState as Found; }
+    pub mod peers { pub use crate::compat::failure::decode; }
     pub mod snap {
+        pub use crate::compat::failure::choose;
         pub use crate::storage::snap::{SnapshotCandidate as Candidate, SnapshotChoice as Choice,
             SnapshotChunk as Piece, SnapshotEncoder as Pieces, SnapshotWriter as Saver,
             SnapshotDir as Shelf};

@@ -3,9 +3,6 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-const CORRUPTION_HINT: &str =
-    "nothing was changed; replace the member, or put back an intact copy of its data";
-
 /// Why the server refuses to start, or exits. Printed as `quorate: <message>`, followed by one
 /// `  hint:` line for each hint.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,17 +33,6 @@ impl Refusal {
     pub const fn into_syntax_error(mut self) -> Self {
         self.syntax = true;
         self
-    }
-
-    /// Appends the remedy for a corrupt data directory.
-    #[must_use]
-    pub fn with_corruption_hint(self) -> Self {
-        self.hint(CORRUPTION_HINT)
-    }
-
-    /// The position of that remedy among the hints.
-    pub(crate) fn corruption_hint_index(&self) -> Option<usize> {
-        self.hints.iter().position(|hint| hint == CORRUPTION_HINT)
     }
 
     /// The exit status of the process: 2 if its command line is malformed, otherwise 1.

@@ -1,7 +1,7 @@
 //! The released interface of a node, as an adapter around the [internal](crate::internal) one.
 //!
 //! The released types cannot gain variants, so newer meaning travels in disguise. All those
-//! encodings are in this file, or in `call_error.rs`:
+//! encodings are in this file, in `call_error.rs` or in `failure.rs`:
 //!
 //! | meaning | released form |
 //! |---|---|
@@ -10,6 +10,7 @@
 //! | restart the process | a note |
 //! | the member was removed | the log lines of its exit |
 //! | the data is damaged | a hint of the refusal |
+//! | a directory has both layouts | the message of a disk error |
 //! | send etcd a snapshot | an order in the view |
 //! | the memory limit is reached | the note for the quota, with another limit |
 //! | a call failed because of a certificate | a word in its message |
@@ -274,7 +275,10 @@ impl From<Exit> for internal::Exit {
             Exit::Stopped { lines } if lines.is_empty() => Self::Stopped(StopCause::Requested),
             // Only a removed member logs lines when it stops.
             Exit::Stopped { .. } => Self::Stopped(StopCause::Removed),
-            Exit::Refused(refusal) => Self::refused(refusal),
+            Exit::Refused(refusal) => {
+                let kind = super::failure::kind_of(&refusal);
+                Self::Refused(refusal, kind)
+            }
             Exit::Fault(refusal) => Self::Fault(refusal),
         }
     }

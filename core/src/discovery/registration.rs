@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::DiscoveryToken;
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
-use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::MemberId;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::REGISTRATION;
@@ -51,8 +51,8 @@ impl Registration {
     ///
     /// # Errors
     /// The format is newer, or the file is corrupt.
-    pub fn decode(file: &[u8]) -> Result<Self, Refusal> {
-        serde_json::from_slice(FILE.decode(file)?).map_err(|_| FILE.damaged())
+    pub(crate) fn try_decode(file: &[u8]) -> Result<Self, Failure> {
+        serde_json::from_slice(FILE.try_decode(file)?).map_err(|_| FILE.damage())
     }
 
     /// Starts an atomic write of the record.
@@ -74,7 +74,7 @@ mod tests {
         assert_eq!(registration.value, "a=http://a:1,a=http://b:1");
         let content = serde_json::to_vec(&registration).unwrap();
         assert_eq!(Registration::decode(&FILE.encode(&content)), Ok(registration));
-        assert_eq!(Registration::decode(&FILE.encode(b"{}")), Err(FILE.damaged()));
+        assert_eq!(Registration::try_decode(&FILE.encode(b"{}")), Err(FILE.damage()));
     }
 
     #[test]

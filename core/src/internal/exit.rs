@@ -1,6 +1,8 @@
 //! Why a node halts.
 
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, Remedy};
+use crate::storage::layout::DirLayout;
 
 /// The reason why a node has halted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,13 +40,18 @@ impl Exit {
     /// The remedy after a panic.
     pub const BUG_HINT: &str = "this is a bug in quorate; no acknowledged write is lost. Start it again, and report the bug with its log";
 
-    /// The exit for a refusal.
-    pub fn refused(refusal: Refusal) -> Self {
-        let is_damage = refusal.corruption_hint_index().is_some();
-        Self::Refused(
-            refusal,
-            if is_damage { FailureKind::DamagedData } else { FailureKind::Other },
-        )
+    /// The exit for a refusal that says nothing about the stored data.
+    pub const fn refused(refusal: Refusal) -> Self {
+        Self::Refused(refusal, FailureKind::Other)
+    }
+
+    /// The exit for a failure, with the real paths of the files that it names.
+    pub(crate) fn failed(failure: Failure, layout: DirLayout) -> Self {
+        let kind = match failure.remedy() {
+            Some(Remedy::ReplaceMember) => FailureKind::DamagedData,
+            Some(Remedy::UpgradeForEtcd) | None => FailureKind::Other,
+        };
+        Self::Refused(failure.render(&|path| layout.path(path)), kind)
     }
 
     /// The exit status of the process.

@@ -37,6 +37,8 @@ mod stage;
 mod steps;
 pub mod table;
 mod takeover;
+#[cfg(test)]
+mod tests;
 pub(crate) mod versions;
 
 use alloc::boxed::Box;
@@ -52,6 +54,7 @@ use crate::base::disk::{
 };
 use crate::base::dns;
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, LogOwner, MemberId};
@@ -81,7 +84,7 @@ use stage::{BootPath, BootStage};
 use table::BootPlan;
 use takeover::{Preflight, SourceProgress};
 
-/// The state machine of a booting node. If a handler returns a [`Refusal`], the node exits.
+/// The state machine of a booting node. If a handler returns a [`Failure`], the node exits.
 #[derive(Debug)]
 pub(crate) struct Boot {
     config: Arc<Config>,
@@ -140,7 +143,7 @@ impl Boot {
     }
 
     /// Does the work that is due at `now`.
-    pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
+    pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         let has_found_cluster = self.has_found_cluster();
         if let Some(search) = self.search.as_mut().filter(|_| self.stage.allows_search()) {
             search.wake(now, fx);
@@ -266,7 +269,7 @@ impl Boot {
         now: Instant,
         done: OpResult,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::CreatingLog(mut initial_wal) => {
                 if let Some(wal) = initial_wal.handle_disk(&self.config, &done, fx.ops)? {
@@ -352,7 +355,7 @@ impl Boot {
         call: CallId,
         result: &NodeTaskResult,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         match (core::mem::replace(&mut self.stage, BootStage::Finished), result) {
             (BootStage::Loading(loader), NodeTaskResult::Storage(outcome)) => {
                 self.advance_loader(now, loader, Completion::Work(call, &outcome.0), fx)?;
@@ -368,7 +371,7 @@ impl Boot {
         mut loader: Box<Recovery>,
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         self.identity = Some(loader.identity);
         match loader.handle(now, completion, self.should_force(), fx)? {
             None => self.stage = BootStage::Loading(loader),
@@ -401,7 +404,7 @@ impl Boot {
         stage: BootStage,
         ticket: Ticket,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         self.stage = match stage {
             BootStage::Locking(lock, path) if lock == ticket => {
                 self.is_bound_and_locked = true;
@@ -450,7 +453,7 @@ impl Boot {
         found: ProbeResult,
         path: BootPath,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         let is_unchanged = match (&found, &path) {
             (ProbeResult::Etcd(source), BootPath::TakeOver(plan)) => *source == plan.source,
             (ProbeResult::Etcd(_), _) => false,
@@ -485,7 +488,7 @@ impl Boot {
         call: CallId,
         answer: dns::DnsResult,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         match &mut self.stage {
             BootStage::CheckingList(check) => {
                 check.lookups.handle_dns(call, answer);
@@ -524,14 +527,14 @@ impl Boot {
         &mut self,
         result: Result<(), ListenError>,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::Listening(BootPath::Proxy(members)) if self.config.is_fixed_proxy() => {
-                result?;
+                result.map_err(Refusal::from)?;
                 self.result = Some(BootResult::Proxy(members));
             }
             BootStage::Listening(path) => {
-                result?;
+                result.map_err(Refusal::from)?;
                 let ticket = fx.ops.ticket();
                 fx.ops.push(Op::Lock { ticket });
                 self.stage = BootStage::Locking(ticket, path);
@@ -547,7 +550,7 @@ impl Boot {
         path: BootPath,
         result: Result<OpOutput, DiskError>,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         let mut stored = optional_file(&self.config, result)?;
         let is_restart = matches!(path, BootPath::Restart);
         if is_restart && stored.is_none() {
@@ -559,7 +562,7 @@ impl Boot {
             // Bug: regenerate the incarnation.
             stored = None;
         }
-        let identity = Identity::next(stored.as_deref(), &self.config.entropy)?;
+        let identity = Identity::try_next(stored.as_deref(), &self.config.entropy)?;
         if is_restart {
             // A refused start changes nothing, so the identity is written once the member runs.
             self.identity = Some(identity);
@@ -582,7 +585,7 @@ impl Boot {
         call: CallId,
         outcome: Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         // Only a takeover depends on the kind of an error. The other stages print its message.
         let result = outcome.clone().map_err(|error| error.message);
         if let Some(search) = &mut self.search {
@@ -641,12 +644,12 @@ impl Boot {
 }
 
 /// Decodes the origin file, and refuses a directory whose cluster duplicates an earlier one.
-fn check_origin(config: &Config, result: Result<OpOutput, DiskError>) -> Result<Origin, Refusal> {
+fn check_origin(config: &Config, result: Result<OpOutput, DiskError>) -> Result<Origin, Failure> {
     let Some(file) = optional_file(config, result)? else { return Ok(Origin::default()) };
     let origin = Origin::decode(&file, &config.real_path(origin::PATH))?;
     match &origin.kind {
         OriginKind::Duplicate(clusters) if !config.force_new_cluster => {
-            Err(refusals::duplicate_cluster(clusters, config))
+            Err(refusals::duplicate_cluster(clusters, config).into())
         }
         _ => Ok(origin),
     }

@@ -1,7 +1,6 @@
 //! Passes each input to the current phase of a node, and moves the node to its next phase.
 
 use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -10,9 +9,6 @@ use super::early_requests::{self, EarlyRequests};
 use super::proxy::Proxy;
 use super::replica::Replica;
 use super::{Node, NodePhase};
-use crate::base::corruption::CheckEvent;
-use crate::base::note::Note;
-use crate::base::repair::RepairEvent;
 use crate::base::time::{Instant, Now};
 use crate::config::Config;
 use crate::internal::{Effects, Exit, Input, Output, StopCause, Timer};
@@ -26,7 +22,6 @@ impl Node {
             return;
         }
         let is_wake = matches!(input, Input::Wake);
-        let first_output = out.len();
         let mut fx = Effects::new(&mut self.ops, &mut self.last_call, out);
         let task_exit = match &input {
             Input::TaskFailed { call, failure } => {
@@ -68,10 +63,6 @@ impl Node {
             }
             out.push(Output::Halt(exit));
         }
-        // The decoders of files do not know the layout.
-        for text in out[first_output..].iter_mut().flat_map(texts_with_paths) {
-            self.config.layout().map_message(text);
-        }
     }
 
     /// Like [`deadline`](Self::deadline), with the [internal](crate::internal) type.
@@ -91,28 +82,6 @@ impl Node {
             NodePhase::Halted(_) => None,
         }
     }
-}
-
-/// The texts in an output that may name a file in the data directory.
-fn texts_with_paths(output: &mut Output) -> impl Iterator<Item = &mut String> {
-    let (message, hints) = match output {
-        Output::Halt(Exit::Refused(refusal, _) | Exit::Fault(refusal)) => {
-            (Some(&mut refusal.message), Some(&mut refusal.hints))
-        }
-        Output::Note(
-            Note::TornTail { file: text, .. }
-            | Note::SegmentDamaged { path: text }
-            | Note::CorruptionCheck(CheckEvent::Repair(
-                RepairEvent::Damaged { path: text }
-                | RepairEvent::Repaired { path: text }
-                | RepairEvent::Waiting { cause: text }
-                | RepairEvent::Reset { cause: text },
-            ))
-            | Note::RootUnchanged { cause: text },
-        ) => (Some(text), None),
-        _ => (None, None),
-    };
-    message.into_iter().chain(hints.into_iter().flatten())
 }
 
 /// The phase change that an input causes.
@@ -177,9 +146,10 @@ fn handle_booting(
         }
         Err(_) if boot.is_removed() => stay_out(early, fx),
         Ok(Some(BootResult::StayOut)) => stay_out(early, fx),
-        Err(refusal) => {
+        Err(failure) => {
             early.reject_all(fx);
-            Transition::Exit(Exit::refused(boot::lost_files::with_remedies(config, refusal)))
+            let failure = boot::lost_files::with_commands(config, failure);
+            Transition::Exit(Exit::failed(failure, config.layout()))
         }
         Ok(Some(BootResult::Proxy(members))) => {
             early.reject_all(fx);

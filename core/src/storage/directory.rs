@@ -136,7 +136,7 @@ impl DataDirWriter {
                 if let Some(provenance) = self.provenance {
                     provenance.write_marker(ops);
                 }
-                DataDirStage::Identity(Identity::next(None, &self.entropy)?.write(ops))
+                DataDirStage::Identity(Identity::first(&self.entropy).write(ops))
             }
             DataDirStage::Identity(mut file) => {
                 check_result(done)?;

@@ -73,7 +73,7 @@ pub(super) fn manifest(dump: &[u8]) -> Option<&[u8]> {
 fn section_error(content: &[u8], supported: u8, message: String) -> DecodeError {
     match content.first() {
         Some(version) if *version > supported => DecodeError::LaterFormat(message),
-        _ => DecodeError::Corrupt(message),
+        _ => corrupt(message),
     }
 }
 

@@ -29,10 +29,6 @@ pub use header::consistent_index;
 /// The latest storage version whose format this release knows.
 const LATEST_FORMAT: Version = Version::new(3, 7, 0);
 
-/// The remedy for a database with a [later format](DecodeError::LaterFormat).
-pub(crate) const LATER_FORMAT_HINT: &str =
-    "use a later release of quorate, or first downgrade the cluster to etcd 3.7";
-
 /// The content of an etcd database.
 #[derive(Clone, Debug)]
 pub struct EtcdDatabaseState {

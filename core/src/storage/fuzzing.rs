@@ -13,6 +13,7 @@ use super::wal::end_marker::EndMarker;
 use super::{join_members, wal};
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::state::v2::auth::new_root;
 use crate::state::v3::keyspace::segment;
 
@@ -48,6 +49,7 @@ pub fn decode_small_file(file: &[u8]) -> [Option<Refusal>; 4] {
         wal::location::decode(file).err(),
         new_root::decode(file).err(),
     ]
+    .map(|failure| failure.map(Failure::into_refusal))
 }
 
 /// Returns the path of the log's end marker, if `entry` is one.

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use super::disk_state::IDENTITY;
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
-use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::state::cluster::boots::BootHistory;
 use crate::state::cluster::identity::{Identity, Incarnation};
 
@@ -21,26 +21,28 @@ const MIGRATING_FILE: SmallFile = SmallFile { version: 3, ..FILE };
 const INCARNATION_LEN: usize = 16;
 
 impl Identity {
+    /// Returns the identity of a new data directory. `entropy` comes from the platform.
+    pub(crate) fn first(entropy: &[u8; 32]) -> Self {
+        let boots = BootHistory::first(entropy);
+        Self { incarnation: Incarnation::new(entropy), boots, behind: false }
+    }
+
     /// Returns the identity for the next start. `before` is the content of the identity file, or
-    /// `None` at the first start. `entropy` comes from the platform.
+    /// `None` at the first start.
     ///
     /// # Errors
     /// The file has a newer format, or is damaged.
-    pub fn next(before: Option<&[u8]>, entropy: &[u8; 32]) -> Result<Self, Refusal> {
-        let first = || BootHistory::first(entropy);
-        let Some(file) = before else {
-            let incarnation = Incarnation::new(entropy);
-            return Ok(Self { incarnation, boots: first(), behind: false });
-        };
-        let content = MIGRATING_FILE.decode(file)?;
+    pub(crate) fn try_next(before: Option<&[u8]>, entropy: &[u8; 32]) -> Result<Self, Failure> {
+        let Some(file) = before else { return Ok(Self::first(entropy)) };
+        let content = MIGRATING_FILE.try_decode(file)?;
         let (incarnation, rest) =
-            content.split_first_chunk::<INCARNATION_LEN>().ok_or_else(|| FILE.damaged())?;
+            content.split_first_chunk::<INCARNATION_LEN>().ok_or_else(|| FILE.damage())?;
         let incarnation = Incarnation::from_bytes(*incarnation);
         // Version 1 stores only the incarnation.
         let Some((data_lost, boots)) = rest.split_first() else {
-            return Ok(Self { incarnation, boots: first(), behind: false });
+            return Ok(Self { incarnation, boots: BootHistory::first(entropy), behind: false });
         };
-        let boots = boots.try_into().map(BootHistory::from_bytes).map_err(|_| FILE.damaged())?;
+        let boots = boots.try_into().map(BootHistory::from_bytes).map_err(|_| FILE.damage())?;
         Ok(Self { incarnation, boots: boots.next(entropy), behind: *data_lost != 0 })
     }
 

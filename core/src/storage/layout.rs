@@ -13,6 +13,7 @@ use super::disk_state::{IDENTITY, LOCK, PROXY, ROOT, SNAP, WAL, find_file};
 use super::etcd_files::{MEMBER, has};
 use super::wal::location::IN_DATA_DIR;
 use crate::base::disk::{DirEntry, DiskError, DiskErrorKind};
+use crate::base::failure::Text;
 
 /// etcd and earlier releases need a directory here, so they exit if it is a file.
 const GUARD_PATH: &str = "member/snap";
@@ -25,26 +26,6 @@ const ETCD_WAL: &str = "member/wal";
 
 /// Entries of [`MEMBER`] that etcd never creates.
 const OWN_NAMES: [&str; 4] = ["identity", "snapshots", "segments", PROXY];
-
-/// The entries of [`ROOT`] that messages name. Any other path in a message is the user's.
-const MESSAGE_NAMES: [&str; 13] = [
-    "diverged",
-    "identity",
-    "new-root",
-    "origin",
-    "out-of-service",
-    "peers",
-    "registration",
-    "roster",
-    "segments",
-    "snap",
-    "told",
-    "wal",
-    "wal-dir",
-];
-
-/// The error for a directory with data in both layouts.
-pub(crate) const TWO_LAYOUTS: &str = "it has data of Quorate both in member and beside it";
 
 /// The arrangement of Quorate's files in a data directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -106,15 +87,14 @@ impl DirLayout {
     }
 
     fn list_root(self, list: &ListFn<'_>) -> Result<Vec<DirEntry>, DiskError> {
-        let two_layouts = || DiskError { kind: DiskErrorKind::Other, message: TWO_LAYOUTS.into() };
         let mut root = list("")?;
         if self == Self::Legacy {
             let has_both = list(MEMBER).is_ok_and(|member| is_own(&member, list));
-            return if has_both { Err(two_layouts()) } else { Ok(root) };
+            return if has_both { Err(DiskError::two_layouts()) } else { Ok(root) };
         }
         // An earlier release takes another lock, so it may have started since the detection.
         if has_legacy_data(&root, list)? {
-            return Err(two_layouts());
+            return Err(DiskError::two_layouts());
         }
         let member = list(MEMBER)?;
         if member.iter().all(|entry| entry.name == LOCK) {
@@ -136,18 +116,9 @@ impl DirLayout {
         }
     }
 
-    /// Replaces the paths of disk operations in a message with the real ones.
-    pub(crate) fn map_message(self, message: &mut String) {
-        let map = |word: &str| {
-            let path = word.trim_end_matches([':', ',', ';']);
-            let is_known = path.split('/').nth(1).is_some_and(|name| MESSAGE_NAMES.contains(&name));
-            if is_known || path == PROXY {
-                self.path(path) + &word[path.len()..]
-            } else {
-                word.into()
-            }
-        };
-        *message = message.split(' ').map(map).collect::<Vec<String>>().join(" ");
+    /// Words a text, with the real paths of the files that it names.
+    pub(crate) fn render(self, text: &Text) -> String {
+        text.render(&|path| self.path(path))
     }
 }
 
@@ -205,7 +176,7 @@ mod tests {
             ("quorate.proxy", Legacy, "Proxy"),
             ("quorate/wal/1.wal", Legacy, "Member"),
             ("member quorate/identity quorate/wal/1.wal", Legacy, "Member"),
-            ("member/identity quorate/identity", Legacy, TWO_LAYOUTS),
+            ("member/identity quorate/identity", Legacy, "both in member and beside it"),
         ] {
             let list = |dir: &str| list(files, dir);
             assert_eq!(DirLayout::detect(list), layout, "{files}");
@@ -217,14 +188,5 @@ mod tests {
     #[test]
     fn legacy_data_is_noticed_after_the_detection() {
         assert!(Member.list("", |dir| list("member/quorate.lock quorate/identity", dir)).is_err());
-    }
-
-    #[test]
-    fn messages_get_real_paths_and_keep_those_of_the_user() {
-        let kept = "quorate restore, /var/lib/quorate/wal, quorate/ca.pem, quorate/member/wal";
-        let mut message = format!("quorate/wal: quorate/snap/1.snap, quorate.proxy {kept}");
-        Member.map_message(&mut message);
-        let mapped = "member/wal: member/snapshots/1.snap, member/quorate.proxy";
-        assert_eq!(message, format!("{mapped} {kept}"));
     }
 }

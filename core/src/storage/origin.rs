@@ -9,7 +9,7 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
-use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 
 pub(crate) const PATH: &str = "quorate/origin";
 
@@ -54,10 +54,12 @@ pub(crate) struct DuplicateCluster {
 
 impl Origin {
     /// Decodes the file at the real `path`.
-    pub(crate) fn decode(file: &[u8], path: &str) -> Result<Self, Refusal> {
-        let parse = |content| serde_json::from_slice(content).map_err(|_| FILE.damaged());
-        FILE.decode(file).and_then(parse).map_err(|refusal| {
-            Refusal::new(refusal.message).hint(format!(
+    pub(crate) fn decode(file: &[u8], path: &str) -> Result<Self, Failure> {
+        let parse = |content| serde_json::from_slice(content).map_err(|_| FILE.damage());
+        FILE.try_decode(file).and_then(parse).map_err(|failure| {
+            // The member's data is not affected, so this must not count as damage: that would
+            // make `-auto-join` replace the member.
+            Failure::new(failure.message).hint(format!(
                 "delete {path}, which holds no data, and start without -force-new-cluster"
             ))
         })
@@ -80,7 +82,7 @@ mod tests {
         let first_flags = Some(MemberFlags { name: "a".into(), peer_urls: "u".into() });
         let expected = Origin { kind: OriginKind::Formed { founders: 1 }, first_flags };
         assert_eq!(Origin::decode(&file, "d"), Ok(expected));
-        let refusal = Origin::decode(&file[1..], "d/quorate/origin").unwrap_err();
+        let refusal = Origin::decode(&file[1..], "d/quorate/origin").unwrap_err().into_refusal();
         assert!(refusal.hints[0].starts_with("delete d/quorate/origin"), "{refusal:?}");
     }
 }

@@ -8,10 +8,12 @@ use alloc::vec::Vec;
 use super::disk_state::PEERS;
 use super::wal::cursor::Cursor;
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
-use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::MemberId;
 use crate::state::cluster::boots::{AckPosition, Boot, KnownPeer, PeerHistory};
 use crate::state::cluster::identity::Incarnation;
+
+pub use crate::compat::storage::peers::*;
 
 const FILE: SmallFile = SmallFile { path: PEERS, magic: b"QUORPEER", version: 2 };
 
@@ -56,10 +58,10 @@ fn encode(peers: &PeerRecords) -> Vec<u8> {
 ///
 /// # Errors
 /// It is damaged, or a later release wrote it.
-pub fn decode(file: &[u8]) -> Result<PeerRecords, Refusal> {
-    let content = FILE.decode(file)?;
+pub(crate) fn try_decode(file: &[u8]) -> Result<PeerRecords, Failure> {
+    let content = FILE.try_decode(file)?;
     let size = if FILE.has_version(file, 1) { V1_RECORD_LEN } else { RECORD_LEN };
-    content.chunks(size).map(decode_record).collect::<Option<_>>().ok_or_else(|| FILE.damaged())
+    content.chunks(size).map(decode_record).collect::<Option<_>>().ok_or_else(|| FILE.damage())
 }
 
 fn decode_record(record: &[u8]) -> Option<(MemberId, KnownPeer)> {

@@ -33,8 +33,8 @@ use crate::base::id::{LogId, LogOwner, MemberId};
 use crate::raft::{ConfState, Snapshot};
 
 pub use crate::compat::storage::snap::*;
+pub use choose::SnapshotChoice;
 pub(crate) use choose::choose_among;
-pub use choose::{SnapshotChoice, choose};
 pub(crate) use copy::{SnapshotCopier, SnapshotDataInfo, data_of};
 pub use dir::{SnapshotCandidate, SnapshotDir, candidates, oldest_needed};
 pub use encoder::{SnapshotChunk, SnapshotEncoder};

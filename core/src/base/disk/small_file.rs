@@ -7,7 +7,7 @@ use alloc::format;
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::{AtomicWrite, DiskOps};
-use crate::base::error::Refusal;
+use crate::base::failure::{Failure, Text};
 
 /// One kind of small file.
 #[derive(Clone, Copy, Debug)]
@@ -35,8 +35,8 @@ impl SmallFile {
     ///
     /// # Errors
     /// The file has a newer format, or is corrupt.
-    pub fn decode<'a>(&self, file: &'a [u8]) -> Result<&'a [u8], Refusal> {
-        let damaged = || self.damaged();
+    pub(crate) fn try_decode<'a>(&self, file: &'a [u8]) -> Result<&'a [u8], Failure> {
+        let damaged = || self.damage();
         // Check the checksum first. It is at the end of every format, and a corrupt version number
         // must not be mistaken for that of a later release.
         let (checked, checksum) = file.split_last_chunk::<4>().ok_or_else(damaged)?;
@@ -47,7 +47,7 @@ impl SmallFile {
         let (version, content) = body.split_first_chunk::<4>().ok_or_else(damaged)?;
         let version = u32::from_le_bytes(*version);
         if version > self.version {
-            return Err(Refusal::new(format!(
+            return Err(Failure::new(format!(
                 "the data directory has format {version}, but this version of quorate supports \
                  only formats up to {}",
                 self.version
@@ -64,9 +64,9 @@ impl SmallFile {
     }
 
     /// Returns the error for a corrupt file.
-    pub fn damaged(&self) -> Refusal {
-        Refusal::new(format!("the file {} in the data directory is damaged", self.path))
-            .with_corruption_hint()
+    pub(crate) fn damage(&self) -> Failure {
+        let file = Text::from("the file ").then_file(self.path);
+        Failure::damaged(file.then(" in the data directory is damaged"))
     }
 
     /// Starts an atomic write of the file.

@@ -11,6 +11,7 @@ use super::new_cluster::{ClusterParams, NewCluster};
 use super::{optional_file, read_file, refusals};
 use crate::base::disk::{AtomicWrite, Op, OpResult, Ticket};
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::http::CallResponse;
 use crate::base::id::CallId;
 use crate::base::note::Note;
@@ -75,11 +76,11 @@ impl DiscoveryBoot {
         now: Instant,
         done: OpResult,
         fx: &mut Effects<'_>,
-    ) -> Result<Box<Self>, Refusal> {
+    ) -> Result<Box<Self>, Failure> {
         self.step = match self.step {
             DiscoveryStep::Reading(ticket, discovery, rng) if ticket == done.ticket => {
                 let file = optional_file(config, done.result)?;
-                let recorded = file.map(|file| Registration::decode(&file)).transpose()?;
+                let recorded = file.map(|file| Registration::try_decode(&file)).transpose()?;
                 let Discovery { token, via, .. } = discovery;
                 let client = DiscoveryClient::new(token, via, config.data_dir.clone(), rng, now);
                 DiscoveryStep::Querying(client.member(&self.local, recorded)?)

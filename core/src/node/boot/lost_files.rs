@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use crate::base::disk::DirEntry;
-use crate::base::error::Refusal;
+use crate::base::failure::{Failure, Remedy};
 use crate::config::Config;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::SEGMENT_DIR;
@@ -20,15 +20,15 @@ pub(super) const TRACE_DIRS: [&str; 3] = [ROOT, SNAP, SEGMENT_DIR];
 ///
 /// # Errors
 /// It has a file that is written only after the log is durable.
-pub(super) fn check_unused(config: &Config, listings: [&[DirEntry]; 3]) -> Result<(), Refusal> {
-    let Some(trace) = find_trace(listings).filter(|_| !planted!(StartEmptyWithoutLog)) else {
+pub(super) fn check_unused(config: &Config, listings: [&[DirEntry]; 3]) -> Result<(), Failure> {
+    let Some(trace) = find_trace(listings) else { return Ok(()) };
+    if planted!(StartEmptyWithoutLog) {
         return Ok(());
-    };
+    }
     let dir = wal_dir(config);
-    Err(Refusal::new(format!("the log of this member is missing: {dir} holds no entry"))
+    Err(Failure::damaged(format!("the log of this member is missing: {dir} holds no entry"))
         .hint(format!("{} shows that a member has had a log", config.real_path(&trace)))
-        .hint("if the log was moved, move it back, or start with -wal-dir and its directory")
-        .with_corruption_hint())
+        .hint("if the log was moved, move it back, or start with -wal-dir and its directory"))
 }
 
 fn find_trace([root, snapshots, segments]: [&[DirEntry]; 3]) -> Option<Arc<str>> {
@@ -53,7 +53,7 @@ pub(super) fn check_end(
     root: &[DirEntry],
     found: EndMarker,
     is_usable: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), Failure> {
     let is_beyond = |marker: &EndMarker| *marker > found && !planted!(IgnoreLostLogEnd);
     let Some(marker) = EndMarker::find(root).max().filter(is_beyond) else { return Ok(()) };
     let file = format!("{}/{:016x}-*.wal", wal_dir(config), marker.sequence);
@@ -62,13 +62,12 @@ pub(super) fn check_end(
     } else {
         format!("{file} is gone, and the last file is {:016x}-*.wal", found.sequence)
     };
-    let refusal = Refusal::new(format!("the end of the log is missing: {cause}"))
-        .hint("a crash cannot do this, and the missing part may hold acknowledged writes")
-        .with_corruption_hint();
+    let failure = Failure::damaged(format!("the end of the log is missing: {cause}"))
+        .hint("a crash cannot do this, and the missing part may hold acknowledged writes");
     if !is_usable {
-        return Err(refusal);
+        return Err(failure);
     }
-    Err(refusal.hint(format!(
+    Err(failure.last_hint(format!(
         "as a last resort, the only member of a cluster can discard those writes: keep a copy of \
          its data, run 'rm {}/*.{}', and start it again",
         config.real_path(ROOT),
@@ -76,15 +75,17 @@ pub(super) fn check_end(
     )))
 }
 
-/// Adds the commands for the remedy, if the cause of a refusal is lost or damaged data.
-pub(crate) fn with_remedies(config: &Config, mut refusal: Refusal) -> Refusal {
-    let Some(at) = refusal.corruption_hint_index() else { return refusal };
+/// Adds the commands that replace this member, if that is the remedy of `failure`.
+pub(crate) fn with_commands(config: &Config, failure: Failure) -> Failure {
+    if failure.remedy() != Some(Remedy::ReplaceMember) {
+        return failure;
+    }
     let dir = config.data_dir.trim_end_matches('/');
     let dirs = match &config.storage.wal_dir {
         Some(wal_dir) => format!("{dir} and {wal_dir}"),
         None => dir.into(),
     };
-    let remedies = [
+    failure.with_commands([
         format!(
             "if the other members have a quorum, move {dirs} away, and run 'quorate join -replace \
              -endpoints CLIENT_URL' with this member's name, URLs and directories"
@@ -98,10 +99,7 @@ pub(crate) fn with_remedies(config: &Config, mut refusal: Refusal) -> Refusal {
             "without a recent backup, first run 'quorate salvage {dir}': it saves the intact data \
              as a backup, and lists what is lost"
         ),
-    ];
-    let riskier = refusal.hints.split_off(at + 1);
-    refusal.hints.extend(remedies.into_iter().chain(riskier));
-    refusal
+    ])
 }
 
 fn wal_dir(config: &Config) -> String {

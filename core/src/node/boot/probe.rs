@@ -1,7 +1,6 @@
 //! Classifies the contents of a data directory without changing it.
 
 use alloc::collections::BTreeMap;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -11,7 +10,7 @@ use super::lost_files::{self, TRACE_DIRS};
 use super::takeover::EtcdSource;
 use super::{list_dir, optional_file, read_file, refusals};
 use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
-use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::config::Config;
 use crate::storage::disk_state::{self, DiskState, ROOT, WAL};
 use crate::storage::etcd_files::{self, FIRST_SEGMENT, IMPORTING, Listings, MEMBER};
@@ -65,7 +64,7 @@ impl DirProbe {
         config: &Config,
         done: OpResult,
         ops: &mut DiskOps,
-    ) -> Result<Option<ProbeResult>, Refusal> {
+    ) -> Result<Option<ProbeResult>, Failure> {
         if let Some((_, state)) = self.location.take_if(|(ticket, _)| *ticket == done.ticket) {
             return self
                 .handle_location(config, state, optional_file(config, done.result)?)
@@ -75,7 +74,7 @@ impl DirProbe {
         let entries = match done.result {
             Ok(OpOutput::Entries(entries)) => entries,
             Err(error) if error.kind != DiskErrorKind::Other || !self.is_file(path.as_deref()) => {
-                return Err(refusals::disk(&config.data_dir, &error));
+                return Err(refusals::disk(&config.data_dir, &error).into());
             }
             _ => Vec::new(),
         };
@@ -102,13 +101,13 @@ impl DirProbe {
         &mut self,
         config: &Config,
         ops: &mut DiskOps,
-    ) -> Result<Option<ProbeResult>, Refusal> {
+    ) -> Result<Option<ProbeResult>, Failure> {
         if let Some(wal_dir) = &config.storage.wal_dir
             && location::has_wal(self.listing(location::IN_DATA_DIR))
         {
             let both = location::has_wal(self.listing(WAL));
             let refusal = if both { location::duplicate_wal } else { location::wal_in_data_dir };
-            return Err(refusal(&config.real_path(WAL), wal_dir));
+            return Err(refusal(&config.real_path(WAL), wal_dir).into());
         }
         let (state, etcd) = disk_state::classify_listings(&self.listings);
         let has = |name: &str| etcd.iter().any(|entry| entry == name);
@@ -116,13 +115,13 @@ impl DirProbe {
             // No member has run on the log of an interrupted takeover.
             DiskState::Member if has(IMPORTING) && !has(MEMBER) => DiskState::Etcd(etcd),
             DiskState::Member | DiskState::Proxy if !etcd.is_empty() => {
-                return Err(refusals::etcd_beside_own_data(config, &state, &etcd));
+                return Err(refusals::etcd_beside_own_data(config, &state, &etcd).into());
             }
             DiskState::Etcd(_) if has(IMPORTING) && has(MEMBER) => {
-                return Err(refusals::second_restore(&config.data_dir));
+                return Err(refusals::second_restore(&config.data_dir).into());
             }
             DiskState::Etcd(_) if self.has_two_logs() => {
-                return Err(refusals::stale_wal_dir(config));
+                return Err(refusals::stale_wal_dir(config).into());
             }
             state => state,
         };
@@ -146,7 +145,7 @@ impl DirProbe {
         config: &Config,
         state: DiskState,
         file: Option<Bytes>,
-    ) -> Result<ProbeResult, Refusal> {
+    ) -> Result<ProbeResult, Failure> {
         let etcd = if let DiskState::Etcd(entries) = &state { entries.as_slice() } else { &[] };
         let is_resuming = etcd.iter().any(|entry| entry == IMPORTING);
         let wal_dir = &config.storage.wal_dir;
@@ -168,7 +167,7 @@ impl DirProbe {
         };
         if !is_resuming {
             lost_files::check_unused(config, TRACE_DIRS.map(|dir| self.listing(dir)))
-                .map_err(|refusal| self.with_restore_hint(config, refusal))?;
+                .map_err(|failure| self.with_restore_hint(config, failure))?;
         }
         let source = EtcdSource::find(config, etcd, &self.listings, owns_wal)?;
         Ok(source.map_or(ProbeResult::Dir(state), ProbeResult::Etcd))
@@ -184,22 +183,21 @@ impl DirProbe {
         etcd_files::has(inner, FIRST_SEGMENT) && self.listing(WAL).iter().any(is_other)
     }
 
-    /// The refusal if there is no log, although `file` records where it was.
-    fn missing_wal(&self, config: &Config, file: &[u8]) -> Refusal {
-        let dir = &config.real_path(WAL);
-        let not_found = |recorded: String| {
-            location::wal_not_found(dir, config.storage.wal_dir.as_deref(), &recorded)
-                .with_corruption_hint()
+    /// The failure if there is no log, although `file` records where it was.
+    fn missing_wal(&self, config: &Config, file: &[u8]) -> Failure {
+        let wal_dir = config.storage.wal_dir.as_deref();
+        let failure = match location::decode(file) {
+            Ok(recorded) => location::wal_not_found(&config.real_path(WAL), wal_dir, &recorded),
+            Err(failure) => failure,
         };
-        let refusal = location::decode(file).map_or_else(|damaged| damaged, not_found);
-        self.with_restore_hint(config, refusal)
+        self.with_restore_hint(config, failure)
     }
 
     /// Adds the remedy for a restore that is beside the remains of a member, if there is one.
-    fn with_restore_hint(&self, config: &Config, refusal: Refusal) -> Refusal {
+    fn with_restore_hint(&self, config: &Config, failure: Failure) -> Failure {
         if self.listing(&etcd_files::snap_dir(MEMBER)).is_empty() {
-            return refusal;
+            return failure;
         }
-        refusal.hint(refusals::use_etcd_data_hint(config))
+        failure.last_hint(refusals::use_etcd_data_hint(config))
     }
 }

@@ -22,7 +22,7 @@ use super::repair_calls::{QuorumPoll, REPORT_INTERVAL};
 use super::restore::{LoadResult, MemberLoader, RebuiltSegments};
 use super::{list_dir, optional_file, read_file};
 use crate::base::disk::{OpOutput, Ticket};
-use crate::base::error::Refusal;
+use crate::base::failure::{Failure, Text};
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, LogId, LogOwner};
 use crate::base::member::Member;
@@ -64,7 +64,7 @@ pub(super) struct Recovery {
     has_diverged: bool,
     step: RecoveryStep,
     /// Why the last load has failed.
-    cause: Refusal,
+    cause: Failure,
     /// Whether another load may succeed. Even the first failure may have been a transient misread.
     may_load: bool,
     /// The entries at which the log can continue the state of a peer.
@@ -99,9 +99,10 @@ impl Recovery {
             is_out_of_service: false,
             has_diverged: false,
             step: RecoveryStep::Reading { root, roster: read_file(roster::PATH.into(), fx.ops) },
-            cause: Refusal::new(format!(
-                "its state differs from the majority's, and is kept in {DIVERGED}"
-            )),
+            cause: Failure::new(
+                Text::from("its state differs from the majority's, and is kept in ")
+                    .then_file(DIVERGED),
+            ),
             may_load: true,
             entry_ids: Vec::new(),
             rebuilt: RebuiltSegments::default(),
@@ -148,7 +149,7 @@ impl Recovery {
         completion: Completion<'_>,
         is_forced: bool,
         fx: &mut Effects<'_>,
-    ) -> Result<Option<LoadResult>, Refusal> {
+    ) -> Result<Option<LoadResult>, Failure> {
         match (&mut self.step, completion) {
             (RecoveryStep::Reading { root, .. }, Completion::Disk(done))
                 if *root == done.ticket =>
@@ -181,7 +182,7 @@ impl Recovery {
                     }
                     return Ok(Some(LoadResult::Member(loaded)));
                 }
-                Err(cause) if loader.is_damage(&cause) && self.resets < MAX_RESETS => {
+                Err(cause) if cause.is_damage() && self.resets < MAX_RESETS => {
                     let own = self.rebuilt.snapshot.filter(|_| self.rebuilt.adopted.is_none());
                     let incomplete = loader.incomplete.or(own);
                     self.entry_ids = core::mem::take(&mut loader.entry_ids);
@@ -242,7 +243,7 @@ impl Recovery {
     ///
     /// # Errors
     /// The peers cannot repair this member.
-    pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
+    pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
         let segments = repair.inventory.damaged.len() + self.rebuilt.segments.len();
         if fits(&self.config, segments) && !self.has_diverged {
@@ -267,19 +268,20 @@ impl Recovery {
             is_hopeless || waited >= GIVE_UP_TIMEOUT && !poll.peers.values().any(is_silent)
         };
         let Some(poll) = repair.poll.as_mut().filter(|it| self.has_diverged || !is_over(it)) else {
-            let mut refusal = self.cause.clone();
+            let refusal = self.cause.clone();
             let hint = match keys {
                 Some(keys) => format!("no member has an intact value of {}", keys.join(", ")),
                 None if repair.poll.is_none() => return Err(refusal),
                 None => "the other members have no quorum, so they cannot repair it".into(),
             };
-            refusal.hints.insert(0, hint);
-            return Err(refusal);
+            return Err(refusal.first_hint(hint));
         };
         poll.advance(now, fx);
         if now >= repair.report_at && !self.has_diverged {
             repair.report_at = now + REPORT_INTERVAL;
-            fx.log_repair(RepairEvent::Waiting { cause: self.cause.message.clone() });
+            fx.log_repair(RepairEvent::Waiting {
+                cause: self.config.layout().render(&self.cause.message),
+            });
             if let Some(keys) = keys.filter(|_| repair.failures > 0) {
                 fx.log_repair(RepairEvent::NoIntactCopy { keys });
             }
@@ -297,7 +299,7 @@ impl Recovery {
         call: CallId,
         result: &Result<CallResponse, String>,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
         if let Some((peer, state)) = repair.take_state(call, result)
             && self.entry_ids.contains(&state.last)
@@ -322,7 +324,11 @@ impl Recovery {
             || info.incarnation_of(local).is_some_and(|it| it != self.identity.incarnation)
         {
             let hint = "the cluster has removed or replaced this member, so it does not repair it";
-            return if self.has_diverged { Ok(()) } else { Err(self.cause.clone().hint(hint)) };
+            return if self.has_diverged {
+                Ok(())
+            } else {
+                Err(self.cause.clone().last_hint(hint))
+            };
         }
         let mut inventory = core::mem::take(&mut repair.inventory);
         if self.has_diverged
@@ -337,7 +343,9 @@ impl Recovery {
         roster.is_reset = true;
         self.identity.behind = !planted!(VoteAfterReset);
         self.resets += 1;
-        fx.log_repair(RepairEvent::Reset { cause: self.cause.message.clone() });
+        fx.log_repair(RepairEvent::Reset {
+            cause: self.config.layout().render(&self.cause.message),
+        });
         let identity = (self.identity, self.is_marked_migrating);
         let reset = LogReset::begin(inventory, roster.clone(), identity, self.has_diverged, fx.ops);
         self.step = RecoveryStep::Resetting(Box::new(reset));

@@ -5,6 +5,7 @@ use alloc::string::String;
 
 use crate::base::disk::{DiskError, DiskErrorKind};
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, Remedy, Text};
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::units::format_bytes;
@@ -13,9 +14,8 @@ use crate::interface::ListenError;
 use crate::state::cluster::Cluster;
 use crate::state::cluster::list::describe_members;
 use crate::storage::disk_state::{self, DiskState, PROXY, ROOT};
-use crate::storage::etcd::LATER_FORMAT_HINT;
 use crate::storage::etcd_files::{FIRST_SEGMENT, IMPORTED_SUFFIX, IMPORTING, MEMBER};
-use crate::storage::layout::{DirLayout, TWO_LAYOUTS};
+use crate::storage::layout::DirLayout;
 use crate::storage::origin::{self, DuplicateCluster};
 
 /// A member can be replaced only while its cluster has a quorum.
@@ -112,18 +112,18 @@ pub(super) fn already_bootstrapped(owner: LogOwner, name: &str, dir: &str) -> Re
 }
 
 /// There is a log, but no identity file.
-pub(super) fn no_identity(config: &Config) -> Refusal {
-    let file = disk_state::IDENTITY;
+pub(super) fn no_identity(config: &Config) -> Failure {
     let dir = &config.data_dir;
     if let Some(wal_dir) = &config.storage.wal_dir {
-        return Refusal::new(format!(
+        return Failure::new(format!(
             "-wal-dir {wal_dir} holds a log, but the data directory {dir} holds no member"
         ))
         .hint("use a different -wal-dir for each member; nothing was changed")
         .hint("if the log is etcd's, import it into new directories: see 'quorate import'")
         .hint("if the log belongs to this member, its -data-dir is missing or elsewhere");
     }
-    Refusal::new(format!("the file {file} in the data directory {dir} is missing"))
+    let file = Text::from("the file ").then_file(disk_state::IDENTITY);
+    Failure::new(file.then(format!(" in the data directory {dir} is missing")))
         .hint("the directory has a log, so the file was lost; nothing was changed")
         .hint("restore it from a copy, or replace this member")
 }
@@ -184,16 +184,15 @@ pub(super) fn use_etcd_data_hint(config: &Config) -> String {
 pub(super) fn second_restore(dir: &str) -> Refusal {
     Refusal::new(format!("the data directory {dir} has both {MEMBER} and {IMPORTING}"))
         .hint(format!("{IMPORTING} is earlier data of etcd, whose takeover was interrupted"))
-        .hint("move the one that is not wanted away; nothing was changed")
+        .hint("keep the one that you want to start from, and move the other one away; nothing was changed")
 }
 
 /// The database of a restored directory cannot be imported.
-pub(super) fn unusable_restore(dir: &str, cause: Refusal) -> Refusal {
-    let remedy = cause.hints.into_iter().find(|hint| hint == LATER_FORMAT_HINT);
-    let restore_again = || "restore the snapshot again, into an empty directory".into();
-    Refusal::new(format!("cannot take over the restored data in {dir}: {}", cause.message))
-        .hint(remedy.unwrap_or_else(restore_again))
-        .hint("etcd's files were not changed")
+pub(super) fn unusable_restore(dir: &str, cause: Failure) -> Failure {
+    let remedy = cause.remedy();
+    let remedy = remedy.map_or("restore the snapshot again, into an empty directory", Remedy::text);
+    let prefix = Text::from(format!("cannot take over the restored data in {dir}: "));
+    Failure::new(prefix.then(cause.message)).hint(remedy).hint("etcd's files were not changed")
 }
 
 /// etcd has locked the database that a migration would read.
@@ -238,7 +237,7 @@ pub(super) fn interrupted_takeover(dir: &str, cause: Refusal) -> Refusal {
 pub(crate) fn disk(dir: &str, error: &DiskError) -> Refusal {
     let refusal = Refusal::new(format!("cannot use the data directory {dir}: {}", error.message));
     match error.kind {
-        _ if error.message == TWO_LAYOUTS => refusal
+        _ if error.is_two_layouts() => refusal
             .hint(format!("to start from {MEMBER}, as after a restore, move {ROOT}* out of {dir}"))
             .hint(format!(
                 "to continue with the other data, move {MEMBER} away; nothing was changed"

@@ -12,7 +12,7 @@ use super::{
     BootOutcome, BootRepairs, Listing, RestoredSnapshot, list_dir, lost_files, read_file, refusals,
 };
 use crate::base::disk::{DirEntry, DiskError, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
-use crate::base::error::Refusal;
+use crate::base::failure::{Defect, Failure, Text};
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
 use crate::base::note::Note;
@@ -46,8 +46,6 @@ pub(super) struct MemberLoader {
     pub(super) incomplete: Option<LogId>,
     /// The entries of the log.
     pub(super) entry_ids: Vec<LogId>,
-    /// Whether a read has failed for a reason that says nothing about the file.
-    has_read_error: bool,
 }
 
 /// The segments that stand in for the damaged ones of a snapshot.
@@ -61,7 +59,7 @@ pub(super) struct RebuiltSegments {
 
 impl RebuiltSegments {
     fn get(&self, snapshot: LogId, id: SegmentId) -> Option<&EncodedSegment> {
-        self.segments.get(&id).filter(|_| self.snapshot == Some(snapshot))
+        if self.snapshot == Some(snapshot) { self.segments.get(&id) } else { None }
     }
 }
 
@@ -157,7 +155,6 @@ impl MemberLoader {
             rebuilt: RebuiltSegments::default(),
             incomplete: None,
             entry_ids: Vec::new(),
-            has_read_error: false,
         }
     }
 
@@ -169,12 +166,12 @@ impl MemberLoader {
         &mut self,
         completion: Completion<'_>,
         io: &mut impl CheckpointIo,
-    ) -> Result<Option<LoadResult>, Refusal> {
+    ) -> Result<Option<LoadResult>, Failure> {
         match (self.step.take(), completion) {
             (Some(LoadStep::Segments { mut verifier, snapshot, mut found }), _) => {
                 match verifier.handle(completion, io) {
                     Ok(()) => self.verify(verifier, snapshot, found, io.disk_ops()),
-                    Err(SegmentError::Disk(error)) => Err(self.read_refusal(&error)),
+                    Err(SegmentError::Disk(error)) => Err(self.read_failure(&error)),
                     Err(SegmentError::Damaged(id)) => {
                         found.damaged.insert(id);
                         found.incomplete.push(snapshot.last);
@@ -194,27 +191,24 @@ impl MemberLoader {
         }
     }
 
-    /// Whether the error of [`handle`](Self::handle) is about missing or damaged data.
-    pub(super) fn is_damage(&self, refusal: &Refusal) -> bool {
-        !self.has_read_error && refusal.corruption_hint_index().is_some()
-    }
-
-    fn read_refusal(&mut self, error: &DiskError) -> Refusal {
-        // The other large files are mapped, so only the log reports a bad sector here.
-        self.has_read_error =
-            error.kind != DiskErrorKind::Other || !matches!(self.step, Some(LoadStep::Log(..)));
+    fn read_failure(&self, error: &DiskError) -> Failure {
         if error.kind.is_resource_exhausted() {
-            return refusals::disk(&self.config.data_dir, error);
+            return refusals::disk(&self.config.data_dir, error).into();
         }
-        Refusal::new(format!("cannot read the data directory: {}", error.message))
-            .with_corruption_hint()
+        // A bad sector is reported as `Other`. The other large files are mapped, so only a read of
+        // the log can report one here. Any other error leaves open whether the file is intact, so
+        // it must not make the member discard its log.
+        let is_bad_sector =
+            error.kind == DiskErrorKind::Other && matches!(self.step, Some(LoadStep::Log(..)));
+        Failure::new(format!("cannot read the data directory: {}", error.message))
+            .with_defect(if is_bad_sector { Defect::Damaged } else { Defect::Unreadable })
     }
 
     fn handle_disk(
         &mut self,
         done: &OpResult,
         io: &mut impl CheckpointIo,
-    ) -> Result<Option<LoadResult>, Refusal> {
+    ) -> Result<Option<LoadResult>, Failure> {
         let ops = io.disk_ops();
         if self.join_file == (done.ticket, None) && is_not_found(done) {
             self.join_file.1 = Some(Bytes::new());
@@ -228,7 +222,7 @@ impl MemberLoader {
         {
             return Ok(None);
         }
-        let found = done.result.clone().map_err(|error| self.read_refusal(&error))?;
+        let found = done.result.clone().map_err(|error| self.read_failure(&error))?;
         match (self.step.take(), found) {
             (None, OpOutput::Entries(entries)) => {
                 if let Some(slot) = self.listings.iter_mut().find(|(t, _)| *t == done.ticket) {
@@ -245,7 +239,7 @@ impl MemberLoader {
             (Some(LoadStep::Log(ticket, mut replay)), OpOutput::Bytes(bytes))
                 if ticket == done.ticket =>
             {
-                replay.feed(&bytes)?;
+                replay.try_feed(&bytes)?;
                 self.read_log(replay, ops)
             }
             (Some(LoadStep::Snapshots { ticket, candidate, found }), OpOutput::Bytes(bytes))
@@ -275,13 +269,14 @@ impl MemberLoader {
     }
 
     /// Starts reading the WAL, once all listings have arrived.
-    fn start_replay(&mut self, ops: &mut DiskOps) -> Result<(), Refusal> {
+    fn start_replay(&mut self, ops: &mut DiskOps) -> Result<(), Failure> {
         if let [(_, Some(segments)), (_, Some(snapshots)), (_, Some(others)), (_, Some(root))] =
             &self.listings
             && self.join_file.1.is_some()
         {
             // Skipping old segments pays off only if `-max-wals` retains them.
-            let from = snap::oldest_needed(snapshots).filter(|_| self.config.storage.segments > 0);
+            let retains_segments = self.config.storage.segments > 0;
+            let from = if retains_segments { snap::oldest_needed(snapshots) } else { None };
             let replay = WalReader::open(segments, true)?.skip_to(from.unwrap_or_default());
             if replay.is_empty() {
                 lost_files::check_unused(&self.config, [root, snapshots, others])?;
@@ -296,14 +291,15 @@ impl MemberLoader {
         &mut self,
         replay: WalReader,
         ops: &mut DiskOps,
-    ) -> Result<Option<LoadResult>, Refusal> {
+    ) -> Result<Option<LoadResult>, Failure> {
         if let Some(path) = replay.next_file() {
             self.step = Some(LoadStep::Log(read_file(path, ops), replay));
             return Ok(None);
         }
-        let recovered = replay.finish()?.ok_or_else(|| {
-            Refusal::new(format!("{}: the log disappeared while it was being read", wal::DIR))
-                .with_corruption_hint()
+        let recovered = replay.try_finish()?.ok_or_else(|| {
+            Failure::damaged(
+                Text::file(wal::DIR).then(": the log disappeared while it was being read"),
+            )
         })?;
         let snapshots = self.listings[1].1.as_deref().unwrap_or_default();
         let is_marked = |candidate: &SnapshotCandidate| recovered.marks.contains(&candidate.id);
@@ -335,7 +331,7 @@ impl MemberLoader {
         snapshot: Snapshot,
         found: RecoveryState,
         ops: &mut DiskOps,
-    ) -> Result<Option<LoadResult>, Refusal> {
+    ) -> Result<Option<LoadResult>, Failure> {
         if verifier.is_done() {
             let mut found = RecoveryState {
                 readable: Some(snapshot),
@@ -343,11 +339,11 @@ impl MemberLoader {
                 ..found
             };
             let has_segments = self.listings[2].1.as_ref().is_some_and(|files| !files.is_empty());
-            let Some(older) = found.candidates.pop_front().filter(|_| has_segments) else {
-                return self.finish(found, ops).map(Some);
-            };
-            self.step = Some(LoadStep::Fallback(read_file(older.path, ops), found));
-            return Ok(None);
+            if has_segments && let Some(older) = found.candidates.pop_front() {
+                self.step = Some(LoadStep::Fallback(read_file(older.path, ops), found));
+                return Ok(None);
+            }
+            return self.finish(found, ops).map(Some);
         }
         self.step = Some(LoadStep::Segments { verifier, snapshot, found });
         Ok(None)
@@ -358,7 +354,7 @@ impl MemberLoader {
         &mut self,
         mut found: RecoveryState,
         ops: &mut DiskOps,
-    ) -> Result<Option<LoadResult>, Refusal> {
+    ) -> Result<Option<LoadResult>, Failure> {
         if let Some(candidate) = found.candidates.pop_front() {
             let ticket = read_file(candidate.path.clone(), ops);
             self.step = Some(LoadStep::Snapshots { ticket, candidate, found });
@@ -367,7 +363,7 @@ impl MemberLoader {
         self.finish(found, ops).map(Some)
     }
 
-    fn finish(&self, found: RecoveryState, ops: &mut DiskOps) -> Result<LoadResult, Refusal> {
+    fn finish(&self, found: RecoveryState, ops: &mut DiskOps) -> Result<LoadResult, Failure> {
         let RecoveryState {
             mut recovered, readable, segments, damaged, incomplete, fallback, ..
         } = found;
@@ -388,17 +384,24 @@ impl MemberLoader {
         let choice =
             snap::choose_among(recovered.base, &usable, Vec::from_iter(readable), &incomplete);
         lost_files::check_end(&self.config, root, recovered.end(), choice.is_ok())?;
-        let choice = choice.map_err(|refusal| match recovered.damage().last() {
+        let choice = choice.map_err(|failure| match recovered.damage().last() {
             Some((_, cause)) if damaged.is_empty() => cause.clone(),
-            _ => with_corrupt_segments(refusal, &damaged),
+            _ => with_corrupt_segments(failure, &damaged),
         })?;
         let skipped = choice.skipped.iter().map(|id| Note::SnapshotSkipped { last: *id });
-        let causes = damaged.iter().map(|id| Note::SegmentDamaged { path: id.path() });
+        let layout = self.config.layout();
+        let causes =
+            damaged.iter().map(|id| Note::SegmentDamaged { path: layout.path(&id.path()) });
         let mut notes: Vec<Note> = causes.chain(skipped).collect();
         let base = choice.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
-        let rebuilt = self.rebuilt.segments.iter().filter(|_| self.rebuilt.snapshot == Some(base));
-        let rebuilt =
-            rebuilt.flat_map(|(old, new)| [if adopted.is_some() { new.id } else { *old }, new.id]);
+        let is_rebuilt = self.rebuilt.snapshot == Some(base);
+        let mut rebuilt = Vec::new();
+        if is_rebuilt {
+            // These segments exist only in memory, so the running member must write them.
+            for (old, new) in &self.rebuilt.segments {
+                rebuilt.extend([if adopted.is_some() { new.id } else { *old }, new.id]);
+            }
+        }
         let logs = recovered.damage().iter().map(|(path, _)| StoredFile::Log((**path).into()));
         // An adopted state replaces all snapshots, and must be saved itself.
         let unreadable = if adopted.is_some() { &usable } else { &choice.skipped };
@@ -418,7 +421,7 @@ impl MemberLoader {
         if let Some(restored) = snapshot.as_mut().filter(lacks_clock) {
             restored.clock = clock_at(&recovered.entries, base.index);
         }
-        let mut entries = recovered.log_after(base)?;
+        let mut entries = recovered.try_log_after(base)?;
         if planted!(LoseTailBehindSnapshot) && base.index > 0 {
             // Bug: lose the entries after the snapshot.
             entries.clear();
@@ -435,7 +438,7 @@ impl MemberLoader {
         let catalog = snapshot.as_ref().and_then(|restored| restored.content.catalog.as_ref());
         let mut segments = SegmentFiles::new(segment_files, catalog, ops);
         segments.set_previous(fallback);
-        if !choice.skipped.is_empty() || self.rebuilt.snapshot == Some(base) {
+        if !choice.skipped.is_empty() || is_rebuilt {
             segments.keep_all();
         }
         let log = Log::new(base, entries);
@@ -475,7 +478,7 @@ impl RecoveryState {
         &self,
         candidate: &SnapshotCandidate,
         bytes: &Bytes,
-    ) -> Result<Option<Snapshot>, Refusal> {
+    ) -> Result<Option<Snapshot>, Failure> {
         match snap::decode(bytes) {
             Ok((owner, snapshot))
                 if owner == self.recovered.owner && snapshot.last == candidate.id =>
@@ -483,7 +486,7 @@ impl RecoveryState {
                 Ok(Some(snapshot))
             }
             Err(error @ snap::SnapError::Version(_)) => {
-                Err(Refusal::new(format!("{}: {error}", candidate.path))
+                Err(Failure::new(Text::file(&candidate.path).then(format!(": {error}")))
                     .hint("it was written by a later release of quorate: use that release"))
             }
             _ => Ok(None),
@@ -502,28 +505,27 @@ fn is_blank(recovered: &RecoveredWal) -> bool {
 }
 
 /// Names the corrupt segments that made every snapshot unusable.
-fn with_corrupt_segments(mut refusal: Refusal, damaged: &BTreeSet<SegmentId>) -> Refusal {
+fn with_corrupt_segments(mut failure: Failure, damaged: &BTreeSet<SegmentId>) -> Failure {
     for id in damaged {
-        refusal.message += &format!(": {} is missing or damaged", id.path());
+        let segment = Text::file(&id.path()).then(" is missing or damaged");
+        failure.message = failure.message.then(": ").then(segment);
     }
-    refusal
+    failure
 }
 
 fn restore_state(
     snapshot: Snapshot,
     segments: &BTreeMap<SegmentId, Bytes>,
     rebuilt: &RebuiltSegments,
-) -> Result<RestoredSnapshot, Refusal> {
+) -> Result<RestoredSnapshot, Failure> {
     let find = |id| match rebuilt.get(snapshot.last, id) {
         Some(segment) => Some((segment.id, &segment.bytes)),
         None => Some((id, segments.get(&id)?)),
     };
     let content = checkpoint::load_with(&snapshot.data, find).map_err(|cause| {
-        Refusal::new(format!(
-            "the snapshot at entry {} cannot be read: {cause}",
-            snapshot.last.index
-        ))
-        .with_corruption_hint()
+        let index = snapshot.last.index;
+        let prefix = Text::from(format!("the snapshot at entry {index} cannot be read: "));
+        Failure::damaged(prefix.then(cause))
     })?;
     Ok(RestoredSnapshot { last: snapshot.last, conf: snapshot.conf, content, clock: Vec::new() })
 }

@@ -24,6 +24,7 @@ use super::takeover::{Preflight, SourceReader, Takeover, refuse_to_form};
 use super::{Boot, BootResult, read_file};
 use crate::base::disk::{DiskOps, Op};
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
 use crate::base::note::Note;
@@ -39,7 +40,7 @@ use crate::storage::peers::write_initial;
 use crate::storage::{join_members, origin};
 
 impl Boot {
-    pub(super) fn begin(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
+    pub(super) fn begin(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         self.rejoin = self.config.rejoin_cause();
         if self.rejoin.is_some() {
             return self.begin_bootstrap(now, self.config.bootstrap()?, fx);
@@ -57,7 +58,7 @@ impl Boot {
         now: Instant,
         found: ProbeResult,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         let disk = match found {
             ProbeResult::Dir(disk) => disk,
             ProbeResult::Etcd(source) => {
@@ -82,7 +83,7 @@ impl Boot {
         now: Instant,
         bootstrap: Bootstrap,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         let config = &*self.config;
         let name = &config.name;
         let is_automatic = config.auto_join_token().is_some() && config.endpoints.is_empty();
@@ -145,7 +146,7 @@ impl Boot {
         Ok(())
     }
 
-    fn await_place(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
+    fn await_place(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         if self.config.auto_join_token().is_some() {
             // The wait may be long, and a liveness probe must pass meanwhile.
             return self.advance(now, BootPath::AwaitPlace, fx);
@@ -162,7 +163,7 @@ impl Boot {
         now: Instant,
         found: SearchResult,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         self.search = None;
         match found {
             SearchResult::Join(joined) => self.advance(now, BootPath::Join(joined), fx),
@@ -181,7 +182,7 @@ impl Boot {
         listed: SrvList,
         params: ClusterParams,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         let SrvList { list, local_name, state } = listed;
         if let Some(search) = &mut self.search {
             search.set_own_urls(now, list.require(&local_name)?);
@@ -215,7 +216,7 @@ impl Boot {
         now: Instant,
         path: BootPath,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         if !self.is_bound_and_locked {
             return self.listen(path, fx);
         }
@@ -267,7 +268,7 @@ impl Boot {
         now: Instant,
         preflight: Preflight,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         if preflight.is_waiting() {
             self.stage = BootStage::CheckingTakeover(preflight);
             return Ok(());
@@ -276,7 +277,7 @@ impl Boot {
         self.advance(now, BootPath::TakeOver(plan), fx)
     }
 
-    fn listen(&mut self, path: BootPath, fx: &mut Effects<'_>) -> Result<(), Refusal> {
+    fn listen(&mut self, path: BootPath, fx: &mut Effects<'_>) -> Result<(), Failure> {
         let Config { listen_peer_urls: peer, listen_client_urls: client, security, .. } =
             &*self.config;
         security.check_listeners(peer, client)?;
@@ -300,7 +301,7 @@ impl Boot {
         now: Instant,
         segments: Vec<Arc<str>>,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         self.identity = None;
         self.origin = None;
         self.blank_segments = segments;

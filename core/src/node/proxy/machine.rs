@@ -12,7 +12,7 @@ use super::source::{PeerSearch, PeerSource, peer_urls};
 use super::{reasons, record};
 use crate::base::disk::{AtomicWrite, DiskError, OpOutput, OpResult, Ticket};
 use crate::base::dns;
-use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::http::CallResponse;
 use crate::base::id::CallId;
 use crate::base::member::Member;
@@ -145,15 +145,15 @@ impl Proxy {
                     self.proxy_file = ProxyFile::Writing(file, content);
                     Ok(())
                 }
-                Err(error) => Err(refusals::disk(&self.config.data_dir, &error)),
+                Err(error) => Err(refusals::disk(&self.config.data_dir, &error).into()),
             },
             record => {
                 self.proxy_file = record;
                 Ok(())
             }
         };
-        if let Err(refusal) = result {
-            self.exit = Some(Exit::refused(refusal));
+        if let Err(failure) = result {
+            self.exit = Some(Exit::failed(failure, self.config.layout()));
         }
     }
 
@@ -163,7 +163,7 @@ impl Proxy {
         result: Result<OpOutput, DiskError>,
         seeds: Vec<Url>,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         if let Some(file) = optional_file(&self.config, result)? {
             let known = record::decode(&file)?;
             self.proxy_file = ProxyFile::Written(known.clone());

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
-use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::url::Url;
 use crate::storage::disk_state::PROXY;
 
@@ -24,11 +24,11 @@ struct Content {
 ///
 /// # Errors
 /// The file has a newer format, or is damaged.
-pub(super) fn decode(file: &[u8]) -> Result<Vec<Url>, Refusal> {
+pub(super) fn decode(file: &[u8]) -> Result<Vec<Url>, Failure> {
     let content: Content =
-        serde_json::from_slice(FILE.decode(file)?).map_err(|_| FILE.damaged())?;
+        serde_json::from_slice(FILE.try_decode(file)?).map_err(|_| FILE.damage())?;
     let urls = content.peer_urls.iter().map(|text| Url::parse(text));
-    urls.collect::<Result<_, _>>().map_err(|_| FILE.damaged())
+    urls.collect::<Result<_, _>>().map_err(|_| FILE.damage())
 }
 
 /// Starts writing the peer URLs of the members.
@@ -48,7 +48,7 @@ mod tests {
         let urls = ["http://a:1", "http://b:2"].map(|text| Url::parse(text).unwrap());
         assert_eq!(decode(&file), Ok(urls.into()));
         for content in [&br#"{"peerURLs":["a"]}"#[..], b"[]", b""] {
-            assert_eq!(decode(&FILE.encode(content)), Err(FILE.damaged()));
+            assert_eq!(decode(&FILE.encode(content)), Err(FILE.damage()));
         }
     }
 }

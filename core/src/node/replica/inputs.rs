@@ -251,7 +251,7 @@ impl Replica {
             }
             SmallFile::Origin => self.origin.handle_written(cx, done),
             SmallFile::Roster => self.repair.roster.handle_written(cx, done),
-            SmallFile::RootReset => self.lifecycle.root_reset.handle_read(cx.now, done, fx),
+            SmallFile::RootReset => self.lifecycle.root_reset.handle_read(cx, done, fx),
             SmallFile::Quarantine => self.corruption.handle_file(cx, done, fx),
             SmallFile::UnconfirmedCopy => self.corruption.origin.handle_read(done),
             SmallFile::WalLocation => {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
+use crate::base::failure::Text;
 use crate::state::v3::keyspace::DroppedRecord;
 use crate::state::v3::keyspace::segment::{SegmentId, SegmentLoader};
 use crate::storage::catalog::{Catalog, Manifest, SegmentInfo};
@@ -69,7 +70,9 @@ pub(crate) fn load_with<'a>(
             garbage: listed.garbage.min(len),
         };
         let added = loader.add(id, file, segment.dropped());
-        added.map_err(|cause| corrupt(format!("{}: {cause}", id.path())))?;
+        added.map_err(|cause| {
+            DecodeError::Corrupt(Text::file(&id.path()).then(format!(": {cause}")))
+        })?;
         catalog.segments.push(segment);
     }
     let (keys, dropped) =

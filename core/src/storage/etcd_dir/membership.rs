@@ -43,7 +43,8 @@ pub(super) fn snapshot_at(
     };
     let conf = ConfState { voters: ids(false), learners: ids(true) };
     if conf.voters.is_empty() {
-        return Err(refusals::unreadable_database("db", &corrupt("it lists no voting member")));
+        return Err(refusals::unreadable_database("db", &corrupt("it lists no voting member"))
+            .into_refusal());
     }
     Ok(Snapshot { last, conf, data: store_of(cluster).image().encode() })
 }

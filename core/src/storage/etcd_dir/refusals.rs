@@ -5,8 +5,8 @@ use alloc::string::String;
 use core::fmt::Display;
 
 use crate::base::error::Refusal;
+use crate::base::failure::{Defect, Failure};
 use crate::storage::error::DecodeError;
-use crate::storage::etcd::LATER_FORMAT_HINT;
 
 const UNCHANGED_HINT: &str = "nothing was imported, and etcd's directory was not changed";
 
@@ -58,16 +58,17 @@ pub(super) fn unsupported_entry(index: u64, cause: impl Display) -> Refusal {
         .hint("if it is a request of the v3 API, the file 'db' must be beside the snapshots")
 }
 
-pub(super) fn unreadable_database(file: &str, error: &DecodeError) -> Refusal {
+pub(super) fn unreadable_database(file: &str, error: &DecodeError) -> Failure {
     match error {
+        // This is no `Defect::Damaged`, which is about the data of a member of Quorate.
         DecodeError::Corrupt(cause) => {
-            refusal(format!("etcd's database {file} is damaged: {cause}"))
+            Failure::from(refusal(format!("etcd's database {file} is damaged: {cause}")))
                 .hint("it has the keys of the v3 API; a crash does not cause this")
                 .hint("import another member, or an intact copy of this one")
         }
         DecodeError::LaterFormat(cause) => {
-            refusal(format!("etcd's database {file} cannot be read: {cause}"))
-                .hint(LATER_FORMAT_HINT)
+            Failure::from(refusal(format!("etcd's database {file} cannot be read: {cause}")))
+                .with_defect(Defect::LaterEtcdFormat)
         }
     }
 }

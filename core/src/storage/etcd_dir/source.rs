@@ -13,6 +13,7 @@ use super::translate::{lower_versions, translate};
 use super::{ImportedMember, membership, refusals, restored, snap, v3};
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::{ClusterId, LogId, MemberId};
 use crate::raft::{Entry, EntryKind, Snapshot};
 use crate::state::cluster::Cluster;
@@ -90,7 +91,7 @@ struct Database {
 }
 
 impl Database {
-    fn read(name: String, file: &Bytes, heap_limit: Option<u64>) -> Result<Self, Refusal> {
+    fn read(name: String, file: &Bytes, heap_limit: Option<u64>) -> Result<Self, Failure> {
         let state = match heap_limit {
             Some(limit) => migration::read_database(&name, file, limit)?,
             None => etcd::try_read(file)
@@ -105,7 +106,7 @@ impl Database {
 
     fn members(&self) -> Result<Cluster, Refusal> {
         etcd::read_members(&self.file)
-            .map_err(|cause| refusals::unreadable_database(&self.name, &cause))
+            .map_err(|cause| refusals::unreadable_database(&self.name, &cause).into_refusal())
     }
 }
 
@@ -211,10 +212,10 @@ impl EtcdDirReader {
     ///
     /// # Errors
     /// The WAL or the database is corrupt. A corrupt snapshot is skipped in favor of an older one.
-    pub fn feed(&mut self, bytes: &Bytes) -> Result<(), Refusal> {
+    pub(crate) fn try_feed(&mut self, bytes: &Bytes) -> Result<(), Failure> {
         if let Some(segment) = self.segments.pop_front() {
             let is_last = self.segments.is_empty();
-            return self.log.read_segment(&segment.name, bytes, is_last);
+            return Ok(self.log.read_segment(&segment.name, bytes, is_last)?);
         }
         if self.next_snapshot().is_none() {
             if let Some(position) = self.next_database() {

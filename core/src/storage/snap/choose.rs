@@ -4,11 +4,11 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::path;
-use crate::base::error::Refusal;
+use crate::base::failure::{Failure, Text};
 use crate::base::id::LogId;
 use crate::raft::Snapshot;
 
-/// The result of [`choose`].
+/// The result of [`choose`](super::choose()).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotChoice {
     /// The snapshot; `None` if the log holds everything from the first entry on.
@@ -21,24 +21,16 @@ pub struct SnapshotChoice {
 /// older than the log's base. `base` and `marks` come from
 /// [`RecoveredWal`](crate::storage::wal::RecoveredWal). `readable` holds this member's decoded
 /// snapshots. It may omit those that are older than an intact, marked snapshot.
+/// The snapshots in `incomplete` are intact files that lack an intact segment.
 ///
 /// # Errors
 /// No snapshot qualifies, and the log does not begin at the first entry.
-pub fn choose(
-    base: LogId,
-    marks: &[LogId],
-    readable: Vec<Snapshot>,
-) -> Result<SnapshotChoice, Refusal> {
-    choose_among(base, marks, readable, &[])
-}
-
-/// Like [`choose`]. The snapshots in `incomplete` are intact files that lack an intact segment.
 pub(crate) fn choose_among(
     base: LogId,
     marks: &[LogId],
     mut readable: Vec<Snapshot>,
     incomplete: &[LogId],
-) -> Result<SnapshotChoice, Refusal> {
+) -> Result<SnapshotChoice, Failure> {
     let mut skipped = Vec::new();
     let oldest = if planted!(RefuseSnapshotAtBase) { base.index + 1 } else { base.index };
     for mark in marks.iter().rev().take_while(|mark| mark.index >= oldest) {
@@ -50,12 +42,12 @@ pub(crate) fn choose_among(
     if base.index == 0 {
         return Ok(SnapshotChoice { snapshot: None, skipped });
     }
-    let mut refusal = Refusal::new(format!(
+    let mut failure = Failure::damaged(format!(
         "the log begins after entry {}, but no snapshot up to that entry can be read",
         base.index
     ));
     for id in skipped.into_iter().filter(|id| !incomplete.contains(id)) {
-        refusal = refusal.hint(format!("{} is missing or damaged", path(id, "snap")));
+        failure = failure.hint(Text::file(&path(id, "snap")).then(" is missing or damaged"));
     }
-    Err(refusal.with_corruption_hint())
+    Err(failure)
 }

@@ -11,6 +11,7 @@ use super::name;
 use crate::base::command_line::quote;
 use crate::base::disk::{AtomicWrite, DirEntry, DiskOps, SmallFile};
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 
 /// The path of the log within the data directory. It is spelled differently from
 /// [`DIR`](super::DIR), so the platform does not map it to another location.
@@ -27,8 +28,8 @@ pub(crate) fn record(dir: &str, ops: &mut DiskOps) -> AtomicWrite {
 }
 
 /// Returns the `-wal-dir` with which the member last ran.
-pub(crate) fn decode(file: &[u8]) -> Result<String, Refusal> {
-    let content = FILE.decode(file)?;
+pub(crate) fn decode(file: &[u8]) -> Result<String, Failure> {
+    let content = FILE.try_decode(file)?;
     Ok(String::from_utf8_lossy(content).into_owned())
 }
 
@@ -55,16 +56,16 @@ pub(crate) fn duplicate_wal(default_dir: &str, wal_dir: &str) -> Refusal {
 }
 
 /// Returns the error for a missing log. `recorded` is its last known location.
-pub(crate) fn wal_not_found(default_dir: &str, wal_dir: Option<&str>, recorded: &str) -> Refusal {
+pub(crate) fn wal_not_found(default_dir: &str, wal_dir: Option<&str>, recorded: &str) -> Failure {
     let location = match wal_dir {
         Some(dir) => format!("in -wal-dir {dir}"),
         None => format!("in {default_dir}"),
     };
     if wal_dir == Some(recorded) {
-        Refusal::new(format!("the log of this member is missing: there is none {location}"))
+        Failure::damaged(format!("the log of this member is missing: there is none {location}"))
             .hint("if the log is on a separate disk, mount that disk")
     } else {
-        Refusal::new(format!("there is no log {location}: it was in {recorded} before"))
+        Failure::damaged(format!("there is no log {location}: it was in {recorded} before"))
             .hint(format!("start with -wal-dir {recorded}, or move the files of the log first"))
     }
 }

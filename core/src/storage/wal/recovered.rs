@@ -11,7 +11,7 @@ use super::end_marker::EndMarker;
 use super::writer::AppendPosition;
 use super::{DIR, Wal};
 use crate::base::disk::{DiskOps, Op};
-use crate::base::error::Refusal;
+use crate::base::failure::{Failure, Text};
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::{Entry, HardState};
 
@@ -54,7 +54,7 @@ impl RecoveredWal {
     }
 
     /// Returns the damaged files before [`base`](Self::base), each with a description.
-    pub(crate) fn damage(&self) -> &[(Arc<str>, Refusal)] {
+    pub(crate) fn damage(&self) -> &[(Arc<str>, Failure)] {
         &self.position.damage
     }
 
@@ -62,14 +62,13 @@ impl RecoveredWal {
     ///
     /// # Errors
     /// Entries are missing between the snapshot and the log, or their terms conflict.
-    pub fn log_after(&mut self, snapshot: LogId) -> Result<Vec<Entry>, Refusal> {
+    pub(crate) fn try_log_after(&mut self, snapshot: LogId) -> Result<Vec<Entry>, Failure> {
         let LogId { term, index } = snapshot;
         let Some(skip) = index.checked_sub(self.base.index) else {
             let base = self.base.index;
-            let message = format!(
-                "{DIR}: the log begins after entry {base}, but the snapshot ends at entry {index}"
-            );
-            return Err(Refusal::new(message).with_corruption_hint());
+            return Err(Failure::damaged(Text::file(DIR).then(format!(
+                ": the log begins after entry {base}, but the snapshot ends at entry {index}"
+            ))));
         };
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
         let log_term = match skip.checked_sub(1) {
@@ -77,10 +76,9 @@ impl RecoveredWal {
             Some(at) => self.entries.get(at).map(|entry| entry.term),
         };
         if let Some(log_term) = log_term.filter(|log_term| *log_term != term) {
-            return Err(Refusal::new(format!(
-                "{DIR}: entry {index} has term {log_term} in the log, but term {term} in the snapshot"
-            ))
-            .with_corruption_hint());
+            return Err(Failure::damaged(Text::file(DIR).then(format!(
+                ": entry {index} has term {log_term} in the log, but term {term} in the snapshot"
+            ))));
         }
         let mut entries = core::mem::take(&mut self.entries);
         entries.drain(..skip.min(entries.len()));

@@ -15,7 +15,7 @@ use super::segment::{self, SegmentScan};
 use super::writer::{AppendPosition, WalSegment};
 use super::{DIR, RecoveredWal, SnapshotMark, TornTail, name};
 use crate::base::disk::DirEntry;
-use crate::base::error::Refusal;
+use crate::base::failure::{Defect, Failure, Text};
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::Entry;
 
@@ -35,7 +35,7 @@ pub struct WalReader {
     log: Option<ReplayedLog>,
     /// Whether the log may begin after damage.
     skips_damage: bool,
-    damage: Vec<(Arc<str>, Refusal)>,
+    damage: Vec<(Arc<str>, Failure)>,
 }
 
 #[derive(Clone, Debug)]
@@ -80,15 +80,11 @@ struct LastSegment {
 
 impl WalReader {
     /// Finds the segments in the listing of [`DIR`], and ignores unrelated files.
+    /// With `skips_damage`, the log begins after the last damage. It then needs a later snapshot.
     ///
     /// # Errors
     /// A segment number is missing or duplicated.
-    pub fn new(listing: &[DirEntry]) -> Result<Self, Refusal> {
-        Self::open(listing, false)
-    }
-
-    /// With `skips_damage`, the log begins after the last damage. It then needs a later snapshot.
-    pub(crate) fn open(listing: &[DirEntry], skips_damage: bool) -> Result<Self, Refusal> {
+    pub(crate) fn open(listing: &[DirEntry], skips_damage: bool) -> Result<Self, Failure> {
         let mut damage = Vec::new();
         let files = || listing.iter().filter(|entry| !entry.is_dir);
         let path = |name: &str| Arc::from(format!("{DIR}/{name}"));
@@ -101,19 +97,20 @@ impl WalReader {
         unread.sort_by_key(|listed| (listed.sequence, listed.first));
         for (before, after) in unread.iter().zip(unread.iter().skip(1)) {
             if before.sequence == after.sequence {
-                let message = format!("{}: there is a second segment with this number", after.path);
-                let hint = format!("the other one is {}", before.path);
-                return Err(Refusal::new(message).hint(hint).with_corruption_hint());
+                let message = about(&after.path, "there is a second segment with this number");
+                let hint = Text::from("the other one is ").then_file(&before.path);
+                return Err(Failure::damaged(message).hint(hint));
             }
             let next = before.sequence + 1;
             if next != after.sequence {
-                let message = format!("{DIR}: segment {next:016x} of the log is missing");
-                let hint = format!("its neighbors are {} and {}", before.path, after.path);
-                let refusal = Refusal::new(message).hint(hint).with_corruption_hint();
+                let message = about(DIR, format!("segment {next:016x} of the log is missing"));
+                let hint = Text::from("its neighbors are ").then_file(&before.path);
+                let failure =
+                    Failure::damaged(message).hint(hint.then(" and ").then_file(&after.path));
                 if !skips_damage {
-                    return Err(refusal);
+                    return Err(failure);
                 }
-                damage.push((before.path.clone(), refusal));
+                damage.push((before.path.clone(), failure));
             }
         }
         let temp_files =
@@ -157,15 +154,11 @@ impl WalReader {
     ///
     /// # Panics
     /// If no file was requested.
-    pub fn feed(&mut self, bytes: &Bytes) -> Result<(), Refusal> {
+    pub(crate) fn try_feed(&mut self, bytes: &Bytes) -> Result<(), Failure> {
         let listed = self.unread.pop_front().expect("a file is fed only when it was requested");
         let path = &listed.path;
         let header = match self.read_header(&listed, bytes) {
-            Err(cause)
-                if self.skips_damage
-                    && !self.unread.is_empty()
-                    && cause.corruption_hint_index().is_some() =>
-            {
+            Err(cause) if self.skips_damage && !self.unread.is_empty() && cause.is_damage() => {
                 self.discard_log();
                 let base = listed.first.saturating_sub(1);
                 self.skipped.push_back(WalSegment { path: path.clone(), base, end: 0 });
@@ -206,23 +199,24 @@ impl WalReader {
         Ok(())
     }
 
-    fn read_header(&self, listed: &SegmentName, file: &[u8]) -> Result<SegmentHeader, Refusal> {
+    fn read_header(&self, listed: &SegmentName, file: &[u8]) -> Result<SegmentHeader, Failure> {
         let path = &listed.path;
         let header = SegmentHeader::decode(file).map_err(|error| match error {
             // Only etcd names a file for the entry 0.
             HeaderError::Magic if self.skips_damage && listed.first > 0 => {
-                header_error(path, error).with_corruption_hint()
+                header_error(path, error).with_defect(Defect::Damaged)
             }
             HeaderError::Version(_) if self.skips_damage && has_damaged_version(file) => {
-                header_error(path, error).with_corruption_hint()
+                header_error(path, error).with_defect(Defect::Damaged)
             }
             _ => header_error(path, error),
         })?;
         let (sequence, first) = (header.sequence, header.first_index());
         if (sequence, first) != (listed.sequence, listed.first) {
-            return Err(Refusal::new(format!("{path}: the header does not match the file name"))
-                .hint(format!("the header has segment {sequence:016x}, first entry {first:016x}"))
-                .with_corruption_hint());
+            return Err(Failure::damaged(about(path, "the header does not match the file name"))
+                .hint(format!(
+                    "the header has segment {sequence:016x}, first entry {first:016x}"
+                )));
         }
         Ok(header)
     }
@@ -258,7 +252,7 @@ impl WalReader {
     ///
     /// # Panics
     /// If a requested file was not fed.
-    pub fn finish(mut self) -> Result<Option<RecoveredWal>, Refusal> {
+    pub(crate) fn try_finish(mut self) -> Result<Option<RecoveredWal>, Failure> {
         assert!(self.unread.is_empty(), "all files of the log are fed before the end");
         let Some(mut log) = self.log else { return Ok(None) };
         self.skipped.append(&mut log.segments);
@@ -281,34 +275,34 @@ impl ReplayedLog {
     }
 
     /// Checks that the segment with this header continues the log.
-    fn check_continuity(&self, path: &str, header: &SegmentHeader) -> Result<(), Refusal> {
+    fn check_continuity(&self, path: &str, header: &SegmentHeader) -> Result<(), Failure> {
         if header.owner != self.owner {
             let LogOwner { member, cluster } = header.owner;
-            return Err(Refusal::new(format!("{path}: the segment belongs to another log"))
-                .hint(format!(
+            return Err(Failure::damaged(about(path, "the segment belongs to another log")).hint(
+                format!(
                     "it belongs to member {member} in cluster {cluster}, but the earlier segments \
                      belong to member {} in cluster {}",
                     self.owner.member, self.owner.cluster
-                ))
-                .with_corruption_hint());
+                ),
+            ));
         }
         let LastSegment { path: before, salt, scan, .. } = &self.latest;
         // Only segment 0 lacks a predecessor, and it is always read first.
         let previous = header.previous.unwrap_or(PrevSegment { salt: 0, end: 0 });
         if previous.salt != *salt {
-            return Err(Refusal::new(format!("{path}: the segment does not follow {before}"))
-                .hint("the two come from different copies of the data directory")
-                .with_corruption_hint());
+            return Err(Failure::damaged(
+                about(path, "the segment does not follow ").then_file(before),
+            )
+            .hint("the two come from different copies of the data directory"));
         }
         if scan.end < previous.end {
             return Err(corrupt(before, scan.end, previous.end));
         }
         if scan.end > previous.end || header.state != self.state {
-            let end = scan.end;
-            let message = format!(
-                "{path}: the segment does not continue {before}, which ends at offset {end}"
-            );
-            return Err(Refusal::new(message).with_corruption_hint());
+            let message = about(path, "the segment does not continue ").then_file(before);
+            return Err(Failure::damaged(
+                message.then(format!(", which ends at offset {}", scan.end)),
+            ));
         }
         Ok(())
     }
@@ -318,11 +312,10 @@ impl ReplayedLog {
         path: &str,
         at: u64,
         batch: &VerifiedBatch<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         for record in batch.records() {
             self.apply_record(record).map_err(|cause| {
-                Refusal::new(format!("{path}: the batch at offset {at} {cause}"))
-                    .with_corruption_hint()
+                Failure::damaged(about(path, format!("the batch at offset {at} {cause}")))
             })?;
         }
         Ok(())
@@ -384,8 +377,8 @@ impl ReplayedLog {
     fn finish(
         self,
         temp_files: Vec<Arc<str>>,
-        damage: Vec<(Arc<str>, Refusal)>,
-    ) -> Result<RecoveredWal, Refusal> {
+        damage: Vec<(Arc<str>, Failure)>,
+    ) -> Result<RecoveredWal, Failure> {
         if self.gap.is_some_and(|gap| gap.lacks_position || gap.lacks_hard_state)
             && let Some((_, cause)) = damage.last()
         {
@@ -416,24 +409,28 @@ impl ReplayedLog {
     }
 }
 
-fn header_error(path: &str, error: HeaderError) -> Refusal {
+/// A message about the file or directory `path`.
+fn about(path: &str, problem: impl Into<Text>) -> Text {
+    Text::file(path).then(": ").then(problem)
+}
+
+fn header_error(path: &str, error: HeaderError) -> Failure {
     match error {
-        HeaderError::Version(version) => Refusal::new(format!(
-            "{path}: the segment has format version {version}, which this release cannot read"
+        HeaderError::Version(version) => Failure::new(about(
+            path,
+            format!("the segment has format version {version}, which this release cannot read"),
         ))
         .hint("it was written by a later release of quorate: use that release"),
-        HeaderError::Magic => Refusal::new(format!("{path}: the file is not a segment of the log"))
+        HeaderError::Magic => Failure::new(about(path, "the file is not a segment of the log"))
             .hint("it has the name of a segment: find out where it came from; nothing was changed"),
         HeaderError::Short | HeaderError::Damaged => {
-            Refusal::new(format!("{path}: the header of the segment is damaged"))
+            Failure::damaged(about(path, "the header of the segment is damaged"))
                 .hint("a segment gets its name when its header is durable: a crash cannot do this")
-                .with_corruption_hint()
         }
     }
 }
 
-fn corrupt(path: &str, at: u64, durable: u64) -> Refusal {
-    Refusal::new(format!("{path}: the log is damaged at offset {at}"))
+fn corrupt(path: &str, at: u64, durable: u64) -> Failure {
+    Failure::damaged(about(path, format!("the log is damaged at offset {at}")))
         .hint(format!("it was durable up to offset {durable}: a crash cannot do this"))
-        .with_corruption_hint()
 }

@@ -21,7 +21,7 @@ use super::repair::SegmentRepair;
 use super::spare::SpareSegment;
 use super::{DIR, MIN_SEGMENT_BYTES, SnapshotMark, WalBatch, WalEvent, name};
 use crate::base::disk::{DiskError, DiskOps, FileId, Op, OpResult, Ticket};
-use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::HardState;
 use crate::storage::disk_state::{ROOT, SNAP};
@@ -78,7 +78,7 @@ pub(super) struct AppendPosition {
     /// The batches before `end` that no durable offset covers.
     pub(super) unsynced: Bytes,
     /// The damage that the reader has skipped, by file.
-    pub(super) damage: Vec<(Arc<str>, Refusal)>,
+    pub(super) damage: Vec<(Arc<str>, Failure)>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

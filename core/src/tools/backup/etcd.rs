@@ -2,11 +2,14 @@
 //!
 //! The file is a member's bbolt database followed by its SHA-256. It holds only v3 data.
 
+use alloc::string::ToString as _;
+
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
 use super::{BackupHeader, RevisionBump, refusals};
 use crate::base::error::Refusal;
+use crate::base::failure::Remedy;
 use crate::base::id::{ClusterId, LogId, MemberId};
 use crate::base::time::WallTime;
 use crate::config::Config;
@@ -112,9 +115,9 @@ fn decode_database(
     hash: &[u8],
 ) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     let imported = etcd::try_read(database).map_err(|error| match error {
-        DecodeError::Corrupt(cause) => damaged(name, &cause),
+        DecodeError::Corrupt(cause) => damaged(name, &cause.to_string()),
         DecodeError::LaterFormat(cause) => {
-            refusals::unreadable(name, &cause).hint(etcd::LATER_FORMAT_HINT)
+            refusals::unreadable(name, &cause).hint(Remedy::UpgradeForEtcd.text())
         }
     })?;
     let store = Store::new().image();

@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::Snapshot;
 use crate::state::cluster::identity::Identity;
@@ -92,7 +93,7 @@ enum FileKind {
     Segment(SegmentId),
     OutOfService,
     /// A small file that every start reads, with its decoder.
-    Metadata(fn(&[u8]) -> Option<Refusal>),
+    Metadata(fn(&[u8]) -> Option<Failure>),
 }
 
 impl FileKind {
@@ -100,8 +101,10 @@ impl FileKind {
         let (dir, file) = path.rsplit_once('/')?;
         let numbers = |extension| name::parse(file, extension);
         match (dir, path) {
-            (_, IDENTITY) => Some(Self::Metadata(|it| Identity::next(Some(it), &[1; 32]).err())),
-            (_, PEERS) => Some(Self::Metadata(|it| peers::decode(it).err())),
+            (_, IDENTITY) => {
+                Some(Self::Metadata(|it| Identity::try_next(Some(it), &[1; 32]).err()))
+            }
+            (_, PEERS) => Some(Self::Metadata(|it| peers::try_decode(it).err())),
             (_, origin::PATH) => Some(Self::Metadata(|it| Origin::decode(it, "").err())),
             (_, OUT_OF_SERVICE) => Some(Self::OutOfService),
             (ROOT, _) => numbers(end_marker::EXTENSION).map(|(at, len)| Self::EndMarker(at, len)),
@@ -172,8 +175,8 @@ impl MemberFiles {
             Some(FileKind::OutOfService) => self.is_out_of_service = true,
             Some(FileKind::Metadata(decode)) => {
                 self.has_identity |= path == IDENTITY;
-                if let Some(refusal) = decode(&content) {
-                    report(refusal.message);
+                if let Some(failure) = decode(&content) {
+                    report(failure.into_refusal().message);
                 }
             }
             None => {}

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use super::files::MemberFiles;
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::LogId;
 use crate::raft::Snapshot;
 use crate::storage::checkpoint::{SEGMENT_DIR, listed_segments};
@@ -111,9 +112,11 @@ impl MemberFiles {
         let mut found = Verification(damage.into_iter().map(classify).collect());
         // Intact files may still not fit together.
         let base = usable.map(|snapshot| snapshot.last).unwrap_or_default();
-        let fits = recovered.and_then(|log| log.map(|mut log| log.log_after(base)).transpose());
-        if let Some(refusal) = fits.err().filter(|_| found.health() != DirHealth::Unusable) {
-            let cause = refusal.message;
+        let fits = recovered.and_then(|log| log.map(|mut log| log.try_log_after(base)).transpose());
+        if let Err(failure) = fits
+            && found.health() != DirHealth::Unusable
+        {
+            let cause = failure.into_refusal().message;
             found.0.push(Finding { path: wal::DIR.into(), cause, blocks_start: true });
         }
         Ok(found)
@@ -126,7 +129,7 @@ impl MemberFiles {
 
     /// Returns the first log file that a start reads, and the result. Only `-max-wals` keeps
     /// earlier files.
-    fn read_log_as_start(&self) -> (String, Result<Option<RecoveredWal>, Refusal>) {
+    fn read_log_as_start(&self) -> (String, Result<Option<RecoveredWal>, Failure>) {
         let entry = |first, second, extension| DirEntry {
             name: name::format(first, second, extension),
             is_dir: false,
@@ -135,13 +138,13 @@ impl MemberFiles {
         let log = Vec::from_iter(self.log.iter().map(|it| entry(it.sequence, it.first, "wal")));
         let snapshots = self.snapshots().map(|it| entry(it.id.term, it.id.index, "snap"));
         let from = snap::oldest_needed(&Vec::from_iter(snapshots)).unwrap_or_default();
-        let mut reader = match WalReader::new(&log) {
+        let mut reader = match WalReader::open(&log, false) {
             Ok(reader) => reader.skip_to(from),
-            Err(refusal) => return (String::new(), Err(refusal)),
+            Err(failure) => return (String::new(), Err(failure)),
         };
         let first = String::from(&*reader.next_file().unwrap_or_default());
         let mut files = self.log.iter().skip_while(|file| file.path() != first);
-        let fed = files.try_for_each(|file| reader.feed(&file.content));
-        (first, fed.and_then(|()| reader.finish()))
+        let fed = files.try_for_each(|file| reader.try_feed(&file.content));
+        (first, fed.and_then(|()| reader.try_finish()))
     }
 }

@@ -35,6 +35,13 @@ const PERMISSION_DENIED: u32 = 7;
 const FAILED_PRECONDITION: u32 = 9;
 const UNAUTHENTICATED: u32 = 16;
 
+/// etcd's errors that share their status code with unrelated ones, so that only the text tells them
+/// apart. These texts are part of etcd's protocol, and its own client matches them too.
+const AUTH_NOT_ENABLED: &str = "authentication is not enabled";
+const URL_TAKEN: &str = "Peer URLs already exists";
+const LOGIN_ERRORS: [&str; 4] =
+    [AUTH_NOT_ENABLED, "authentication failed", "user name is empty", "user name not found"];
+
 /// A member as the cluster lists it.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct ListedMember {
@@ -108,7 +115,8 @@ impl MembersApi {
 
     /// The login with the credentials in the endpoint's URL, if there are any and this API needs it.
     pub(super) fn login(&self, endpoint: &Url) -> Option<Call> {
-        let basic = credentials(endpoint).filter(|_| matches!(self, Self::V3(_)))?;
+        let Self::V3(_) = self else { return None };
+        let basic = credentials(endpoint)?;
         let pair = String::from_utf8(STANDARD.decode(basic.strip_prefix("Basic ")?).ok()?).ok()?;
         let (name, password) = pair.split_once(':')?;
         let request = AuthenticateRequest { name: name.into(), password: password.into() };
@@ -121,11 +129,7 @@ impl MembersApi {
     ) -> Result<(), Failure> {
         let token = match self.body(result, 200) {
             Ok(body) => AuthenticateResponse::decode(body).ok().map(|response| response.token),
-            Err(Failure::Rejected(_, cause))
-                if cause.ends_with("authentication is not enabled") =>
-            {
-                None
-            }
+            Err(Failure::Rejected(_, cause)) if cause.ends_with(AUTH_NOT_ENABLED) => None,
             Err(failure) => return Err(failure),
         };
         // The token must fit into a header.
@@ -210,12 +214,12 @@ impl MembersApi {
 
 impl From<GrpcFailure> for Failure {
     fn from(GrpcFailure { code, message }: GrpcFailure) -> Self {
-        let is_about_login = message.contains("authentication") || message.contains("user name");
+        let is_about_login = LOGIN_ERRORS.iter().any(|error| message.contains(error));
         let rejection = match code {
             PERMISSION_DENIED | UNAUTHENTICATED => Rejection::Unauthorized,
             _ if is_about_login => Rejection::Unauthorized,
             NOT_FOUND => Rejection::NotFound,
-            _ if message.contains("Peer URLs already exists") => Rejection::UrlTaken,
+            _ if message.contains(URL_TAKEN) => Rejection::UrlTaken,
             INVALID_ARGUMENT | FAILED_PRECONDITION => Rejection::Other,
             _ => return Self::Unclear(message),
         };

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::ClusterId;
 use crate::config::{Config, store_memory_limit};
 use crate::node::boot::{read_file, refusals};
@@ -170,16 +171,16 @@ impl SourceReader {
         config: &Config,
         done: OpResult,
         ops: &mut DiskOps,
-    ) -> Result<SourceProgress, Refusal> {
+    ) -> Result<SourceProgress, Failure> {
         let (ticket, is_database) = self.pending;
         let may_migrate = self.source.may_migrate(config);
         let file = match done.result {
             Ok(OpOutput::Bytes(file)) if done.ticket == ticket => file,
             Ok(_) => return Ok(SourceProgress::Reading(self)),
             Err(error) if error.kind == DiskErrorKind::Locked && may_migrate => {
-                return Err(refusals::etcd_is_running(&config.data_dir, &error));
+                return Err(refusals::etcd_is_running(&config.data_dir, &error).into());
             }
-            Err(error) => return Err(refusals::disk(&config.data_dir, &error)),
+            Err(error) => return Err(refusals::disk(&config.data_dir, &error).into()),
         };
         let Self { source, reader, mut database, .. } = *self;
         let mut reader = reader?;
@@ -188,7 +189,7 @@ impl SourceReader {
             reader.begin_migration(&file, heap_limit, config.migrates_from_etcd());
             database = Some(file);
         } else {
-            let fed = reader.feed(&file);
+            let fed = reader.try_feed(&file);
             if !may_migrate && !reader.is_fresh_from_restore() {
                 return Ok(SourceProgress::Declined(DiskState::Etcd(source.entries)));
             }
@@ -201,9 +202,9 @@ impl SourceReader {
         };
         while let Some(next) = reader.next_file() {
             let is_database = next.name == DATABASE_FILE;
-            match database.as_ref().filter(|_| is_database) {
-                Some(database) => reader.feed(database).map_err(explain)?,
-                None => {
+            match &database {
+                Some(database) if is_database => reader.try_feed(database).map_err(explain)?,
+                _ => {
                     let ticket = read_file(source.path(next.folder, &next.name).into(), ops);
                     let (reader, pending) = (Ok(reader), (ticket, is_database));
                     let reading = Self { source, reader, database, pending };
@@ -213,7 +214,7 @@ impl SourceReader {
         }
         let read =
             if is_migration { reader.finish_migration() } else { reader.finish_with_state() };
-        let (member, state) = read.map_err(explain)?;
+        let (member, state) = read.map_err(|refusal| explain(refusal.into()))?;
         let content = member.into();
         let plan =
             TakeoverPlan { source, content, state, is_migration, restored_as, _database: database };

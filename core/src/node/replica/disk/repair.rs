@@ -66,7 +66,7 @@ impl Replica {
         let Self { cx, log, snapshots, repair, .. } = self;
         for file in Vec::from_iter(cx.damage.files.iter().cloned()) {
             if repair.logged.insert(file.clone()) {
-                fx.log_repair(RepairEvent::Damaged { path: file.path() });
+                fx.log_repair(RepairEvent::Damaged { path: cx.config.layout().path(&file.path()) });
                 // The whole directory may be gone.
                 fx.ops.push(Op::MakeDir { path: SNAP.into() });
             }
@@ -92,7 +92,7 @@ impl Replica {
         }
         for file in repair.logged.extract_if(.., |file| !cx.damage.files.contains(file)) {
             cx.activity.repairs += 1;
-            fx.log_repair(RepairEvent::Repaired { path: file.path() });
+            fx.log_repair(RepairEvent::Repaired { path: cx.config.layout().path(&file.path()) });
         }
     }
 }

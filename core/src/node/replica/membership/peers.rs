@@ -297,12 +297,12 @@ impl KnownPeers {
             (PeersFile::Writing(_), Err(error)) => {
                 cx.exit_on_disk_error("writing the peers file failed", error);
             }
-            (_, Ok(OpOutput::Bytes(file))) => match peers::decode(file) {
+            (_, Ok(OpOutput::Bytes(file))) => match peers::try_decode(file) {
                 Ok(known) => {
                     known.keys().for_each(|peer| cx.recall_quorate_peer(*peer));
                     self.known = Arc::new(known);
                 }
-                Err(refusal) => cx.exit = Some(Exit::refused(refusal)),
+                Err(failure) => cx.exit = Some(Exit::failed(failure, cx.config.layout())),
             },
             (_, Err(error)) if error.kind != DiskErrorKind::NotFound => {
                 cx.exit_on_disk_error("reading the peers file failed", error);

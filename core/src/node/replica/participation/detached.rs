@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use crate::base::disk::{DiskErrorKind, OpResult};
 use crate::base::error::Refusal;
+use crate::base::failure::Remedy;
 use crate::interface::v3::{NodeRequest, NodeResponse};
 use crate::interface::{Request, RequestFailure, Response};
 use crate::internal::{Effects, Exit, Input, Output};
@@ -30,7 +31,8 @@ impl Replica {
         } else if is_lost {
             let dir = &self.cx.config.data_dir;
             let cause = alloc::format!("the data in {dir} was deleted or moved during the start");
-            self.cx.exit = Some(Exit::Fault(Refusal::new(cause).with_corruption_hint()));
+            self.cx.exit =
+                Some(Exit::Fault(Refusal::new(cause).hint(Remedy::ReplaceMember.text())));
         } else if self.directory.is_idle() && self.deferred_exit.is_some() {
             self.cx.exit = self.deferred_exit.take();
         }

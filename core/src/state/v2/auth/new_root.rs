@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::{Auth, ROOT_NAME, V2User, password};
 use crate::base::disk::SmallFile;
-use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 
 const FILE: SmallFile = SmallFile { path: PATH, magic: b"QUORROOT", version: 1 };
 
@@ -23,9 +23,9 @@ pub fn file(password: &str, salt: [u8; 16]) -> Bytes {
 }
 
 /// Reads the hash from the file. Fails if it is damaged or was written by a later release.
-pub(crate) fn decode(file: &[u8]) -> Result<String, Refusal> {
-    let hash = str::from_utf8(FILE.decode(file)?).ok().filter(|hash| password::is_hash(hash));
-    hash.map(str::to_owned).ok_or_else(|| FILE.damaged())
+pub(crate) fn decode(file: &[u8]) -> Result<String, Failure> {
+    let hash = str::from_utf8(FILE.try_decode(file)?).ok().filter(|hash| password::is_hash(hash));
+    hash.map(str::to_owned).ok_or_else(|| FILE.damage())
 }
 
 /// Returns root's record with `hash` and the role `root`, or `None` if it is already stored.
@@ -51,7 +51,7 @@ mod tests {
         let hash = decode(&file("secret", [3; 16])).unwrap();
         assert!(password::verify("secret", &hash));
         for content in [&b""[..], b"secret", b"\xff"] {
-            assert_eq!(decode(&FILE.encode(content)), Err(FILE.damaged()));
+            assert_eq!(decode(&FILE.encode(content)), Err(FILE.damage()));
         }
     }
 

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::{Database, EtcdDirReader, check_entry};
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::LogId;
 use crate::base::units::format_bytes;
 use crate::raft::Snapshot;
@@ -61,8 +62,9 @@ impl EtcdDirReader {
         mut self,
     ) -> Result<(ImportedMember, Option<StateSnapshot>), Refusal> {
         let database = self.database.as_ref().ok_or_else(refusals::no_database)?;
-        let header = DatabaseHeader::read(&database.file)
-            .map_err(|cause| refusals::unreadable_database(&database.name, &cause))?;
+        let header = DatabaseHeader::read(&database.file).map_err(|cause| {
+            refusals::unreadable_database(&database.name, &cause).into_refusal()
+        })?;
         let version = check_cluster(&header)?;
         if version < OLDEST_VERSION {
             let (member, state) = self.finish_with_state()?;
@@ -133,12 +135,12 @@ pub(super) fn read_database(
     name: &str,
     file: &Bytes,
     heap_limit: u64,
-) -> Result<EtcdDatabaseState, Refusal> {
+) -> Result<EtcdDatabaseState, Failure> {
     // The error is `None` for the limit.
     let check_heap = |bytes| if bytes > heap_limit { Err(None) } else { Ok(()) };
     etcd::read_exact(file, check_heap).map_err(|cause: Option<DecodeError>| match cause {
         Some(cause) => refusals::unreadable_database(name, &cause),
-        None => Refusal::new(format!(
+        None => Failure::new(format!(
             "-migrate-from-etcd: the keys need more than the {} of memory that the store may take",
             format_bytes(heap_limit)
         ))

@@ -107,7 +107,10 @@ impl Quarantine {
                     FileState::Absent
                 }
             }
-            Err(error) => return cx.exit_on_disk_error(&format!("cannot use {PATH}"), error),
+            Err(error) => {
+                let path = cx.config.layout().path(PATH);
+                return cx.exit_on_disk_error(&format!("cannot use {path}"), error);
+            }
         };
     }
 }

@@ -24,14 +24,15 @@ pub(crate) struct RootReset {
 }
 
 impl RootReset {
-    pub(crate) fn handle_read(&mut self, now: Instant, done: &OpResult, fx: &mut Effects<'_>) {
+    pub(crate) fn handle_read(&mut self, cx: &Context, done: &OpResult, fx: &mut Effects<'_>) {
         let hash = match &done.result {
-            Ok(OpOutput::Bytes(file)) => new_root::decode(file).map_err(|refusal| refusal.message),
+            Ok(OpOutput::Bytes(file)) => new_root::decode(file)
+                .map_err(|failure| cx.config.layout().render(&failure.message)),
             Err(error) if error.kind != DiskErrorKind::NotFound => Err(error.message.clone()),
             _ => return,
         };
         match hash {
-            Ok(hash) => *self = Self { hash: Some(hash), propose_at: now },
+            Ok(hash) => *self = Self { hash: Some(hash), propose_at: cx.now },
             Err(cause) => fx.log(Note::RootUnchanged { cause }),
         }
     }
