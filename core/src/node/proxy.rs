@@ -25,5 +25,5 @@ pub(crate) use machine::Proxy;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub fn check_record(file: &[u8]) -> Option<crate::base::error::Refusal> {
-    record::decode(file).err()
+    record::decode(file).err().map(crate::base::failure::Failure::into_refusal)
 }
