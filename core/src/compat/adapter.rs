@@ -11,6 +11,7 @@
 //! | the member was removed | the log lines of its exit |
 //! | the data is damaged | a hint of the refusal |
 //! | a directory has both layouts | the message of a disk error |
+//! | an existing cluster blocks the formation | a word in the causes of the wait |
 //! | send etcd a snapshot | an order in the view |
 //! | the memory limit is reached | the note for the quota, with another limit |
 //! | a call failed because of a certificate | a word in its message |
@@ -189,11 +190,21 @@ impl internal::Output {
 impl From<Notice> for Note {
     fn from(notice: Notice) -> Self {
         match notice {
+            Notice::FormingBlocked { missing } => Self::WaitingToForm { missing },
             Notice::MemoryFull { bytes, limit } => Self::StoreFull { bytes, limit },
             Notice::MemoryFilling { bytes, limit, largest } => {
                 Self::StoreFilling { bytes, limit, largest }
             }
         }
+    }
+}
+
+impl Notice {
+    /// The notice that a released note stands for, if its words show that.
+    pub fn in_released_note(note: &Note) -> Option<Self> {
+        let Note::WaitingToForm { missing } = note else { return None };
+        let is_blocked = missing.iter().any(|(_, cause)| cause.contains(" contacted "));
+        is_blocked.then(|| Self::FormingBlocked { missing: missing.clone() })
     }
 }
 
@@ -245,7 +256,7 @@ impl OutputDecoder {
                 New::Notice(Notice::MemoryFilling { bytes, limit, largest })
             }
             note if note == RESTART_NOTE => New::Restart(RestartCause::PeersCanRestore),
-            note => New::Note(note),
+            note => Notice::in_released_note(&note).map_or(New::Note(note), New::Notice),
         }
     }
 }

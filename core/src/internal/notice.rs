@@ -1,13 +1,19 @@
 //! The events for the log and the metrics that the released [`Note`] has no variant for.
-//!
-//! [`Note`]: crate::base::note::Note
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::base::note::Note;
+
 /// An event for the log and the metrics. New events go here.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
+    /// Like [`Note::WaitingToForm`], but a member that is not on the list has contacted a founder.
+    /// So the cluster exists already, and forming it with fewer members is no remedy.
+    FormingBlocked {
+        /// The members that are missing or block the formation, each with the cause.
+        missing: Vec<(String, String)>,
+    },
     /// The store has reached the memory limit, so writes that would grow it are refused.
     MemoryFull {
         /// The approximate size of the part of the store that stays in memory, in bytes.
@@ -24,4 +30,17 @@ pub enum Notice {
         /// The prefixes whose keys take the most space, each with its approximate size in bytes.
         largest: Vec<(String, u64)>,
     },
+}
+
+impl Notice {
+    /// The note for the same wait, for those who record what a member waits for, but offer no
+    /// remedy. `None` if this event is no wait.
+    pub fn as_wait(&self) -> Option<Note> {
+        match self {
+            Self::FormingBlocked { missing } => {
+                Some(Note::WaitingToForm { missing: missing.clone() })
+            }
+            Self::MemoryFull { .. } | Self::MemoryFilling { .. } => None,
+        }
+    }
 }

@@ -22,7 +22,7 @@ pub(crate) async fn bind<P: Platform>(
         let addresses: Vec<IpAddr> =
             listeners.iter().filter_map(|listener| listener.address()).collect();
         if let Some(note) = loopback_warning(url, role, &addresses) {
-            log::note(&note);
+            log::note_with_names(&note, log::MemberNames::default());
         }
         bound.extend(listeners);
     }

@@ -46,7 +46,10 @@ pub mod root {
 pub mod disk {
     pub use crate::disk::{DiskExecutor as Executor, FileOps as Files, DiskStep as Step};
 }
-pub mod log { pub use crate::log::OutputLogger as Narrator; }
+pub mod log {
+    pub use crate::compat::driver::note;
+    pub use crate::log::OutputLogger as Narrator;
+}
 pub mod platform {
     pub use crate::platform::{ConnectInfo as Caller, PendingConnection as Pending,
         DiskReporter as Reports, ProcessStats as Vitals};

@@ -24,12 +24,7 @@ pub use crate::compat::log::*;
 pub(crate) use changes::view_changes;
 pub(crate) use names::MemberNames;
 pub use names::OutputLogger;
-pub(crate) use waiting::describe_wait;
-
-/// Writes one note to the log.
-pub fn note(note: &Note) {
-    note_with_names(note, MemberNames::default());
-}
+pub(crate) use waiting::{describe_forming, describe_wait};
 
 /// Writes one note to the log, using `names` to label the members that it mentions.
 pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {

@@ -1,6 +1,7 @@
 //! Reports a node's readiness to the application, for example for systemd.
 
 use quorate_core::base::note::{Note, Readiness};
+use quorate_core::internal::Notice;
 
 use crate::log;
 
@@ -16,5 +17,12 @@ pub(crate) fn notify(listener: &ReadinessListener, note: &Note) {
     if let Some(readiness) = note.readiness() {
         let description = log::describe_wait(note);
         listener(readiness, description.as_deref().unwrap_or(SERVING_STATUS));
+    }
+}
+
+/// Calls `listener` if `notice` reports a readiness.
+pub(crate) fn notify_of_notice(listener: &ReadinessListener, notice: &Notice) {
+    if let Notice::FormingBlocked { missing } = notice {
+        listener(Readiness::Waits, &log::describe_forming(missing));
     }
 }

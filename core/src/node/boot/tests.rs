@@ -1,4 +1,4 @@
-//! Tests what a start reports about damaged files, in both layouts of a data directory.
+//! Tests what a start reports: why it waits, and damaged files in both layouts of a directory.
 
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -9,12 +9,12 @@ use crate::base::corruption::CheckEvent;
 use crate::base::disk::DiskOps;
 use crate::base::disk::mock::MockDisk;
 use crate::base::error::Refusal;
-use crate::base::id::LogOwner;
+use crate::base::id::{LogOwner, MemberId};
 use crate::base::note::Note;
 use crate::base::repair::RepairEvent;
 use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::config::{Config, Settings};
-use crate::internal::{Exit, FailureKind, Input, Output};
+use crate::internal::{Exit, FailureKind, Input, Notice, Output};
 use crate::node::Node;
 use crate::state::cluster::identity::Nonce;
 use crate::state::cluster::json;
@@ -35,6 +35,17 @@ const RUN_TIME: Duration = Duration::from_secs(3);
 /// Runs a node for a while, and returns its log events and its exit. No peer responds. The disk
 /// keeps the paths of the operations, which are the same in both layouts.
 fn run(settings: Settings, layout: DirLayout, disk: &mut MockDisk) -> (Vec<Note>, Option<Exit>) {
+    let (notes, _, exit) = run_with_contact(settings, layout, disk, None);
+    (notes, exit)
+}
+
+/// Like [`run`]. The member `contact` keeps contacting the node.
+fn run_with_contact(
+    settings: Settings,
+    layout: DirLayout,
+    disk: &mut MockDisk,
+    contact: Option<MemberId>,
+) -> (Vec<Note>, Vec<Notice>, Option<Exit>) {
     let mut settings = settings.flag("data-dir", "dir");
     settings.layout_found(layout);
     let mut config = Config::validate(settings, [7; 32]).unwrap();
@@ -42,7 +53,7 @@ fn run(settings: Settings, layout: DirLayout, disk: &mut MockDisk) -> (Vec<Note>
     let mut now = Now { mono: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(1) };
     let end = now.mono + RUN_TIME;
     let mut node = Node::new(config, [1; 32], now);
-    let (mut inputs, mut notes) = (VecDeque::new(), Vec::new());
+    let (mut inputs, mut notes, mut notices) = (VecDeque::new(), Vec::new(), Vec::new());
     disk.kill_process();
     while now.mono < end {
         let input = inputs.pop_front().unwrap_or_else(|| {
@@ -50,19 +61,26 @@ fn run(settings: Settings, layout: DirLayout, disk: &mut MockDisk) -> (Vec<Note>
             Input::Wake
         });
         let mut outputs = Vec::new();
+        if let Some(from) = contact {
+            node.step(now, Input::Unlisted { from }, &mut outputs);
+        }
         node.step(now, input, &mut outputs);
         for output in outputs {
             match output {
                 Output::Disk(op) => disk.push(op),
                 Output::Listen { .. } => inputs.push_back(Input::Listening { result: Ok(()) }),
+                Output::Http { call, .. } => {
+                    inputs.push_back(Input::Http { call, result: Err("refused".into()) });
+                }
                 Output::Note(note) => notes.push(note),
-                Output::Halt(exit) => return (notes, Some(exit)),
+                Output::Notice(notice) => notices.push(notice),
+                Output::Halt(exit) => return (notes, notices, Some(exit)),
                 _ => {}
             }
         }
         inputs.extend(disk.run_all().into_iter().map(Input::Disk));
     }
-    (notes, None)
+    (notes, notices, None)
 }
 
 /// The directory of the only member of a cluster, after its first run.
@@ -188,5 +206,24 @@ fn damaged_root_password_is_logged_with_its_real_path() {
         let (notes, _) = run(Settings::new(), layout, &mut disk);
         let cause = format!("the file {root}/new-root in the data directory is damaged");
         assert!(notes.contains(&Note::RootUnchanged { cause }), "{notes:?}");
+    }
+}
+
+#[test]
+fn wait_to_form_is_a_notice_only_after_a_contact_from_an_unlisted_member() {
+    let list = "default=http://localhost:2380,b=http://b:1";
+    for contact in [None, Some(MemberId(9))] {
+        let settings = Settings::new().flag("initial-cluster", list);
+        let (notes, notices, _) =
+            run_with_contact(settings, DirLayout::Member, &mut MockDisk::default(), contact);
+        let wait = notes.iter().find(|note| matches!(note, Note::WaitingToForm { .. }));
+        match (contact, wait, &notices[..]) {
+            (None, Some(note), []) => assert_eq!(Notice::in_released_note(note), None),
+            (Some(_), None, [notice @ Notice::FormingBlocked { .. }]) => {
+                let released = Note::from(notice.clone());
+                assert_eq!(Notice::in_released_note(&released).as_ref(), Some(notice));
+            }
+            other => panic!("{other:?}"),
+        }
     }
 }

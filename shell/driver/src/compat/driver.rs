@@ -2,15 +2,17 @@
 
 use std::sync::{Arc, Mutex};
 
+use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
 use quorate_core::interface::{Exit, Input, Output};
-use quorate_core::internal::{self, DamagedValue, OutputDecoder};
+use quorate_core::internal::{self, DamagedValue, Notice, OutputDecoder};
 use quorate_core::{Config, Node};
 
 use crate::internal::{Machine, NodeDriver};
-use crate::log::OutputLogger;
+use crate::log::notices::log_notice;
+use crate::log::{MemberNames, OutputLogger, note_with_names};
 use crate::sync::lock;
 use crate::{
     AuditQueue, DamageReporter, DriverOptions, LivenessProbe, Platform, ReadinessListener, Stopper,
@@ -165,7 +167,18 @@ impl OutputLogger {
         if let Output::Publish(view) = output {
             self.log_output(&internal::Output::Publish(Arc::clone(view)));
         } else if let Output::Note(note) = output {
-            self.log_output(&internal::Output::Note(note.clone()));
+            self.log_output(&match Notice::in_released_note(note) {
+                Some(notice) => internal::Output::Notice(notice),
+                None => internal::Output::Note(note.clone()),
+            });
         }
+    }
+}
+
+/// Writes one note to the log.
+pub fn note(note: &Note) {
+    match Notice::in_released_note(note) {
+        Some(notice) => log_notice(&notice),
+        None => note_with_names(note, MemberNames::default()),
     }
 }

@@ -1,14 +1,17 @@
 //! The log lines of [notices](Notice).
 
 use quorate_core::internal::Notice;
-use tracing::{error, warn};
+use tracing::{error, info, warn};
 
-use super::format_prefixes;
+use super::{describe_forming, format_prefixes};
 
 const MEMORY_REMEDY: &str = "delete keys and compact, or give all members more memory";
 
 pub(crate) fn log_notice(notice: &Notice) {
     match notice {
+        Notice::FormingBlocked { missing } => {
+            info!(event = "bootstrap_waiting", "{}", describe_forming(missing));
+        }
         Notice::MemoryFull { bytes, limit } => error!(
             event = "store_full",
             bytes,

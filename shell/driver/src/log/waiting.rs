@@ -27,12 +27,7 @@ pub(crate) fn describe_wait(note: &Note) -> Option<String> {
         Note::WaitingForRecords { missing, .. } => {
             format!("waiting for the list of members in DNS: {}", missing.join("; "))
         }
-        Note::WaitingToForm { missing } => {
-            let causes = format_causes(missing);
-            // A contact from an unlisted member shows that a cluster exists already.
-            let remedy = if causes.contains(" contacted ") { "" } else { FORMING_REMEDY };
-            format!("waiting to form the cluster: {causes}{remedy}")
-        }
+        Note::WaitingToForm { missing } => describe_forming(missing) + FORMING_REMEDY,
         Note::WaitingToComeLate { missing } => format!(
             "the cluster was formed without this member. Before it joins, every voter must confirm \
              that it has never seen this member: waiting for {}; start those voters, or remove \
@@ -66,6 +61,11 @@ pub(crate) fn describe_wait(note: &Note) -> Option<String> {
         }
         _ => return None,
     })
+}
+
+/// Describes the wait to form the cluster, without a remedy.
+pub(crate) fn describe_forming(missing: &[(String, String)]) -> String {
+    format!("waiting to form the cluster: {}", format_causes(missing))
 }
 
 /// Lists members, each with the reason why it is missing.

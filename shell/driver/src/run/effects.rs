@@ -211,7 +211,13 @@ impl<P: Platform> Effects<P> {
             }
             Output::Notice(notice) => {
                 self.shared.metrics.capacity.record_notice(&notice, &self.shared.published);
+                if let Some(wait) = notice.as_wait() {
+                    self.shared.metrics.record_note(now, &wait);
+                }
                 log::notices::log_notice(&notice);
+                if let Some(listener) = &self.listener {
+                    readiness::notify_of_notice(listener, &notice);
+                }
             }
             Output::Restart(cause) => {
                 self.platform.restart(cause);

@@ -2,7 +2,7 @@
 
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::note::Note;
-use quorate_core::internal::{Exit, Input, Output};
+use quorate_core::internal::{Exit, Input, Notice, Output};
 use quorate_core::peer::members::{STATE_FORMED, STATE_HEADER};
 use quorate_core::storage::disk_state::{IDENTITY, REGISTRATION, WAL};
 
@@ -105,6 +105,9 @@ impl BootObserver {
         for output in outputs {
             match output {
                 Output::Note(note) => self.on_note(machine, note, counts),
+                Output::Notice(Notice::FormingBlocked { .. }) => {
+                    counts.count(Branch::WaitForUnlistedMember);
+                }
                 Output::Halt(Exit::Refused(refusal, _)) => {
                     counts.count(find(REFUSALS, &refusal.message).unwrap_or(Branch::RefuseOther));
                 }
@@ -165,9 +168,6 @@ impl BootObserver {
                 let is_found = self.decisions > 1;
                 counts.count(if is_found { Branch::JoinFound } else { Branch::JoinListed });
                 if self.is_learner { Branch::JoinAsLearner } else { Branch::JoinAsVoter }
-            }
-            Note::WaitingToForm { missing } if mentions(missing, "contacted") => {
-                Branch::WaitForUnlistedMember
             }
             Note::WaitingToForm { missing } if mentions(missing, "differs") => {
                 Branch::WaitForEqualLists

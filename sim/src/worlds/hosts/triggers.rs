@@ -12,7 +12,7 @@ use std::mem::discriminant;
 use quorate_core::base::digest::Digest;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
-use quorate_core::internal::{Input, NodeTask, Output};
+use quorate_core::internal::{Input, NodeTask, Notice, Output};
 use quorate_core::tools::timeline::message_kind;
 
 use crate::report::record::brief;
@@ -58,6 +58,11 @@ impl<'a> HostEvent<'a> {
                 ends_start: matches!(note, Note::Ready),
                 ..Self::new("note", "").with_variant(note)
             },
+            // Both waits are the same moment of a start, so a fault needs only one kind of event.
+            Output::Notice(Notice::FormingBlocked { .. }) => {
+                static WAIT: Note = Note::WaitingToForm { missing: Vec::new() };
+                Self::new("note", "").with_variant(&WAIT)
+            }
             Output::Disk(op) => Self::new("disk", file_kind(op)).with_variant(op),
             Output::Http { request, .. } => {
                 let resource = request.url.split(['/', '?']).nth(3).unwrap_or_default();
