@@ -26,6 +26,7 @@ pub(crate) mod lost_files;
 pub(crate) mod members_response;
 mod new_cluster;
 mod outcome;
+pub(crate) mod peer_poll;
 mod probe;
 mod recovery;
 pub(crate) mod refusals;
@@ -65,7 +66,7 @@ use crate::base::time::Instant;
 use crate::base::url::Url;
 use crate::config::{Config, MemberSource, RejoinCause};
 use crate::interface::ListenError;
-use crate::internal::{Effects, NodeTaskResult, Output};
+use crate::internal::{Effects, NodeTaskResult, Notice, Output};
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::Completion;
@@ -145,7 +146,9 @@ impl Boot {
     /// Does the work that is due at `now`.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         let has_found_cluster = self.has_found_cluster();
-        if let Some(search) = self.search.as_mut().filter(|_| self.stage.allows_search()) {
+        if self.stage.allows_search()
+            && let Some(search) = &mut self.search
+        {
             search.wake(now, fx);
             if has_found_cluster || matches!(self.stage, BootStage::AwaitingPlace) {
                 fx.log_all(search.report(now));
@@ -171,7 +174,14 @@ impl Boot {
                 for (call, request) in forming.due_requests(now, || fx.next_call()) {
                     fx.out.push(Output::Http { call, request });
                 }
-                fx.log_all(forming.report(now).filter(|_| !has_found_cluster));
+                match forming.report(now) {
+                    // The search reports why this member waits for that cluster.
+                    _ if has_found_cluster => {}
+                    Some(Note::WaitingToForm { missing }) if forming.is_blocked_by_unlisted() => {
+                        fx.out.push(Output::Notice(Notice::FormingBlocked { missing }));
+                    }
+                    report => fx.log_all(report),
+                }
             }
             BootStage::RequestingMemberAdd(enroll) => enroll.wake(now, fx),
             BootStage::Joining(join) if join.must_announce() => {
@@ -195,8 +205,10 @@ impl Boot {
             (BootStage::Forming(..), Some(srv_refresh)) => srv_refresh.deadline(),
             _ => None,
         };
-        let search = self.search.as_ref().filter(|_| self.stage.allows_search());
-        let search = search.and_then(|search| search.deadline());
+        let search = match &self.search {
+            Some(search) if self.stage.allows_search() => search.deadline(),
+            _ => None,
+        };
         self.stage.deadline().into_iter().chain(srv_refresh).chain(search).min()
     }
 
@@ -237,8 +249,8 @@ impl Boot {
         if let BootStage::Forming(_, forming) = &mut self.stage {
             let known = forming.unlisted().len();
             forming.record_contact_at(now, from, urls.to_vec());
-            if let Some(search) = self.search.as_mut().filter(|_| forming.unlisted().len() > known)
-            {
+            let is_new_contact = forming.unlisted().len() > known;
+            if is_new_contact && let Some(search) = &mut self.search {
                 search.add_peers(now, urls);
             }
         }

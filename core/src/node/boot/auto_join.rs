@@ -4,13 +4,13 @@
 //! it, whichever becomes possible. It polls the founders, the members that they list, and this
 //! member's own URLs, at which its old process may still run. The leader decides the rest.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::join::JoinInfo;
 use super::members_response::{ClusterInfo, ConfirmedBy, MembersResponse};
+use super::peer_poll::PeerPoll;
 use crate::base::http::{Call, CallResponse, Method};
 use crate::base::id::{CallId, LogOwner};
 use crate::base::note::Note;
@@ -43,8 +43,7 @@ pub(super) struct PlaceSearch {
     /// `None` for a removed member without `-auto-join`, which only asks whether it was added again.
     token: Option<String>,
     rejoin: Option<RejoinCause>,
-    peers: BTreeMap<Url, PolledPeer>,
-    calls: BTreeMap<CallId, Url>,
+    poll: PeerPoll<Url, PolledPeer>,
     /// The latest request for admission.
     admission: Option<CallId>,
     late_start_until: Option<Instant>,
@@ -54,8 +53,6 @@ pub(super) struct PlaceSearch {
 
 #[derive(Debug)]
 struct PolledPeer {
-    /// `None` while a call is in flight, and if the peer is not asked again.
-    due: Option<Instant>,
     /// Whether its last response came from a member with data. At an own URL: whether another
     /// process has responded to the last call, or none has ended yet.
     is_running: bool,
@@ -77,8 +74,7 @@ impl PlaceSearch {
             request: JoinRequest { name, process, ..JoinRequest::default() },
             token: config.auto_join_token(),
             rejoin,
-            peers: BTreeMap::new(),
-            calls: BTreeMap::new(),
+            poll: PeerPoll::new(POLL_INTERVAL, []),
             admission: None,
             late_start_until: None,
             report_due: now + FIRST_REPORT_DELAY,
@@ -95,18 +91,21 @@ impl PlaceSearch {
     }
 
     pub(super) fn add_peers<'a>(&mut self, now: Instant, urls: impl IntoIterator<Item = &'a Url>) {
-        for url in urls.into_iter().filter(|_| !self.request.urls.is_empty()) {
+        // Each request names this member's URLs, so no peer can be asked before they are known.
+        if self.request.urls.is_empty() {
+            return;
+        }
+        for url in urls {
             let is_own = self.request.has_url(url);
             if !is_own || self.token.is_some() {
-                let peer = PolledPeer { due: Some(now), is_running: is_own, cause: None };
-                self.peers.entry(url.clone()).or_insert(peer);
+                self.poll.add_due(url.clone(), PolledPeer { is_running: is_own, cause: None }, now);
             }
         }
     }
 
     /// Whether another member is known to have data, so that no new cluster may form.
     pub(super) fn has_found_cluster(&self) -> bool {
-        self.peers.iter().any(|(url, peer)| peer.is_running && !self.request.has_url(url))
+        self.poll.peers().iter().any(|(url, peer)| peer.is_running && !self.request.has_url(url))
     }
 
     /// Whether the leader may be removing this member's old ID.
@@ -115,33 +114,15 @@ impl PlaceSearch {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.peers.values().filter_map(|peer| peer.due).min()
+        self.poll.deadline()
     }
 
     pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        let is_due = |peer: &PolledPeer| peer.due.is_some_and(|due| due <= now);
-        let due = self.peers.iter().filter(|(_, peer)| is_due(peer));
-        for url in due.map(|(url, _)| url.clone()).collect::<Vec<_>>() {
-            let timeout = if self.request.has_url(&url) { OWN_URL_TIMEOUT } else { POLL_TIMEOUT };
-            self.send(url, Method::Get, timeout, fx);
-        }
-    }
-
-    fn send(
-        &mut self,
-        url: Url,
-        method: Method,
-        timeout: Duration,
-        fx: &mut Effects<'_>,
-    ) -> CallId {
-        let target = match &self.token {
-            Some(token) => format!("{url}{JOIN_PATH}?{}", self.request.encode(token)),
-            None => format!("{url}/members?{CONFIRM_QUERY}"),
-        };
-        let call = fx.http(Call { method, ..Call::get(target, TlsRole::Peer, timeout) });
-        self.peers.entry(url.clone()).and_modify(|peer| peer.due = None);
-        self.calls.insert(call, url);
-        call
+        let (request, token) = (&self.request, self.token.as_deref());
+        self.poll.ask_due(now, |url, _| {
+            let timeout = if request.has_url(url) { OWN_URL_TIMEOUT } else { POLL_TIMEOUT };
+            fx.http(inquiry(url, request, token, timeout))
+        });
     }
 
     /// Returns a log event with the cause at each peer, if one is due and has changed.
@@ -150,7 +131,7 @@ impl PlaceSearch {
             return None;
         }
         self.report_due = now + REPORT_INTERVAL;
-        let causes = self.peers.iter();
+        let causes = self.poll.peers().iter();
         let causes = causes.filter_map(|(url, peer)| Some((url.to_string(), peer.cause.clone()?)));
         let missing: Vec<_> = causes.collect();
         let is_new = core::mem::replace(&mut self.reported, missing.clone()) != missing;
@@ -159,8 +140,8 @@ impl PlaceSearch {
 
     /// Asks a peer again, because its response has come while the member was busy with its disk.
     pub(super) fn discard_response(&mut self, now: Instant, call: CallId) {
-        if let Some(peer) = self.calls.remove(&call).and_then(|url| self.peers.get_mut(&url)) {
-            peer.due = Some(now);
+        if let Some((url, ())) = self.poll.finish(call) {
+            self.poll.retry_at(url, now);
         }
     }
 
@@ -172,9 +153,12 @@ impl PlaceSearch {
         result: &Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) -> Option<SearchResult> {
-        let url = self.calls.remove(&call)?;
-        let peer = self.peers.get_mut(&url)?;
-        peer.due = self.token.is_some().then_some(now + POLL_INTERVAL);
+        let (url, ()) = self.poll.finish(call)?;
+        // Without `-auto-join`, a removed member must exit soon, so it asks each peer only once.
+        if self.token.is_some() {
+            self.poll.retry(url.clone(), now);
+        }
+        let peer = self.poll.peer_mut(&url)?;
         if self.request.has_url(&url) {
             // A proxy in front of a closed port responds with 502 or 504.
             let is_other = |it: &CallResponse| ![STATUS_OWN_REQUEST, 502, 504].contains(&it.status);
@@ -200,7 +184,8 @@ impl PlaceSearch {
             Ok(MembersResponse::Empty { .. }) => peer.cause = Some("it has no data".into()),
             Err(cause) => peer.cause = Some(cause),
         }
-        (self.calls.is_empty() && self.deadline().is_none()).then_some(SearchResult::StayOut)
+        let has_asked_all = !self.poll.is_waiting() && self.deadline().is_none();
+        has_asked_all.then_some(SearchResult::StayOut)
     }
 
     fn handle_consent(
@@ -224,8 +209,8 @@ impl PlaceSearch {
             return Some(SearchResult::StayOut);
         }
         let has_rival =
-            self.peers.iter().any(|(url, it)| it.is_running && self.request.has_url(url));
-        if has_rival || self.admission.is_some_and(|call| self.calls.contains_key(&call)) {
+            self.poll.peers().iter().any(|(url, it)| it.is_running && self.request.has_url(url));
+        if has_rival || self.admission.is_some_and(|call| self.poll.is_in_flight(call)) {
             return None;
         }
         if self.rejoin.is_some() {
@@ -246,7 +231,19 @@ impl PlaceSearch {
             );
             fx.log(Note::WaitingToJoin { missing: Vec::from([(leader.to_string(), cause)]) });
         }
-        self.admission = Some(self.send(leader, Method::Post, ADMISSION_TIMEOUT, fx));
+        let request = inquiry(&leader, &self.request, self.token.as_deref(), ADMISSION_TIMEOUT);
+        let admission = fx.http(Call { method: Method::Post, ..request });
+        self.poll.track(admission, leader, ());
+        self.admission = Some(admission);
         None
     }
+}
+
+/// Asks the member at `url` whether its cluster has a place. As a `POST`, this applies for it.
+fn inquiry(url: &Url, request: &JoinRequest, token: Option<&str>, timeout: Duration) -> Call {
+    let target = match token {
+        Some(token) => format!("{url}{JOIN_PATH}?{}", request.encode(token)),
+        None => format!("{url}/members?{CONFIRM_QUERY}"),
+    };
+    Call::get(target, TlsRole::Peer, timeout)
 }

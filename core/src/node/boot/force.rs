@@ -79,7 +79,7 @@ impl ForceNewCluster {
 
     pub(super) const fn deadline(&self) -> Option<Instant> {
         match &self.step {
-            ForceStep::Asking(survey) => Some(survey.deadline()),
+            ForceStep::Asking(survey) => survey.deadline(),
             ForceStep::Writing(_) => None,
         }
     }

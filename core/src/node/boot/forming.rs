@@ -27,6 +27,7 @@ use alloc::vec::Vec;
 
 use super::join::JoinInfo;
 use super::name_or_id;
+use super::peer_poll::PeerPoll;
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, ClusterId, LogOwner, MemberId};
@@ -55,8 +56,7 @@ const MIN_LISTEN_TIME: Duration = Duration::from_millis(300);
 #[derive(Debug)]
 pub struct ClusterFormation {
     local: Box<LocalMember>,
-    peers: BTreeMap<MemberId, FormingPeer>,
-    calls: BTreeMap<CallId, MemberId>,
+    poll: PeerPoll<MemberId, FormingPeer>,
     /// When this member has listened long enough to form.
     listen_until: Instant,
     /// Members with this cluster ID that have contacted this member, but are not on the list.
@@ -87,8 +87,6 @@ struct FormingPeer {
     urls: Vec<Url>,
     /// Selects the URL for the next request.
     url_index: usize,
-    /// When the next request is due. `None` while a request is in flight.
-    due: Option<Instant>,
     state: PeerState,
     /// Set if the peer runs Quorate, and is ready or running.
     incarnation: Option<Incarnation>,
@@ -101,18 +99,21 @@ struct FormingPeer {
 }
 
 impl FormingPeer {
-    fn new(member: Member, now: Instant) -> Self {
+    fn new(member: Member) -> Self {
         Self {
             name: name_or_id(&member),
             urls: member.peer_urls,
             url_index: 0,
-            due: Some(now),
             state: PeerState::Missing("no response yet".into()),
             incarnation: None,
             voters: Vec::new(),
             added: false,
             unlisted_cause: None,
         }
+    }
+
+    fn added(member: Member) -> Self {
+        Self { added: true, ..Self::new(member) }
     }
 }
 
@@ -160,8 +161,12 @@ impl ClusterFormation {
     ) -> Self {
         let members: Vec<Member> = members.into_iter().collect();
         let listed_urls = members.iter().flat_map(|member| member.peer_urls.clone()).collect();
-        let peers = members.into_iter().filter(|member| member.id != own.id);
-        let peers = peers.map(|member| (member.id, FormingPeer::new(member, now))).collect();
+        let mut poll = PeerPoll::new(RETRY_INTERVAL, []);
+        for member in members.into_iter().filter(|member| member.id != own.id) {
+            let id = member.id;
+            poll.insert(id, FormingPeer::new(member));
+            poll.retry_at(id, now);
+        }
         let (data_dir, incarnation) = directory;
         let local = LocalMember {
             member: own,
@@ -173,9 +178,8 @@ impl ClusterFormation {
             srv_token: None,
         };
         Self {
-            peers,
+            poll,
             local: Box::new(local),
-            calls: BTreeMap::new(),
             listen_until: now + MIN_LISTEN_TIME,
             unlisted: BTreeSet::new(),
             report_due: now + RETRY_INTERVAL * 5,
@@ -214,7 +218,7 @@ impl ClusterFormation {
         if planted!(ForgetFoundingPeers) {
             return BTreeMap::new();
         }
-        self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.incarnation?))).collect()
+        self.poll.peers().iter().filter_map(|(id, peer)| Some((*id, peer.incarnation?))).collect()
     }
 
     /// Returns the requests that are due, each with an ID from `next_call`.
@@ -224,31 +228,26 @@ impl ClusterFormation {
         mut next_call: impl FnMut() -> CallId,
     ) -> Vec<(CallId, Call)> {
         let mut calls = Vec::new();
-        for (id, peer) in &mut self.peers {
-            if peer.due.is_none_or(|due| due > now) {
-                continue;
-            }
+        self.poll.ask_due(now, |_, peer| {
             let url = &peer.urls[peer.url_index % peer.urls.len()];
-            let request = Call::get(format!("{url}/members"), TlsRole::Peer, TIMEOUT);
             let call = next_call();
-            peer.due = None;
-            self.calls.insert(call, *id);
-            calls.push((call, request));
-        }
+            calls.push((call, Call::get(format!("{url}/members"), TlsRole::Peer, TIMEOUT)));
+            call
+        });
         calls
     }
 
     /// When [`ClusterFormation::due_requests`] has the next request. Without peers: when the
     /// decision or a report is due.
     pub fn deadline(&self) -> Option<Instant> {
-        if self.peers.is_empty() {
+        if self.poll.peers().is_empty() {
             return Some(if self.unlisted.is_empty() {
                 self.listen_until
             } else {
                 self.report_due
             });
         }
-        self.peers.values().filter_map(|peer| peer.due).min()
+        self.poll.deadline()
     }
 
     /// Returns a log event with the missing peers and the causes, if one is due and has changed.
@@ -258,7 +257,8 @@ impl ClusterFormation {
         }
         self.report_due = now + REPORT_INTERVAL;
         let missing: Vec<(String, String)> = self
-            .peers
+            .poll
+            .peers()
             .values()
             .filter_map(|peer| match &peer.state {
                 PeerState::Missing(cause) | PeerState::Differs(cause) => {
@@ -282,12 +282,12 @@ impl ClusterFormation {
 
     /// Whether peers have already formed the cluster.
     fn is_late(&self) -> bool {
-        self.peers.values().any(|peer| peer.state == PeerState::Formed)
+        self.poll.peers().values().any(|peer| peer.state == PeerState::Formed)
     }
 
     /// One message for each peer that has a different list.
     pub fn differences(&self) -> Vec<String> {
-        let differs = self.peers.values().filter_map(|peer| match &peer.state {
+        let differs = self.poll.peers().values().filter_map(|peer| match &peer.state {
             PeerState::Differs(cause) => Some(format!("{}: {cause}", peer.name)),
             _ => None,
         });
@@ -301,9 +301,9 @@ impl ClusterFormation {
         call: CallId,
         result: Result<CallResponse, String>,
     ) -> FormDecision {
-        let Some(id) = self.calls.remove(&call) else { return FormDecision::Wait };
-        let Some(peer) = self.peers.get_mut(&id) else { return FormDecision::Wait };
-        peer.due = Some(now + RETRY_INTERVAL);
+        let Some((id, ())) = self.poll.finish(call) else { return FormDecision::Wait };
+        self.poll.retry(id, now);
+        let Some(peer) = self.poll.peer_mut(&id) else { return FormDecision::Wait };
         peer.unlisted_cause = result.as_ref().ok().and_then(unlisted::unlisted_cause);
         let missing = |cause: String| ResponseOutcome::State(PeerState::Missing(cause));
         let (outcome, incarnation) = match result {
@@ -352,7 +352,7 @@ impl ClusterFormation {
     /// has run before. A lagging peer may have missed an addition or a removal, so an added voter
     /// is required as long as any response lists it.
     fn update_peers(&mut self, members: &[Member], now: Instant) {
-        for (id, peer) in &mut self.peers {
+        for (id, peer) in self.poll.peers_mut() {
             let current = members.iter().find(|member| member.id == *id);
             if !peer.added && current.is_none() {
                 peer.state = PeerState::Removed;
@@ -365,28 +365,31 @@ impl ClusterFormation {
             }
         }
         let local_id = self.local.member.id;
-        let voters = self.peers.values().flat_map(|peer| peer.voters.clone());
+        let voters = self.poll.peers().values().flat_map(|peer| peer.voters.clone());
         let voters: Vec<Member> = voters.filter(|voter| !voter.peer_urls.is_empty()).collect();
-        self.peers.retain(|id, peer| !peer.added || voters.iter().any(|voter| voter.id == *id));
+        self.poll.retain(|id, peer| !peer.added || voters.iter().any(|voter| voter.id == *id));
         for voter in voters.into_iter().filter(|voter| voter.id != local_id) {
-            let added = |voter| FormingPeer { added: true, ..FormingPeer::new(voter, now) };
-            self.peers.entry(voter.id).or_insert_with(|| added(voter));
+            self.poll.add_due(voter.id, FormingPeer::added(voter), now);
         }
     }
 
     /// Decides from the responses so far. For a late member, one running peer is not enough: the
     /// member may have lost its data, and any peer may be the one that remembers it.
     pub fn decision(&self, now: Instant) -> FormDecision {
-        let count =
-            |state: &PeerState| self.peers.values().filter(|peer| peer.state == *state).count();
+        let count = |state: &PeerState| {
+            self.poll.peers().values().filter(|peer| peer.state == *state).count()
+        };
         let ready = count(&PeerState::Ready);
         let formed = count(&PeerState::Formed);
-        let mut complete = ready + formed + count(&PeerState::Removed) == self.peers.len();
+        let mut complete = ready + formed + count(&PeerState::Removed) == self.poll.peers().len();
         if planted!(LateByOne) && formed > 0 {
             // Bug: accept one peer's claim that the cluster has formed.
             complete = true;
         }
-        if planted!(FormWithMajority) && formed == 0 && ready + 1 > self.peers.len().div_ceil(2) {
+        if planted!(FormWithMajority)
+            && formed == 0
+            && ready + 1 > self.poll.peers().len().div_ceil(2)
+        {
             complete = true;
         }
         match formed {

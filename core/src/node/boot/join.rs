@@ -16,13 +16,14 @@
 mod locator;
 mod round;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::list_check::HostLookups;
 use super::members_response::{ClusterInfo, MembersResponse};
+use super::peer_poll::PeerPoll;
 use super::refusals;
 use super::versions::{VersionCheck, VersionStatus};
 use crate::base::dns;
@@ -94,10 +95,8 @@ fn check_incarnation(
 pub(super) struct ClusterJoin {
     locator: MemberLocator,
     data_dir: String,
-    /// The peer URLs of the members that this round queries, by name or ID.
-    peers: BTreeMap<String, Vec<Url>>,
-    /// The requests in flight, each with the peer's name and the URL.
-    calls: BTreeMap<CallId, (String, String)>,
+    /// The peer URLs of the members that this round queries, by name or ID. A call has its URL.
+    poll: PeerPoll<String, Vec<Url>, String>,
     /// The responses still to be compared with the list, each with the peer's name.
     responses: VecDeque<(String, ClusterInfo)>,
     round: JoinRound,
@@ -107,8 +106,6 @@ pub(super) struct ClusterJoin {
     announced: Option<LogOwner>,
     /// The incarnations by which the peers know this member.
     known_incarnations: Vec<Incarnation>,
-    /// When the next round begins.
-    retry_at: Option<Instant>,
     step: JoinStep,
 }
 
@@ -169,7 +166,7 @@ impl ClusterJoin {
         if planted!(JoinWithoutListening) {
             return false;
         }
-        self.retry_at.is_some() && self.voter.is_some() && self.announced.is_none()
+        self.poll.next_round().is_some() && self.voter.is_some() && self.announced.is_none()
     }
 
     /// Publishes the IDs from now on. The ports must be bound, and the identity written.
@@ -192,16 +189,14 @@ impl ClusterJoin {
 
     fn start(locator: MemberLocator, config: &Config, fx: &mut Effects<'_>) -> Self {
         let mut join = Self {
-            peers: BTreeMap::new(),
+            poll: PeerPoll::new(RETRY_INTERVAL, []),
             locator,
             data_dir: config.data_dir.clone(),
-            calls: BTreeMap::new(),
             responses: VecDeque::new(),
             round: JoinRound::default(),
             voter: None,
             announced: None,
             known_incarnations: Vec::new(),
-            retry_at: None,
             step: JoinStep::Querying,
         };
         join.query_peers(fx);
@@ -209,20 +204,15 @@ impl ClusterJoin {
     }
 
     fn query_peers(&mut self, fx: &mut Effects<'_>) {
-        self.retry_at = None;
         self.round.begin_round();
-        self.peers = self.locator.peers();
-        for (peer, urls) in &self.peers {
-            for url in urls {
-                let url = format!("{url}/members");
-                let mut query = CONFIRM_QUERY;
-                if planted!(JoinUnconfirmed) {
-                    query = "";
-                }
-                let call = fx.http(Call::get(format!("{url}?{query}"), TlsRole::Peer, TIMEOUT));
-                self.calls.insert(call, (peer.clone(), url));
-            }
-        }
+        // The last round has no call in flight, and its responses may have listed more members.
+        self.poll = PeerPoll::new(RETRY_INTERVAL, self.locator.peers());
+        let query = if planted!(JoinUnconfirmed) { "" } else { CONFIRM_QUERY };
+        let mut ask = |url: &Url| {
+            let url = format!("{url}/members");
+            (fx.http(Call::get(format!("{url}?{query}"), TlsRole::Peer, TIMEOUT)), url)
+        };
+        self.poll.ask_all(|_, urls| Vec::from_iter(urls.iter().map(&mut ask)));
     }
 
     /// Handles the result of an HTTP call. Returns the join information once all checks pass.
@@ -236,10 +226,11 @@ impl ClusterJoin {
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) -> Result<Option<JoinInfo>, Refusal> {
-        if let Some((peer, url)) = self.calls.remove(&call) {
+        if let Some((peer, url)) = self.poll.finish(call) {
             match result.and_then(|response| MembersResponse::parse(&response)) {
                 Ok(MembersResponse::Running(mut running)) if planted!(CountResponseForUrl) => {
-                    let is_queried = |member: &&Member| member.peer_urls == self.peers[&peer];
+                    let is_queried =
+                        |member: &&Member| member.peer_urls == self.poll.peers()[&peer];
                     running.responder = running.members.iter().find(is_queried).map(|m| m.id);
                     self.responses.push_back((peer, running));
                 }
@@ -272,9 +263,9 @@ impl ClusterJoin {
             self.step = JoinStep::Resolving { peer, running, lookups };
             return self.compare(now, fx);
         }
-        if self.calls.is_empty() {
+        if !self.poll.is_waiting() {
             match self.round.outcome() {
-                RoundResult::Wait => self.retry_at = Some(now + RETRY_INTERVAL),
+                RoundResult::Wait => self.poll.schedule_round(now),
                 RoundResult::Refuse(refusal) => return Err(refusal),
                 RoundResult::AllFailed(causes) => {
                     return Err(no_usable_response(&causes, &self.locator));
@@ -341,13 +332,15 @@ impl ClusterJoin {
     pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
         match &mut self.step {
             JoinStep::CheckingVersion(_, versions) => versions.poll(now, fx),
-            JoinStep::Querying if self.retry_at.is_some_and(|retry_at| retry_at <= now) => {
-                if let Some(missing) = self.round.report(now) {
-                    fx.log(Note::WaitingToJoin { missing });
+            JoinStep::Querying => {
+                if self.poll.take_due_round(now) {
+                    if let Some(missing) = self.round.report(now) {
+                        fx.log(Note::WaitingToJoin { missing });
+                    }
+                    self.query_peers(fx);
                 }
-                self.query_peers(fx);
             }
-            JoinStep::Querying | JoinStep::Resolving { .. } => {}
+            JoinStep::Resolving { .. } => {}
         }
     }
 
@@ -355,7 +348,7 @@ impl ClusterJoin {
     pub(super) const fn deadline(&self) -> Option<Instant> {
         match &self.step {
             JoinStep::CheckingVersion(_, versions) => versions.deadline(),
-            JoinStep::Querying => self.retry_at,
+            JoinStep::Querying => self.poll.next_round(),
             JoinStep::Resolving { .. } => None,
         }
     }

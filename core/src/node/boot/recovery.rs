@@ -128,7 +128,7 @@ impl Recovery {
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         let RecoveryStep::Waiting(repair) = &self.step else { return None };
-        repair.poll.as_ref().map(|poll| poll.due)
+        repair.poll.as_ref()?.deadline()
     }
 
     fn load(&mut self, fx: &mut Effects<'_>) {
@@ -165,7 +165,10 @@ impl Recovery {
                 if *roster == done.ticket =>
             {
                 let file = optional_file(&self.config, done.result.clone())?;
-                self.roster = file.and_then(|file| Roster::decode(&file)).filter(|_| !is_forced);
+                // A forced start declares the peers lost, so it must not wait for their repair.
+                if !is_forced {
+                    self.roster = file.and_then(|file| Roster::decode(&file));
+                }
                 if self.has_diverged && self.usable_roster().is_some() {
                     self.step = RecoveryStep::TakingInventory(Inventory::begin(None, None, fx));
                 } else {
@@ -175,15 +178,18 @@ impl Recovery {
             (RecoveryStep::Loading(loader), _) => match loader.handle(completion, fx) {
                 Ok(Some(LoadResult::Member(mut loaded))) => {
                     loaded.repairs.resets = self.resets;
-                    let roster = self.roster.as_ref();
-                    if let Some(roster) = roster.filter(|it| it.is_reset && self.identity.behind) {
+                    if let Some(roster) = &self.roster
+                        && roster.is_reset
+                        && self.identity.behind
+                    {
                         loaded.join_members = roster.members();
                         loaded.repairs.is_restoring = true;
                     }
                     return Ok(Some(LoadResult::Member(loaded)));
                 }
                 Err(cause) if cause.is_damage() && self.resets < MAX_RESETS => {
-                    let own = self.rebuilt.snapshot.filter(|_| self.rebuilt.adopted.is_none());
+                    let own =
+                        if self.rebuilt.adopted.is_none() { self.rebuilt.snapshot } else { None };
                     let incomplete = loader.incomplete.or(own);
                     self.entry_ids = core::mem::take(&mut loader.entry_ids);
                     // A state that could not be loaded is not adopted again.
@@ -245,44 +251,69 @@ impl Recovery {
     /// The peers cannot repair this member.
     pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
+        if self.has_diverged {
+            // The files are intact, so there is nothing to rebuild, and the member never gives up.
+            // It waits briefly for a quorum that lets it reset. If none responds, the others may
+            // need its vote to get one, so it loads its files and runs out of service.
+            if now.since(repair.progress_at) >= DIVERGED_TIMEOUT {
+                self.load(fx);
+                return Ok(());
+            }
+            let Some(poll) = &mut repair.poll else { return Err(self.cause.clone()) };
+            poll.advance(now, fx);
+            return Ok(());
+        }
+
         let segments = repair.inventory.damaged.len() + self.rebuilt.segments.len();
-        if fits(&self.config, segments) && !self.has_diverged {
+        if fits(&self.config, segments) {
             let sender = self.roster.as_ref().map(|roster| (roster.owner, self.identity));
             self.may_load |= repair.rebuild(now, &mut self.rebuilt, sender, fx);
         }
-        let waited = now.since(repair.progress_at);
-        let may_load = if self.has_diverged {
-            waited >= DIVERGED_TIMEOUT
-        } else {
-            repair.inventory.damaged.is_empty() && core::mem::take(&mut self.may_load)
-        };
-        if may_load {
+        // The first failure may have been a misread, so one more load is allowed. After that, the
+        // same files would fail in the same way, so only a rebuilt segment or an adopted state
+        // allows another.
+        if repair.inventory.damaged.is_empty() && self.may_load {
+            self.may_load = false;
             self.load(fx);
             return Ok(());
         }
-        let keys = repair.rebuilder.as_ref().map(SegmentRebuilder::damaged_keys);
-        let is_hopeless = keys.is_none() && !self.roster.as_ref().is_some_and(has_other_quorum);
-        let keys = keys.filter(|keys| !keys.is_empty());
-        let is_over = |poll: &QuorumPoll| {
-            let is_silent = |peer| !poll.responded.contains(peer);
-            is_hopeless || waited >= GIVE_UP_TIMEOUT && !poll.peers.values().any(is_silent)
+
+        // From here on, only the peers can help: with their records, or with a quorum that lets
+        // this member discard its log. Giving up changes nothing on disk.
+        let is_rebuilding = repair.rebuilder.is_some();
+        let keys =
+            repair.rebuilder.as_ref().map(SegmentRebuilder::damaged_keys).unwrap_or_default();
+        let give_up_with_keys = || {
+            let hint = format!("no member has an intact value of {}", keys.join(", "));
+            self.cause.clone().first_hint(hint)
         };
-        let Some(poll) = repair.poll.as_mut().filter(|it| self.has_diverged || !is_over(it)) else {
-            let refusal = self.cause.clone();
-            let hint = match keys {
-                Some(keys) => format!("no member has an intact value of {}", keys.join(", ")),
-                None if repair.poll.is_none() => return Err(refusal),
-                None => "the other members have no quorum, so they cannot repair it".into(),
-            };
-            return Err(refusal.first_hint(hint));
+        let Some(poll) = &mut repair.poll else {
+            // No peer is known, so waiting cannot help.
+            return Err(if keys.is_empty() { self.cause.clone() } else { give_up_with_keys() });
         };
-        poll.advance(now, fx);
-        if now >= repair.report_at && !self.has_diverged {
-            repair.report_at = now + REPORT_INTERVAL;
-            fx.log_repair(RepairEvent::Waiting {
-                cause: self.config.layout().render(&self.cause.message),
+        // If no segment is being rebuilt, only a reset is left, and that needs a quorum without
+        // this member. If the others are too few for one, it can never come.
+        let is_hopeless = !is_rebuilding && !self.roster.as_ref().is_some_and(has_other_quorum);
+        // A peer that has never responded may still bring the records, or complete the quorum. So
+        // the member waits for it without a limit, and the timeout counts only once all are heard.
+        let has_timed_out =
+            poll.have_all_responded() && now.since(repair.progress_at) >= GIVE_UP_TIMEOUT;
+        if is_hopeless || has_timed_out {
+            let hint = "the other members have no quorum, so they cannot repair it";
+            return Err(if keys.is_empty() {
+                self.cause.clone().first_hint(hint)
+            } else {
+                give_up_with_keys()
             });
-            if let Some(keys) = keys.filter(|_| repair.failures > 0) {
+        }
+
+        poll.advance(now, fx);
+        if now >= repair.report_at {
+            repair.report_at = now + REPORT_INTERVAL;
+            let cause = self.config.layout().render(&self.cause.message);
+            fx.log_repair(RepairEvent::Waiting { cause });
+            // Before a fetch has failed, a peer may well have these keys.
+            if repair.failures > 0 && !keys.is_empty() {
                 fx.log_repair(RepairEvent::NoIntactCopy { keys });
             }
         }
@@ -320,9 +351,11 @@ impl Recovery {
             return Ok(());
         };
         let local = roster.owner.member;
-        if !info.members.iter().any(|member| member.id == local)
-            || info.incarnation_of(local).is_some_and(|it| it != self.identity.incarnation)
-        {
+        let is_removed = !info.members.iter().any(|member| member.id == local);
+        let is_replaced =
+            info.incarnation_of(local).is_some_and(|it| it != self.identity.incarnation);
+        // No leader would fill the new log of such a member, so a reset would only destroy its data.
+        if is_removed || is_replaced {
             let hint = "the cluster has removed or replaced this member, so it does not repair it";
             return if self.has_diverged {
                 Ok(())

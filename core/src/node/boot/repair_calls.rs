@@ -1,6 +1,6 @@
 //! The two things that a damaged member asks its peers for: records, and proof of their quorum.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::members_response::{ClusterInfo, ConfirmedBy};
+use super::peer_poll::PeerPoll;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::member::Member;
@@ -97,34 +98,48 @@ impl RecordFetch {
 pub(crate) struct QuorumPoll {
     owner: LogOwner,
     nonce: Nonce,
-    pub(crate) peers: BTreeMap<String, MemberId>,
-    calls: BTreeMap<CallId, String>,
+    /// The member at each URL.
+    poll: PeerPoll<String, MemberId>,
     /// The peers that have been running, or waiting for their own repair.
-    pub(crate) responded: BTreeSet<MemberId>,
+    responded: BTreeSet<MemberId>,
     /// The URLs whose last response was confirmed.
     confirmed: BTreeSet<String>,
-    pub(crate) due: Instant,
 }
 
 impl QuorumPoll {
     pub(crate) fn new(owner: LogOwner, nonce: Nonce, members: &[Member], due: Instant) -> Self {
-        let peers = peer_urls(members, owner.member).collect();
-        let (calls, responded, confirmed) = Default::default();
-        Self { owner, nonce, peers, calls, responded, confirmed, due }
+        let mut poll = PeerPoll::new(RETRY_INTERVAL, peer_urls(members, owner.member));
+        poll.schedule_round_at(due);
+        Self { owner, nonce, poll, responded: BTreeSet::new(), confirmed: BTreeSet::new() }
+    }
+
+    /// When the next round is due. There always is one.
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
+        self.poll.next_round()
     }
 
     pub(crate) fn advance(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        if now < self.due {
-            return;
+        if self.poll.take_due_round(now) {
+            self.poll.schedule_round(now);
+            self.poll.ask_idle(|url, _| {
+                let url = format!("{url}/members?{CONFIRM_QUERY}");
+                fx.http(Call::get(url, TlsRole::Peer, CALL_TIMEOUT))
+            });
         }
-        self.due = now + RETRY_INTERVAL;
-        for peer in self.peers.keys() {
-            if !self.calls.values().any(|pending| pending == peer) {
-                let url = format!("{peer}/members?{CONFIRM_QUERY}");
-                let call = fx.http(Call::get(url, TlsRole::Peer, CALL_TIMEOUT));
-                self.calls.insert(call, peer.clone());
-            }
-        }
+    }
+
+    /// The URLs that are polled, each with whether its member has ever responded.
+    pub(super) fn urls(&self) -> impl ExactSizeIterator<Item = (&String, bool)> {
+        self.poll.peers().iter().map(|(url, peer)| (url, self.responded.contains(peer)))
+    }
+
+    /// How many members have ever responded.
+    pub(super) fn responders(&self) -> usize {
+        self.responded.len()
+    }
+
+    pub(super) fn have_all_responded(&self) -> bool {
+        self.urls().all(|(_, has_responded)| has_responded)
     }
 
     /// Returns the response to a call, if a quorum of this very cluster has confirmed it.
@@ -133,12 +148,12 @@ impl QuorumPoll {
         call: CallId,
         result: &Result<CallResponse, String>,
     ) -> Option<ClusterInfo> {
-        let url = self.calls.remove(&call)?;
+        let (url, ()) = self.poll.finish(call)?;
         self.confirmed.remove(&url);
         let response = result.as_ref().ok()?;
         if response.status == 200 || response.header(STATE_HEADER) == Some(records::STATE_REPAIRING)
         {
-            self.responded.extend(self.peers.get(&url));
+            self.responded.extend(self.poll.peers().get(&url));
         }
         let info = ClusterInfo::of(self.owner.cluster, result)?;
         if info.nonce != Some(self.nonce) || info.confirmed_by != ConfirmedBy::Quorum {
@@ -150,6 +165,6 @@ impl QuorumPoll {
 
     /// Whether the last response of a peer was confirmed.
     pub(crate) fn has_confirmed(&self, peer: MemberId) -> bool {
-        self.confirmed.iter().any(|url| self.peers.get(url) == Some(&peer))
+        self.confirmed.iter().any(|url| self.poll.peers().get(url) == Some(&peer))
     }
 }

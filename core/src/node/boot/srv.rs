@@ -24,6 +24,7 @@ use crate::base::dns::DnsResult;
 use crate::base::error::Refusal;
 use crate::base::id::CallId;
 use crate::base::note::Note;
+use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::{ClusterState, SrvDiscovery};
@@ -56,19 +57,13 @@ pub(crate) struct SrvSearch {
     name: String,
     /// `-initial-advertise-peer-urls`
     urls: Vec<Url>,
-    step: SrvStep,
-    backoff: Duration,
+    /// `None` between two rounds.
+    round: Option<SrvRound>,
+    retry: Retry,
     give_up_at: Instant,
     reported: Vec<String>,
     /// The records of the last round, if they gave no complete list.
     partial: Option<ResolvedRecords>,
-}
-
-#[derive(Debug)]
-enum SrvStep {
-    Querying(SrvRound),
-    /// The next round begins at this time.
-    Backoff(Instant),
 }
 
 impl SrvSearch {
@@ -87,8 +82,8 @@ impl SrvSearch {
             config,
             name: name.into(),
             urls,
-            step: SrvStep::Querying(round),
-            backoff: INITIAL_BACKOFF,
+            round: Some(round),
+            retry: Retry::backoff(INITIAL_BACKOFF, MAX_BACKOFF),
             reported: Vec::new(),
             partial: None,
         }
@@ -105,7 +100,7 @@ impl SrvSearch {
         answer: DnsResult,
         fx: &mut Effects<'_>,
     ) -> Result<Option<SrvList>, Refusal> {
-        let SrvStep::Querying(round) = &mut self.step else { return Ok(None) };
+        let Some(round) = &mut self.round else { return Ok(None) };
         let Some(records) = round.handle_dns(call, answer, fx) else { return Ok(None) };
         let missing = match records {
             SrvRecords::Missing(causes) => causes,
@@ -127,9 +122,12 @@ impl SrvSearch {
             self.reported.clone_from(&missing);
             fx.log(Note::WaitingForRecords { domain: self.config.domain.clone(), missing });
         }
-        let due = (now + self.backoff).min(self.give_up_at);
-        self.backoff = self.backoff.saturating_mul(2).min(MAX_BACKOFF);
-        self.step = SrvStep::Backoff(due);
+        self.round = None;
+        self.retry.schedule(now);
+        // Only the end of a round refuses the start, so the last one must not begin late.
+        if self.retry.is_pausing(self.give_up_at) {
+            self.retry.schedule_at(self.give_up_at);
+        }
         Ok(None)
     }
 
@@ -141,17 +139,14 @@ impl SrvSearch {
 
     /// Starts the next round, if it is due.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        if self.deadline().is_some_and(|due| due <= now) {
-            self.step = SrvStep::Querying(SrvRound::begin(&self.config, &self.urls, fx));
+        if self.retry.take_due(now) {
+            self.round = Some(SrvRound::begin(&self.config, &self.urls, fx));
         }
     }
 
     /// When to call `wake` next.
     pub(crate) const fn deadline(&self) -> Option<Instant> {
-        match &self.step {
-            SrvStep::Querying(_) => None,
-            SrvStep::Backoff(due) => Some(*due),
-        }
+        self.retry.deadline()
     }
 
     fn timeout_refusal(&self, missing: &[String]) -> Refusal {

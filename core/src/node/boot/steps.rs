@@ -287,8 +287,10 @@ impl Boot {
         // A proxy has no peers.
         let peer = if matches!(path, BootPath::Proxy(_)) { Vec::new() } else { peer.clone() };
         let is_plaintext = |url: &&Url| url.scheme() == Scheme::Http && !url.is_loopback();
-        for url in peer.iter().filter(is_plaintext).filter(|_| !path.is_single_member()) {
-            fx.log(Note::PlainPeers { url: url.clone() });
+        if !path.is_single_member() {
+            for url in peer.iter().filter(is_plaintext) {
+                fx.log(Note::PlainPeers { url: url.clone() });
+            }
         }
         fx.out.push(Output::Listen { peer, client: client.clone() });
         self.stage = BootStage::Listening(path);

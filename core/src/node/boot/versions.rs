@@ -8,13 +8,13 @@
 //! A member that joins etcd 3.5 to 3.7 takes part in a migration. It must know that before its log
 //! shows it, because an etcd 3.5 leader lowers the cluster version to that of any member.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::Deserialize;
 
+use super::peer_poll::PeerPoll;
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
@@ -41,13 +41,12 @@ const MIN_MIGRATION_VERSION: Version = VersionProfile::V3_5.cluster;
 /// The requests for the version, and their results so far.
 #[derive(Debug)]
 pub(super) struct VersionCheck {
-    urls: Vec<String>,
-    calls: BTreeMap<CallId, String>,
+    /// The URL of each member, by its position in the list.
+    poll: PeerPoll<usize, String>,
     decided: Vec<(String, Version)>,
     /// The server versions of the members that have responded.
     servers: Vec<(String, Version)>,
     errors: Vec<String>,
-    due: Option<Instant>,
     give_up_at: Instant,
 }
 
@@ -59,33 +58,30 @@ pub(super) enum VersionStatus {
 
 impl VersionCheck {
     pub(super) fn new<'a>(members: impl Iterator<Item = &'a Member>, now: Instant) -> Self {
+        let urls = members.filter_map(|member| member.peer_urls.first());
+        let urls = urls.map(|url| format!("{url}/version"));
+        let mut poll = PeerPoll::new(RETRY_INTERVAL, urls.enumerate());
+        poll.schedule_round_at(now);
         Self {
-            urls: members
-                .filter_map(|m| m.peer_urls.first())
-                .map(|u| format!("{u}/version"))
-                .collect(),
-            calls: BTreeMap::new(),
+            poll,
             decided: Vec::new(),
             servers: Vec::new(),
             errors: Vec::new(),
-            due: Some(now),
             give_up_at: now + DECISION_TIMEOUT,
         }
     }
 
     /// Sends the requests, if they are due.
     pub(super) fn poll(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        if self.due.is_some_and(|due| due <= now) {
-            self.due = None;
+        if self.poll.take_due_round(now) {
             self.errors.clear();
             self.servers.clear();
-            let request = |url: &String| Call::get(url.clone(), TlsRole::Peer, TIMEOUT);
-            self.calls = self.urls.iter().map(|url| (fx.http(request(url)), url.clone())).collect();
+            self.poll.ask_idle(|_, url| fx.http(Call::get(url.clone(), TlsRole::Peer, TIMEOUT)));
         }
     }
 
     pub(super) const fn deadline(&self) -> Option<Instant> {
-        self.due
+        self.poll.next_round()
     }
 
     /// Handles the result of an HTTP call.
@@ -98,7 +94,8 @@ impl VersionCheck {
         call: CallId,
         result: Result<CallResponse, String>,
     ) -> Result<VersionStatus, Refusal> {
-        let Some(url) = self.calls.remove(&call) else { return Ok(VersionStatus::Waiting) };
+        let Some((peer, ())) = self.poll.finish(call) else { return Ok(VersionStatus::Waiting) };
+        let url = self.poll.peers()[&peer].clone();
         match result.and_then(|response| parse_versions(&response)) {
             // After an import from etcd 3.5, a member reports cluster version 3.5 until a leader
             // lowers it. A cluster's effective version never exceeds that of a member.
@@ -113,7 +110,7 @@ impl VersionCheck {
             Ok(VersionResponse { cluster: None, server }) => self.servers.push((url, server)),
             Err(cause) => self.errors.push(format!("{url}: {cause}")),
         }
-        if !self.calls.is_empty() {
+        if self.poll.is_waiting() {
             return Ok(VersionStatus::Waiting);
         }
         self.check_servers()?;
@@ -143,7 +140,7 @@ impl VersionCheck {
             let causes = core::mem::take(&mut self.errors);
             return Err(causes.into_iter().fold(incompatible(), Refusal::hint));
         }
-        self.due = Some(now + RETRY_INTERVAL);
+        self.poll.schedule_round(now);
         Ok(VersionStatus::Waiting)
     }
 
@@ -154,10 +151,12 @@ impl VersionCheck {
     pub(super) fn migration_version(&self) -> Option<Version> {
         let is_recent = |(_, server): &(String, Version)| *server >= MIN_MIGRATION_VERSION;
         let all_are_recent = self.errors.is_empty() && self.servers.iter().all(is_recent);
-        let expected =
-            (all_are_recent && !self.servers.is_empty()).then_some(MIN_MIGRATION_VERSION);
         let agreed = self.decided.iter().map(|(_, version)| *version).max();
-        agreed.max(expected).filter(|version| *version >= MIN_MIGRATION_VERSION)
+        match agreed {
+            Some(agreed) if agreed >= MIN_MIGRATION_VERSION => Some(agreed),
+            _ if all_are_recent && !self.servers.is_empty() => Some(MIN_MIGRATION_VERSION),
+            _ => None,
+        }
     }
 
     /// Refuses an etcd that is too new. A member that reports an old version may be a booting one.

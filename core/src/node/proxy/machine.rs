@@ -17,6 +17,7 @@ use crate::base::http::CallResponse;
 use crate::base::id::CallId;
 use crate::base::member::Member;
 use crate::base::note::Note;
+use crate::base::retry::Retry;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
@@ -49,8 +50,8 @@ pub(crate) struct Proxy {
     why: String,
     /// The keys of the events logged since the last successful poll.
     logged: BTreeSet<String>,
-    /// When the source may be searched again.
-    search_at: Instant,
+    /// The pause between two searches of the source. A failed poll starts the next one.
+    search_retry: Retry,
     /// How the process exits, once it does.
     pub(crate) exit: Option<Exit>,
 }
@@ -90,7 +91,7 @@ impl Proxy {
             why: routes.why.clone(),
             routes,
             logged: BTreeSet::new(),
-            search_at: Instant::default(),
+            search_retry: Retry::fixed(SEARCH_INTERVAL),
             exit: None,
             config,
             seed,
@@ -228,8 +229,10 @@ impl Proxy {
         let search = self.source.handle_response(now, call, result, &mut notes);
         for note in notes {
             let why = reasons::search_status(&note);
-            if let Some(why) = why.clone().filter(|_| self.poller.is_none()) {
-                self.why = why;
+            if self.poller.is_none()
+                && let Some(why) = &why
+            {
+                self.why.clone_from(why);
             }
             self.note_once(why.unwrap_or_else(|| format!("{note:?}")), note, fx);
         }
@@ -281,8 +284,8 @@ impl Proxy {
                 self.why = format!("no cluster information from {cause}");
                 self.note_once(self.why.clone(), Note::ProxySilence { cause }, fx);
                 self.publish(fx);
-                if now >= self.search_at && self.endpoints.all_down() {
-                    self.search_at = now + SEARCH_INTERVAL;
+                if !self.search_retry.is_pausing(now) && self.endpoints.all_down() {
+                    self.search_retry.schedule(now);
                     self.search(now, fx);
                 }
             }

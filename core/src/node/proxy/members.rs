@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::member::Member;
+use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
@@ -29,13 +30,12 @@ pub(super) struct MemberPoller {
     /// The peer URLs, with the last responder first.
     peers: Vec<Url>,
     interval: Duration,
-    due: Instant,
+    /// Always scheduled. It backs off while some members have published no client URL.
+    next_poll: Retry,
     /// The requests in flight.
     calls: BTreeMap<CallId, Url>,
     /// Whether this round has polled only the first member.
     first_only: bool,
-    /// The polling interval while some members have published no client URL.
-    backoff: Duration,
     /// The last error of each member. Cleared by any successful poll.
     errors: BTreeMap<Url, String>,
 }
@@ -51,13 +51,14 @@ pub(super) enum PollResult {
 impl MemberPoller {
     /// Polls `peers` at `now`, and then at each `interval`.
     pub(super) fn new(peers: Vec<Url>, interval: Duration, now: Instant) -> Self {
+        let mut next_poll = Retry::backoff(FAST_INTERVAL, interval);
+        next_poll.schedule_at(now);
         Self {
             peers,
             interval,
-            due: now,
+            next_poll,
             calls: BTreeMap::new(),
             first_only: false,
-            backoff: FAST_INTERVAL,
             errors: BTreeMap::new(),
         }
     }
@@ -76,7 +77,13 @@ impl MemberPoller {
 
     /// Brings the next poll forward, because there is no endpoint to forward to.
     pub(super) fn poll_soon(&mut self, now: Instant) {
-        self.due = self.due.min(now + FAST_INTERVAL);
+        self.poll_by(now + FAST_INTERVAL);
+    }
+
+    fn poll_by(&mut self, latest: Instant) {
+        if self.next_poll.is_pausing(latest) {
+            self.next_poll.schedule_at(latest);
+        }
     }
 
     /// Whether `call` is a request of this poller.
@@ -85,7 +92,7 @@ impl MemberPoller {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        (!self.peers.is_empty()).then_some(self.due)
+        if self.peers.is_empty() { None } else { self.next_poll.deadline() }
     }
 
     /// The calls that are due now. `searching` is true while there is no endpoint to forward to.
@@ -107,7 +114,8 @@ impl MemberPoller {
             self.first_only = self.peers.len() > 1;
             &self.peers[..1]
         };
-        self.due = now + if searching || self.first_only { FAST_INTERVAL } else { self.interval };
+        let pause = if searching || self.first_only { FAST_INTERVAL } else { self.interval };
+        self.next_poll.schedule_at(now + pause);
         let in_flight: Vec<&Url> = self.calls.values().collect();
         let idle = peers.iter().filter(|url| !in_flight.contains(url));
         let polled: Vec<(CallId, Url)> = idle.map(|url| (next_call(), url.clone())).collect();
@@ -131,12 +139,12 @@ impl MemberPoller {
                 self.errors.clear();
                 self.first_only = false;
                 self.set_peers(&members, &peer);
-                self.due = now + self.next_delay(&members);
+                self.schedule_after_success(now, &members);
                 PollResult::Members(members)
             }
             Err(cause) => {
                 if self.first_only {
-                    self.due = self.due.min(now);
+                    self.poll_by(now);
                 }
                 self.errors.insert(peer, cause);
                 let cause = |url: &Url| Some((url.clone(), self.errors.get(url)?.clone()));
@@ -146,15 +154,15 @@ impl MemberPoller {
         }
     }
 
-    /// The delay before the next poll. New members publish their client URLs one by one, so the
+    /// Schedules the next poll. New members publish their client URLs one by one, so the
     /// delay starts short. It grows, because some members may never start.
-    fn next_delay(&mut self, members: &[Member]) -> Duration {
+    fn schedule_after_success(&mut self, now: Instant, members: &[Member]) {
         if members.iter().all(|member| !member.client_urls.is_empty()) {
-            self.backoff = FAST_INTERVAL;
-            return self.interval;
+            self.next_poll.reset();
+            self.next_poll.schedule_at(now + self.interval);
+        } else {
+            self.next_poll.schedule(now);
         }
-        let longer = self.backoff.saturating_mul(2);
-        self.interval.min(core::mem::replace(&mut self.backoff, longer))
     }
 
     /// Replaces the peers with those of `members`, and moves the responder to the front.

@@ -1,6 +1,5 @@
 //! Queries each peer for its cluster, member list and version, at the end of a dry run.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -12,6 +11,7 @@ use crate::base::member::{Member, display_name};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::internal::{Input, Output};
+use crate::node::boot::peer_poll::PeerPoll;
 use crate::node::boot::versions;
 use crate::peer::members::{STATE_FORMING, STATE_HEADER};
 use crate::state::cluster::identity::Introduction;
@@ -28,10 +28,10 @@ enum SurveyQuery {
     Version,
 }
 
-/// The requests in flight, each with the index of its peer's report.
 #[derive(Debug)]
 pub(super) struct Survey {
-    calls: BTreeMap<CallId, (usize, SurveyQuery)>,
+    /// The URL of each peer, by the index of its report.
+    poll: PeerPoll<usize, String, SurveyQuery>,
     deadline: Instant,
     /// The member that would start, and its cluster.
     local: Option<LogOwner>,
@@ -49,26 +49,29 @@ impl Survey {
         now: Instant,
         out: &mut Vec<Output>,
     ) -> (Self, Vec<PeerReport>) {
-        let mut calls = BTreeMap::new();
         let mut peers = Vec::new();
         for member in members {
             let Some(url) = member.peer_urls.first() else { continue };
-            for (path, query) in
-                [("/members", SurveyQuery::Members), ("/version", SurveyQuery::Version)]
-            {
-                let call = CallId(FIRST_CALL + calls.len() as u64);
-                let request = Call::get(format!("{url}{path}"), TlsRole::Peer, TIMEOUT);
-                calls.insert(call, (peers.len(), query));
-                out.push(Output::Http { call, request });
-            }
             peers.push(PeerReport {
                 name: display_name(&member.name, member.id),
                 url: url.to_string(),
                 ..PeerReport::default()
             });
         }
+        let mut poll = PeerPoll::once(peers.iter().map(|peer| peer.url.clone()).enumerate());
+        let mut next_call = FIRST_CALL;
+        poll.ask_all(|_, url| {
+            let queries = [("/members", SurveyQuery::Members), ("/version", SurveyQuery::Version)];
+            queries.map(|(path, query)| {
+                let call = CallId(next_call);
+                next_call += 1;
+                let request = Call::get(format!("{url}{path}"), TlsRole::Peer, TIMEOUT);
+                out.push(Output::Http { call, request });
+                (call, query)
+            })
+        });
         // The driver enforces the timeout of each call, but name resolution may take longer.
-        (Self { calls, deadline: now + TIMEOUT * 2, local, listed_by: 0, unlisted_by: 0 }, peers)
+        (Self { poll, deadline: now + TIMEOUT * 2, local, listed_by: 0, unlisted_by: 0 }, peers)
     }
 
     /// When the survey stops waiting for responses.
@@ -77,7 +80,7 @@ impl Survey {
     }
 
     pub(super) fn is_done(&self, now: Instant) -> bool {
-        self.calls.is_empty() || now >= self.deadline
+        !self.poll.is_waiting() || now >= self.deadline
     }
 
     /// Whether the cluster has removed the member that would start. Some peers may lag, so a
@@ -89,7 +92,7 @@ impl Survey {
     /// Updates a peer's report, if the input is a response to the survey.
     pub(super) fn handle(&mut self, input: Input, peers: &mut [PeerReport]) {
         let Input::Http { call, result } = input else { return };
-        let Some((index, query)) = self.calls.remove(&call) else { return };
+        let Some((index, query)) = self.poll.finish(call) else { return };
         let Some(peer) = peers.get_mut(index) else { return };
         let parsed = result.map_err(|error| error.message).and_then(|response| match query {
             SurveyQuery::Members => {

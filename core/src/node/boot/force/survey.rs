@@ -3,7 +3,7 @@
 //! A majority that responds counts as a quorum even during an election, and even if it runs etcd.
 //! One peer is enough if a quorum confirms its response: the others may be unreachable from here.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -16,6 +16,7 @@ use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::internal::Effects;
 use crate::node::boot::members_response::{ClusterInfo, ConfirmedBy};
+use crate::node::boot::peer_poll::PeerPoll;
 use crate::node::boot::refusals;
 use crate::peer::members::CONFIRM_QUERY;
 use crate::state::cluster::identity::Nonce;
@@ -29,47 +30,48 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct QuorumSurvey {
     owner: LogOwner,
     nonce: Option<Nonce>,
-    /// The URLs to query, each with the member that was last listed there.
-    peers: BTreeMap<String, MemberId>,
-    calls: BTreeMap<CallId, MemberId>,
+    /// The URLs to query, each with the member that was last listed there. A call keeps the member
+    /// that it was meant for, because a response may list another one there meanwhile.
+    poll: PeerPoll<String, MemberId, MemberId>,
     running: BTreeSet<MemberId>,
     rounds_left: u32,
-    due: Instant,
 }
 
 impl QuorumSurvey {
     pub(super) fn new(owner: LogOwner, nonce: Option<Nonce>, now: Instant) -> Self {
-        let (peers, calls, running) = Default::default();
-        Self { owner, nonce, peers, calls, running, rounds_left: ROUNDS, due: now }
+        let mut poll = PeerPoll::new(ROUND_INTERVAL, []);
+        poll.schedule_round_at(now);
+        Self { owner, nonce, poll, running: BTreeSet::new(), rounds_left: ROUNDS }
     }
 
     pub(super) fn add_peers<'a>(&mut self, members: impl IntoIterator<Item = &'a Member>) {
         for peer in members.into_iter().filter(|member| member.id != self.owner.member) {
-            self.peers.extend(peer.peer_urls.iter().map(|url| (format!("{url}/members"), peer.id)));
+            for url in &peer.peer_urls {
+                self.poll.insert(format!("{url}/members"), peer.id);
+            }
         }
     }
 
-    pub(super) const fn deadline(&self) -> Instant {
-        self.due
+    pub(super) const fn deadline(&self) -> Option<Instant> {
+        self.poll.next_round()
     }
 
     /// Sends the requests that are due. Returns true once the survey has ended without a quorum.
     pub(super) fn poll(&mut self, now: Instant, fx: &mut Effects<'_>) -> bool {
-        if now < self.due {
+        if !self.poll.take_due_round(now) {
             return false;
         }
-        if self.rounds_left == 0 || self.peers.is_empty() || planted!(ForceUnasked) {
+        if self.rounds_left == 0 || self.poll.peers().is_empty() || planted!(ForceUnasked) {
             return true;
         }
         let timeout = ROUND_INTERVAL * self.rounds_left;
-        for (url, peer) in &self.peers {
+        self.poll.ask_all(|url, peer| {
             // Without a leader, a peer does not respond to the second request in time.
-            for url in [url.clone(), format!("{url}?{CONFIRM_QUERY}")] {
-                self.calls.insert(fx.http(Call::get(url, TlsRole::Peer, timeout)), *peer);
-            }
-        }
+            let urls = [url.clone(), format!("{url}?{CONFIRM_QUERY}")];
+            urls.map(|url| (fx.http(Call::get(url, TlsRole::Peer, timeout)), *peer))
+        });
         self.rounds_left -= 1;
-        self.due = now + ROUND_INTERVAL;
+        self.poll.schedule_round(now);
         false
     }
 
@@ -79,7 +81,7 @@ impl QuorumSurvey {
         call: CallId,
         result: &Result<CallResponse, String>,
     ) -> Result<(), Refusal> {
-        let Some(peer) = self.calls.remove(&call) else { return Ok(()) };
+        let Some((_, peer)) = self.poll.finish(call) else { return Ok(()) };
         let Some(info) = ClusterInfo::of(self.owner.cluster, result) else { return Ok(()) };
         // A wiped peer may have formed another cluster with the same ID.
         if self.nonce.zip(info.nonce).is_some_and(|(local, remote)| local != remote) {
@@ -120,7 +122,7 @@ mod tests {
         let response =
             Ok(CallResponse { status: 200, headers, body: json::encode_members(&members).into() });
         peers.iter().any(|peer| {
-            survey.calls.insert(CallId(1), members[*peer].id);
+            survey.poll.track(CallId(1), String::new(), members[*peer].id);
             survey.handle_response(CallId(1), &response).is_err()
         })
     }

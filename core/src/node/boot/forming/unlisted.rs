@@ -37,7 +37,7 @@ const LOCAL_CONTACT_CAUSE: &str = "it contacted this member for the same cluster
 impl ClusterFormation {
     /// Records that a member with the same cluster ID has contacted this member.
     pub fn record_contact(&mut self, from: MemberId) {
-        let listed = from == self.local.member.id || self.peers.contains_key(&from);
+        let listed = from == self.local.member.id || self.poll.peers().contains_key(&from);
         if !listed && self.unlisted.len() < MAX_UNLISTED {
             self.unlisted.insert(from);
         }
@@ -49,9 +49,7 @@ impl ClusterFormation {
         if self.unlisted.contains(&id) && !peer_urls.is_empty() && !self.is_late() {
             let (name, client_urls) = Default::default();
             let member = Member { id, name, peer_urls, client_urls, learner: false };
-            self.peers
-                .entry(id)
-                .or_insert_with(|| FormingPeer { added: true, ..FormingPeer::new(member, now) });
+            self.poll.add_due(id, FormingPeer::added(member), now);
         }
     }
 
@@ -62,11 +60,16 @@ impl ClusterFormation {
 
     /// Whether the listen time is over, and no unlisted member has contacted any listed member.
     pub(super) fn may_form(&self, now: Instant) -> bool {
-        let reported = || self.peers.values().any(|peer| peer.unlisted_cause.is_some());
-        if planted!(FormAloneAtOnce) && self.peers.is_empty() {
+        let reported = || self.poll.peers().values().any(|peer| peer.unlisted_cause.is_some());
+        if planted!(FormAloneAtOnce) && self.poll.peers().is_empty() {
             return true;
         }
         self.unlisted.is_empty() && !reported() && now >= self.listen_until
+    }
+
+    /// Whether the report names a contact from an unlisted member, which shows that a cluster exists.
+    pub(in crate::node::boot) fn is_blocked_by_unlisted(&self) -> bool {
+        !self.blockers().is_empty()
     }
 
     /// The unlisted contacts that block formation, for a report. Empty for a late member.
@@ -75,7 +78,7 @@ impl ClusterFormation {
             return Vec::new();
         }
         let local = self.unlisted.iter().map(|id| (id.to_string(), LOCAL_CONTACT_CAUSE.into()));
-        let ready = self.peers.values().filter(|peer| peer.state == PeerState::Ready);
+        let ready = self.poll.peers().values().filter(|peer| peer.state == PeerState::Ready);
         let remote =
             ready.filter_map(|peer| Some((peer.name.clone(), peer.unlisted_cause.clone()?)));
         remote.chain(local).collect()

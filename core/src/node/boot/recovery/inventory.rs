@@ -62,9 +62,11 @@ impl Inventory {
         match completion {
             Completion::Disk(done) => self.handle_disk(config, done, fx)?,
             Completion::Work(call, outcome) => {
-                let verified = self.verifying.take_if(|(pending, _)| *pending == call);
-                let damaged = verified.filter(|_| !matches!(outcome, ResultKind::Intact(true)));
-                self.damaged.extend(damaged.map(|(_, id)| id));
+                if let Some((_, id)) = self.verifying.take_if(|(pending, _)| *pending == call)
+                    && !matches!(outcome, ResultKind::Intact(true))
+                {
+                    self.damaged.push(id);
+                }
             }
         }
         if !self.pending.is_empty() || self.verifying.is_some() {
@@ -86,13 +88,16 @@ impl Inventory {
         let output = done.result.clone().map_err(|it| refusals::disk(&config.data_dir, &it))?;
         match (read, output) {
             (PendingRead::Listing(dir), OpOutput::Entries(entries)) => {
-                let snapshots = snap::candidates(&entries).into_iter().filter(|_| dir == SNAP);
-                let snapshots = snapshots.map(|it| (it.path, PendingRead::Snapshot(it.id)));
-                let ids = entries.iter().filter_map(|entry| SegmentId::parse(&entry.name));
-                let ids = ids.filter(|_| dir == SEGMENT_DIR);
-                let segments = ids.map(|id| (id.path().into(), PendingRead::Segment(id)));
-                for (path, read) in snapshots.chain(segments) {
-                    self.pending.insert(read_file(path, fx.ops), read);
+                if dir == SNAP {
+                    for snapshot in snap::candidates(&entries) {
+                        let ticket = read_file(snapshot.path, fx.ops);
+                        self.pending.insert(ticket, PendingRead::Snapshot(snapshot.id));
+                    }
+                } else if dir == SEGMENT_DIR {
+                    for id in entries.iter().filter_map(|entry| SegmentId::parse(&entry.name)) {
+                        let ticket = read_file(id.path().into(), fx.ops);
+                        self.pending.insert(ticket, PendingRead::Segment(id));
+                    }
                 }
                 self.listings.insert(dir, entries);
             }

@@ -6,6 +6,7 @@ use alloc::string::String;
 use super::inventory::Inventory;
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, LogOwner};
+use crate::base::retry::Retry;
 use crate::base::time::Instant;
 use crate::internal::Effects;
 use crate::node::boot::members_response::ClusterInfo;
@@ -28,7 +29,8 @@ pub(super) struct PeerRepair {
     pub(super) failures: usize,
     /// The requests for the state of a peer, each with its number.
     state_calls: BTreeMap<CallId, usize>,
-    fetch_at: Instant,
+    /// The pause after all peers have been asked in vain.
+    fetch_retry: Retry,
     pub(super) poll: Option<QuorumPoll>,
     pub(super) progress_at: Instant,
     pub(super) report_at: Instant,
@@ -43,7 +45,7 @@ impl PeerRepair {
             peer: 0,
             failures: 0,
             state_calls: BTreeMap::new(),
-            fetch_at: now,
+            fetch_retry: Retry::fixed(RETRY_INTERVAL / 2),
             poll,
             progress_at: now,
             report_at: now + RETRY_INTERVAL,
@@ -56,8 +58,14 @@ impl PeerRepair {
         call: CallId,
         result: &Result<CallResponse, String>,
     ) -> Option<(usize, Snapshot)> {
-        let peer = self.state_calls.remove(&call).filter(|_| self.rebuilder.is_some())?;
-        Some((peer, snap::decode(&result.as_ref().ok()?.body).ok()?.1))
+        let peer = self.state_calls.remove(&call)?;
+        match result {
+            // Without a rebuilder, no segment lacks records any more, so no other state is needed.
+            Ok(response) if self.rebuilder.is_some() => {
+                Some((peer, snap::decode(&response.body).ok()?.1))
+            }
+            _ => None,
+        }
     }
 
     /// Rebuilds the state of a peer instead of this member's snapshot.
@@ -71,8 +79,8 @@ impl PeerRepair {
     /// Asks the peers for their states. Those that have responded have had the time for an election.
     fn request_states(&mut self, sender: Option<(LogOwner, Identity)>, fx: &mut Effects<'_>) {
         let (Some(poll), Some((owner, identity))) = (&self.poll, sender) else { return };
-        for (number, (url, peer)) in poll.peers.iter().enumerate() {
-            if poll.responded.contains(peer) && !self.state_calls.values().any(|it| *it == number) {
+        for (number, (url, has_responded)) in poll.urls().enumerate() {
+            if has_responded && !self.state_calls.values().any(|it| *it == number) {
                 let call = fx.http(state_request(url, owner, identity.incarnation));
                 self.state_calls.insert(call, number);
             }
@@ -81,13 +89,12 @@ impl PeerRepair {
 
     /// Whether only other peers have responded. A call to this one would probably time out.
     fn is_peer_silent(&self) -> bool {
-        let Some(QuorumPoll { peers, responded, .. }) = &self.poll else { return false };
-        !responded.is_empty()
-            && peers.values().nth(self.peer).is_some_and(|it| !responded.contains(it))
+        let Some(poll) = &self.poll else { return false };
+        poll.responders() > 0 && matches!(poll.urls().nth(self.peer), Some((_, false)))
     }
 
     fn peer_count(&self) -> usize {
-        self.poll.as_ref().map_or(0, |poll| poll.peers.len())
+        self.poll.as_ref().map_or(0, |poll| poll.urls().len())
     }
 
     /// Rebuilds one segment after the other, and asks the peers in turn. Returns whether any segment
@@ -102,7 +109,7 @@ impl PeerRepair {
         let mut advance = |fetch: &mut RecordFetch| {
             sender.is_some_and(|(owner, identity)| fetch.advance(owner, identity.incarnation, fx))
         };
-        if self.fetch.as_mut().is_some_and(&mut advance) || now < self.fetch_at {
+        if self.fetch.as_mut().is_some_and(&mut advance) || self.fetch_retry.is_pausing(now) {
             return false;
         }
         let has_fetched = self.fetch.take().is_some();
@@ -116,19 +123,20 @@ impl PeerRepair {
         }
         let has_progressed = rebuilt.segments.len() > before;
         let mut has_failed = has_fetched && !has_progressed;
-        while core::mem::take(&mut has_failed) || self.rebuilder.is_some() && self.is_peer_silent()
-        {
+        // A silent peer counts as a failure at once, so that it cannot delay the others.
+        while has_failed || (self.rebuilder.is_some() && self.is_peer_silent()) {
+            has_failed = false;
             self.failures += 1;
             self.peer = (self.peer + 1) % self.peer_count();
             if self.failures.is_multiple_of(self.peer_count()) {
                 self.request_states(sender, fx);
-                // The poll wakes the node.
-                self.fetch_at = now + RETRY_INTERVAL / 2;
+                // The poll wakes the node at a longer interval, so this pause needs no timer.
+                self.fetch_retry.schedule(now);
                 return has_progressed;
             }
         }
-        let url = self.poll.as_ref().and_then(|poll| poll.peers.keys().nth(self.peer));
-        if let (Some(url), Some(rebuilder)) = (url, &self.rebuilder) {
+        let url = self.poll.as_ref().and_then(|poll| poll.urls().nth(self.peer));
+        if let (Some((url, _)), Some(rebuilder)) = (url, &self.rebuilder) {
             advance(self.fetch.insert(RecordFetch::new(url.clone(), [rebuilder.query()].into())));
         }
         has_progressed
@@ -147,15 +155,18 @@ impl PeerRepair {
         {
             decode_page(&page).into_iter().for_each(|copy| rebuilder.add(copy, self.peer));
         }
-        let may_fetch = self.rebuilder.is_some() && self.failures < 2 * self.peer_count();
+        let has_attempts_left = self.failures < 2 * self.peer_count();
         let poll = self.poll.as_mut()?;
-        let responded = poll.responded.len();
+        let responders = poll.responders();
         let info = poll.handle_response(call, result);
-        if poll.responded.len() > responded {
-            // A peer that has just started may have the records.
+        let has_new_responder = poll.responders() > responders;
+        if has_new_responder {
+            // A peer that has just started may have the records, so the attempts begin again.
             (self.progress_at, self.failures) = (now, 0);
-            return info.filter(|_| self.rebuilder.is_none());
         }
-        info.filter(|_| !may_fetch)
+        // The caller answers a quorum by discarding the log. A rebuilt segment would save that log,
+        // so the response is withheld until every peer has been asked for the records twice.
+        let may_fetch = self.rebuilder.is_some() && (has_new_responder || has_attempts_left);
+        if may_fetch { None } else { info }
     }
 }

@@ -12,6 +12,7 @@ use super::{SrvList, SrvSearch};
 use crate::base::dns::DnsResult;
 use crate::base::error::Refusal;
 use crate::base::id::CallId;
+use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::SrvDiscovery;
@@ -32,11 +33,13 @@ pub(in crate::node::boot) struct SrvRefresh {
     /// Whether the lists differ now.
     differs: bool,
     search: Option<SrvSearch>,
-    due: Instant,
+    next_search: Retry,
 }
 
 impl SrvRefresh {
     pub(in crate::node::boot) fn new(config: &SrvDiscovery, name: &str, urls: &[Url]) -> Self {
+        let mut next_search = Retry::fixed(REFRESH_INTERVAL);
+        next_search.schedule_at(Instant::default());
         Self {
             config: config.clone(),
             name: name.into(),
@@ -44,7 +47,7 @@ impl SrvRefresh {
             conflict_span: None,
             differs: false,
             search: None,
-            due: Instant::default(),
+            next_search,
         }
     }
 
@@ -75,7 +78,7 @@ impl SrvRefresh {
         }
         match &mut self.search {
             Some(search) => search.wake(now, fx),
-            None if self.due <= now => {
+            None if self.next_search.is_due(now) => {
                 let config = self.config.clone();
                 let urls = self.urls.clone();
                 self.search = Some(SrvSearch::begin(&self.name, config, urls, now, fx));
@@ -95,7 +98,7 @@ impl SrvRefresh {
     ) -> Option<SrvList> {
         let result = self.search.as_mut()?.handle_dns(now, call, answer, fx).transpose()?;
         self.search = None;
-        self.due = now + REFRESH_INTERVAL;
+        self.next_search.schedule(now);
         // After an error, DNS has no better list, so this member keeps the one it has.
         result.ok()
     }
@@ -107,7 +110,7 @@ impl SrvRefresh {
         }
         let next = match &self.search {
             Some(search) => search.deadline(),
-            None => Some(self.due),
+            None => self.next_search.deadline(),
         };
         let give_up_at = self.give_up_at()?;
         Some(next.map_or(give_up_at, |next| next.min(give_up_at)))

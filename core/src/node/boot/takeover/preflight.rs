@@ -5,7 +5,6 @@
 //! cluster is waiting for this member.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
@@ -13,7 +12,7 @@ use super::source::TakeoverPlan;
 use crate::base::error::Refusal;
 use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::http::{Call, CallResponse};
-use crate::base::id::{CallId, ClusterId};
+use crate::base::id::{CallId, ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::migration::{ALARM_REMEDIES, has_room, sufficient_quota};
 use crate::base::time::Duration;
@@ -21,6 +20,7 @@ use crate::base::tls::TlsRole;
 use crate::base::units::format_bytes;
 use crate::config::{Bootstrap, ClusterState, Config, MemberSource, RuntimeFlags};
 use crate::internal::Effects;
+use crate::node::boot::peer_poll::PeerPoll;
 use crate::node::boot::versions::server_version;
 use crate::node::boot::{name_or_id, refusals};
 use crate::peer::hash::HashRequest;
@@ -83,18 +83,17 @@ struct Peer {
 #[derive(Debug)]
 pub(crate) struct Preflight {
     plan: Box<TakeoverPlan>,
-    peers: Vec<Peer>,
-    /// The requests in flight, each with the position of its peer.
-    calls: BTreeMap<CallId, (usize, Query)>,
+    poll: PeerPoll<MemberId, Peer, Query>,
 }
 
 impl Preflight {
     pub(crate) fn begin(config: &Config, plan: Box<TakeoverPlan>, fx: &mut Effects<'_>) -> Self {
-        let (mut peers, mut calls) = (Vec::new(), BTreeMap::new());
         let owner = plan.content.owner;
         let is_checked = config.strict_reconfig_check && !plan.source.has_begun;
-        let state = plan.state.as_ref().filter(|_| is_checked);
-        let cluster = state.map(|state| Cluster::from_image(&state.store)).unwrap_or_default();
+        let cluster = match &plan.state {
+            Some(state) if is_checked => Cluster::from_image(&state.store),
+            _ => Cluster::default(),
+        };
         let keys = plan.v3().map(|v3| &v3.keys).filter(|keys| {
             plan.is_migration
                 && keys.bytes() <= MAX_HASHED_BYTES
@@ -108,25 +107,34 @@ impl Preflight {
                 accepts_unconfirmed: false,
             })
         });
-        for member in cluster.members.into_values().filter(|member| member.id != owner.member) {
-            for url in &member.peer_urls {
+        let others = cluster.members.into_iter().filter(|(id, _)| *id != owner.member);
+        let mut poll = PeerPoll::once(others.map(|(id, member)| {
+            let cluster = Err("it does not list its members".into());
+            (id, Peer { member, cluster, is_quorate: false, version: None, hash: None })
+        }));
+        poll.ask_all(|_, peer| {
+            let mut calls = Vec::new();
+            for url in &peer.member.peer_urls {
                 for query in [Query::Members, Query::Version].into_iter().chain(hash) {
                     let call = match query {
                         Query::Members => Call::get(url.join("/members"), TlsRole::Peer, TIMEOUT),
                         Query::Version => Call::get(url.join("/version"), TlsRole::Peer, TIMEOUT),
                         Query::Hash(request) => request.call(url, TIMEOUT),
                     };
-                    calls.insert(fx.http(call), (peers.len(), query));
+                    calls.push((fx.http(call), query));
                 }
             }
-            let cluster = Err("it does not list its members".into());
-            peers.push(Peer { member, cluster, is_quorate: false, version: None, hash: None });
-        }
-        Self { plan, peers, calls }
+            calls
+        });
+        Self { plan, poll }
+    }
+
+    fn peers(&self) -> impl Iterator<Item = &Peer> {
+        self.poll.peers().values()
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
-        !self.calls.is_empty()
+        self.poll.is_waiting()
     }
 
     pub(crate) fn handle_response(
@@ -134,8 +142,8 @@ impl Preflight {
         call: CallId,
         result: Result<CallResponse, CallError>,
     ) {
-        let Some((position, query)) = self.calls.remove(&call) else { return };
-        let peer = &mut self.peers[position];
+        let Some((id, query)) = self.poll.finish(call) else { return };
+        let Some(peer) = self.poll.peer_mut(&id) else { return };
         match (query, result) {
             (Query::Members, Ok(response)) if response.status == 200 => {
                 if let Some(id) =
@@ -197,7 +205,7 @@ impl Preflight {
         if let Some((_, (name, remedy))) = kinds.find(|(kind, _)| alarms.has(*kind)) {
             return Err(obstacle(&format!("the alarm {name} is raised"), remedy));
         }
-        let mut hashes = self.peers.iter().filter_map(|peer| Some((peer, peer.hash?))).peekable();
+        let mut hashes = self.peers().filter_map(|peer| Some((peer, peer.hash?))).peekable();
         let Some(Ok(own)) = hashes.peek().map(|_| keys.hash_kv(0)) else { return Ok(()) };
         let Some((peer, hash)) = hashes.find(|(_, hash)| *hash != own.hash) else { return Ok(()) };
         let cause = format!(
@@ -211,21 +219,24 @@ impl Preflight {
 
     fn check_peers(&self) -> Result<(), Refusal> {
         let versions = || self.etcd_peers().filter_map(|peer| Some(peer.version?.without_patch()));
-        let state = self.plan.state.as_ref();
-        let own =
-            state.and_then(|state| Version::parse(&Cluster::from_image(&state.store).version?));
-        let all = || versions().chain(own.filter(|_| self.plan.restored_as.is_none()));
+        let own = match (&self.plan.state, self.plan.restored_as) {
+            (Some(state), None) => Cluster::from_image(&state.store).version,
+            // The version in a restore is that of the old cluster, so it says nothing about this one.
+            _ => None,
+        };
+        let own = own.and_then(|version| Version::parse(&version));
+        let all = || versions().chain(own);
         if let Some((oldest, newest)) = all().min().zip(all().max()).filter(|(a, b)| a != b) {
             let cause = format!("the members have different minor versions: {oldest} and {newest}");
             return Err(obstacle(&cause, "complete the upgrade of etcd first"));
         }
         let own = self.plan.content.owner.cluster;
-        let voters = || self.peers.iter().filter(|peer| !peer.member.learner);
+        let voters = || self.peers().filter(|peer| !peer.member.learner);
         let running = voters().filter(|peer| peer.cluster == Ok(own)).count();
         // Restored members start one after the other.
         let can_wait = running * 2 > voters().count() + 1 && self.plan.restored_as.is_none();
-        let is_first = can_wait && self.peers.iter().all(|peer| !peer.is_quorate);
-        for Peer { member, cluster, .. } in &self.peers {
+        let is_first = can_wait && self.peers().all(|peer| !peer.is_quorate);
+        for Peer { member, cluster, .. } in self.peers() {
             let (problem, remedy) = match cluster {
                 Ok(other) if *other != own => (
                     format!("belongs to cluster {other}, not {own}"),
@@ -252,7 +263,7 @@ impl Preflight {
     /// The peers that run etcd, in the cluster of etcd's files.
     fn etcd_peers(&self) -> impl Iterator<Item = &Peer> {
         let id = self.plan.restored_as.unwrap_or(self.plan.content.owner.cluster);
-        self.peers.iter().filter(move |peer| peer.cluster == Ok(id) && !peer.is_quorate)
+        self.peers().filter(move |peer| peer.cluster == Ok(id) && !peer.is_quorate)
     }
 }
 
@@ -291,8 +302,10 @@ impl TakeoverPlan {
             return Ok(());
         };
         let bytes = state.store.bytes() + v3.keys.quota_bytes() + self.entry_bytes();
-        let quota =
-            RuntimeFlags::of(config).extended_quota.filter(|_| bytes > quota).unwrap_or(quota);
+        let quota = match RuntimeFlags::of(config).extended_quota {
+            Some(extended) if bytes > quota => extended,
+            _ => quota,
+        };
         if has_room(bytes, quota) {
             return Ok(());
         }

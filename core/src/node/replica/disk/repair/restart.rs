@@ -40,7 +40,7 @@ enum RestartStep {
 impl RestartCheck {
     pub(crate) const fn deadline(&self) -> Option<Instant> {
         match &self.step {
-            RestartStep::Polling(poll) => Some(poll.due),
+            RestartStep::Polling(poll) => poll.deadline(),
             _ => None,
         }
     }
