@@ -178,7 +178,7 @@ impl EtcdDirReader {
 
     /// The cluster ID that etcd's tool has chosen, if the directory is fresh from a restore.
     pub(crate) fn restored_as(&self) -> Option<ClusterId> {
-        self.log.owner.filter(|_| self.is_fresh_from_restore()).map(|owner| owner.cluster)
+        if self.is_fresh_from_restore() { Some(self.log.owner?.cluster) } else { None }
     }
 
     /// Whether the directory is a restore that gets its own cluster ID, and refuses etcd.
@@ -189,9 +189,10 @@ impl EtcdDirReader {
     fn next_snapshot(&self) -> Option<&EtcdFile> {
         // Each release of etcd's tool writes another v2 store for the same members. Replaying the
         // restored log instead gives all members the same one.
-        let is_needed = self.snapshot.is_none() && !self.is_new_cluster();
-        let mut snapshots = self.snapshots.iter().filter(|_| is_needed);
-        snapshots.find(|(id, _)| self.is_committed_snapshot(*id)).map(|(_, file)| file)
+        if self.snapshot.is_some() || self.is_new_cluster() {
+            return None;
+        }
+        self.snapshots.iter().find(|(id, _)| self.is_committed_snapshot(*id)).map(|(_, file)| file)
     }
 
     /// The position of the next database to read. If etcd was interrupted while it installed a
@@ -220,7 +221,7 @@ impl EtcdDirReader {
         if self.next_snapshot().is_none() {
             if let Some(position) = self.next_database() {
                 let file = self.databases.remove(position);
-                let heap_limit = self.heap_limit.filter(|_| !self.is_new_cluster());
+                let heap_limit = if self.is_new_cluster() { None } else { self.heap_limit };
                 self.database = Some(Database::read(file.name, bytes, heap_limit)?);
             }
             return Ok(());

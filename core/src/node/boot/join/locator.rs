@@ -76,8 +76,8 @@ impl MemberLocator {
             Self::Listed { list, name } => list.match_running(&info.members, name, resolved),
             Self::Found { owner, name, .. } => {
                 let is_same_cluster = info.cluster == owner.cluster;
-                let mut members = info.members.iter().filter(|_| is_same_cluster);
-                members.find(|member| member.id == owner.member).ok_or_else(|| {
+                let is_local = |member: &&Member| is_same_cluster && member.id == owner.member;
+                info.members.iter().find(is_local).ok_or_else(|| {
                     let LogOwner { member, cluster } = owner;
                     let members = describe_members(&info.members);
                     Refusal::new(format!("member {member} is no longer in cluster {cluster}"))
