@@ -198,7 +198,7 @@ fn handle_proxying(
         Input::Wake => proxy.wake(now, fx),
         Input::Disk(done) => proxy.handle_disk(now, done, fx),
         Input::Http { call, result } => {
-            proxy.handle_http(now, call, result.map_err(|error| error.message), fx)
+            proxy.handle_http(now, call, result.map_err(|error| error.message), fx);
         }
         Input::Dns { call, answer } => proxy.handle_dns(now, call, answer, fx),
         Input::EndpointFailed { endpoint } => proxy.handle_failure(now, &endpoint, fx),

@@ -7,6 +7,7 @@
 
 mod survey;
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -41,7 +42,7 @@ pub(super) struct ForceNewCluster {
 
 #[derive(Debug)]
 enum ForceStep {
-    Asking(QuorumSurvey),
+    Asking(Box<QuorumSurvey>),
     Writing(Ticket),
 }
 
@@ -74,7 +75,7 @@ impl ForceNewCluster {
             .map_or_else(|cluster| cluster, |it| it.cluster);
         let mut survey = QuorumSurvey::new(loaded.owner, rewrite.cluster.nonce, now);
         survey.add_peers(rewrite.cluster.iter().chain(latest.iter()));
-        Ok(Self { loaded, rewrite, step: ForceStep::Asking(survey) })
+        Ok(Self { loaded, rewrite, step: ForceStep::Asking(Box::new(survey)) })
     }
 
     pub(super) const fn deadline(&self) -> Option<Instant> {

@@ -106,7 +106,7 @@ pub(crate) fn refuse_partial_import(cx: &mut Context, peer: MemberId, intro: Int
             dirs.join(" ")
         ))
         .hint("otherwise, stop etcd on the other members, import them too, and start again");
-        cx.exit.get_or_insert(Exit::refused(refusal));
+        cx.exit.get_or_insert_with(|| Exit::refused(refusal));
     }
 }
 

@@ -4,6 +4,7 @@
 //! The memory may be the last copy of the data, and the others may need this member's vote. So a
 //! majority of the voters must first confirm that it runs.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -33,7 +34,7 @@ enum RestartStep {
     #[default]
     Unneeded,
     Listing(Ticket),
-    Polling(QuorumPoll),
+    Polling(Box<QuorumPoll>),
     Done,
 }
 
@@ -73,7 +74,8 @@ impl RestartCheck {
         {
             let members = Vec::from_iter(cx.members().iter().cloned());
             let due = cx.now + if self.has_served { RETRY_INTERVAL } else { REPEAT_DELAY };
-            self.step = RestartStep::Polling(QuorumPoll::new(cx.owner, nonce, &members, due));
+            self.step =
+                RestartStep::Polling(Box::new(QuorumPoll::new(cx.owner, nonce, &members, due)));
         }
         true
     }
