@@ -29,8 +29,9 @@ pub use copy::MemberCopy;
 pub use inspect::Inspection;
 
 use self::boot::Boot;
-use crate::base::disk::DiskOps;
+use crate::base::disk::{DiskOps, Ticket};
 use crate::base::id::LogOwner;
+use crate::base::owner::Owner;
 use crate::base::time::Now;
 use crate::config::Config;
 use crate::node::proxy::Proxy;
@@ -84,6 +85,12 @@ impl Node {
             NodePhase::Running(replica) => Some(replica.cx.owner),
             _ => None,
         }
+    }
+
+    /// Whether `ticket` is a directory check of a new member that has not seen its files yet.
+    pub(crate) fn seeks_first_files(&self, ticket: Ticket) -> bool {
+        matches!(&self.phase, NodePhase::Running(replica) if !replica.has_seen_files())
+            && self.ops.owner_of(ticket) == Some(Owner::DirectoryCheck)
     }
 
     /// Whether the node has booted and runs as a member or a proxy.

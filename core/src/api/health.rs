@@ -225,7 +225,8 @@ impl Probe {
     pub fn run(self, view: &View) -> impl Iterator<Item = (&'static str, Option<&str>)> {
         // A process that is waiting for its cluster is live: a restart would not help.
         let run = move |check: ProbeCheck| {
-            (check.name(), check.failure(view, self.read_error).filter(|_| self.readiness))
+            let failure = if self.readiness { check.failure(view, self.read_error) } else { None };
+            (check.name(), failure)
         };
         self.checks.into_iter().flatten().map(run)
     }
@@ -265,7 +266,7 @@ mod tests {
 
     use super::*;
     use crate::api::v2::fixture::{text, view, with_cluster};
-    use crate::base::activity::Activity;
+    use crate::base::fitness::{Fitness, Impairment};
     use crate::base::time::WallTime;
     use crate::interface::RequestFailure;
     use crate::interface::condition::CertificateSummary;
@@ -310,14 +311,13 @@ mod tests {
 
     #[test]
     fn disk_fault_fails_readiness_but_not_liveness() {
-        let idle = Activity::default();
-        for (activity, reason) in [
-            (Activity { is_disk_stalled: true, ..idle }, "DISK STALLED"),
-            (Activity { is_disk_full: true, ..idle }, "DISK FULL"),
-            (Activity { is_directory_lost: true, ..idle }, "DIRECTORY LOST"),
+        for (cause, reason) in [
+            (Impairment::DiskStalled, "DISK STALLED"),
+            (Impairment::DiskFull, "DISK FULL"),
+            (Impairment::DirectoryLost, "DIRECTORY LOST"),
         ] {
             let mut view = view();
-            view.status_mut().activity = activity;
+            view.status_mut().fitness = Fitness::default().with(cause, true);
             assert_eq!(HealthQuery::new("").failure(&view).as_deref(), Some(reason));
             assert_eq!(HealthQuery::new("serializable=true").failure(&view), None);
             let status = |path: &str| Probe::find(path.as_bytes(), "").unwrap().reply(&view).status;

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 /// Rare events since a member's start, and its work in the background.
+///
+/// This is a report for metrics. The member derives it from its state, and decides nothing by it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Activity {

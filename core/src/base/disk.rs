@@ -16,6 +16,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::owner::{Owner, PendingResults};
 pub use crate::compat::base::disk::*;
 pub use atomic_write::AtomicWrite;
 pub use small_file::SmallFile;
@@ -138,6 +139,28 @@ pub enum Op {
     },
 }
 
+impl Op {
+    /// The ticket of the result, if this operation has one.
+    pub(crate) const fn result_ticket(&self) -> Option<Ticket> {
+        match self {
+            Self::Lock { ticket }
+            | Self::List { ticket, .. }
+            | Self::Read { ticket, .. }
+            | Self::Preallocate { ticket, .. }
+            | Self::Sync { ticket, .. }
+            | Self::SyncDir { ticket, .. } => Some(*ticket),
+            Self::MakeDir { .. }
+            | Self::Create { .. }
+            | Self::Open { .. }
+            | Self::Write { .. }
+            | Self::Truncate { .. }
+            | Self::Close { .. }
+            | Self::Rename { .. }
+            | Self::Remove { .. } => None,
+        }
+    }
+}
+
 /// The queued disk operations of a node, and its counters for tickets and file IDs. All components
 /// that write files share one instance.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -146,6 +169,10 @@ pub struct DiskOps {
     ops: Vec<Op>,
     last_ticket: u64,
     last_file: u64,
+    /// The owner of the operations that are queued now.
+    #[serde(skip)]
+    owner: Option<Owner>,
+    pending: PendingResults<Ticket>,
 }
 
 impl DiskOps {
@@ -163,17 +190,62 @@ impl DiskOps {
 
     /// Queues an operation.
     pub fn push(&mut self, op: Op) {
+        if let (Some(owner), Some(ticket)) = (self.owner, op.result_ticket()) {
+            self.pending.record(ticket, owner);
+        }
         self.ops.push(op);
     }
 
     /// Queues several operations, in order.
     pub fn extend(&mut self, ops: impl IntoIterator<Item = Op>) {
-        self.ops.extend(ops);
+        for op in ops {
+            self.push(op);
+        }
     }
 
     /// Removes and returns all queued operations.
     pub fn drain(&mut self) -> impl Iterator<Item = Op> + '_ {
         self.ops.drain(..)
+    }
+
+    /// Runs `work`. The results of its operations go to `owner`, unless it names another one.
+    pub(crate) fn with_owner<T>(&mut self, owner: Owner, work: impl FnOnce(&mut Self) -> T) -> T {
+        let outer = self.replace_owner(Some(owner));
+        let result = work(self);
+        self.replace_owner(outer);
+        result
+    }
+
+    pub(crate) const fn owner(&self) -> Option<Owner> {
+        self.owner
+    }
+
+    pub(crate) const fn replace_owner(&mut self, owner: Option<Owner>) -> Option<Owner> {
+        core::mem::replace(&mut self.owner, owner)
+    }
+
+    /// Queues the read of a file for `owner`.
+    pub(crate) fn read_for(&mut self, owner: Owner, path: &str) -> Ticket {
+        let ticket = self.ticket();
+        self.with_owner(owner, |ops| ops.push(Op::Read { path: path.into(), ticket }));
+        ticket
+    }
+
+    /// Queues the listing of a directory for `owner`.
+    pub(crate) fn list_for(&mut self, owner: Owner, path: &str) -> Ticket {
+        let ticket = self.ticket();
+        self.with_owner(owner, |ops| ops.push(Op::List { path: path.into(), ticket }));
+        ticket
+    }
+
+    /// The owner of an operation whose result has not arrived yet.
+    pub(crate) fn owner_of(&self, ticket: Ticket) -> Option<Owner> {
+        self.pending.get(ticket)
+    }
+
+    /// Returns and forgets the owner of an operation whose result has arrived.
+    pub(crate) fn take_owner(&mut self, ticket: Ticket) -> Option<Owner> {
+        self.pending.take(ticket)
     }
 }
 

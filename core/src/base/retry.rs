@@ -20,6 +20,13 @@ pub(crate) struct Retry {
     at: Option<Instant>,
 }
 
+/// Pauses for a second, which suits a full disk or a peer that is down.
+impl Default for Retry {
+    fn default() -> Self {
+        Self::fixed(Duration::from_secs(1))
+    }
+}
+
 impl Retry {
     /// Pauses for `interval` after each failure. No attempt is scheduled yet.
     pub(crate) const fn fixed(interval: Duration) -> Self {

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use super::activity::Activity;
 use super::applied::AppliedEntries;
 use super::corruption::CorruptionStatus;
+use super::fitness::Fitness;
 use super::migration::MigrationStatus;
 use super::repair::StoredRecords;
 use super::transfer::{EtcdSnapshotOrder, Transfers};
@@ -18,6 +19,9 @@ pub(crate) struct MemberStatus {
     pub(crate) nearer_limit: Option<u64>,
     pub(crate) transfers: Transfers,
     pub(crate) activity: Activity,
+    pub(crate) fitness: Fitness,
+    /// Whether this data directory takes, or took, part in a migration from etcd.
+    pub(crate) has_migrated: bool,
     pub(crate) corruption: Arc<CorruptionStatus>,
     /// `None` unless the cluster is migrating.
     pub(crate) migration: Option<MigrationStatus>,

@@ -16,6 +16,8 @@
 //! | the memory limit is reached | the note for the quota, with another limit |
 //! | a call failed because of a certificate | a word in its message |
 //! | why the node wakes | the nearest released timer |
+//!
+//! The adapter also lets a member run on a disk that stores nothing, as released programs do.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -29,7 +31,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::base::corruption::CheckEvent;
-use crate::base::disk::DiskError;
+use crate::base::disk::{DiskError, DiskErrorKind, OpOutput};
 use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::repair::RepairEvent;
@@ -51,8 +53,22 @@ const RESTART_NOTE: Note = Note::CorruptionCheck(CheckEvent::Repair(RepairEvent:
 impl Node {
     /// Handles one input and pushes the resulting outputs, in order. After [`Output::Halt`], inputs
     /// are ignored.
-    pub fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+    pub fn handle(&mut self, now: Now, mut input: Input, out: &mut Vec<Output>) {
+        self.tolerate_empty_disk(&mut input);
         adapt(input, out, |input, outputs| self.step(now, input, outputs));
+    }
+
+    /// Released programs drive a node with a disk that stores nothing, and so lists nothing. A member
+    /// would take that for the loss of its directory. So until a new member has seen its files once,
+    /// an empty listing becomes an error that says nothing about them.
+    fn tolerate_empty_disk(&self, input: &mut Input) {
+        if let Input::Disk(done) = input
+            && matches!(&done.result, Ok(OpOutput::Entries(entries)) if entries.is_empty())
+            && self.seeks_first_files(done.ticket)
+        {
+            let message = "the disk stores no files".into();
+            done.result = Err(DiskError { kind: DiskErrorKind::Permission, message });
+        }
     }
 
     /// The latest time for the next [`Input::Wake`], and its reason. `None` once the node has
@@ -300,7 +316,7 @@ impl From<internal::Timer> for Timer {
         use internal::Timer as New;
         match timer {
             New::Flush => Self::Flush,
-            New::Boot | New::RestartCheck => Self::Ask,
+            New::Boot | New::RestartCheck | New::ValueRepair => Self::Ask,
             New::Proxy => Self::Refresh,
             New::Election | New::LeaderSilence => Self::Election,
             New::Heartbeat => Self::Heartbeat,
@@ -312,6 +328,7 @@ impl From<internal::Timer> for Timer {
             | New::DirectoryCheck
             | New::DataLoss
             | New::Origin
+            | New::Roster
             | New::Scrubber => Self::DiskRetry,
             New::Peers => Self::Remember,
             New::Stop => Self::Stop,

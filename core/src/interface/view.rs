@@ -12,6 +12,7 @@ use super::v3::ApplyCounters;
 use crate::base::activity::Activity;
 use crate::base::applied::AppliedEntries;
 use crate::base::corruption::CorruptionStatus;
+use crate::base::fitness::Fitness;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::migration::MigrationStatus;
@@ -138,6 +139,16 @@ impl View {
     /// The events and the background work of this member.
     pub fn activity(&self) -> Activity {
         self.status().map(|status| status.activity).unwrap_or_default()
+    }
+
+    /// What this member may not do, and why.
+    pub(crate) fn fitness(&self) -> Fitness {
+        self.status().map(|status| status.fitness).unwrap_or_default()
+    }
+
+    /// Whether this data directory takes, or took, part in a migration from etcd.
+    pub(crate) fn has_migrated(&self) -> bool {
+        self.status().is_some_and(|status| status.has_migrated)
     }
 
     /// The files of a member that cannot start, and waits for a repair.

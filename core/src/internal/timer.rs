@@ -15,46 +15,60 @@ pub enum Timer {
     Heartbeat,
     /// The leader checks whether a quorum still responds.
     CheckQuorum,
-    /// The leader begins to count as silent.
-    LeaderSilence,
-    /// A client request times out, or is retried.
-    Request,
-    /// A snapshot, or its transfer, is retried or times out.
-    Snapshot,
-    /// The log checks whether a full disk has space again.
-    Log,
-    /// The disk begins or ceases to count as stalled.
-    DiskLatency,
-    /// The member checks that its data directory still exists.
-    DirectoryCheck,
-    /// The member writes its identity, or has waited long enough for its peers' records of it.
-    DataLoss,
+
+    // Who is in the cluster?
     /// The member persists its records of its peers.
     Peers,
     /// The member writes the origin of its cluster.
     Origin,
+    /// The leader asks the other members for their versions.
+    Version,
+
+    // What is on the disk?
+    /// The log checks whether a full disk has space again.
+    Log,
+    /// The disk begins or ceases to count as stalled.
+    DiskLatency,
+    /// A snapshot, or its transfer, is retried or times out.
+    Snapshot,
+    /// The member checks that its data directory still exists.
+    DirectoryCheck,
     /// The scrubber verifies the next file.
     Scrubber,
+    /// The member asks its peers for damaged values again.
+    ValueRepair,
+    /// The member writes the list of the peers that can repair it.
+    Roster,
     /// The member asks its peers whether they can repair it after a restart.
     RestartCheck,
+
+    // May this member take part?
+    /// The leader begins to count as silent.
+    LeaderSilence,
+    /// The member writes its identity, or has waited long enough for its peers' records of it.
+    DataLoss,
     /// A corruption check is due, or times out.
     CorruptionCheck,
-    /// A leadership transfer, or the shutdown of this member, times out.
-    Stop,
     /// The member proposes its name and client URLs again.
     Publish,
     /// The member proposes root's new password again.
     RootReset,
-    /// The leader asks the other members for their versions.
-    Version,
+    /// A leadership transfer, or the shutdown of this member, times out.
+    Stop,
+
+    // What do clients get?
+    /// A client request times out, or is retried.
+    Request,
+    /// The leader proposes a compaction.
+    Compaction,
+    /// The member sweeps compacted history, or clears an alarm.
+    Space,
+
+    // What expires?
     /// The leader proposes to remove expired v2 keys.
     KeyExpiry,
     /// A lease expires, or a renewal is forwarded or times out.
     Leases,
     /// A login session expires.
     Sessions,
-    /// The leader proposes a compaction.
-    Compaction,
-    /// The member sweeps compacted history, or clears an alarm.
-    Space,
 }

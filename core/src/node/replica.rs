@@ -16,10 +16,14 @@
 //! An input only updates one or two parts (`inputs.rs`, `requests.rs`), and so does a committed
 //! entry (`apply.rs`). `Replica::wake` then does all pending work in a fixed order, so that many
 //! inputs share one disk sync and one message to each follower.
+//!
+//! Each call, task and disk operation names its `Owner`, so its result goes to one part. Each part
+//! reports its own deadline. One verdict says whether the member may lead, vote and serve
+//! (`participation/verdict.rs`).
 
 // What all parts share.
 mod context;
-mod small_files;
+mod durable_file;
 
 // The groups.
 pub(crate) mod disk;
@@ -44,7 +48,10 @@ use serde::{Deserialize, Serialize};
 pub use crate::compat::node::replica::*;
 
 use crate::base::applied::AppliedEntries;
+use crate::base::fitness::{Impairment, Restriction};
+use crate::base::id::CallId;
 use crate::base::note::Note;
+use crate::base::owner::{Owner, PendingResults};
 use crate::base::rng::{Rng, RngStream};
 use crate::base::status::MemberStatus;
 use crate::base::time::{Duration, Instant, Now};
@@ -63,6 +70,7 @@ use disk::directory_check::DirectoryCheck;
 use disk::durable_log::DurableLog;
 use disk::repair::Repair;
 use disk::snapshots::Snapshots;
+use disk::start_files::StartFiles;
 use membership::origin::OriginCheck;
 use membership::peers::KnownPeers;
 use membership::versions::Versions;
@@ -73,7 +81,6 @@ use participation::lifecycle::Lifecycle;
 use participation::lifecycle::swapped_directory::refuse_swapped_directory;
 use serving::clients::Clients;
 use serving::space::Space;
-use small_files::{SmallFile, SmallFiles};
 use ttl::expiry::KeyExpiry;
 use ttl::leases::Leases;
 use ttl::sessions::SessionExpiry;
@@ -88,8 +95,9 @@ pub(crate) fn request_timeout(config: &Config) -> Duration {
 pub(crate) struct Replica {
     pub(super) cx: Context,
     log: DurableLog,
-    /// The disk operations on files other than the log and the snapshots.
-    files: SmallFiles,
+    /// The owners of the calls and tasks in flight. `DiskOps` has those of the disk operations.
+    calls: PendingResults<CallId>,
+    start_files: StartFiles,
     directory: DirectoryCheck,
     /// The exit for a missing file, while the directory is being checked.
     #[serde(skip)]
@@ -143,7 +151,7 @@ impl Replica {
         let start = if fresh { Start::First } else { Start::Restart };
         let ack_baseline = AckPosition::from_log(hard.term, log.last());
         let wait_until = now.mono + config.election_timeout;
-        let lifecycle = Lifecycle::new(now.mono, start, &log, hard.commit.max(last.index));
+        let mut lifecycle = Lifecycle::new(now.mono, start, &log, hard.commit.max(last.index));
         let initial = InitialState { hard, log, conf, applied: last.index };
         let mut raft = Raft::new(settings, initial, Rng::new(seed, RngStream::Election), now.mono);
         raft.set_limits(config.bounds.raft);
@@ -155,13 +163,16 @@ impl Replica {
         cx.activity.repairs = booted.repairs.resets;
         booted.repairs.damaged.into_iter().for_each(|file| cx.damage.report(file));
         let config = &cx.config;
+        let peers = KnownPeers::open(fx.ops);
+        lifecycle.root_reset.begin_read(fx.ops);
         let mut replica = Self {
             directory: DirectoryCheck::new(now.mono, start),
             deferred_exit: None,
             log: DurableLog::new(booted.wal.with_end_markers(), config.storage.segments),
-            files: SmallFiles::open(config, fx.ops),
+            calls: PendingResults::default(),
+            start_files: StartFiles::open(config, fx.ops),
             snapshots,
-            peers: KnownPeers::default(),
+            peers,
             repair: Repair::default(),
             origin: OriginCheck::default(),
             data_loss: DataLossDetector::new(
@@ -202,6 +213,8 @@ impl Replica {
             );
         }
         replica.data_loss.init_integrity(cx, start, fx);
+        replica.enforce_fitness();
+        let cx = &mut replica.cx;
         // The only voter need not wait for an election timeout.
         if booted.campaign || cx.is_only_voter() {
             cx.raft.campaign(now.mono);
@@ -245,7 +258,10 @@ impl Replica {
         cx.raft.set_release(self.versions.etcd_release(cx));
         self.snapshots.compact_log(cx);
         self.data_loss.finish_integrity_check(cx);
-        self.log.latency.check(cx, self.directory.result_due());
+        self.log.latency.measure(cx);
+        // Before Raft's timers, so that an unfit member does not campaign.
+        self.enforce_fitness();
+        let cx = &mut self.cx;
         cx.count_late_heartbeats();
         cx.raft.tick(cx.now);
         cx.observe_leader();
@@ -269,11 +285,15 @@ impl Replica {
             self.versions.stop_monitoring();
         }
         self.lifecycle.root_reset.advance(cx, fx);
-        self.snapshots.maintain_reserve(cx, &mut self.log, fx);
+        fx.with_owner(Owner::Snapshots, |fx| {
+            self.snapshots.maintain_reserve(cx, &mut self.log, fx)
+        });
         self.log.retry(cx.now, !self.snapshots.needs_free_space(), fx.ops);
         self.log.report_if_full(cx);
-        self.log.transfer_if_full(cx);
-        self.space.check(cx, self.snapshots.unsaved_bytes(), fx);
+        self.log.observe_room();
+        // Before the proposals, so that they wait for the next leader if this one has no room.
+        self.enforce_fitness();
+        self.space.check(&mut self.cx, self.snapshots.unsaved_bytes(), fx);
     }
 
     /// Proposes the writes and the membership change that clients are waiting for.
@@ -303,7 +323,13 @@ impl Replica {
 
     /// Advances the corruption checks. A member that goes out of service fails all its clients.
     fn check_corruption(&mut self, now: Now, fx: &mut Effects<'_>) {
-        if self.corruption.advance(&mut self.cx, now, &mut self.files, fx) {
+        let was_out = self.corruption.is_reported_out_of_service();
+        if self.corruption.judge(&mut self.cx, now, fx) {
+            self.enforce_fitness();
+            self.cx.observe_leader();
+        }
+        self.corruption.advance(&mut self.cx, fx);
+        if self.cx.fitness.has(Impairment::OutOfService) && !was_out {
             self.clients.reject_all(&mut self.cx, self.leases.take_clients());
         }
     }
@@ -311,19 +337,17 @@ impl Replica {
     /// Starts the writes of all files other than the log.
     fn write_files(&mut self, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
-        self.snapshots.run(cx, &mut self.log, &self.peers, self.data_loss.incarnation(), fx);
-        self.origin.write(cx, &mut self.files, fx.ops);
-        if let Some(records) = self.peers.begin_write(cx.now, &cx.state.cluster.removed) {
-            self.files.track(SmallFile::Peers, crate::storage::peers::write(&records, fx.ops));
-        }
-        if let Some(write) = self.data_loss.begin_write(cx, fx.ops) {
-            self.files.track(SmallFile::Identity, write);
-        }
+        fx.with_owner(Owner::Snapshots, |fx| {
+            self.snapshots.run(cx, &mut self.log, &self.peers, self.data_loss.incarnation(), fx);
+        });
+        self.origin.write_if_due(cx, fx.ops);
+        self.peers.write_if_due(cx.now, &cx.state.cluster.removed, fx.ops);
+        self.data_loss.write_if_due(cx, fx.ops);
         self.directory.begin_if_due(cx.now, self.log.wal(), fx.ops);
         // On a full disk, the identity is written into the space of the reserve file. So the
         // reserve is created only once the identity is durable.
         if self.data_loss.durable_boots().is_some() {
-            self.files.ensure_reserve(fx.ops);
+            self.start_files.ensure_reserve(fx.ops);
         }
     }
 
@@ -353,7 +377,7 @@ impl Replica {
             self.expiry.record_arrival(cx, &batch.entries);
             self.log.write(cx.now, &batch, fx.ops);
         }
-        let may_send = self.data_loss.may_send(cx);
+        let may_send = self.data_loss.may_send();
         for mut outgoing in cx.raft.take_messages().collect::<Vec<_>>() {
             migration::translate_for_etcd(cx, &mut outgoing.message);
             if may_send && self.peers.is_compatible(outgoing.message.to) {
@@ -361,7 +385,8 @@ impl Replica {
                 self.log.durability.hold(outgoing);
             }
         }
-        let may_send_state = self.corruption.is_loaded() && !self.corruption.is_out_of_service();
+        let may_send_state =
+            self.corruption.is_loaded() && !cx.fitness.has(Impairment::OutOfService);
         self.log.durability.release(|message| {
             if may_send_state || !matches!(message.body, Body::Snapshot(_)) {
                 fx.out.push(Output::Send(message));
@@ -390,14 +415,14 @@ impl Replica {
     }
 
     fn publish_view(&mut self, fx: &mut Effects<'_>) {
-        self.cx.activity.is_disk_full = self.log.lacks_space(&self.cx);
-        self.cx.activity.has_migrated = self.data_loss.is_marked_migrating;
-        self.cx.update_activity(self.snapshots.is_rewriting());
+        let has_migrated = self.data_loss.is_marked_migrating;
+        self.cx.fitness = self.assess_fitness();
+        self.cx.update_status(self.snapshots.is_rewriting(), has_migrated);
         if !self.may_publish_view() || !core::mem::take(&mut self.cx.view_dirty) {
             return;
         }
         let cx = &self.cx;
-        let ready = cx.ready && !self.corruption.is_out_of_service();
+        let ready = !cx.fitness.imposes(Restriction::NoService);
         let timers = self.sessions.update_timers(cx, ready, self.expiry.clock.at(cx.now));
         let users = cx.state.users.image().with_timers(timers);
         self.space.observe(cx, self.snapshots.unsaved_bytes());
@@ -407,6 +432,8 @@ impl Replica {
             extended_quota: self.space.extended_quota,
             transfers: self.snapshots.transfers().unwrap_or_default(),
             activity: cx.activity,
+            fitness: cx.visible_fitness,
+            has_migrated,
             corruption: self.corruption.status(),
             migration: cx.migration_status(self.corruption.comparison.last_match()),
             is_survivor: cx.is_survivor(),
@@ -474,29 +501,23 @@ impl Replica {
         }
         let cx = &self.cx;
         let is_leader = cx.is_established_leader();
+        // A timer whose work cannot be done now must be off, or the node would wake without end.
+        let only_if = |is_on: bool, at: Option<Instant>| if is_on { at } else { None };
+        let is_leader_silent = cx.fitness.has(Impairment::LeaderSilent);
         let timers = [
             (self.clients.deadline(cx), Timer::Request),
             (self.snapshots.deadline(), Timer::Snapshot),
             (self.log.deadline(), Timer::Log),
             (self.log.latency.deadline(cx), Timer::DiskLatency),
-            (
-                if planted!(NoIdentityTimer) { None } else { self.data_loss.deadline() },
-                Timer::DataLoss,
-            ),
-            (
-                self.directory.deadline().filter(|_| !planted!(NoIdentityTimer)),
-                Timer::DirectoryCheck,
-            ),
+            (only_if(!planted!(NoIdentityTimer), self.data_loss.deadline()), Timer::DataLoss),
+            (only_if(!planted!(NoIdentityTimer), self.directory.deadline()), Timer::DirectoryCheck),
             (self.peers.deadline(), Timer::Peers),
             (self.origin.deadline(), Timer::Origin),
             (self.repair.scrubber.deadline(), Timer::Scrubber),
-            (
-                cx.raft.leader_silent_at().filter(|_| !cx.activity.is_leader_silent),
-                Timer::LeaderSilence,
-            ),
+            (only_if(!is_leader_silent, cx.raft.leader_silent_at()), Timer::LeaderSilence),
             (self.lifecycle.stop.deadline(), Timer::Stop),
             (self.lifecycle.publish_deadline(cx, &self.data_loss), Timer::Publish),
-            (self.expiry.deadline(cx).filter(|_| is_leader), Timer::KeyExpiry),
+            (only_if(is_leader, self.expiry.deadline(cx)), Timer::KeyExpiry),
             (is_leader.then_some(self.versions.next_poll()), Timer::Version),
             (self.leases.deadline(cx), Timer::Leases),
             (self.sessions.deadline(cx), Timer::Sessions),
@@ -505,10 +526,18 @@ impl Replica {
             (self.space.deadline(cx), Timer::Space),
             (self.corruption.deadline(cx), Timer::CorruptionCheck),
             (self.lifecycle.root_reset.deadline(cx), Timer::RootReset),
+            (self.repair.values.deadline(), Timer::ValueRepair),
+            (self.repair.roster.deadline(cx), Timer::Roster),
+            (self.repair.restart.deadline(), Timer::RestartCheck),
         ];
         let timers = timers.into_iter().filter_map(|(at, timer)| Some((at?, timer)));
         let raft = cx.raft.deadline().map(|(at, timer)| (at, timer.into()));
         raft.into_iter().chain(timers).min_by_key(|(at, _)| *at)
+    }
+
+    /// Whether this member knows that its files are on the disk.
+    pub(crate) const fn has_seen_files(&self) -> bool {
+        self.directory.has_seen_files()
     }
 
     /// The replication progress of all members, if this member leads.
@@ -524,7 +553,7 @@ impl Replica {
     /// Whether a state snapshot and the serialized replica together restore this member exactly.
     pub(crate) fn is_copyable(&self) -> bool {
         // The file with root's new password has a checksum, so its hash cannot be redacted.
-        !self.files.is_busy(SmallFile::RootReset)
+        !self.lifecycle.root_reset.is_reading()
             && !self.cx.raft.is_installing()
             && !self.clients.has_deferred_writes()
             && self.snapshots.is_copyable()

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::clock::ClockOffset;
 use crate::base::corruption;
+use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
 use crate::base::time::WallTime;
 use crate::interface::View;
@@ -126,22 +127,23 @@ impl HealthVerdict {
     /// The problems that a view shows: all but those of clocks and certificates, which a
     /// [`HealthReport`] adds.
     pub fn of(view: &View) -> Self {
-        let activity = view.activity();
-        let is_disk_stalled = activity.is_disk_stalled && !planted!(HealthyWhileStalled);
+        let has = |cause| view.fitness().has(cause);
+        let is_disk_stalled = has(Impairment::DiskStalled) && !planted!(HealthyWhileStalled);
+        // A member that is still booting has no verdict yet, so the view itself must show that it
+        // is not ready, or waits for a repair.
+        let is_starting = !view.ready && !has(Impairment::OutOfService);
+        let awaits_repair = view.stored_records().is_some();
         Self::default()
-            .with(HealthProblem::OutOfService, view.is_out_of_service())
-            .with(HealthProblem::DirectoryLost, activity.is_directory_lost)
+            .with(HealthProblem::OutOfService, has(Impairment::OutOfService))
+            .with(HealthProblem::DirectoryLost, has(Impairment::DirectoryLost))
             .with(HealthProblem::DiskStalled, is_disk_stalled)
-            .with(HealthProblem::DiskFull, activity.is_disk_full)
+            .with(HealthProblem::DiskFull, has(Impairment::DiskFull))
             .with(HealthProblem::AlarmCorrupt, view.alarms.has(AlarmType::Corrupt))
             .with(HealthProblem::AlarmNospace, view.alarms.has(AlarmType::Nospace))
-            .with(HealthProblem::NoLeader, view.leader.is_none() || activity.is_leader_silent)
-            .with(HealthProblem::Starting, !view.ready && !view.is_out_of_service())
-            .with(HealthProblem::DataLost, activity.has_lost_data)
-            .with(
-                HealthProblem::DamagedFiles,
-                activity.has_damaged_files || view.stored_records().is_some(),
-            )
+            .with(HealthProblem::NoLeader, view.leader.is_none() || has(Impairment::LeaderSilent))
+            .with(HealthProblem::Starting, is_starting)
+            .with(HealthProblem::DataLost, has(Impairment::DataLost))
+            .with(HealthProblem::DamagedFiles, has(Impairment::DamagedFiles) || awaits_repair)
     }
 
     pub(crate) const fn with(self, problem: HealthProblem, is_present: bool) -> Self {

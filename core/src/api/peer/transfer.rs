@@ -3,6 +3,7 @@
 use alloc::string::ToString as _;
 use alloc::vec;
 
+use crate::base::fitness::Impairment;
 use crate::base::http::{Reply, RequestHead, reply};
 use crate::base::id::{LogId, LogOwner};
 use crate::interface::View;
@@ -27,7 +28,7 @@ fn state(view: &View) -> Option<Reply> {
     if view.leader.is_some()
         || !view.has_v3
         || view.keys.needs_sweep()
-        || view.activity().has_lost_data
+        || view.fitness().has(Impairment::DataLost)
     {
         return None;
     }

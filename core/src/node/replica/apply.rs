@@ -16,6 +16,7 @@ use super::membership::promote;
 use super::ttl::etcd_ttls;
 use crate::base::error::Refusal;
 use crate::base::note::Note;
+use crate::base::owner::Owner;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeError, NodeResponse, WriteOutcome};
 use crate::interface::{RequestFailure, Response};
@@ -123,7 +124,7 @@ impl Replica {
         let responds = |id| self.clients.proposals.contains(id);
         let writes = KeyWrites::new(&cx.state, &entries, responds, cx.flags.connection_bytes);
         let len = writes.len();
-        let call = fx.run(NodeTask::Apply(writes));
+        let call = fx.run_for(Owner::Apply, NodeTask::Apply(writes));
         cx.background_apply = Some(BackgroundApply { call, since: cx.now, len, results: None });
     }
 
@@ -143,6 +144,7 @@ impl Replica {
                 if let Some(Record::Attributes(member)) = record {
                     self.corruption.schedule.record_start(member, cx.raft.applied_index());
                 }
+                let integrity = self.data_loss.integrity();
                 if let Some(record) = record {
                     lifecycle.handle_record(cx, &mut self.data_loss, id, record, fx);
                 }
@@ -152,6 +154,10 @@ impl Replica {
                         id,
                         Response::Keys { result, stamp: cx.index_stamp() },
                     );
+                }
+                // The record may have ended the recovery from data loss.
+                if self.data_loss.integrity() != integrity {
+                    self.enforce_fitness();
                 }
             }
             Applied::V3 { id, result, has_response } => {
@@ -245,8 +251,13 @@ impl Replica {
 
     /// Passes a completion to the snapshots. If it finishes an installation, replaces the state.
     pub(super) fn advance_snapshots(&mut self, completion: Completion<'_>, fx: &mut Effects<'_>) {
+        let installed = fx.with_owner(Owner::Snapshots, |fx| {
+            self.snapshots.handle_completion(&mut self.cx, &mut self.log, completion, fx)
+        });
+        if self.snapshots.wants_handover() {
+            self.enforce_fitness();
+        }
         let cx = &mut self.cx;
-        let installed = self.snapshots.handle_completion(cx, &mut self.log, completion, fx);
         let Some((last, snapshot)) = installed else { return };
         let notified_index = cx.state.store.as_image().index();
         cx.state = snapshot.into_state(last.term);

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::activity::Activity;
 use crate::base::disk::DiskError;
 use crate::base::error::Refusal;
+use crate::base::fitness::{Fitness, Impairment};
 use crate::base::id::{ClientId, LogOwner};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant, Now};
@@ -26,7 +27,7 @@ use crate::interface::{IndexStamp, RequestFailure, Response};
 use crate::internal::{Exit, Output};
 use crate::proto::log::{LeaseCheckpointRequest, Proposal, RaftRequest, RequestHeader};
 use crate::proto::maintenance::AlarmRequest;
-use crate::raft::{EntryKind, Integrity, ProposeResult, Raft};
+use crate::raft::{EntryKind, ProposeResult, Raft};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::record::MEMBERS_DIR;
@@ -39,6 +40,10 @@ use crate::storage::dump::{StateSnapshot, V3State};
 use crate::storage::origin::Origin;
 use leadership::Leadership;
 use migration::MigrationContext;
+
+/// How much later than its work a timer fires, if that work is not urgent. The first wake after the
+/// work is due does it, and a member rarely sleeps this long. So the timer costs no wake of its own.
+pub(super) const TIMER_SLACK: Duration = Duration::from_secs(2);
 
 /// The state that the parts of a replica share. A part that only reads it takes `&Context`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -64,6 +69,11 @@ pub(crate) struct Context {
     last_request_id: u64,
     /// Which internal limits this member has reached, apart from Raft's.
     pub(super) bounds_reached: BoundsReached,
+    /// The latest verdict on this member. Only `Replica` sets it.
+    pub(super) fitness: Fitness,
+    /// The verdict as readers see it: at the end of the last wake.
+    pub(super) visible_fitness: Fitness,
+    /// For metrics only. The parts add to its counters, and its flags are derived for each view.
     pub(super) activity: Activity,
     pub(super) damage: damage::DamagedFiles,
     /// Whether the leader is restoring a discarded log, whose membership is outdated until then.
@@ -137,6 +147,8 @@ impl Context {
             ready: false,
             last_request_id: owner.member.0 << 48 | (start_millis & 0xff_ffff_ffff) << 8,
             bounds_reached: BoundsReached::default(),
+            fitness: Fitness::default(),
+            visible_fitness: Fitness::default(),
             activity: Activity::default(),
             published_activity: Activity::default(),
             damage: Default::default(),
@@ -156,15 +168,23 @@ impl Context {
         }
     }
 
-    /// Requests a new view if the activity has changed since the last one.
-    pub(super) fn update_activity(&mut self, is_rewriting_segments: bool) {
-        self.activity.is_leader_silent =
-            self.raft.leader_silent_at().is_some_and(|at| self.now >= at);
-        self.activity.has_lost_data = self.raft.integrity() == Integrity::Behind;
-        self.activity.is_installing_snapshot = self.raft.is_installing();
-        self.activity.is_rewriting_segments = is_rewriting_segments;
-        if self.activity != self.published_activity {
-            self.published_activity = self.activity;
+    /// Derives the flags of the activity. Requests a new view if it or the verdict has changed.
+    pub(super) fn update_status(&mut self, is_rewriting_segments: bool, has_migrated: bool) {
+        let fitness = self.fitness.visible();
+        self.activity = Activity {
+            is_installing_snapshot: self.raft.is_installing(),
+            is_rewriting_segments,
+            is_disk_stalled: fitness.has(Impairment::DiskStalled),
+            is_directory_lost: fitness.has(Impairment::DirectoryLost),
+            is_disk_full: fitness.has(Impairment::DiskFull),
+            has_lost_data: fitness.has(Impairment::DataLost),
+            is_leader_silent: fitness.has(Impairment::LeaderSilent),
+            has_damaged_files: fitness.has(Impairment::DamagedFiles),
+            has_migrated,
+            ..self.activity
+        };
+        if (fitness, self.activity) != (self.visible_fitness, self.published_activity) {
+            (self.visible_fitness, self.published_activity) = (fitness, self.activity);
             self.view_dirty = true;
         }
     }

@@ -4,6 +4,7 @@
 //! - [`durability`] holds back the messages that depend on those writes.
 //! - [`disk_latency`] measures how long the writes take.
 //! - [`snapshots`] saves, sends and installs snapshots.
+//! - [`start_files`] records the location of the log, and keeps a reserve of disk space.
 //! - [`directory_check`] notices if the data directory disappears.
 //! - [`repair`] finds damaged files, and replaces them.
 
@@ -13,3 +14,4 @@ pub(crate) mod durability;
 pub(super) mod durable_log;
 pub(super) mod repair;
 pub(super) mod snapshots;
+pub(super) mod start_files;

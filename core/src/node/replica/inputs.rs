@@ -4,16 +4,18 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Replica;
+use super::disk::snapshots;
 use super::membership::migration;
 use super::membership::peers::Admission;
 use super::membership::peers::connections::Connections;
 use super::membership::promote;
 use super::participation::data_loss;
 use super::serving::clients::conf_changes::admit_forwarded;
-use super::small_files::{FileEvent, SmallFile};
 use crate::base::disk::OpResult;
+use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::note::Note;
+use crate::base::owner::Owner;
 use crate::base::time::{Instant, Now};
 use crate::interface::{LinkEvent, Request, Response, TaskResult};
 use crate::internal::{Effects, Input, NodeTaskResult, Output, PanicCause};
@@ -26,9 +28,30 @@ use crate::storage::wal::WalEvent;
 impl Replica {
     pub(crate) fn handle(&mut self, now: Now, input: Input, fx: &mut Effects<'_>) {
         self.cx.now = now.mono;
+        // The owner is forgotten even if the result is ignored, so that nothing piles up.
+        let owner = match &input {
+            Input::Disk(done) => fx.ops.take_owner(done.ticket),
+            Input::Http { call, .. } | Input::Computed { call, .. } => self.calls.take(*call),
+            _ => None,
+        };
         if self.is_detached() {
-            return self.handle_detached(input, fx);
+            self.handle_detached(input, owner, fx);
+        } else {
+            self.handle_attached(now, input, owner, fx);
         }
+        for (call, owner) in fx.take_owned_calls() {
+            self.calls.record(call, owner);
+        }
+    }
+
+    /// Handles an input while the member has its directory. `owner` waits for it, if it is a result.
+    fn handle_attached(
+        &mut self,
+        now: Now,
+        input: Input,
+        owner: Option<Owner>,
+        fx: &mut Effects<'_>,
+    ) {
         let cx = &mut self.cx;
         self.expiry.tick(cx, &self.peers, now);
         match input {
@@ -38,35 +61,15 @@ impl Replica {
             Input::Stranger { from, cause } => self.peers.refuse(cx, from, cause, fx),
             Input::Link { peer, event } => self.handle_link_event(peer, event),
             Input::Client { id, request: Request::Transfer(request) } => {
-                self.handle_transfer(id, *request, fx);
+                fx.with_owner(Owner::Snapshots, |fx| self.handle_transfer(id, *request, fx));
             }
             Input::Client { id, request } => self.handle_request(now, id, request),
             Input::Gone { id } => self.clients.cancel(id),
-            Input::Disk(done) => {
-                self.log.latency.record_progress(now.mono);
-                if !self.repair.scrubber.handle_listing(cx, &done)
-                    && !self.repair.restart.handle_listing(cx, &done)
-                    && !self.handle_listing(&done, fx)
-                {
-                    self.handle_disk(&done, fx);
-                    self.defer_exit(&done, fx);
-                }
-            }
-            // Each part ignores the calls that it has not made.
+            Input::Disk(done) => self.handle_disk(owner, &done, fx),
             Input::Http { call, result } => {
-                let result = result.map_err(|error| error.message);
-                self.snapshots.handle_report(cx, call, &result, fx);
-                self.snapshots.handle_chunk(cx, &mut self.log, call, &result, fx);
-                self.origin.handle_response(cx, call, &result);
-                self.repair.values.handle_response(cx, call, &result, fx);
-                self.repair.restart.handle_response(call, &result, fx);
-                self.leases.handle_response(cx, call, &result);
-                self.clients.promotions.handle_response(cx, call, &result);
-                self.clients.conf_changes.handle_response(cx, call, &result);
-                self.corruption.comparison.handle_response(cx.now, call, &result);
-                self.versions.handle_response(cx, call, result);
+                self.handle_response(owner, call, result.map_err(|error| error.message), fx);
             }
-            Input::Computed { call, result } => self.handle_task_result(call, result, fx),
+            Input::Computed { call, result } => self.handle_task_result(owner, call, result, fx),
             // The node has decided about the task itself.
             Input::TaskFailed { failure, .. } => {
                 if let PanicCause::Damage(value) = failure.cause {
@@ -186,8 +189,9 @@ impl Replica {
     }
 
     fn handle_data_loss(&mut self, cause: String, fx: &mut Effects<'_>) {
-        let cx = &mut self.cx;
-        if self.data_loss.mark_data_lost(cx) {
+        if self.data_loss.mark_data_lost() {
+            self.enforce_fitness();
+            let cx = &mut self.cx;
             // The held messages may contain votes and acknowledgements that are no longer valid.
             self.log.durability.drop_held();
             self.lifecycle.restart_publish(cx);
@@ -211,17 +215,53 @@ impl Replica {
         }
     }
 
-    /// Finds the owner of a disk operation: a small file, the log, or otherwise the snapshots.
-    fn handle_disk(&mut self, done: &OpResult, fx: &mut Effects<'_>) {
+    /// Passes the result of a disk operation to its owner.
+    fn handle_disk(&mut self, owner: Option<Owner>, done: &OpResult, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
-        match self.files.handle(cx, done, fx.ops) {
-            FileEvent::Finished(file) => return self.handle_small_file(file, done, fx),
-            FileEvent::Handled => return,
-            FileEvent::Unrelated => {}
+        self.log.latency.record_progress(cx.now);
+        match owner {
+            // An operation without an owner may be one that the log has begun during the boot.
+            Some(Owner::Log) | None => self.handle_log_result(done, fx),
+            Some(Owner::Snapshots) => self.advance_snapshots(Completion::Disk(done), fx),
+            Some(Owner::StartFiles) => self.start_files.handle_disk(cx, done, fx.ops),
+            Some(Owner::DirectoryCheck) => return self.handle_listing(done, fx),
+            Some(Owner::Scrubber) => return self.repair.scrubber.handle_listing(cx, done),
+            Some(Owner::RestartCheck) => return self.repair.restart.handle_listing(cx, done),
+            Some(Owner::Roster) => self.repair.roster.handle_disk(cx, done, fx.ops),
+            Some(Owner::Peers) => {
+                for (message, intro) in self.peers.handle_disk(cx, done, fx.ops) {
+                    self.handle_message(message, intro, fx);
+                }
+            }
+            Some(Owner::Origin) => self.origin.handle_disk(cx, done, fx.ops),
+            Some(Owner::DataLoss) => {
+                // Peers learn of new boot IDs only in the handshake, so reopen all connections.
+                if self.data_loss.handle_disk(cx, done, fx.ops) {
+                    cx.view_dirty = true;
+                    self.peers.connections = Connections::default();
+                    fx.out.push(Output::Peers(Vec::new()));
+                }
+            }
+            Some(Owner::Quarantine) => {
+                self.corruption.handle_quarantine_file(cx, done, fx);
+                // An earlier process may have gone out of service.
+                self.enforce_fitness();
+            }
+            Some(Owner::StateOrigin) => self.corruption.origin.handle_read(done),
+            Some(Owner::RootReset) => self.lifecycle.root_reset.handle_read(cx, done, fx),
+            // The other parts start no disk operations.
+            Some(_) => {}
         }
+        self.defer_exit(done, fx);
+    }
+
+    fn handle_log_result(&mut self, done: &OpResult, fx: &mut Effects<'_>) {
+        let cx = &mut self.cx;
         match self.log.handle(cx, done, fx.ops) {
             WalEvent::Durable(ticket) => {
-                self.snapshots.finish(&mut self.log, ticket, fx);
+                fx.with_owner(Owner::Snapshots, |fx| {
+                    self.snapshots.finish(&mut self.log, ticket, fx)
+                });
                 if self.log.has_recovered() {
                     self.log.check_space(cx.now, fx);
                 }
@@ -229,83 +269,94 @@ impl Replica {
             WalEvent::RoomChanged => self.log.check_space(cx.now, fx),
             WalEvent::Fault(error) => cx.exit_on_disk_error("writing the log failed", &error),
             WalEvent::Progress => {}
-            WalEvent::Unrelated => self.advance_snapshots(Completion::Disk(done), fx),
+            WalEvent::Unrelated => snapshots::exit_on_io_error(cx, done),
         }
     }
 
-    fn handle_small_file(&mut self, file: SmallFile, done: &OpResult, fx: &mut Effects<'_>) {
+    /// Passes the result of an HTTP call to its owner, which ignores a call that it has abandoned.
+    fn handle_response(
+        &mut self,
+        owner: Option<Owner>,
+        call: CallId,
+        result: Result<CallResponse, String>,
+        fx: &mut Effects<'_>,
+    ) {
         let cx = &mut self.cx;
-        match file {
-            SmallFile::Peers => {
-                for (message, intro) in self.peers.handle_file(cx, done) {
-                    self.handle_message(message, intro, fx);
-                }
+        match owner {
+            Some(Owner::Origin) => self.origin.handle_response(cx, call, &result),
+            Some(Owner::Versions) => self.versions.handle_response(cx, call, result),
+            Some(Owner::Snapshots) => fx.with_owner(Owner::Snapshots, |fx| {
+                self.snapshots.handle_response(cx, &mut self.log, call, &result, fx);
+            }),
+            Some(Owner::ValueRepair) => self.repair.values.handle_response(cx, call, &result, fx),
+            Some(Owner::RestartCheck) => self.repair.restart.handle_response(call, &result, fx),
+            Some(Owner::Comparison) => {
+                self.corruption.comparison.handle_response(cx.now, call, &result);
             }
-            SmallFile::Identity => {
-                // Peers learn of new boot IDs only in the handshake, so reopen all connections.
-                if self.data_loss.handle_written(cx, done, fx.ops) {
-                    cx.view_dirty = true;
-                    self.peers.connections = Connections::default();
-                    fx.out.push(Output::Peers(Vec::new()));
-                }
+            Some(Owner::Promotions) => self.clients.promotions.handle_response(cx, call, &result),
+            Some(Owner::ConfChanges) => {
+                self.clients.conf_changes.handle_response(cx, call, &result);
             }
-            SmallFile::Origin => self.origin.handle_written(cx, done),
-            SmallFile::Roster => self.repair.roster.handle_written(cx, done),
-            SmallFile::RootReset => self.lifecycle.root_reset.handle_read(cx, done, fx),
-            SmallFile::Quarantine => self.corruption.handle_file(cx, done, fx),
-            SmallFile::UnconfirmedCopy => self.corruption.origin.handle_read(done),
-            SmallFile::WalLocation => {
-                // If the disk is full, the next start writes the file.
-                if let Err(error) = &done.result
-                    && !error.kind.is_resource_exhausted()
-                {
-                    cx.exit_on_disk_error("recording the location of the log failed", error);
-                }
-            }
+            Some(Owner::Leases) => self.leases.handle_response(cx, call, &result),
+            // The call is left over from the boot.
+            _ => {}
         }
     }
 
-    fn handle_task_result(&mut self, call: CallId, result: NodeTaskResult, fx: &mut Effects<'_>) {
+    /// Passes the result of a task to its owner, which ignores a task that it has abandoned.
+    fn handle_task_result(
+        &mut self,
+        owner: Option<Owner>,
+        call: CallId,
+        result: NodeTaskResult,
+        fx: &mut Effects<'_>,
+    ) {
         let cx = &mut self.cx;
+        // A task without an owner is left over from the boot.
+        let Some(owner) = owner else { return };
         match result {
             NodeTaskResult::Applied(results) => {
                 if let Some(task) = cx.background_apply.as_mut().filter(|task| task.call == call) {
                     task.results = Some(results);
                 }
             }
-            NodeTaskResult::Storage(outcome) => match *outcome.0 {
-                ResultKind::Hashed(progress) => {
-                    self.corruption.handle_hashed(cx, call, progress, fx);
+            NodeTaskResult::Storage(outcome) => match (owner, *outcome.0) {
+                (Owner::Snapshots, outcome) => {
+                    self.advance_snapshots(Completion::Work(call, &outcome), fx);
                 }
-                ResultKind::Scrubbed(damage) => {
+                (Owner::Scrubber, ResultKind::Scrubbed(damage)) => {
                     self.repair.scrubber.handle_verified(cx.now, call, damage);
                 }
-                ResultKind::FoundDamagedValues(found) => {
+                (Owner::ValueRepair, ResultKind::FoundDamagedValues(found)) => {
                     self.repair.values.handle_scanned(cx, found, fx);
                 }
-                ResultKind::RestoredValues => self.repair.values.is_restoring = false,
-                outcome => self.advance_snapshots(Completion::Work(call, &outcome), fx),
+                (Owner::ValueRepair, ResultKind::RestoredValues) => {
+                    self.repair.values.is_restoring = false;
+                }
+                (Owner::Hashing, ResultKind::Hashed(progress)) => {
+                    self.corruption.handle_hashed(cx, call, progress, fx);
+                }
+                _ => {}
             },
-            NodeTaskResult::Pure(result) => match result {
-                TaskResult::Largest(largest) => self.space.report_largest(cx, largest, fx),
-                TaskResult::Encoded(data) => self.snapshots.handle_encoded(cx, call, data, fx),
-                TaskResult::Piece(chunk) => self.snapshots.handle_encoded_chunk(call, chunk, fx),
-                TaskResult::Decoded(state) => self.snapshots.handle_decoded(cx, call, state, fx),
-                TaskResult::HashedKeys(Ok(hash)) => {
+            NodeTaskResult::Pure(result) => match (owner, result) {
+                (Owner::Snapshots, result) => fx.with_owner(Owner::Snapshots, |fx| {
+                    self.snapshots.handle_task_result(cx, call, result, fx);
+                }),
+                (Owner::Comparison, TaskResult::HashedKeys(Ok(hash))) => {
                     self.corruption.comparison.handle_local_hash(call, hash.hash);
                 }
-                // Only the driver's client tasks request these.
-                TaskResult::Hashed(_)
-                | TaskResult::Verified(_)
-                | TaskResult::HashedKeys(Err(_))
-                | TaskResult::LaidOut(_)
-                | TaskResult::Checkpoint(_) => {}
+                (Owner::Space, TaskResult::Largest(largest)) => {
+                    self.space.report_largest(cx, largest, fx);
+                }
+                _ => {}
             },
         }
     }
 
     /// Tells the owner of an optional task that no result will come.
     pub(crate) fn handle_dropped_task(&mut self, now: Instant, call: CallId) {
-        self.corruption.comparison.handle_dropped_task(now, call);
+        if self.calls.take(call) == Some(Owner::Comparison) {
+            self.corruption.comparison.handle_dropped_task(now, call);
+        }
     }
 }

@@ -7,6 +7,7 @@ use super::membership::promote;
 use super::serving::clients::reads::ReadKind;
 use super::ttl::etcd_ttls;
 use super::ttl::sessions;
+use crate::base::fitness::Impairment;
 use crate::base::id::ClientId;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeRequest, WriteRequest};
@@ -20,7 +21,7 @@ impl Replica {
         match request {
             // The API layer reads the cause from the view.
             Request::Keys(_) | Request::Watch(_) | Request::Members(_) | Request::V3(_)
-                if self.corruption.is_out_of_service() =>
+                if cx.fitness.has(Impairment::OutOfService) =>
             {
                 cx.fail(client, RequestFailure::Stopping);
             }

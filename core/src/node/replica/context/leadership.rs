@@ -9,12 +9,12 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::Context;
+use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::interface::RequestFailure;
-use crate::raft::Integrity;
 use crate::state::entry::request::EntryRequest;
 
 /// Election timeouts without a leader before that is reported. An election takes one or two.
@@ -153,7 +153,7 @@ impl Context {
             (self.raft.applied_index() + 1..=log.last().index).filter_map(|at| log.get(at));
         let mut requests = unapplied.filter_map(|entry| EntryRequest::decode(&entry.data).ok());
         own.is_some_and(|member| !member.client_urls.is_empty())
-            && self.raft.integrity() != Integrity::Behind
+            && !self.fitness.has(Impairment::DataLost)
             && !requests.any(|request| request.changes_auth())
     }
 }

@@ -8,7 +8,8 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, Op, OpOutput, OpResult, Ticket};
+use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
+use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::node::replica::context::Start;
 use crate::storage::disk_state::{IDENTITY, ROOT, WAL, find_file};
@@ -24,9 +25,9 @@ pub(crate) struct DirectoryCheck {
     pending: Vec<PendingListing>,
     /// The log file that was active at the last check. It may have been lost before its rotation.
     last_active: Option<(Arc<str>, u64)>,
-    /// Whether the driver stores files at all; the example in this crate's documentation does not.
-    /// A new member learns that from its first listing, before it acknowledges a write.
-    stores_files: Option<bool>,
+    /// Whether a restart has loaded the files, or a listing has shown them.
+    has_seen_files: bool,
+    is_lost: bool,
 }
 
 /// What a listing must show. Disk operations run in order, so that is known when it is requested.
@@ -40,12 +41,21 @@ struct PendingListing {
 
 impl DirectoryCheck {
     pub(crate) fn new(now: Instant, start: Start) -> Self {
-        let stores_files = (start == Start::Restart).then_some(true);
-        Self { due: now, pending: Vec::new(), last_active: None, stores_files }
+        let has_seen_files = start == Start::Restart;
+        Self { due: now, pending: Vec::new(), last_active: None, has_seen_files, is_lost: false }
     }
 
-    pub(crate) fn stores_files(&self) -> bool {
-        self.stores_files == Some(true)
+    pub(crate) const fn has_seen_files(&self) -> bool {
+        self.has_seen_files
+    }
+
+    /// Whether the member runs on without its directory. That lasts until the process ends.
+    pub(crate) const fn is_lost(&self) -> bool {
+        self.is_lost
+    }
+
+    pub(crate) const fn mark_lost(&mut self) {
+        self.is_lost = true;
     }
 
     pub(crate) const fn is_idle(&self) -> bool {
@@ -74,22 +84,20 @@ impl DirectoryCheck {
         let log_files = earlier.into_iter().chain(wal.active_file()).collect();
         let identity = Vec::from([(IDENTITY.into(), 1)]);
         for (dir, files, marker) in [(WAL, log_files, None), (ROOT, identity, wal.end_marker())] {
-            let ticket = ops.ticket();
-            ops.push(Op::List { path: dir.into(), ticket });
+            let ticket = ops.list_for(Owner::DirectoryCheck, dir);
             self.pending.push(PendingListing { ticket, files, marker });
         }
     }
 
-    /// Returns whether a result shows a loss, or `None` if it belongs to no check.
-    pub(crate) fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> Option<bool> {
-        let at = self.pending.iter().position(|listing| listing.ticket == done.ticket)?;
+    /// Returns whether a listing shows a loss.
+    pub(crate) fn handle_listing(&mut self, done: &OpResult, ops: &mut DiskOps) -> bool {
+        let Some(at) = self.pending.iter().position(|listing| listing.ticket == done.ticket) else {
+            return false;
+        };
         let expected = self.pending.remove(at);
-        let is_empty = done.result == Ok(OpOutput::Entries(Vec::new()));
-        if !*self.stores_files.get_or_insert(!is_empty) {
-            return Some(false);
-        }
-        Some(match &done.result {
+        match &done.result {
             Ok(OpOutput::Entries(entries)) if expected.is_met_by(entries) => {
+                self.has_seen_files = true;
                 if let Some(marker) = expected.marker {
                     marker.maintain(entries, ops);
                 }
@@ -97,9 +105,9 @@ impl DirectoryCheck {
             }
             Ok(_) => true,
             // A file has taken the directory's place, or its volume is gone. A lack of descriptors
-            // or of permissions says nothing about the files.
+            // or of permissions says nothing about the files, so the next check must decide.
             Err(error) => matches!(error.kind, DiskErrorKind::Other | DiskErrorKind::NotFound),
-        })
+        }
     }
 }
 

@@ -1,11 +1,8 @@
-//! Keeps a member with a slow or hung disk from leading.
+//! Measures the latency of the log's disk, for the [verdict](crate::base::fitness).
 //!
-//! Heartbeats do not wait for the disk, so followers never depose such a leader. It resigns once a
-//! disk operation takes an election timeout, and far longer than its followers need. The
+//! The disk is *stalled* once a write takes an election timeout. A leader's disk is *hung* once it
+//! has completed nothing for that long, and for far longer than a quorum needs to commit. That
 //! comparison keeps leadership in place if all disks are slow.
-//!
-//! A slow member also campaigns later. So a faster member wins, and an election among slow members
-//! has time for its syncs.
 
 use alloc::collections::VecDeque;
 
@@ -43,6 +40,8 @@ pub(crate) struct DiskLatency {
     /// The last index of each uncommitted write of the leader, and when it was submitted.
     uncommitted: VecDeque<(u64, Instant)>,
     commit_latency: Duration,
+    /// By how much the last measurement postpones the next campaign.
+    campaign_delay: Option<Duration>,
 }
 
 impl DiskLatency {
@@ -81,30 +80,41 @@ impl DiskLatency {
     /// When the disk begins or ceases to count as stalled.
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
         match self.waiting_since() {
-            Some(_) if cx.activity.is_disk_stalled => None,
+            Some(_) if self.is_stalled() => None,
             Some(since) => Some(since + cx.config.election_timeout),
             None => self.stalled_until,
         }
     }
 
-    /// Reports a stalled disk, and leaves leadership to the other members. An idle leader writes
-    /// nothing, so it goes by `probe_due`: when a pending check of the directory should complete.
-    pub(crate) fn check(&mut self, cx: &mut Context, probe_due: Option<Instant>) {
+    /// Whether the last measurement has found the disk stalled.
+    pub(crate) const fn is_stalled(&self) -> bool {
+        self.stalled_until.is_some()
+    }
+
+    /// Returns the delay of the next campaign, once for each measurement that has found one.
+    pub(crate) const fn take_campaign_delay(&mut self) -> Option<Duration> {
+        self.campaign_delay.take()
+    }
+
+    /// Evaluates the writes that are pending, or have completed since the last wake.
+    pub(crate) fn measure(&mut self, cx: &mut Context) {
         let (now, timeout) = (cx.now, cx.config.election_timeout);
         let pending = self.waiting_since().map(|since| now.since(since));
         let completed = self.completed.take();
-        let latency = pending.max(completed).unwrap_or_default();
+        let latency = pending.unwrap_or_default().max(completed.unwrap_or_default());
+        // A faster write ends a stall at once. An idle disk gives no such proof, so its stall ends
+        // after a timeout. While a write is pending, its result decides.
+        let has_expired = pending.is_none() && self.stalled_until.is_some_and(|at| at <= now);
         if latency >= timeout {
             self.stalled_until = Some(now + timeout);
-        } else {
-            self.stalled_until.take_if(|at| completed.is_some() || pending.is_none() && *at <= now);
+        } else if completed.is_some() || has_expired {
+            self.stalled_until = None;
         }
-        cx.activity.is_disk_stalled = self.stalled_until.is_some();
 
         if !cx.raft.leads() {
             self.uncommitted.clear();
             if latency >= timeout / SLOW_WRITE_DIVISOR {
-                cx.raft.reset_election_timer(now + latency.min(timeout * MAX_CAMPAIGN_DELAY));
+                self.campaign_delay = Some(latency.min(timeout * MAX_CAMPAIGN_DELAY));
             }
             return;
         }
@@ -112,19 +122,24 @@ impl DiskLatency {
         if let Some((_, since)) = self.uncommitted.drain(..committed).next() {
             self.commit_latency = now.since(since);
         }
-        if planted!(LeadWithStalledDisk) {
-            return;
-        }
-        if planted!(ResignAmongSlowDisks) && pending >= Some(timeout) {
+        if planted!(ResignAmongSlowDisks) && pending.is_some_and(|waited| waited >= timeout) {
             cx.raft.transfer(now);
         }
-        // A write may wait for the many syncs of a checkpoint, which every member has in its turn.
-        let silence = pending
-            .or_else(|| probe_due.map(|due| now.since(due)))
-            .min(Some(now.since(self.progress_at)));
-        let limit = (self.commit_latency * MAX_SLOWDOWN).clamp(timeout, timeout * HUNG_TIMEOUTS);
-        if silence >= Some(limit) {
-            cx.raft.resign_if_replaceable(now);
+    }
+
+    /// Whether this member leads, and its disk is hung. `probe_due` is when a pending check of the
+    /// directory should have completed.
+    pub(crate) fn is_hung(&self, cx: &Context, probe_due: Option<Instant>) -> bool {
+        if !cx.raft.leads() || planted!(LeadWithStalledDisk) {
+            return false;
         }
+        // An idle leader writes nothing, so the check of the directory stands in for a write. A
+        // disk that has no work at all is not hung.
+        let Some(waiting_since) = self.waiting_since().or(probe_due) else { return false };
+        // A write may wait for the many syncs of a checkpoint. Every member has those in its turn,
+        // so only the time in which the disk has completed nothing counts.
+        let silence = cx.now.since(waiting_since.max(self.progress_at));
+        let timeout = cx.config.election_timeout;
+        silence >= (self.commit_latency * MAX_SLOWDOWN).clamp(timeout, timeout * HUNG_TIMEOUTS)
     }
 }

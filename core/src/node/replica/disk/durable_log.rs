@@ -1,7 +1,7 @@
 //! Writes the Raft log to the WAL, and handles a full disk.
 //!
 //! The WAL preallocates its space, so a full disk is detected before any data is lost. Entries that
-//! do not fit are refused or resent later, and a leader transfers leadership. Running out of file
+//! do not fit are refused or resent later, and the verdict moves leadership. Running out of file
 //! descriptors counts as a full disk. Any other disk error exits the process.
 //!
 //! The next segment is allocated when the current one is half full. If that finds no space, requests
@@ -22,6 +22,8 @@ use super::durability::Durability;
 use crate::base::disk::{DiskErrorKind, DiskOps, OpResult, Ticket};
 use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
+use crate::base::owner::Owner;
+use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::interface::RequestFailure;
 use crate::internal::Effects;
@@ -33,17 +35,19 @@ use crate::state::v2::store::Verb;
 use crate::storage::wal::{self, SnapshotMark, Wal, WalEvent};
 use full_peers::FullPeers;
 
-/// How often allocation is retried on a full disk.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct DurableLog {
     wal: Wal,
     pub(crate) durability: Durability,
     pub(crate) latency: DiskLatency,
-    retry_at: Option<Instant>,
+    /// Scheduled from the moment at which the WAL finds no room, until it has room again.
+    retry: Retry,
     /// Whether a full disk has caused entries to be rejected since the last wake.
     rejected: bool,
+    /// Whether no entry did fit at the last wake.
+    was_exhausted: bool,
+    /// Whether the log was exhausted or had rejected entries then, and the verdict has yet to act.
+    wants_handover: bool,
     /// The last log entry when the leader's entries or snapshot found no room, and the cause. The
     /// member is stalled as long as its log ends there.
     stalled: Option<(LogId, DiskErrorKind)>,
@@ -66,8 +70,14 @@ impl DurableLog {
             wal,
             durability,
             latency,
-            retry_at: None,
+            retry: if planted!(RetryWithoutPause) {
+                Retry::fixed(Duration::ZERO)
+            } else {
+                Retry::default()
+            },
             rejected: false,
+            was_exhausted: false,
+            wants_handover: false,
             stalled: None,
             wal_lacks_space: false,
             checkpoints_lack_space: false,
@@ -89,7 +99,7 @@ impl DurableLog {
     pub(crate) fn write(&mut self, now: Instant, batch: &WriteBatch, ops: &mut DiskOps) {
         let record =
             wal::WalBatch { hard_state: Some(batch.hard), entries: &batch.entries, mark: None };
-        let ticket = self.wal.append(&record, ops);
+        let ticket = ops.with_owner(Owner::Log, |ops| self.wal.append(&record, ops));
         self.latency.record_write(now, ticket, batch.entries.last().map(|entry| entry.index));
         self.durability.record_submitted(
             ticket,
@@ -110,7 +120,7 @@ impl DurableLog {
             entries: &[],
             mark: Some(mark),
         };
-        let ticket = self.wal.append(&batch, ops);
+        let ticket = ops.with_owner(Owner::Log, |ops| self.wal.append(&batch, ops));
         self.latency.record_write(cx.now, ticket, None);
         // A new term or vote has its own batch. Heartbeats must not wait for this one, or each
         // snapshot on a slow disk would cause an election.
@@ -125,7 +135,7 @@ impl DurableLog {
         done: &OpResult,
         ops: &mut DiskOps,
     ) -> WalEvent {
-        let event = self.wal.handle(done, ops);
+        let event = ops.with_owner(Owner::Log, |ops| self.wal.handle(done, ops));
         if !matches!(event, WalEvent::Unrelated) {
             self.latency.record_unblocked();
         }
@@ -145,21 +155,21 @@ impl DurableLog {
 
     /// Removes the WAL segments that end before `index`.
     pub(crate) fn remove_before(&mut self, index: u64, ops: &mut DiskOps) {
-        self.wal.release(index, ops);
+        ops.with_owner(Owner::Log, |ops| self.wal.release(index, ops));
     }
 
     /// Removes the obsolete WAL segments, because another file needs their space.
     pub(crate) fn free_space(&mut self, ops: &mut DiskOps) {
-        self.wal.free_space(ops);
+        ops.with_owner(Owner::Log, |ops| self.wal.free_space(ops));
     }
 
     /// Stops writing to a damaged file, and removes it once it is obsolete. Returns whether it is
     /// still part of the log.
     pub(crate) fn retire_file(&mut self, path: &str, ops: &mut DiskOps) -> bool {
         if self.wal.active_file().is_some_and(|(active, _)| *active == *path) {
-            self.wal.rotate(ops);
+            ops.with_owner(Owner::Log, |ops| self.wal.rotate(ops));
         } else if !self.is_full() {
-            self.wal.free_space(ops);
+            ops.with_owner(Owner::Log, |ops| self.wal.free_space(ops));
         }
         self.wal.retains(path)
     }
@@ -170,9 +180,9 @@ impl DurableLog {
 
     /// Whether the next segment, a checkpoint, or the leader's entries or snapshot, have found no room.
     pub(crate) fn lacks_space(&self, cx: &Context) -> bool {
-        // The WAL forgets its error during each retry.
+        // The WAL forgets its error during each retry, so the scheduled retry stands for it.
         let is_full =
-            if planted!(HealthyWhileRetrying) { self.is_full() } else { self.retry_at.is_some() };
+            if planted!(HealthyWhileRetrying) { self.is_full() } else { self.retry.is_scheduled() };
         is_full
             || self.checkpoints_lack_space
             || self.stalled.is_some_and(|(last, _)| last == cx.raft.log().last())
@@ -189,7 +199,7 @@ impl DurableLog {
     pub(crate) fn set_checkpoints_lack_space(&mut self, lack_space: bool, fx: &mut Effects<'_>) {
         let has_changed =
             core::mem::replace(&mut self.checkpoints_lack_space, lack_space) != lack_space;
-        if has_changed && self.retry_at.is_none() {
+        if has_changed && !self.retry.is_scheduled() {
             let cause = "no space for a checkpoint and its reserve".into();
             fx.log(if lack_space { Note::DiskFull { cause } } else { Note::DiskRecovered });
         }
@@ -197,7 +207,7 @@ impl DurableLog {
 
     /// Whether a full disk was reported, and has space again.
     pub(crate) fn has_recovered(&self) -> bool {
-        self.retry_at.is_some() && !self.is_full()
+        self.retry.is_scheduled() && !self.is_full()
     }
 
     /// The resource that has run out, if any.
@@ -213,7 +223,7 @@ impl DurableLog {
     /// Logs that the disk has become full, or has space again.
     pub(crate) fn check_space(&mut self, now: Instant, fx: &mut Effects<'_>) {
         let full = self.wal.space_error().map(|error| (error.kind, error.message.clone()));
-        match (full, self.retry_at) {
+        match (full, self.retry.deadline()) {
             (Some((DiskErrorKind::NoFiles, cause)), None) => fx.log(Note::NoFiles { cause }),
             (Some((_, cause)), None) => fx.log(Note::DiskFull { cause }),
             (None, Some(_)) if self.wal.is_allocating() => return,
@@ -221,21 +231,25 @@ impl DurableLog {
             _ => {}
         }
         self.wal_lacks_space = self.shortage() == Some(DiskErrorKind::NoSpace);
-        self.retry_at = self.wal.space_error().map(|_| now + retry_interval());
+        if self.is_full() {
+            self.retry.schedule(now);
+        } else {
+            self.retry.cancel();
+        }
     }
 
     pub(crate) const fn deadline(&self) -> Option<Instant> {
-        self.retry_at
+        self.retry.deadline()
     }
 
     /// Retries the allocation on a full disk, if that is due.
     pub(crate) fn retry(&mut self, now: Instant, may_allocate: bool, ops: &mut DiskOps) {
-        if self.retry_at.is_some_and(|at| now >= at) {
-            self.retry_at = Some(now + retry_interval());
+        if self.retry.is_due(now) {
+            self.retry.schedule(now);
             self.is_retry_due = true;
         }
         if may_allocate && core::mem::take(&mut self.is_retry_due) {
-            self.wal.retry(ops);
+            ops.with_owner(Owner::Log, |ops| self.wal.retry(ops));
         }
     }
 
@@ -248,7 +262,7 @@ impl DurableLog {
         if planted!(NeverMakeRoom) {
             return self.wal.has_room(needed);
         }
-        self.wal.make_room(needed, ops);
+        ops.with_owner(Owner::Log, |ops| self.wal.make_room(needed, ops));
         let fits = self.wal.has_room(needed);
         self.rejected |= !fits && self.is_full();
         if !fits && !self.is_full() {
@@ -271,15 +285,16 @@ impl DurableLog {
                 let fits = self.reserve(cx, entries.len(), bytes, fx.ops)
                     // The WAL queues them until its next segment is ready. Raft's flow control
                     // bounds that queue.
-                    || !(self.is_full() || self.retry_at.is_some() || planted!(NeverMakeRoom))
+                    || !(self.is_full() || self.retry.is_scheduled() || planted!(NeverMakeRoom))
                     // There may be room without the entries that arrived out of order.
                     || self.is_full()
                         && cx.raft.clear_reordered()
                         && self.reserve(cx, entries.len(), bytes, fx.ops);
-                // Forwarded proposals have no index yet.
+                // Forwarded proposals have no index yet, so they never stall this member.
                 let last = cx.raft.log().last().index;
                 let extends_log = entries.last().is_some_and(|entry| entry.index > last);
-                // The WAL forgets its error during a retry, which can be slow.
+                // The WAL forgets its error during a retry, which can be slow. The last error
+                // then names the shortage.
                 let before = if self.wal_lacks_space {
                     DiskErrorKind::NoSpace
                 } else {
@@ -308,7 +323,7 @@ impl DurableLog {
     /// The error for clients while the log cannot grow.
     pub(crate) fn stall_error(&self, cx: &Context) -> Option<RequestFailure> {
         let stalled = self.stalled.filter(|(last, _)| *last == cx.raft.log().last());
-        let exhausted = || self.shortage().filter(|_| self.is_exhausted());
+        let exhausted = || if self.is_exhausted() { self.shortage() } else { None };
         stalled.map(|(_, shortage)| shortage).or_else(exhausted).map(to_failure)
     }
 
@@ -369,14 +384,25 @@ impl DurableLog {
         self.full_peers.advance(cx, is_full);
     }
 
-    /// Transfers leadership if the disk is full, or has just had no room for some entries.
-    pub(crate) fn transfer_if_full(&mut self, cx: &mut Context) {
-        let full = self.is_exhausted();
-        let rejected = core::mem::take(&mut self.rejected);
-        cx.raft.set_disk_full(cx.now, full);
-        if full || rejected {
-            cx.raft.transfer(cx.now);
-        }
+    /// Records the facts about the room in the log, once in each wake.
+    pub(crate) fn observe_room(&mut self) {
+        let has_rejected = core::mem::take(&mut self.rejected);
+        self.was_exhausted = self.is_exhausted();
+        self.wants_handover = self.was_exhausted || has_rejected;
+    }
+
+    pub(crate) const fn was_exhausted(&self) -> bool {
+        self.was_exhausted
+    }
+
+    /// Whether the log has just had no room for entries, so that another member should lead.
+    pub(crate) const fn wants_handover(&self) -> bool {
+        self.wants_handover
+    }
+
+    /// Records that the verdict has acted on that.
+    pub(crate) const fn record_handover(&mut self) {
+        self.wants_handover = false;
     }
 }
 
@@ -398,8 +424,4 @@ const fn to_failure(shortage: DiskErrorKind) -> RequestFailure {
         DiskErrorKind::NoFiles => RequestFailure::NoFiles,
         _ => RequestFailure::NoSpace,
     }
-}
-
-fn retry_interval() -> Duration {
-    if planted!(RetryWithoutPause) { Duration::ZERO } else { RETRY_INTERVAL }
 }

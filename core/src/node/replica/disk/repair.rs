@@ -3,8 +3,6 @@
 //! The memory has everything that the files have, except for the values that are mapped from them.
 //! So a repair fetches the damaged values from peers. Then the member writes snapshots and starts a
 //! new log file, until it needs no damaged file.
-//!
-//! Retries have no timers here, because the directory check wakes the node every second.
 
 pub(crate) mod restart;
 pub(crate) mod roster;
@@ -44,10 +42,11 @@ impl Replica {
     /// Looks for damage, and advances its repair.
     pub(crate) fn repair_files(&mut self, fx: &mut Effects<'_>) {
         let Self { cx, log, snapshots, repair, .. } = self;
-        repair.roster.advance(cx, &mut self.files, fx.ops);
+        repair.roster.advance(cx, fx.ops);
         let is_out = self.corruption.is_durably_out_of_service();
         repair.restart.advance(cx, is_out && !self.lifecycle.stop.is_stopping(), fx);
-        if self.directory.stores_files() {
+        // A new member that has never had its files has lost its directory, which is no damage.
+        if self.directory.has_seen_files() {
             let needed = || {
                 let small = SMALL_FILES.map(|path| (StoredFile::Small(path.into()), 0));
                 let logs = log.wal().durable_files().map(|(it, end)| (StoredFile::Log(it), end));
@@ -59,7 +58,6 @@ impl Replica {
         if !cx.damage.files.is_empty() || !repair.logged.is_empty() {
             self.replace_damaged_files(fx);
         }
-        self.cx.activity.has_damaged_files = !self.cx.damage.files.is_empty();
     }
 
     fn replace_damaged_files(&mut self, fx: &mut Effects<'_>) {
@@ -74,9 +72,9 @@ impl Replica {
                 StoredFile::Small(path) => {
                     match path.as_str() {
                         IDENTITY => self.data_loss.rewrite(),
-                        PEERS => self.peers.rewrite(cx.now),
-                        origin::PATH => self.origin.rewrite(cx.now),
-                        _ => repair.roster = RosterFile::default(),
+                        PEERS => self.peers.rewrite(),
+                        origin::PATH => self.origin.rewrite(),
+                        _ => repair.roster.file.mark_dirty(),
                     }
                     false
                 }

@@ -21,17 +21,20 @@ mod spool;
 mod upload;
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use super::durable_log::DurableLog;
-use crate::base::disk::{DiskErrorKind, Ticket};
+use crate::base::disk::{DiskErrorKind, OpResult, Ticket};
+use crate::base::http::CallResponse;
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::base::transfer::Transfers;
+use crate::interface::TaskResult;
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::node::replica::membership::peers::KnownPeers;
@@ -337,7 +340,36 @@ impl Snapshots {
         self.reserve.is_lent() || self.reserve.is_growing()
     }
 
-    /// Handles a finished checkpoint task, or a disk result that no other part waits for.
+    /// Handles a follower's report on its download, or a chunk of this member's own.
+    pub(crate) fn handle_response(
+        &mut self,
+        cx: &mut Context,
+        log: &mut DurableLog,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+        fx: &mut Effects<'_>,
+    ) {
+        self.handle_report(cx, call, result, fx);
+        self.handle_chunk(cx, log, call, result, fx);
+    }
+
+    /// Handles the end of a task that has encoded or decoded a state.
+    pub(crate) fn handle_task_result(
+        &mut self,
+        cx: &mut Context,
+        call: CallId,
+        result: TaskResult,
+        fx: &mut Effects<'_>,
+    ) {
+        match result {
+            TaskResult::Encoded(data) => self.handle_encoded(cx, call, data, fx),
+            TaskResult::Piece(chunk) => self.handle_encoded_chunk(call, chunk, fx),
+            TaskResult::Decoded(state) => self.handle_decoded(cx, call, state, fx),
+            _ => {}
+        }
+    }
+
+    /// Handles a finished checkpoint task or disk operation.
     pub(crate) fn handle_completion(
         &mut self,
         cx: &mut Context,
@@ -372,19 +404,8 @@ impl Snapshots {
             }
             _ => {}
         }
-        if planted!(IgnoreFailedDirSync) {
-            return installed;
-        }
-        if planted!(RetrySnapshotSync) {
-            return installed;
-        }
-        // A disk error is fatal even if its job was abandoned in the meantime.
-        if let Completion::Disk(done) = completion
-            && let Err(error) = &done.result
-            && error.kind == DiskErrorKind::Other
-            && cx.exit.is_none()
-        {
-            cx.exit_on_disk_error("writing a snapshot failed", error);
+        if let Completion::Disk(done) = completion {
+            exit_on_io_error(cx, done);
         }
         installed
     }
@@ -426,6 +447,20 @@ impl Snapshots {
             log.free_space(fx.ops);
             self.dir.free_space(fx.ops);
         }
+    }
+}
+
+/// Exits at an I/O error, even if no job waits for the operation any more. The content of such a
+/// disk is unknown, and it probably holds the log too.
+pub(crate) fn exit_on_io_error(cx: &mut Context, done: &OpResult) {
+    if planted!(IgnoreFailedDirSync) || planted!(RetrySnapshotSync) {
+        return;
+    }
+    if let Err(error) = &done.result
+        && error.kind == DiskErrorKind::Other
+        && cx.exit.is_none()
+    {
+        cx.exit_on_disk_error("writing a snapshot failed", error);
     }
 }
 

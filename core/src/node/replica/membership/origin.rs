@@ -17,6 +17,8 @@ use crate::base::disk::{DiskOps, OpResult};
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, MemberId};
 use crate::base::member::Member;
+use crate::base::owner::Owner;
+use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
@@ -24,24 +26,28 @@ use crate::internal::{Effects, Exit};
 use crate::node::boot::members_response::ClusterInfo;
 use crate::node::boot::refusals;
 use crate::node::replica::context::Context;
-use crate::node::replica::small_files::{SmallFile, SmallFiles};
+use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::list::describe_members;
 use crate::storage::origin::{DuplicateCluster, Origin, OriginKind};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The delay before a sender is asked again, and before a write to a full disk is retried.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
 /// Limits the calls that unknown senders can cause.
 const MAX_CALLS: usize = 16;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct OriginCheck {
     /// The recent calls: the sender, and for a finished call, when that sender may be asked again.
-    calls: BTreeMap<CallId, (MemberId, Option<Instant>)>,
-    write_due: Option<Instant>,
+    calls: BTreeMap<CallId, (MemberId, Retry)>,
+    file: DurableFile,
+}
+
+impl Default for OriginCheck {
+    fn default() -> Self {
+        let file = DurableFile::new(DurableFileKind::Origin, Retry::default());
+        Self { calls: BTreeMap::new(), file }
+    }
 }
 
 impl OriginCheck {
@@ -57,7 +63,7 @@ impl OriginCheck {
     fn set_kind(&mut self, cx: &mut Context, kind: OriginKind) {
         if cx.origin.kind != kind {
             cx.origin.kind = kind;
-            self.write_due = Some(cx.now);
+            self.file.mark_dirty();
         }
     }
 
@@ -69,15 +75,18 @@ impl OriginCheck {
         urls: &[Url],
         fx: &mut Effects<'_>,
     ) {
-        self.calls.retain(|_, (_, retry_at)| retry_at.is_none_or(|at| cx.now < at));
+        self.calls.retain(|_, (_, retry)| !retry.is_due(cx.now));
         let is_founder = matches!(cx.origin.kind, OriginKind::Formed { .. });
         let was_asked = self.calls.values().any(|(sender, _)| *sender == from);
         if !is_founder || was_asked || !cx.mode().is_pure() || planted!(IgnoreEarlierCluster) {
             return;
         }
         for url in urls.iter().take(MAX_CALLS - self.calls.len()) {
-            let call = fx.http(Call::get(format!("{url}/members"), TlsRole::Peer, CALL_TIMEOUT));
-            self.calls.insert(call, (from, None));
+            let call = fx.http_for(
+                Owner::Origin,
+                Call::get(format!("{url}/members"), TlsRole::Peer, CALL_TIMEOUT),
+            );
+            self.calls.insert(call, (from, Retry::default()));
         }
     }
 
@@ -87,8 +96,8 @@ impl OriginCheck {
         call: CallId,
         result: &Result<CallResponse, String>,
     ) {
-        let Some((sender, retry_at)) = self.calls.get_mut(&call) else { return };
-        *retry_at = Some(cx.now + RETRY_INTERVAL);
+        let Some((sender, retry)) = self.calls.get_mut(&call) else { return };
+        retry.schedule(cx.now);
         let OriginKind::Formed { founders } = cx.origin.kind else { return };
         let Some(remote) = ClusterInfo::of(cx.owner.cluster, result) else { return };
         let local = &cx.state.cluster;
@@ -102,35 +111,28 @@ impl OriginCheck {
         }
     }
 
-    pub(crate) const fn deadline(&self) -> Option<Instant> {
-        self.write_due
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.file.deadline()
     }
 
     /// Writes the file again, because it is damaged.
-    pub(crate) const fn rewrite(&mut self, now: Instant) {
-        self.write_due = Some(now);
+    pub(crate) fn rewrite(&mut self) {
+        self.file.mark_dirty();
     }
 
-    /// Starts to write the file, if that is due.
-    pub(crate) fn write(&mut self, cx: &Context, files: &mut SmallFiles, ops: &mut DiskOps) {
-        if !files.is_busy(SmallFile::Origin)
-            && self.write_due.take_if(|due| *due <= cx.now).is_some()
-        {
-            files.track(SmallFile::Origin, cx.origin.write(ops));
+    pub(crate) fn write_if_due(&mut self, cx: &Context, ops: &mut DiskOps) {
+        if self.file.is_due(cx.now) {
+            self.file.begin(ops, |ops| cx.origin.write(ops));
         }
     }
 
-    /// Handles the end of that write. A duplicate exits only now, so that no restart serves it.
-    pub(crate) fn handle_written(&mut self, cx: &mut Context, done: &OpResult) {
-        match (&cx.origin.kind, &done.result) {
-            (OriginKind::Duplicate(clusters), _) => {
-                cx.exit = Some(Exit::refused(refusals::duplicate_cluster(clusters, &cx.config)));
-            }
-            (_, Err(error)) if error.kind.is_resource_exhausted() => {
-                self.write_due = Some(cx.now + RETRY_INTERVAL);
-            }
-            (_, Err(error)) => cx.exit_on_disk_error("writing the origin file failed", error),
-            (_, Ok(_)) => {}
+    /// A duplicate exits only at the end of a write, so that no restart serves it. It exits after a
+    /// failed write too, because it must not serve in the meantime either.
+    pub(crate) fn handle_disk(&mut self, cx: &mut Context, done: &OpResult, ops: &mut DiskOps) {
+        if self.file.handle_disk(cx, done, ops) != WriteEvent::Progress
+            && let OriginKind::Duplicate(clusters) = &cx.origin.kind
+        {
+            cx.exit = Some(Exit::refused(refusals::duplicate_cluster(clusters, &cx.config)));
         }
     }
 }

@@ -19,20 +19,25 @@ use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::disk::{DiskErrorKind, OpOutput, OpResult};
+use crate::base::disk::{DiskErrorKind, DiskOps, OpOutput, OpResult};
 use crate::base::error::Refusal;
+use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
+use crate::base::owner::Owner;
 use crate::base::release::lacks_v3;
+use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::internal::{Effects, Exit};
 use crate::node::replica::context::Context;
-use crate::raft::{Body, Integrity, Message};
+use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
+use crate::raft::{Body, Message};
 use crate::state::cluster::boots::{AckPosition, Boot, BootHistory, KnownPeer, PeerHistory};
 use crate::state::cluster::identity::{Introduction, Nonce};
 use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::version::Version;
+use crate::storage::disk_state::PEERS;
 use crate::storage::origin::OriginKind;
 use crate::storage::peers::{self, PeerRecords};
 use connections::Connections;
@@ -41,15 +46,17 @@ use refusals::RefusalLimiter;
 /// How long a change of a peer's history may stay unwritten.
 const WRITE_DELAY: Duration = Duration::from_secs(5);
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct KnownPeers {
     pub(crate) connections: Connections,
     /// Peers whose incarnations are durable.
     known: Arc<PeerRecords>,
     /// First contacts that are not durable yet.
     pending: PeerRecords,
-    file: PeersFile,
-    write_due: Option<Instant>,
+    is_loaded: bool,
+    file: DurableFile,
+    /// The content of the write in flight.
+    written: PeerRecords,
     /// Peers that have introduced themselves to this process as Quorate.
     quorate_peers: BTreeSet<MemberId>,
     /// Peers that have introduced themselves as etcd.
@@ -63,12 +70,23 @@ pub(crate) struct KnownPeers {
     incompatible: BTreeSet<MemberId>,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-enum PeersFile {
-    #[default]
-    Reading,
-    Idle,
-    Writing(PeerRecords),
+impl Default for KnownPeers {
+    fn default() -> Self {
+        Self {
+            connections: Connections::default(),
+            known: Arc::default(),
+            pending: PeerRecords::new(),
+            is_loaded: false,
+            file: DurableFile::new(DurableFileKind::Peers, Retry::fixed(WRITE_DELAY)),
+            written: PeerRecords::new(),
+            quorate_peers: BTreeSet::new(),
+            etcd_peers: BTreeSet::new(),
+            held: VecDeque::new(),
+            refusals: RefusalLimiter::default(),
+            rejected_by: BTreeSet::new(),
+            incompatible: BTreeSet::new(),
+        }
+    }
 }
 
 /// How to treat the messages of a peer.
@@ -82,20 +100,23 @@ pub(crate) enum Admission {
 }
 
 impl KnownPeers {
+    /// Starts to read the records of earlier runs.
+    pub(crate) fn open(ops: &mut DiskOps) -> Self {
+        ops.read_for(Owner::Peers, PEERS);
+        Self::default()
+    }
+
     pub(crate) const fn known(&self) -> &Arc<PeerRecords> {
         &self.known
     }
 
     /// Whether the records of earlier runs have been read.
     pub(crate) const fn is_loaded(&self) -> bool {
-        !matches!(self.file, PeersFile::Reading)
+        self.is_loaded
     }
 
-    pub(crate) const fn deadline(&self) -> Option<Instant> {
-        match self.file {
-            PeersFile::Idle => self.write_due,
-            PeersFile::Reading | PeersFile::Writing(_) => None,
-        }
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        if self.is_loaded { self.file.deadline() } else { None }
     }
 
     /// Decides whether this member works with a peer that has introduced itself like this.
@@ -157,7 +178,7 @@ impl KnownPeers {
             if planted!(MeetBeforeSync) {
                 // Bug: accept the peer before its incarnation is durable.
                 Arc::make_mut(&mut self.known).insert(from, peer);
-                self.write_due = self.write_due.or(Some(now + WRITE_DELAY));
+                self.file.mark_dirty_at(now + WRITE_DELAY);
                 return Admission::Accepted;
             }
             self.pending.entry(from).or_insert(peer);
@@ -227,13 +248,13 @@ impl KnownPeers {
     fn update(&mut self, now: Instant, peer: MemberId, change: impl FnOnce(&mut PeerHistory)) {
         if let Some(known) = Arc::make_mut(&mut self.known).get_mut(&peer) {
             change(&mut known.past);
-            self.write_due = self.write_due.or(Some(now + WRITE_DELAY));
+            self.file.mark_dirty_at(now + WRITE_DELAY);
         }
     }
 
     /// Writes the file again, because it is damaged.
-    pub(crate) const fn rewrite(&mut self, now: Instant) {
-        self.write_due = Some(now);
+    pub(crate) fn rewrite(&mut self) {
+        self.file.mark_dirty();
     }
 
     fn record_ack(&mut self, now: Instant, peer: MemberId, acked: AckPosition) {
@@ -242,26 +263,28 @@ impl KnownPeers {
         }
     }
 
-    /// Returns the records, without removed members, if the caller must write them now. New peers
-    /// are written at once, other changes after a delay.
-    pub(crate) fn begin_write(
+    /// Writes the records, without removed members. The messages of a new peer wait for its record,
+    /// so that is written at once. Other changes are written after a delay.
+    pub(crate) fn write_if_due(
         &mut self,
         now: Instant,
         removed: &BTreeSet<MemberId>,
-    ) -> Option<PeerRecords> {
+        ops: &mut DiskOps,
+    ) {
         self.pending.retain(|peer, _| !removed.contains(peer));
         if planted!(SkipLazyWrite) {
-            self.write_due = None;
+            self.file.mark_clean();
         }
-        let due = self.write_due.is_some_and(|due| due <= now);
-        if !matches!(self.file, PeersFile::Idle) || self.pending.is_empty() && !due {
-            return None;
+        // A write before the read would erase the records of earlier runs.
+        if !self.is_loaded || self.file.is_writing() {
+            return;
         }
-        self.write_due = None;
+        if self.pending.is_empty() && !self.file.is_due(now) {
+            return;
+        }
         let all = self.known.iter().chain(&self.pending).map(|(peer, known)| (*peer, *known));
-        let records: PeerRecords = all.filter(|(peer, _)| !removed.contains(peer)).collect();
-        self.file = PeersFile::Writing(records.clone());
-        Some(records)
+        self.written = all.filter(|(peer, _)| !removed.contains(peer)).collect();
+        self.file.begin(ops, |ops| peers::write(&self.written, ops));
     }
 
     pub(crate) fn check_invariants(&self) {
@@ -280,37 +303,55 @@ impl KnownPeers {
         self.known.len() > before
     }
 
-    /// Handles the end of a read or write of the file. Returns the held messages to retry.
-    pub(crate) fn handle_file(
+    /// Handles a result of the read or a write of the file. Returns the held messages to retry.
+    pub(crate) fn handle_disk(
         &mut self,
         cx: &mut Context,
         done: &OpResult,
+        ops: &mut DiskOps,
     ) -> VecDeque<(Message, Introduction)> {
-        let mut has_new_records = !self.is_loaded();
-        match (core::mem::replace(&mut self.file, PeersFile::Idle), &done.result) {
-            (PeersFile::Writing(records), Ok(_)) => has_new_records = self.mark_durable(&records),
-            (PeersFile::Writing(_), Err(error)) if error.kind.is_resource_exhausted() => {
-                // The next message of a new peer adds it again.
-                self.pending.clear();
-                self.write_due = Some(cx.now + WRITE_DELAY);
-            }
-            (PeersFile::Writing(_), Err(error)) => {
-                cx.exit_on_disk_error("writing the peers file failed", error);
-            }
-            (_, Ok(OpOutput::Bytes(file))) => match peers::try_decode(file) {
+        let has_new_records = if self.is_loaded {
+            self.handle_write(cx, done, ops)
+        } else {
+            self.handle_read(cx, done);
+            true
+        };
+        cx.view_dirty |= has_new_records;
+        if has_new_records { core::mem::take(&mut self.held) } else { VecDeque::new() }
+    }
+
+    fn handle_read(&mut self, cx: &mut Context, done: &OpResult) {
+        self.is_loaded = true;
+        match &done.result {
+            Ok(OpOutput::Bytes(file)) => match peers::try_decode(file) {
                 Ok(known) => {
                     known.keys().for_each(|peer| cx.recall_quorate_peer(*peer));
                     self.known = Arc::new(known);
                 }
                 Err(failure) => cx.exit = Some(Exit::failed(failure, cx.config.layout())),
             },
-            (_, Err(error)) if error.kind != DiskErrorKind::NotFound => {
+            Err(error) if error.kind != DiskErrorKind::NotFound => {
                 cx.exit_on_disk_error("reading the peers file failed", error);
             }
             _ => {}
         }
-        cx.view_dirty |= has_new_records;
-        if has_new_records { core::mem::take(&mut self.held) } else { VecDeque::new() }
+    }
+
+    /// Returns whether the record of a new peer has become durable.
+    fn handle_write(&mut self, cx: &mut Context, done: &OpResult, ops: &mut DiskOps) -> bool {
+        match self.file.handle_disk(cx, done, ops) {
+            WriteEvent::Progress => false,
+            WriteEvent::Durable => {
+                let written = core::mem::take(&mut self.written);
+                self.mark_durable(&written)
+            }
+            WriteEvent::Failed => {
+                // A pending peer would cause the next write without a pause. Its next message adds
+                // it again.
+                self.pending.clear();
+                false
+            }
+        }
     }
 
     /// Whether a member is known to run etcd. A follower may know only about its leader.
@@ -402,7 +443,7 @@ impl KnownPeers {
     pub(crate) fn exit_if_replaced(&self, cx: &mut Context) {
         let local = cx.owner.member;
         let others = cx.members().iter().filter(|m| m.id != local && !m.learner).map(|m| m.id);
-        let data_lost = cx.raft.integrity() == Integrity::Behind;
+        let data_lost = cx.fitness.has(Impairment::DataLost);
         if !self.confirms_replacement(others, data_lost) {
             return;
         }

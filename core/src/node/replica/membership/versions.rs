@@ -11,9 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, MemberId};
+use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::internal::{Effects, Output};
+use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::peer::hash::HASH_MATCHED_HEADER;
 use crate::state::cluster::Cluster;
@@ -99,10 +100,8 @@ impl Versions {
         self.poll = VersionPoll { lowest: Some(local), ..VersionPoll::default() };
         for member in cx.other_members() {
             let Some(url) = member.peer_urls.first() else { continue };
-            let call = fx.next_call();
             let request = Call::get(format!("{url}/version"), TlsRole::Peer, VERSION_TIMEOUT);
-            self.poll.calls.insert(call, member.id);
-            fx.out.push(Output::Http { call, request });
+            self.poll.calls.insert(fx.http_for(Owner::Versions, request), member.id);
         }
         self.decide_version(cx);
     }

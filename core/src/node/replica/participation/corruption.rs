@@ -36,7 +36,6 @@ use crate::base::note::Note;
 use crate::base::time::{Instant, Now, WallTime};
 use crate::internal::Effects;
 use crate::node::replica::context::{Context, Start};
-use crate::node::replica::small_files::SmallFiles;
 use crate::state::entry::check::CheckEntry;
 use crate::storage::checkpoint::HashProgress;
 use comparison::{HashComparison, Inputs, Outcome};
@@ -88,8 +87,27 @@ impl CorruptionDetector {
         self.quarantine.is_loaded()
     }
 
-    pub(crate) fn is_out_of_service(&self) -> bool {
+    fn is_out_of_service(&self) -> bool {
         self.quarantine.cause().is_some()
+    }
+
+    /// Whether the status says that this member is out of service.
+    pub(crate) fn is_reported_out_of_service(&self) -> bool {
+        self.status.out_of_service.is_some()
+    }
+
+    /// Whether this member must not lead or serve, because its state differs from the majority's.
+    ///
+    /// A quarantine that was just read from the disk counts at once. The only voter is exempt: the
+    /// next [judgement](Self::judge) ends its quarantine, so it need not give up its leadership.
+    pub(crate) fn has_diverged(&self, cx: &Context) -> bool {
+        self.is_reported_out_of_service() || self.is_out_of_service() && !cx.is_only_voter()
+    }
+
+    /// The members other than `local` whose state differs from that of a majority.
+    pub(crate) fn outvoted_peers(&self, local: MemberId) -> BTreeSet<MemberId> {
+        let mismatches = self.status.mismatches.iter();
+        mismatches.filter(|(id, it)| *id != local && it.is_outvoted()).map(|(id, _)| *id).collect()
     }
 
     /// Whether the next start would know that too.
@@ -112,7 +130,7 @@ impl CorruptionDetector {
             self.next_check(cx),
             self.hashing.deadline(cx),
             self.quarantine.deadline(),
-            self.comparison.deadline().filter(|_| self.may_compare(cx)),
+            if self.may_compare(cx) { self.comparison.deadline() } else { None },
             self.promotion.deadline(),
         ];
         timers.into_iter().flatten().min()
@@ -153,29 +171,28 @@ impl CorruptionDetector {
         }
     }
 
-    /// Handles the end of a read or write of the quarantine file.
-    pub(crate) fn handle_file(&mut self, cx: &mut Context, done: &OpResult, fx: &mut Effects<'_>) {
-        self.quarantine.handle_file(cx, done, fx.ops);
-    }
-
-    /// Does all pending work. Returns whether this member has just gone out of service.
-    pub(crate) fn advance(
+    /// Handles a result of the read or a write of the quarantine file.
+    pub(crate) fn handle_quarantine_file(
         &mut self,
         cx: &mut Context,
-        now: Now,
-        files: &mut SmallFiles,
+        done: &OpResult,
         fx: &mut Effects<'_>,
-    ) -> bool {
-        let was_out = self.status.out_of_service.is_some();
-        self.compare_hashes(cx, now, fx);
+    ) {
+        self.quarantine.handle_disk(cx, done, fx.ops);
+    }
+
+    /// Evaluates the hashes that have arrived. Returns whether the status was renewed.
+    pub(crate) fn judge(&mut self, cx: &mut Context, now: Now, fx: &mut Effects<'_>) -> bool {
+        let has_compared = self.compare_hashes(cx, now, fx);
         let has_matched = self.may_compare(cx) && self.status.confirmed_revision.is_some();
         self.promotion.advance(cx, has_matched, fx);
         if !self.is_enabled {
-            return false;
+            return has_compared;
         }
-        self.origin.load(files, fx.ops);
+        self.origin.load(fx.ops);
         let mut matched_at = self.status.matched_at;
-        // Before that, the membership may be too old to count a majority.
+        // Until this member is ready, its membership may be too old to count a majority. So the
+        // reports wait.
         let changed = if cx.ready && self.is_loaded() {
             self.verdicts.update(&cx.state.cluster, &cx.raft.conf().voters)
         } else {
@@ -196,16 +213,25 @@ impl CorruptionDetector {
             self.quarantine.end();
             log(CheckEvent::BackInService { reason: "it is the only voter" }, fx);
         }
-        if changed.is_some() || self.quarantine.cause() != self.status.out_of_service.as_deref() {
+        let has_changed =
+            changed.is_some() || self.quarantine.cause() != self.status.out_of_service.as_deref();
+        if has_changed {
             self.update_status(cx, matched_at, fx);
         }
-        self.quarantine.sync_file(cx.now, files, fx.ops);
+        has_compared || has_changed
+    }
+
+    /// Updates the quarantine file, and does this member's work for the next check.
+    pub(crate) fn advance(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+        if !self.is_enabled {
+            return;
+        }
+        self.quarantine.sync_file(cx.now, fx.ops);
         self.hashing.advance(cx, self.origin.may_be_copy(), fx);
         if self.next_check(cx).is_some_and(|due| due <= cx.now) {
             let is_proposed = cx.propose(CheckEntry::Begin.to_command()).is_some();
             self.schedule.retry_at(cx.now + hashing::retry_delay(cx, is_proposed));
         }
-        self.is_out_of_service() && !was_out
     }
 
     fn may_compare(&self, cx: &Context) -> bool {
@@ -213,8 +239,9 @@ impl CorruptionDetector {
     }
 
     /// Advances the comparison of a migrating cluster, and acts on its outcome. It runs even with
-    /// checks turned off, because a promotion waits for it, but then ends no service.
-    fn compare_hashes(&mut self, cx: &mut Context, now: Now, fx: &mut Effects<'_>) {
+    /// checks turned off, because a promotion waits for it, but then ends no service. Returns whether
+    /// the status was renewed.
+    fn compare_hashes(&mut self, cx: &mut Context, now: Now, fx: &mut Effects<'_>) -> bool {
         let outcome = if self.may_compare(cx) {
             let inputs = Inputs {
                 now,
@@ -232,7 +259,7 @@ impl CorruptionDetector {
         };
         let mut matched_at = self.status.matched_at;
         match outcome {
-            None => return,
+            None => return false,
             Some(Outcome::Matched) => {
                 matched_at = Some(now.wall);
                 if self.is_out_of_service() {
@@ -251,6 +278,7 @@ impl CorruptionDetector {
             Some(_) => {}
         }
         self.update_status(cx, matched_at, fx);
+        true
     }
 
     /// When this member begins the next check, if it is the one to do so.
@@ -291,7 +319,7 @@ impl CorruptionDetector {
         has_matched
     }
 
-    /// Passes the verdicts on to readers and to Raft.
+    /// Renews the status, and logs how it has changed.
     fn update_status(
         &mut self,
         cx: &mut Context,
@@ -316,12 +344,6 @@ impl CorruptionDetector {
         if self.status.has_mismatch() && !status.has_mismatch() {
             log(CheckEvent::Resolved, fx);
         }
-        let local = cx.owner.member;
-        let peers = status.mismatches.iter().filter(|(id, it)| *id != local && it.is_outvoted());
-        let mut ineligible: BTreeSet<MemberId> = peers.map(|(id, _)| *id).collect();
-        ineligible.extend(self.is_out_of_service().then_some(local));
-        cx.raft.set_ineligible(cx.now, ineligible);
-        cx.observe_leader();
         cx.view_dirty = true;
         self.status = Arc::new(status);
     }

@@ -17,20 +17,18 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::disk::{AtomicWrite, DiskOps, OpResult};
+use crate::base::disk::{DiskOps, OpResult};
 use crate::base::id::MemberId;
 use crate::base::note::Note;
-use crate::base::time::{Duration, Instant};
+use crate::base::retry::Retry;
+use crate::base::time::Instant;
 use crate::internal::Effects;
-use crate::node::replica::context::{Context, Start};
+use crate::node::replica::context::{Context, Start, TIMER_SLACK};
+use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
 use crate::node::replica::membership::peers::ack_of;
-use crate::node::replica::small_files::free_reserved_disk_space;
 use crate::raft::{Body, Integrity, Message};
 use crate::state::cluster::boots::{AckPosition, BootHistory, PeerHistory};
 use crate::state::cluster::identity::{Identity, Incarnation, Introduction};
-
-/// The delay before a write that found the disk full is retried.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The identity of this member, and the acknowledgements that it has sent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,20 +43,12 @@ pub(crate) struct DataLossDetector {
     contacted: BTreeSet<MemberId>,
     /// When to stop waiting for the other peers.
     wait_until: Instant,
-    file: IdentityFile,
+    integrity: Integrity,
+    file: DurableFile,
     /// Whether the file marks this directory as part of a migration. The mark is never removed.
     pub(crate) is_marked_migrating: bool,
     /// The boot IDs on disk. Peers must not learn of a boot ID before it is durable.
     durable_boots: Option<BootHistory>,
-    retry_at: Instant,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-enum IdentityFile {
-    Saved,
-    Dirty,
-    /// This identity is being written. The current one may have changed since.
-    Writing(Identity),
 }
 
 impl DataLossDetector {
@@ -71,16 +61,20 @@ impl DataLossDetector {
     ) -> Self {
         // Bootstrap has already written the identity of a new directory.
         let is_saved = start == Start::First;
+        let mut file = DurableFile::new(DurableFileKind::Identity, Retry::default());
+        if !is_saved {
+            file.mark_dirty();
+        }
         Self {
             identity,
             baseline,
             sent_acks: BTreeMap::new(),
             contacted: BTreeSet::new(),
             wait_until,
-            file: if is_saved { IdentityFile::Saved } else { IdentityFile::Dirty },
+            integrity: Integrity::Sound,
+            file,
             is_marked_migrating,
             durable_boots: is_saved.then_some(identity.boots),
-            retry_at: Instant::default(),
         }
     }
 
@@ -92,20 +86,24 @@ impl DataLossDetector {
         self.durable_boots
     }
 
+    /// Whether this member still has all data that it has acknowledged.
+    pub(crate) const fn integrity(&self) -> Integrity {
+        self.integrity
+    }
+
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        matches!(self.file, IdentityFile::Dirty).then_some(self.retry_at)
+        let wait_end = (self.integrity == Integrity::Unsure).then(|| self.wait_until + TIMER_SLACK);
+        self.file.deadline().into_iter().chain(wait_end).min()
     }
 
     /// Writes the file again, because it is damaged.
     pub(crate) fn rewrite(&mut self) {
-        self.set_identity(self.identity);
+        self.file.mark_dirty();
     }
 
     fn set_identity(&mut self, identity: Identity) {
         self.identity = identity;
-        if !matches!(self.file, IdentityFile::Writing(..)) {
-            self.file = IdentityFile::Dirty;
-        }
+        self.file.mark_dirty();
     }
 
     /// Records the acknowledgement in an outgoing message, because its receiver may remember it.
@@ -150,11 +148,11 @@ impl DataLossDetector {
         }
     }
 
-    pub(crate) fn init_integrity(&mut self, cx: &mut Context, start: Start, fx: &mut Effects<'_>) {
+    pub(crate) fn init_integrity(&mut self, cx: &Context, start: Start, fx: &mut Effects<'_>) {
         let identity = self.identity;
         let is_only_voter = cx.is_only_voter();
         let has_lost_data = identity.behind;
-        let integrity = match has_lost_data {
+        self.integrity = match has_lost_data {
             // No other voter is left that could rely on the lost acknowledgements.
             true if is_only_voter => {
                 self.set_identity(Identity { behind: false, ..identity });
@@ -173,7 +171,6 @@ impl DataLossDetector {
             false if start == Start::First || is_only_voter => Integrity::Sound,
             false => Integrity::Unsure,
         };
-        cx.raft.set_integrity(cx.now, integrity);
     }
 
     /// Compares a peer's record of this member with the local data. Describes the loss, if any.
@@ -200,32 +197,32 @@ impl DataLossDetector {
         Some(format!("member {name} has recorded that {cause}"))
     }
 
-    /// Takes this member out of the quorum. Returns false if its data loss was already known.
-    pub(crate) fn mark_data_lost(&mut self, cx: &mut Context) -> bool {
-        let is_first_report = cx.raft.integrity() != Integrity::Behind;
+    /// Records that this member has lost data. Returns false if that was already known.
+    pub(crate) fn mark_data_lost(&mut self) -> bool {
+        let is_first_report = self.integrity != Integrity::Behind;
         if is_first_report {
             self.set_identity(Identity { behind: true, ..self.identity });
-            cx.raft.set_integrity(cx.now, Integrity::Behind);
+            self.integrity = Integrity::Behind;
         }
         is_first_report
     }
 
     /// Ends the wait after a restart, once all other voters have connected or the time is up.
-    pub(crate) fn finish_integrity_check(&mut self, cx: &mut Context) {
-        if cx.raft.integrity() != Integrity::Unsure {
+    pub(crate) fn finish_integrity_check(&mut self, cx: &Context) {
+        if self.integrity != Integrity::Unsure {
             return;
         }
         let local = cx.owner.member;
         let mut others = cx.raft.conf().voters.iter().filter(|id| **id != local).peekable();
         let has_others = others.peek().is_some();
         if cx.now >= self.wait_until || has_others && others.all(|id| self.contacted.contains(id)) {
-            cx.raft.set_integrity(cx.now, Integrity::Sound);
+            self.integrity = Integrity::Sound;
         }
     }
 
     /// Rejoins the quorum after data loss, because an entry proposed since then has been applied.
     pub(crate) fn mark_recovered(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
-        if cx.raft.integrity() != Integrity::Behind {
+        if self.integrity != Integrity::Behind {
             return;
         }
         let identity = self.identity;
@@ -238,56 +235,52 @@ impl DataLossDetector {
         self.baseline = AckPosition::from_log(cx.raft.term(), cx.raft.log().last());
         self.sent_acks.clear();
         cx.is_restoring = false;
-        cx.raft.set_integrity(cx.now, Integrity::Sound);
+        self.integrity = Integrity::Sound;
         fx.log(Note::BroughtBack);
     }
 
     /// Whether messages may be sent. The boot ID, and any known data loss, must be durable first.
-    pub(crate) fn may_send(&self, cx: &Context) -> bool {
-        let data_lost = cx.raft.integrity() == Integrity::Behind;
-        self.durable_boots.is_some() && (!data_lost || matches!(self.file, IdentityFile::Saved))
+    pub(crate) fn may_send(&self) -> bool {
+        let data_lost = self.integrity == Integrity::Behind;
+        self.durable_boots.is_some() && (!data_lost || self.file.is_saved())
     }
 
     pub(crate) fn mark_if_migrating(&mut self, cx: &Context) {
         if !self.is_marked_migrating && cx.is_migrating() {
             self.is_marked_migrating = true;
-            self.set_identity(self.identity);
+            self.file.mark_dirty();
         }
     }
 
-    /// Starts to write the identity, if that is due.
-    pub(crate) fn begin_write(&mut self, cx: &Context, ops: &mut DiskOps) -> Option<AtomicWrite> {
+    pub(crate) fn write_if_due(&mut self, cx: &Context, ops: &mut DiskOps) {
         self.mark_if_migrating(cx);
-        self.deadline().filter(|due| *due <= cx.now)?;
-        self.file = IdentityFile::Writing(self.identity);
-        Some(if self.is_marked_migrating {
-            self.identity.write_migrating(ops)
-        } else {
-            self.identity.write(ops)
-        })
+        if !self.file.is_due(cx.now) {
+            return;
+        }
+        self.file.begin(ops, |ops| {
+            if self.is_marked_migrating {
+                self.identity.write_migrating(ops)
+            } else {
+                self.identity.write(ops)
+            }
+        });
     }
 
-    /// Handles the end of that write. Returns whether the durable boot IDs have changed.
-    pub(crate) fn handle_written(
+    /// Handles a result of that write. Returns whether the durable boot IDs have changed.
+    pub(crate) fn handle_disk(
         &mut self,
         cx: &mut Context,
         done: &OpResult,
         ops: &mut DiskOps,
     ) -> bool {
-        match (core::mem::replace(&mut self.file, IdentityFile::Dirty), &done.result) {
-            (_, Err(error)) if error.kind.is_resource_exhausted() => {
-                free_reserved_disk_space(ops);
-                self.retry_at = cx.now + RETRY_INTERVAL;
-            }
-            (_, Err(error)) => cx.exit_on_disk_error("writing the identity failed", error),
-            (IdentityFile::Writing(written), Ok(_)) if written == self.identity => {
-                self.file = IdentityFile::Saved;
-                let before = self.durable_boots.replace(written.boots);
-                return before.is_some_and(|before| before != written.boots);
-            }
-            (_, Ok(_)) => {}
+        let event = self.file.handle_disk(cx, done, ops);
+        // If the identity has changed during the write, the file lacks its boot IDs, and peers must
+        // wait for the next write.
+        if event != WriteEvent::Durable || !self.file.is_saved() {
+            return false;
         }
-        false
+        let before = self.durable_boots.replace(self.identity.boots);
+        before.is_some_and(|before| before != self.identity.boots)
     }
 }
 

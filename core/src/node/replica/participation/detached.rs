@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use crate::base::disk::{DiskErrorKind, OpResult};
 use crate::base::error::Refusal;
 use crate::base::failure::Remedy;
+use crate::base::owner::Owner;
 use crate::interface::v3::{NodeRequest, NodeResponse};
 use crate::interface::{Request, RequestFailure, Response};
 use crate::internal::{Effects, Exit, Input, Output};
@@ -18,14 +19,14 @@ use crate::state::v2::store::Verb;
 
 impl Replica {
     pub(crate) const fn is_detached(&self) -> bool {
-        self.cx.activity.is_directory_lost || self.deferred_exit.is_some()
+        self.directory.is_lost() || self.deferred_exit.is_some()
     }
 
-    /// Handles the result of a directory check. Returns false for any other result.
-    pub(crate) fn handle_listing(&mut self, done: &OpResult, fx: &mut Effects<'_>) -> bool {
-        let Some(is_lost) = self.directory.handle(done, fx.ops) else { return false };
+    /// Handles a listing of a directory check.
+    pub(crate) fn handle_listing(&mut self, done: &OpResult, fx: &mut Effects<'_>) {
+        let is_lost = self.directory.handle_listing(done, fx.ops);
         if is_lost && self.may_publish_view() {
-            self.cx.activity.is_directory_lost = true;
+            self.directory.mark_lost();
             self.deferred_exit = None;
             self.detach(fx);
         } else if is_lost {
@@ -36,7 +37,6 @@ impl Replica {
         } else if self.directory.is_idle() && self.deferred_exit.is_some() {
             self.cx.exit = self.deferred_exit.take();
         }
-        true
     }
 
     /// Defers the exit for a missing file, until a check has shown that the directory still exists.
@@ -50,25 +50,31 @@ impl Replica {
     }
 
     fn detach(&mut self, fx: &mut Effects<'_>) {
+        self.enforce_fitness();
         let cx = &mut self.cx;
-        cx.raft.detach(cx.now);
         fx.log_all(cx.raft.take_notes());
         self.clients.reject_all(cx, self.leases.take_clients());
-        // The last view must have all that is committed.
+        // A backup is taken from the last view, so that must have all committed entries.
         while self.cx.exit.is_none() && self.apply_batch(None, fx) {}
-        // Followers campaign at once if their leader closes its connections.
+        // Followers campaign at once if their leader closes its connections, so that spares them
+        // an election timeout.
         fx.out.push(Output::Peers(Vec::new()));
     }
 
-    pub(crate) fn handle_detached(&mut self, input: Input, fx: &mut Effects<'_>) {
+    pub(crate) fn handle_detached(
+        &mut self,
+        input: Input,
+        owner: Option<Owner>,
+        fx: &mut Effects<'_>,
+    ) {
         match input {
             Input::Wake => {
-                self.repair.restart.advance(&self.cx, self.cx.activity.is_directory_lost, fx);
+                self.repair.restart.advance(&self.cx, self.directory.is_lost(), fx);
                 self.publish_view(fx);
                 fx.out.append(&mut self.cx.replies);
                 // An operator may have asked for a stop before the loss was noticed.
                 if self.lifecycle.stop.is_stopping() {
-                    self.handle_detached(Input::Stop, fx);
+                    self.handle_detached(Input::Stop, None, fx);
                 }
             }
             Input::Client { id, request } => {
@@ -77,11 +83,15 @@ impl Replica {
                 self.cx.view_dirty = true;
                 self.cx.reply(id, response);
             }
-            Input::Disk(done) if self.deferred_exit.is_some() => {
+            Input::Disk(done)
+                if owner == Some(Owner::DirectoryCheck) && !self.directory.is_lost() =>
+            {
                 self.handle_listing(&done, fx);
             }
-            Input::Disk(done) => drop(self.repair.restart.handle_listing(&self.cx, &done)),
-            Input::Http { call, result } => {
+            Input::Disk(done) if owner == Some(Owner::RestartCheck) => {
+                self.repair.restart.handle_listing(&self.cx, &done);
+            }
+            Input::Http { call, result } if owner == Some(Owner::RestartCheck) => {
                 let result = result.map_err(|error| error.message);
                 self.repair.restart.handle_response(call, &result, fx);
             }
@@ -90,8 +100,8 @@ impl Replica {
         }
     }
 
-    /// The state of the only member stays current. A backup begins with a
-    /// linearizable read.
+    /// A backup begins with a linearizable read. No other member can change the state of the only
+    /// member, so that one still serves such reads.
     fn respond_detached(&self, request: &Request) -> Response {
         let cx = &self.cx;
         let is_current = cx.ready && self.may_publish_view() && cx.other_members().next().is_none();

@@ -87,11 +87,10 @@ impl Lifecycle {
         data_loss: &DataLossDetector,
     ) -> Option<Instant> {
         // The entry tells peers that this member has data, so its start must be durable first.
-        self.publish_due.filter(|_| {
-            cx.raft.leader().is_some()
-                && data_loss.may_send(cx)
-                && cx.state.cluster.members.contains_key(&cx.owner.member)
-        })
+        let may_publish = cx.raft.leader().is_some()
+            && data_loss.may_send()
+            && cx.state.cluster.members.contains_key(&cx.owner.member);
+        if may_publish { self.publish_due } else { None }
     }
 
     /// Proposes this member's name and client URLs, if that is due or the term has changed.

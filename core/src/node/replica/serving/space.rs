@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::id::MemberId;
 use crate::base::note::Note;
+use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::Task;
@@ -182,7 +183,7 @@ impl Space {
         if should_report && !core::mem::replace(&mut self.is_scanning, true) {
             let task =
                 Task::FindLargest { keys: cx.state.keys.image(), store: cx.state.store.image() };
-            fx.run(NodeTask::Pure(task));
+            fx.run_for(Owner::Space, NodeTask::Pure(task));
         }
         self.raise_alarm_if_exceeded(cx, bytes);
         self.clear_alarms(cx, bytes);

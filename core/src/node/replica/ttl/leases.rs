@@ -26,6 +26,8 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::fitness::Impairment;
+use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::config::Bounds;
 use crate::interface::v3::LeaseTtl;
@@ -77,7 +79,7 @@ struct LeaseTimers {
     /// The last log entry that needs no further tick.
     ticked_index: u64,
     /// When the next entry may be proposed after Raft has dropped one.
-    retry_at: Instant,
+    retry: Retry,
     /// The request ID of the unapplied checkpoint entry. There is one at a time, so renewals share
     /// entries, and none pile up while the log is stuck.
     in_flight: Option<u64>,
@@ -142,7 +144,10 @@ impl Leases {
         let elapsed = until.since(self.measured_until);
         self.measured_until = until;
         let has_leader = contact.is_some() && elapsed <= cx.config.election_timeout;
-        let can_write = !cx.activity.is_disk_full && !cx.activity.is_disk_stalled;
+        // A disk was full during this interval if the last wake has found it so. A stall shows only
+        // after it has lasted, so the current verdict counts for that.
+        let can_write = !cx.visible_fitness.has(Impairment::DiskFull)
+            && !cx.fitness.has(Impairment::DiskStalled);
         // An etcd leader may renew a lease without clearing its checkpoint.
         if cx.is_migrating() {
             self.unlogged_time = Duration::ZERO;
@@ -228,7 +233,7 @@ impl Leases {
         let request = LeaseCheckpointRequest { checkpoints };
         timers.in_flight = cx.propose(Proposal::LeaseCheckpoint(request));
         if timers.in_flight.is_none() {
-            timers.retry_at = cx.now + ROUND_INTERVAL;
+            timers.retry.schedule_at(cx.now + ROUND_INTERVAL);
             return;
         }
         timers.logged_until = logged_until;
@@ -376,7 +381,7 @@ impl LeaseTimers {
         let shares_sync = cx.raft.log().last().index > self.ticked_index;
         let tick = if shares_sync { tick } else { self.logged_until + backoff };
         let due = [has_renewals.then(Instant::default), has_checkpoints.then_some(tick), idle];
-        due.into_iter().flatten().min().map(|at| at.max(self.retry_at))
+        due.into_iter().flatten().min().map(|at| at.max(self.retry.deadline().unwrap_or_default()))
     }
 
     /// When to revoke the next lease. The alarm `CORRUPT` would refuse that.

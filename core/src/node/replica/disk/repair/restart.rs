@@ -10,9 +10,11 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::disk::{Op, OpOutput, OpResult, Ticket};
+use crate::base::disk::{OpOutput, OpResult, Ticket};
+use crate::base::fitness::Impairment;
 use crate::base::http::CallResponse;
 use crate::base::id::CallId;
+use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::internal::{Effects, Output, RestartCause};
 use crate::node::boot::repair_calls::{QuorumPoll, RETRY_INTERVAL};
@@ -53,31 +55,30 @@ impl RestartCheck {
                 self.step = RestartStep::Unneeded;
             }
             RestartStep::Unneeded => {
-                let ticket = fx.ops.ticket();
-                fx.ops.push(Op::List { path: ROOT.into(), ticket });
-                self.step = RestartStep::Listing(ticket);
+                self.step = RestartStep::Listing(fx.ops.list_for(Owner::RestartCheck, ROOT));
             }
-            RestartStep::Polling(poll) => poll.advance(cx.now, fx),
+            RestartStep::Polling(poll) => {
+                fx.with_owner(Owner::RestartCheck, |fx| poll.advance(cx.now, fx));
+            }
             RestartStep::Listing(_) | RestartStep::Done => {}
         }
     }
 
-    /// Continues if the directory has what a repair needs. Returns false for any other result.
-    pub(crate) fn handle_listing(&mut self, cx: &Context, done: &OpResult) -> bool {
+    /// Continues if the directory has what a repair needs.
+    pub(crate) fn handle_listing(&mut self, cx: &Context, done: &OpResult) {
         if !matches!(self.step, RestartStep::Listing(ticket) if ticket == done.ticket) {
-            return false;
+            return;
         }
         self.step = RestartStep::Done;
         if let (Ok(OpOutput::Entries(root)), Some(nonce)) = (&done.result, cx.state.cluster.nonce)
             && [IDENTITY, roster::PATH].iter().all(|path| find_file(root, path).is_some())
-            && (cx.activity.is_directory_lost || find_file(root, DIVERGED).is_none())
+            && (cx.fitness.has(Impairment::DirectoryLost) || find_file(root, DIVERGED).is_none())
         {
             let members = Vec::from_iter(cx.members().iter().cloned());
             let due = cx.now + if self.has_served { RETRY_INTERVAL } else { REPEAT_DELAY };
             self.step =
                 RestartStep::Polling(Box::new(QuorumPoll::new(cx.owner, nonce, &members, due)));
         }
-        true
     }
 
     pub(crate) fn handle_response(

@@ -6,47 +6,60 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{DiskOps, Op, OpResult};
 use crate::base::member::Member;
+use crate::base::retry::Retry;
 use crate::base::time::Instant;
-use crate::node::boot::repair_calls::RETRY_INTERVAL;
 use crate::node::replica::context::Context;
-use crate::node::replica::small_files::{SmallFile, SmallFiles};
+use crate::node::replica::durable_file::{DurableFile, DurableFileKind};
+use crate::state::cluster::identity::Nonce;
 use crate::state::cluster::json;
 use crate::storage::roster::{PATH, Roster};
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RosterFile {
-    written: Vec<Member>,
-    retry_at: Instant,
+    /// The members that the file has, or will have once it is saved.
+    members: Vec<Member>,
+    pub(super) file: DurableFile,
+}
+
+impl Default for RosterFile {
+    fn default() -> Self {
+        let file = DurableFile::new(DurableFileKind::Roster, Retry::default());
+        Self { members: Vec::new(), file }
+    }
 }
 
 impl RosterFile {
-    pub(super) fn advance(&mut self, cx: &Context, files: &mut SmallFiles, ops: &mut DiskOps) {
-        let cluster = &cx.state.cluster;
-        // Until it is ready, a member replays memberships that are long over.
-        let Some(nonce) = cluster.nonce.filter(|_| cx.ready) else { return };
-        if cluster.iter().eq(&self.written)
-            || cx.now < self.retry_at
-            || files.is_busy(SmallFile::Roster)
-        {
-            return;
-        }
-        self.written = cluster.iter().cloned().collect();
-        if cx.other_members().next().is_none() {
-            return ops.push(Op::Remove { path: PATH.into() });
-        }
-        let members = json::encode_members(&self.written);
-        let wal_dir = cx.config.storage.wal_dir.clone();
-        let roster = Roster { owner: cx.owner, nonce, wal_dir, is_reset: false, members };
-        files.track(SmallFile::Roster, roster.write(ops));
+    pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        current_nonce(cx).and(self.file.deadline())
     }
 
-    pub(crate) fn handle_written(&mut self, cx: &mut Context, done: &OpResult) {
-        match &done.result {
-            Ok(_) => {}
-            Err(error) if error.kind.is_resource_exhausted() => {
-                *self = Self { written: Vec::new(), retry_at: cx.now + RETRY_INTERVAL };
-            }
-            Err(error) => cx.exit_on_disk_error("writing the roster failed", error),
+    pub(super) fn advance(&mut self, cx: &Context, ops: &mut DiskOps) {
+        let Some(nonce) = current_nonce(cx) else { return };
+        let cluster = &cx.state.cluster;
+        if !cluster.iter().eq(&self.members) {
+            self.members = cluster.iter().cloned().collect();
+            self.file.mark_dirty();
         }
+        if !self.file.is_due(cx.now) {
+            return;
+        }
+        if cx.other_members().next().is_none() {
+            self.file.mark_clean();
+            return ops.push(Op::Remove { path: PATH.into() });
+        }
+        let members = json::encode_members(&self.members);
+        let wal_dir = cx.config.storage.wal_dir.clone();
+        let roster = Roster { owner: cx.owner, nonce, wal_dir, is_reset: false, members };
+        self.file.begin(ops, |ops| roster.write(ops));
     }
+
+    pub(crate) fn handle_disk(&mut self, cx: &mut Context, done: &OpResult, ops: &mut DiskOps) {
+        self.file.handle_disk(cx, done, ops);
+    }
+}
+
+/// The nonce of the cluster, if the roster may be written. Until it is ready, a member replays
+/// memberships that are long over, so it must not record them.
+fn current_nonce(cx: &Context) -> Option<Nonce> {
+    if cx.ready { cx.state.cluster.nonce } else { None }
 }

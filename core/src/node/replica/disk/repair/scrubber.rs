@@ -9,12 +9,13 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::disk::{Op, OpOutput, OpResult, Ticket};
+use crate::base::disk::{OpOutput, OpResult, Ticket};
 use crate::base::id::CallId;
+use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::internal::Effects;
-use crate::node::replica::context::Context;
-use crate::storage::checkpoint::{CheckpointIo as _, SEGMENT_DIR, StoredFile, TaskKind};
+use crate::node::replica::context::{Context, TIMER_SLACK};
+use crate::storage::checkpoint::{SEGMENT_DIR, StoredFile, TaskKind};
 use crate::storage::disk_state::{SNAP, WAL};
 
 const LISTING_INTERVAL: Duration = Duration::from_secs(10);
@@ -49,7 +50,16 @@ pub(crate) struct Scrubber {
 }
 
 impl Scrubber {
+    /// When the next file is verified, or the next pass begins. A listing needs no timer, because
+    /// it is the second step of a directory check.
     pub(crate) fn deadline(&self) -> Option<Instant> {
+        if self.queue.is_empty() && !planted!(NoIdentityTimer) {
+            return self.due.map(|(_, pass_at)| pass_at + TIMER_SLACK);
+        }
+        self.next_file_at()
+    }
+
+    fn next_file_at(&self) -> Option<Instant> {
         (self.verifying.is_none() && !self.queue.is_empty()).then_some(self.paused_until)
     }
 
@@ -70,7 +80,8 @@ impl Scrubber {
         }
         let interval = cx.flags.corruption_checks.interval.unwrap_or(DEFAULT_PASS_INTERVAL);
         let (listing_at, pass_at) = self.due.get_or_insert_with(|| {
-            // The start has verified the files. Members that start together then take turns.
+            // The start has verified the files, so the first pass can wait. Its offset depends on
+            // the ID, so that members which start together do not all read their disks at once.
             let offset = interval / 2048 * (1024 + (cx.owner.member.0 % 1024) as u32);
             (now + interval.min(LISTING_INTERVAL), now + offset)
         });
@@ -79,8 +90,7 @@ impl Scrubber {
             self.expected = needed();
             self.snapshots.retain(|file, _| self.expected.contains_key(file));
             for dir in [WAL, SNAP, SEGMENT_DIR] {
-                let ticket = fx.ops.ticket();
-                fx.ops.push(Op::List { path: dir.into(), ticket });
+                let ticket = fx.ops.list_for(Owner::Scrubber, dir);
                 self.listings.insert(ticket, format!("{dir}/"));
             }
         }
@@ -88,12 +98,12 @@ impl Scrubber {
             *pass_at = now + interval;
             self.queue = needed().into_keys().collect();
         }
-        if self.deadline().is_some_and(|due| now >= due) {
+        if self.next_file_at().is_some_and(|due| now >= due) {
             let needed = needed();
             self.queue.retain(|it| needed.contains_key(it) && !cx.damage.files.contains(it));
             if let Some(file) = self.queue.pop_first() {
                 let task = TaskKind::Scrub { durable: needed[&file], file: file.clone() };
-                self.verifying = Some((fx.compute(task), file, now));
+                self.verifying = Some((fx.compute_for(Owner::Scrubber, task), file, now));
             }
         }
     }
@@ -105,10 +115,10 @@ impl Scrubber {
         }
     }
 
-    /// Handles a listing. Returns false for any other result.
-    pub(crate) fn handle_listing(&mut self, cx: &Context, done: &OpResult) -> bool {
-        let Some(dir) = self.listings.remove(&done.ticket) else { return false };
-        let Ok(OpOutput::Entries(entries)) = &done.result else { return true };
+    /// Compares a listing with the files that it must show.
+    pub(crate) fn handle_listing(&mut self, cx: &Context, done: &OpResult) {
+        let Some(dir) = self.listings.remove(&done.ticket) else { return };
+        let Ok(OpOutput::Entries(entries)) = &done.result else { return };
         let lengths: BTreeMap<&str, u64> = entries.iter().map(|it| (&*it.name, it.len)).collect();
         for (file, min_len) in &self.expected {
             match file.path().strip_prefix(&dir).map(|name| lengths.get(name)) {
@@ -118,12 +128,12 @@ impl Scrubber {
                     self.queue.extend(has_changed.then(|| file.clone()));
                 }
                 Some(len) if !cx.damage.files.contains(file) && !planted!(IgnoreMissingFile) => {
-                    // A deleted file stays mapped.
+                    // A shortened file has lost the values beyond its end. A deleted file stays
+                    // mapped, so all its values can still be read, and it reports no length.
                     self.found.push((file.clone(), len.copied().unwrap_or(u64::MAX)));
                 }
                 _ => {}
             }
         }
-        true
     }
 }

@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::http::CallResponse;
 use crate::base::id::CallId;
+use crate::base::owner::Owner;
 use crate::base::repair::RepairEvent;
+use crate::base::retry::Retry;
 use crate::base::time::Instant;
 use crate::internal::Effects;
 use crate::node::boot::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch, peer_urls};
@@ -19,7 +21,7 @@ use crate::node::replica::context::Context;
 use crate::state::cluster::identity::Incarnation;
 use crate::state::v3::keyspace::copies::{DamagedValues, RecordQuery};
 use crate::state::v3::keyspace::segment::SegmentId;
-use crate::storage::checkpoint::{CheckpointIo as _, TaskKind};
+use crate::storage::checkpoint::TaskKind;
 
 /// No more values are fetched while this many segments wait for a checkpoint to free the heap.
 const MAX_UNSAVED_SEGMENTS: usize = 16;
@@ -37,30 +39,41 @@ pub(crate) struct ValueRepair {
     /// What the last scan found, and how many peers in a row have changed nothing about that.
     missing: Vec<RecordQuery>,
     failures: usize,
-    retry_at: Instant,
+    /// The pause after a round in which no peer had a copy.
+    retry: Retry,
     report_at: Instant,
 }
 
 impl ValueRepair {
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
+        self.retry.deadline()
+    }
+
     pub(super) fn advance(
         &mut self,
         cx: &mut Context,
         incarnation: Incarnation,
         fx: &mut Effects<'_>,
     ) {
-        if self.scan.is_some()
-            || self.is_restoring
-            || self.fetch.as_mut().is_some_and(|it| it.advance(cx.owner, incarnation, fx))
+        self.retry.take_due(cx.now);
+        if self.scan.is_some() || self.is_restoring {
+            return;
+        }
+        if let Some(fetch) = &mut self.fetch
+            && fx.with_owner(Owner::ValueRepair, |fx| fetch.advance(cx.owner, incarnation, fx))
         {
             return;
         }
         let damage = &mut cx.damage;
         let is_wanted = damage.needs_scan || !self.missing.is_empty();
         let unsaved = || damage.segments().into_values().filter(|is_whole| *is_whole).count();
-        if is_wanted && cx.now >= self.retry_at && unsaved() < MAX_UNSAVED_SEGMENTS {
+        if is_wanted && !self.retry.is_scheduled() && unsaved() < MAX_UNSAVED_SEGMENTS {
             damage.needs_scan = false;
             let (keys, suspects) = (cx.state.keys.image(), damage.suspects.clone());
-            fx.compute(TaskKind::FindDamagedValues { keys, suspects: suspects.clone() });
+            fx.compute_for(
+                Owner::ValueRepair,
+                TaskKind::FindDamagedValues { keys, suspects: suspects.clone() },
+            );
             self.scan = Some((suspects.into_keys().collect(), cx.now));
         }
     }
@@ -78,16 +91,16 @@ impl ValueRepair {
         if self.missing.is_empty() {
             return;
         }
-        // Each round ends with a pause.
+        // A round asks each peer once, and the step after the last peer is the pause.
         let mut peers: Vec<_> = peer_urls(cx.members().iter(), cx.owner.member).collect();
-        // The leader is known to be reachable.
+        // The leader is known to be reachable, so it is asked first.
         peers.sort_by_key(|(_, id)| Some(*id) != cx.raft.leader());
         if let Some((url, _)) = peers.get(self.failures % (peers.len() + 1)) {
             self.fetch = Some(RecordFetch::new(url.clone(), self.missing.clone()));
             return;
         }
         let pause = cx.now.since(since) * PAUSE_FACTOR;
-        self.retry_at = cx.now + pause.clamp(RETRY_INTERVAL, REPORT_INTERVAL);
+        self.retry.schedule_at(cx.now + pause.clamp(RETRY_INTERVAL, REPORT_INTERVAL));
         if cx.now >= self.report_at {
             self.report_at = cx.now + REPORT_INTERVAL;
             fx.log_repair(RepairEvent::NoIntactCopy { keys: found.keys });
@@ -103,7 +116,10 @@ impl ValueRepair {
     ) {
         if let Some(page) = self.fetch.as_mut().and_then(|it| it.handle_response(call, result, fx))
         {
-            fx.compute(TaskKind::RestoreValues { keys: cx.state.keys.image(), page });
+            fx.compute_for(
+                Owner::ValueRepair,
+                TaskKind::RestoreValues { keys: cx.state.keys.image(), page },
+            );
             self.is_restoring = true;
         }
     }

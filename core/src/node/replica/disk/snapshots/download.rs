@@ -18,7 +18,7 @@ use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::transfer::{TransferDirection, TransferStatus};
-use crate::internal::{Effects, Output};
+use crate::internal::Effects;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, CheckpointOffer, TransferReport, chunk_request};
 use crate::raft::Snapshot;
 use crate::state::cluster::identity::Incarnation;
@@ -188,8 +188,7 @@ impl Download {
         let range = self.offset..self.offset + len;
         let request =
             chunk_request(url, &self.file_name(file.segment), range, owner, incarnation, timeout);
-        let call = fx.next_call();
-        fx.out.push(Output::Http { call, request });
+        let call = fx.http(request);
         self.request = Some(ChunkRequest { call, sent_at: now, len });
     }
 

@@ -10,11 +10,10 @@ use alloc::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{DiskErrorKind, DiskOps, FileId, Op, OpResult, Ticket};
-use crate::base::time::{Duration, Instant};
+use crate::base::retry::Retry;
+use crate::base::time::Instant;
 use crate::config::Config;
 use crate::storage::disk_state::ROOT;
-
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of steps up to the largest size.
 const STEPS: u64 = 8;
@@ -25,6 +24,7 @@ pub(super) struct CheckpointReserve {
     target: u64,
     held: u64,
     state: ReserveState,
+    retry: Retry,
     /// Whether the file was lent or has found no space, and has not been complete since.
     is_depleted: bool,
 }
@@ -38,7 +38,6 @@ enum ReserveState {
         len: u64,
         ticket: Ticket,
     },
-    RetryAt(Instant),
     Lent,
 }
 
@@ -56,7 +55,7 @@ impl CheckpointReserve {
     }
 
     pub(super) const fn deadline(&self) -> Option<Instant> {
-        if let ReserveState::RetryAt(at) = self.state { Some(at) } else { None }
+        self.retry.deadline()
     }
 
     /// Sets the size to about `bytes`. A small store gets no reserve: it has little to free.
@@ -75,6 +74,7 @@ impl CheckpointReserve {
         }
         if self.target > 0 && !self.is_lent() && !self.is_growing() {
             self.remove(ops);
+            self.retry.cancel();
             (self.state, self.is_depleted) = (ReserveState::Lent, true);
         }
     }
@@ -87,10 +87,8 @@ impl CheckpointReserve {
 
     /// Takes the next step towards the wanted size.
     pub(super) fn advance(&mut self, config: &Config, now: Instant, ops: &mut DiskOps) {
-        if self.deadline().is_some_and(|at| now >= at) {
-            self.state = ReserveState::Idle;
-        }
-        if self.state != ReserveState::Idle {
+        self.retry.take_due(now);
+        if self.state != ReserveState::Idle || self.retry.is_scheduled() {
             return;
         }
         if self.held > self.target * 2 {
@@ -116,9 +114,12 @@ impl CheckpointReserve {
         if ticket != done.ticket {
             return false;
         }
-        self.state = ReserveState::RetryAt(now + RETRY_INTERVAL);
+        self.state = ReserveState::Idle;
+        if done.result.is_err() {
+            self.retry.schedule(now);
+        }
         match &done.result {
-            Ok(_) => (self.held, self.state) = (len, ReserveState::Idle),
+            Ok(_) => self.held = len,
             Err(error) if error.kind == DiskErrorKind::NoSpace => {
                 // ext4 keeps a partial allocation, which would leave nothing for the small files.
                 ops.push(Op::Truncate { file, len: self.held });

@@ -17,7 +17,8 @@ use super::{Installed, SavedSnapshot, SnapshotJob, Snapshots};
 use crate::base::disk::{DiskError, DiskErrorKind, OpResult};
 use crate::base::id::{CallId, LogId};
 use crate::base::note::Note;
-use crate::base::time::{Duration, Instant};
+use crate::base::retry::Retry;
+use crate::base::time::Instant;
 use crate::interface::Task;
 use crate::internal::{Effects, NodeTask};
 use crate::node::replica::context::Context;
@@ -33,9 +34,6 @@ use crate::storage::checkpoint::{
 use crate::storage::dump::StateSnapshot;
 use crate::storage::snap::{SaveEvent, SnapshotChunk, SnapshotEncoder, SnapshotWriter};
 use crate::storage::wal::SnapshotMark;
-
-/// The delay after a failed snapshot, and between two no-op entries proposed for a snapshot.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After this many halvings of its rewrite budget, a checkpoint rewrites a single segment.
 const MAX_HALVINGS: u32 = 8;
@@ -74,14 +72,17 @@ pub(super) struct SnapshotSchedule {
     cleanup: Option<Cleanup>,
     /// Whether this member has given up leadership since its last snapshot.
     has_resigned: bool,
+    /// Whether a follower's checkpoint has just failed, and the verdict has yet to act on that.
+    wants_handover: bool,
     /// How often the rewrite budget was halved, because the disk had no space.
     halvings: u32,
-    /// Nothing is written before this time.
-    retry_at: Option<Instant>,
-    /// No entry is proposed before this time.
-    propose_at: Option<Instant>,
-    /// No snapshot is written for a repair before this time. The disk may damage each new file.
-    repair_at: Option<Instant>,
+    /// The pause after a failed snapshot, in which nothing is written.
+    write_retry: Retry,
+    /// The pause between two no-op entries that are proposed for a snapshot.
+    propose_retry: Retry,
+    /// The pause between two snapshots for a repair. The disk may damage each new file, so a repair
+    /// without pauses could write without end.
+    repair_retry: Retry,
 }
 
 /// A snapshot that is being saved.
@@ -106,13 +107,16 @@ impl SnapshotSchedule {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.retry_at.into_iter().chain(self.propose_at).chain(self.repair_at).min()
+        [self.write_retry, self.propose_retry, self.repair_retry]
+            .iter()
+            .filter_map(Retry::deadline)
+            .min()
     }
 
     pub(super) fn tick(&mut self, now: Instant) {
-        self.retry_at.take_if(|at| now >= *at);
-        self.propose_at.take_if(|at| now >= *at);
-        self.repair_at.take_if(|at| now >= *at);
+        self.write_retry.take_due(now);
+        self.propose_retry.take_due(now);
+        self.repair_retry.take_due(now);
     }
 
     /// Bytes of the entries since the last snapshot if a newer one has failed, otherwise 0.
@@ -181,6 +185,18 @@ impl Snapshots {
         );
     }
 
+    /// Whether a checkpoint for a follower has just found no room, so that another member should lead.
+    pub(crate) const fn wants_handover(&self) -> bool {
+        self.schedule.wants_handover
+    }
+
+    /// Records that the verdict has acted on that. If no transfer has begun, the next failure tries again.
+    pub(crate) fn record_handover(&mut self, is_transferring: bool) {
+        if mem::take(&mut self.schedule.wants_handover) {
+            self.schedule.has_resigned = is_transferring;
+        }
+    }
+
     /// Keeps the reserve at its size, and tells the log whether checkpoints lack space.
     pub(crate) fn maintain_reserve(
         &mut self,
@@ -206,7 +222,7 @@ impl Snapshots {
     /// Starts a snapshot if one is due, or if a follower needs one.
     pub(super) fn save_if_due(&mut self, cx: &mut Context, log: &DurableLog, fx: &mut Effects<'_>) {
         self.schedule.plan_cleanup(cx, log.must_shrink(cx));
-        let may_write = self.schedule.retry_at.is_none();
+        let may_write = !self.schedule.write_retry.is_scheduled();
         if may_write && !self.unmapped.is_empty() {
             let mut verifier = SegmentVerifier::relocating(cx.state.keys.image());
             verifier.add(self.unmapped.iter().copied(), fx);
@@ -302,11 +318,10 @@ impl Snapshots {
         {
             return true;
         }
-        let repair = self
-            .repair_needs_entries(cx, log)
-            .filter(|_| schedule.repair_at.is_none() && index > 0);
+        let may_repair = !schedule.repair_retry.is_scheduled() && index > 0;
+        let repair = if may_repair { self.repair_needs_entries(cx, log) } else { None };
         if repair.is_some_and(|needs_entries| has_new_entries || !needs_entries) {
-            self.schedule.repair_at = Some(cx.now + RETRY_INTERVAL);
+            self.schedule.repair_retry.schedule(cx.now);
             return true;
         }
         if repair.is_none() && !self.can_free_space(cx) && !self.is_cleanup_due(cx) {
@@ -314,8 +329,8 @@ impl Snapshots {
         }
         // A snapshot is named after its last entry, so an idle cluster needs a no-op entry first.
         let may_propose = log.stall_error(cx).is_none();
-        if !has_new_entries && may_propose && self.schedule.propose_at.is_none() {
-            self.schedule.propose_at = Some(cx.now + RETRY_INTERVAL);
+        if !has_new_entries && may_propose && !self.schedule.propose_retry.is_scheduled() {
+            self.schedule.propose_retry.schedule(cx.now);
             cx.propose_no_op();
         }
         has_new_entries
@@ -638,14 +653,14 @@ impl Snapshots {
             self.schedule.halvings = (self.schedule.halvings + 1).min(MAX_HALVINGS);
         }
         self.schedule.lacks_space = error.kind == DiskErrorKind::NoSpace;
-        self.schedule.retry_at = Some(cx.now + RETRY_INTERVAL);
+        self.schedule.write_retry.schedule(cx.now);
         let wait = (cx.config.snapshot_count / 10).max(1);
         self.schedule.due = cx.raft.applied_index().saturating_add(wait);
         // Another leader may have space for the checkpoint that a follower needs. Each member
         // resigns once, or leadership would circle among full disks.
         let is_needed = self.uploads.needing_offer().next().is_some();
         if is_needed && !self.schedule.has_resigned && !planted!(LeadWithoutCheckpoint) {
-            self.schedule.has_resigned = cx.raft.transfer(cx.now);
+            self.schedule.wants_handover = true;
         }
         self.fail_offers(cx, &error.message, fx);
         fx.log(Note::SnapshotFailed { cause: error.message });

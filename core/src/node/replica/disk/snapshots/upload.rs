@@ -21,7 +21,7 @@ use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::base::tls::TlsRole;
 use crate::base::transfer::{TransferDirection, TransferStatus};
-use crate::internal::{Effects, Output};
+use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::node::replica::membership::peers::KnownPeers;
 use crate::peer::stream::MAX_FRAME_LEN;
@@ -283,9 +283,7 @@ impl Snapshots {
             let Some(url) = urls.get(follower.failures % urls.len().max(1)) else { continue };
             let timeout = cx.request_timeout();
             let request = Call::get(format!("{url}{STATUS_PATH}"), TlsRole::Peer, timeout);
-            let call = fx.next_call();
-            follower.call = Some(call);
-            fx.out.push(Output::Http { call, request });
+            follower.call = Some(fx.http(request));
         }
     }
 

@@ -12,7 +12,7 @@ fn intro(byte: u8) -> Introduction {
 }
 
 fn loaded(known: &[(u64, u8)]) -> KnownPeers {
-    let mut known_peers = KnownPeers { file: PeersFile::Idle, ..KnownPeers::default() };
+    let mut known_peers = KnownPeers { is_loaded: true, ..KnownPeers::default() };
     let known = known.iter().map(|(id, byte)| {
         (MemberId(*id), KnownPeer { incarnation: incarnation(*byte), past: PeerHistory::default() })
     });
@@ -31,11 +31,9 @@ fn messages_are_deferred_until_incarnation_is_durable() {
     let mut known_peers = loaded(&[]);
     assert!(matches!(check(&mut known_peers, 1, intro(1)), Admission::Deferred));
     assert!(known_peers.quorate_peers.is_empty());
-    known_peers.begin_write(NOW, &BTreeSet::new());
-    let PeersFile::Writing(content) = core::mem::replace(&mut known_peers.file, PeersFile::Idle)
-    else {
-        panic!("the peers file is not being written");
-    };
+    known_peers.write_if_due(NOW, &BTreeSet::new(), &mut DiskOps::default());
+    assert!(known_peers.file.is_writing());
+    let content = known_peers.written.clone();
     assert_eq!(content.len(), 1);
     assert!(matches!(check(&mut known_peers, 1, intro(1)), Admission::Deferred));
     assert!(known_peers.mark_durable(&content));
@@ -97,11 +95,11 @@ fn acknowledgements_are_written_after_a_delay() {
     known_peers.record_ack(NOW, MemberId(2), acked);
     assert_eq!(known_peers.known[&MemberId(1)].past.acked, acked);
     let due = known_peers.deadline().unwrap();
-    known_peers.begin_write(NOW, &BTreeSet::new());
-    assert!(matches!(known_peers.file, PeersFile::Idle));
-    known_peers.begin_write(due, &BTreeSet::new());
-    let PeersFile::Writing(records) = &known_peers.file else { panic!("nothing is written") };
-    assert_eq!(records[&MemberId(1)].past.acked, acked);
+    known_peers.write_if_due(NOW, &BTreeSet::new(), &mut DiskOps::default());
+    assert!(!known_peers.file.is_writing());
+    known_peers.write_if_due(due, &BTreeSet::new(), &mut DiskOps::default());
+    assert!(known_peers.file.is_writing());
+    assert_eq!(known_peers.written[&MemberId(1)].past.acked, acked);
     assert_eq!(known_peers.deadline(), None);
 }
 

@@ -3,12 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::id::CallId;
+use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::state::digest::{StateDigest, StateHasher};
 use crate::state::entry::check::CheckEntry;
-use crate::storage::checkpoint::{CheckpointIo as _, HashProgress, PendingHash, TaskKind};
+use crate::storage::checkpoint::{HashProgress, PendingHash, TaskKind};
 
 /// At most two versions of the state are pinned: one is being hashed, and one is queued.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -52,7 +53,8 @@ impl Hashing {
     }
 
     pub(super) fn deadline(&self, cx: &Context) -> Option<Instant> {
-        self.report.filter(|_| cx.raft.leader().is_some()).map(|report| report.propose_at)
+        cx.raft.leader()?;
+        self.report.map(|report| report.propose_at)
     }
 
     /// Captures the state as of the last applied entry.
@@ -78,7 +80,7 @@ impl Hashing {
         let running = self.running.take_if(|running| running.call == call)?;
         match progress {
             HashProgress::Paused(rest) => {
-                let call = fx.compute(TaskKind::Hash(rest));
+                let call = fx.compute_for(Owner::Hashing, TaskKind::Hash(rest));
                 self.running = Some(RunningHash { call, ..running });
                 None
             }
@@ -95,7 +97,7 @@ impl Hashing {
             && let Some((index, state)) = self.queued.take()
         {
             let state = if planted!(HashLaterState) { capture(cx) } else { state };
-            let call = fx.compute(TaskKind::Hash(state));
+            let call = fx.compute_for(Owner::Hashing, TaskKind::Hash(state));
             self.running = Some(RunningHash { index, call, since: cx.now });
         }
         if self.deadline(cx).is_some_and(|due| due <= cx.now)

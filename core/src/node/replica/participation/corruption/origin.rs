@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{DiskErrorKind, DiskOps, Op, OpResult};
-use crate::node::replica::small_files::{SmallFile, SmallFiles};
+use crate::base::owner::Owner;
 
 const PATH: &str = "quorate/unconfirmed-copy";
 
@@ -25,9 +25,9 @@ impl StateOrigin {
         !matches!(self, Self::Independent)
     }
 
-    pub(super) fn load(&mut self, files: &mut SmallFiles, ops: &mut DiskOps) {
+    pub(super) fn load(&mut self, ops: &mut DiskOps) {
         if *self == Self::Unread {
-            files.read(SmallFile::UnconfirmedCopy, PATH, ops);
+            ops.read_for(Owner::StateOrigin, PATH);
             *self = Self::Reading;
         }
     }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::corruption::CheckEvent;
 use crate::base::note::Note;
+use crate::base::retry::Retry;
 use crate::base::time::Instant;
 use crate::config::Config;
 use crate::internal::Effects;
@@ -20,33 +21,34 @@ pub(super) struct SelfPromotion {
     /// Whether `quorate join` has started this process. Otherwise the operator promotes the member.
     is_automatic: bool,
     is_logged: bool,
-    retry_at: Option<Instant>,
+    retry: Retry,
 }
 
 impl SelfPromotion {
-    pub(super) const fn new(config: &Config) -> Self {
-        Self { is_automatic: !config.endpoints.is_empty(), is_logged: false, retry_at: None }
+    pub(super) fn new(config: &Config) -> Self {
+        let retry = Retry::fixed(config.election_timeout * 2);
+        Self { is_automatic: !config.endpoints.is_empty(), is_logged: false, retry }
     }
 
     pub(super) const fn deadline(&self) -> Option<Instant> {
-        self.retry_at
+        self.retry.deadline()
     }
 
     pub(super) fn advance(&mut self, cx: &mut Context, has_matched: bool, fx: &mut Effects<'_>) {
         let member = cx.owner.member;
         if !has_matched || !cx.state.cluster.members.get(&member).is_some_and(|it| it.learner) {
-            return self.retry_at = None;
+            return self.retry.cancel();
         }
         if !core::mem::replace(&mut self.is_logged, true) {
             let is_automatic = self.is_automatic;
             fx.log(Note::CorruptionCheck(CheckEvent::Promotable { member, is_automatic }));
         }
-        if self.is_automatic && self.retry_at.is_none_or(|at| at <= cx.now) {
-            // All members reject a second promotion alike.
+        if self.is_automatic && !self.retry.is_pausing(cx.now) {
+            // All members reject a second promotion alike, so a retry is harmless.
             let change =
                 ConfChange { node: member, ..promotion_request(cx.next_request_id(), member) };
             cx.propose_entry(EntryKind::ConfChange, change.encode());
-            self.retry_at = Some(cx.now + cx.config.election_timeout * 2);
+            self.retry.schedule(cx.now);
         }
     }
 }

@@ -6,13 +6,12 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{AtomicWrite, DiskErrorKind, DiskOps, Op, OpOutput, OpResult};
-use crate::base::time::{Duration, Instant};
+use crate::base::owner::Owner;
+use crate::base::retry::Retry;
+use crate::base::time::Instant;
 use crate::node::replica::context::Context;
-use crate::node::replica::small_files::{SmallFile, SmallFiles, free_reserved_disk_space};
+use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
 use crate::storage::disk_state::OUT_OF_SERVICE as PATH;
-
-/// The delay before an operation is retried that lacked disk space or a file descriptor.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest cause that is read from the file. It goes into every response.
 const MAX_CAUSE_LEN: usize = 200;
@@ -21,32 +20,39 @@ const MAX_CAUSE_LEN: usize = 200;
 pub(super) struct Quarantine {
     /// Why this member is out of service. `None` if it serves.
     cause: Option<String>,
-    file: FileState,
-    retry_at: Instant,
+    load: LoadState,
+    /// Whether the file exists. Its cause may be an earlier one, because only its existence counts.
+    is_on_disk: bool,
+    file: DurableFile,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum FileState {
-    Unread,
+enum LoadState {
+    /// The file is read once the attempt is due.
+    Unread(Retry),
     Reading,
-    Absent,
-    Writing,
-    Present,
+    Loaded,
 }
 
 impl Quarantine {
     /// With `reads_file`, the quarantine of an earlier process continues.
     pub(super) fn new(reads_file: bool) -> Self {
-        let file = if reads_file { FileState::Unread } else { FileState::Absent };
-        Self { cause: None, file, retry_at: Instant::default() }
+        let mut first_read = Retry::default();
+        first_read.schedule_at(Instant::default());
+        Self {
+            cause: None,
+            load: if reads_file { LoadState::Unread(first_read) } else { LoadState::Loaded },
+            is_on_disk: false,
+            file: DurableFile::new(DurableFileKind::Quarantine, Retry::default()),
+        }
     }
 
     pub(super) const fn is_loaded(&self) -> bool {
-        !matches!(self.file, FileState::Unread | FileState::Reading)
+        matches!(self.load, LoadState::Loaded)
     }
 
-    pub(super) fn is_durable(&self) -> bool {
-        self.file == FileState::Present
+    pub(super) const fn is_durable(&self) -> bool {
+        self.is_on_disk
     }
 
     pub(super) fn cause(&self) -> Option<&str> {
@@ -62,56 +68,74 @@ impl Quarantine {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        matches!((self.file, &self.cause), (FileState::Unread, _) | (FileState::Absent, Some(_)))
-            .then_some(self.retry_at)
+        match self.load {
+            LoadState::Unread(retry) => retry.deadline(),
+            LoadState::Reading => None,
+            LoadState::Loaded => self.file.deadline(),
+        }
     }
 
     /// Reads, writes or removes the file, if that is due.
-    pub(super) fn sync_file(&mut self, now: Instant, files: &mut SmallFiles, ops: &mut DiskOps) {
-        self.file = match (self.file, &self.cause) {
-            (FileState::Unread, _) if self.retry_at <= now => {
-                files.read(SmallFile::Quarantine, PATH, ops);
-                FileState::Reading
-            }
-            (FileState::Absent, Some(cause)) if self.retry_at <= now => {
-                let write = AtomicWrite::begin(PATH, format!("{cause}\n").into(), ops);
-                files.track(SmallFile::Quarantine, write);
-                FileState::Writing
-            }
-            // If a crash undoes the removal, the check after the restart repeats it.
-            (FileState::Present, None) => {
-                ops.push(Op::Remove { path: PATH.into() });
-                FileState::Absent
-            }
-            _ => return,
-        };
-    }
-
-    /// Handles the end of a read or write.
-    pub(super) fn handle_file(&mut self, cx: &mut Context, done: &OpResult, ops: &mut DiskOps) {
-        let is_read = self.file == FileState::Reading;
-        cx.view_dirty = true;
-        self.file = match &done.result {
-            Ok(OpOutput::Bytes(file)) if is_read => {
-                self.cause = (!planted!(ForgetQuarantine)).then(|| parse_cause(file));
-                FileState::Present
-            }
-            Ok(_) => FileState::Present,
-            Err(error) if is_read && error.kind == DiskErrorKind::NotFound => FileState::Absent,
-            Err(error) if error.kind.is_resource_exhausted() => {
-                self.retry_at = cx.now + RETRY_INTERVAL;
-                if is_read {
-                    FileState::Unread
-                } else {
-                    free_reserved_disk_space(ops);
-                    FileState::Absent
+    pub(super) fn sync_file(&mut self, now: Instant, ops: &mut DiskOps) {
+        if matches!(self.load, LoadState::Unread(retry) if retry.is_due(now)) {
+            ops.read_for(Owner::Quarantine, PATH);
+            self.load = LoadState::Reading;
+        }
+        if !self.is_loaded() || self.file.is_writing() {
+            return;
+        }
+        match (&self.cause, self.is_on_disk) {
+            (Some(cause), false) => {
+                self.file.mark_dirty();
+                if self.file.is_due(now) {
+                    let content = format!("{cause}\n").into();
+                    self.file.begin(ops, |ops| AtomicWrite::begin(PATH, content, ops));
                 }
             }
-            Err(error) => {
-                let path = cx.config.layout().path(PATH);
-                return cx.exit_on_disk_error(&format!("cannot use {path}"), error);
+            (Some(_), true) => {}
+            // If a crash undoes the removal, the check after the restart repeats it. So the removal
+            // needs no sync.
+            (None, true) => {
+                ops.push(Op::Remove { path: PATH.into() });
+                self.is_on_disk = false;
             }
-        };
+            (None, false) => self.file.mark_clean(),
+        }
+    }
+
+    /// Handles a result of the read or a write.
+    pub(super) fn handle_disk(&mut self, cx: &mut Context, done: &OpResult, ops: &mut DiskOps) {
+        if self.is_loaded() {
+            match self.file.handle_disk(cx, done, ops) {
+                WriteEvent::Progress => return,
+                WriteEvent::Durable => self.is_on_disk = true,
+                WriteEvent::Failed => {}
+            }
+        } else {
+            self.handle_read(cx, done);
+        }
+        cx.view_dirty = true;
+    }
+
+    fn handle_read(&mut self, cx: &mut Context, done: &OpResult) {
+        match &done.result {
+            Ok(output) => {
+                if let OpOutput::Bytes(file) = output
+                    && !planted!(ForgetQuarantine)
+                {
+                    self.cause = Some(parse_cause(file));
+                }
+                self.is_on_disk = true;
+                self.load = LoadState::Loaded;
+            }
+            Err(error) if error.kind == DiskErrorKind::NotFound => self.load = LoadState::Loaded,
+            Err(error) if error.kind.is_resource_exhausted() => {
+                let mut retry = Retry::default();
+                retry.schedule(cx.now);
+                self.load = LoadState::Unread(retry);
+            }
+            Err(error) => DurableFileKind::Quarantine.exit_on_error(cx, error),
+        }
     }
 }
 

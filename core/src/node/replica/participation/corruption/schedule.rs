@@ -8,6 +8,7 @@ use alloc::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::base::id::MemberId;
+use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::config::CorruptionChecks;
 
@@ -29,18 +30,18 @@ pub(crate) struct CheckSchedule {
     has_compaction: bool,
     paused_until: Instant,
     /// When a proposed check counts as lost.
-    retry_at: Instant,
+    retry: Retry,
 }
 
 impl CheckSchedule {
-    pub(super) const fn new(checks: CorruptionChecks, now: Instant) -> Self {
+    pub(super) fn new(checks: CorruptionChecks, now: Instant) -> Self {
         Self {
             checks,
             last_check: now,
             starts: BTreeMap::new(),
             has_compaction: false,
             paused_until: now,
-            retry_at: now,
+            retry: Retry::default(),
         }
     }
 
@@ -56,7 +57,8 @@ impl CheckSchedule {
     /// Records that a check begins. A member that `lags` behind its start still needs one.
     pub(super) fn record_check(&mut self, now: Instant, lags: impl Fn(MemberId, u64) -> bool) {
         self.starts.retain(|&member, &mut index| lags(member, index));
-        (self.last_check, self.retry_at, self.has_compaction) = (now, now, false);
+        (self.last_check, self.has_compaction) = (now, false);
+        self.retry.cancel();
     }
 
     /// Records that this member has hashed its state for `duration`.
@@ -65,7 +67,7 @@ impl CheckSchedule {
     }
 
     pub(super) const fn retry_at(&mut self, at: Instant) {
-        self.retry_at = at;
+        self.retry.schedule_at(at);
     }
 
     /// When the next check is due. `lags` says whether a member lacks the log up to an index.
@@ -81,7 +83,11 @@ impl CheckSchedule {
             interval,
         ];
         let delay = delays.into_iter().flatten().min()?;
-        Some((self.last_check + delay).max(self.paused_until).max(self.retry_at))
+        Some(
+            (self.last_check + delay)
+                .max(self.paused_until)
+                .max(self.retry.deadline().unwrap_or_default()),
+        )
     }
 }
 

@@ -6,8 +6,9 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::disk::{DiskErrorKind, Op, OpOutput, OpResult};
+use crate::base::disk::{DiskErrorKind, DiskOps, Op, OpOutput, OpResult};
 use crate::base::note::Note;
+use crate::base::owner::Owner;
 use crate::base::time::Instant;
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
@@ -21,10 +22,21 @@ pub(crate) struct RootReset {
     /// The hash of the new password, until root has it.
     hash: Option<String>,
     propose_at: Instant,
+    is_reading: bool,
 }
 
 impl RootReset {
+    pub(crate) fn begin_read(&mut self, ops: &mut DiskOps) {
+        ops.read_for(Owner::RootReset, new_root::PATH);
+        self.is_reading = true;
+    }
+
+    pub(crate) const fn is_reading(&self) -> bool {
+        self.is_reading
+    }
+
     pub(crate) fn handle_read(&mut self, cx: &Context, done: &OpResult, fx: &mut Effects<'_>) {
+        self.is_reading = false;
         let hash = match &done.result {
             Ok(OpOutput::Bytes(file)) => new_root::decode(file)
                 .map_err(|failure| cx.config.layout().render(&failure.message)),
@@ -32,7 +44,7 @@ impl RootReset {
             _ => return,
         };
         match hash {
-            Ok(hash) => *self = Self { hash: Some(hash), propose_at: cx.now },
+            Ok(hash) => (self.hash, self.propose_at) = (Some(hash), cx.now),
             Err(cause) => fx.log(Note::RootUnchanged { cause }),
         }
     }
@@ -43,10 +55,13 @@ impl RootReset {
 
     /// Proposes the password until both users have it, then removes the file.
     pub(crate) fn advance(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
-        let Some(hash) = self.hash.as_ref().filter(|_| cx.ready) else { return };
+        if !cx.ready {
+            return;
+        }
+        let Some(hash) = &self.hash else { return };
         // A v2 user would keep etcd 3.6 from starting, so a migrating cluster gets no new one.
         let has_v2_users = !cx.is_migrating() || cx.state.auth.enabled;
-        let root = new_root::record(&cx.state.auth, hash).filter(|_| has_v2_users);
+        let root = if has_v2_users { new_root::record(&cx.state.auth, hash) } else { None };
         let v3_root = password::reset_proposal(cx.state.users.as_image(), ROOT_NAME, hash);
         if root.is_none() && v3_root.is_none() {
             let ticket = fx.ops.ticket();

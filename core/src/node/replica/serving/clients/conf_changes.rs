@@ -13,6 +13,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::quorum_probe::{QuorumProbe, encode_voters};
+use crate::base::fitness::Impairment;
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::member::Member;
@@ -120,7 +121,7 @@ impl QueuedChange {
             self.proposed = None;
         }
         let probe = self.probe.get_or_insert_with(|| QuorumProbe::new(cx, &self.change));
-        probe.poll(cx, !cx.activity.is_disk_stalled && !log.is_full(), fx)
+        probe.poll(cx, !cx.fitness.has(Impairment::DiskStalled) && !log.is_full(), fx)
     }
 
     fn make_learner(&mut self) {

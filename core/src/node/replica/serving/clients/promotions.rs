@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::conf_changes::ConfChanges;
 use crate::base::http::{Call, CallResponse, Method};
 use crate::base::id::{CallId, ClientId, MemberId};
+use crate::base::owner::Owner;
 use crate::base::time::{Instant, Now};
 use crate::base::tls::TlsRole;
 use crate::interface::request::ClientToken;
@@ -93,7 +94,7 @@ impl Promotions {
                 return false;
             }
             promotion.stage = match promotion.to_call(cx, url_index) {
-                Some(call) => Stage::Sent(fx.http(call)),
+                Some(call) => Stage::Sent(fx.http_for(Owner::Promotions, call)),
                 None => Stage::DueAt(cx.now + cx.config.heartbeat_interval),
             };
             true
@@ -125,6 +126,8 @@ impl Promotions {
     ) {
         let is_sent = |promotion: &Promotion| promotion.stage == Stage::Sent(call);
         let Some(at) = self.waiting.iter().position(is_sent) else { return };
+        // etcd has no status of its own for an unknown ID, so its text is the only sign. That text
+        // is part of the peer protocol, and a Quorate leader sends the same.
         let is_refused = |response: &CallResponse| {
             response.status == 412 || response.body.starts_with(UNKNOWN_MEMBER.as_bytes())
         };

@@ -14,6 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, ClusterId, MemberId};
+use crate::base::owner::Owner;
+use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::internal::Effects;
@@ -37,7 +39,7 @@ pub(super) struct QuorumProbe {
     /// How many of them must still respond.
     needed: usize,
     calls: BTreeMap<CallId, MemberId>,
-    retry_at: Instant,
+    retry: Retry,
     expires_at: Instant,
 }
 
@@ -52,7 +54,9 @@ impl QuorumProbe {
             _ => 0,
         };
         let expires_at = cx.now + BASE_TIMEOUT + cx.config.election_timeout * 2;
-        Self { voters, silent, needed, calls: BTreeMap::new(), retry_at: cx.now, expires_at }
+        let mut retry = Retry::fixed(cx.config.election_timeout / 2);
+        retry.schedule_at(cx.now);
+        Self { voters, silent, needed, calls: BTreeMap::new(), retry, expires_at }
     }
 
     /// Whether the voters have changed since the probe began.
@@ -61,7 +65,7 @@ impl QuorumProbe {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        (self.needed > 0).then_some(self.retry_at.min(self.expires_at))
+        (self.needed > 0).then_some(self.retry.deadline()?.min(self.expires_at))
     }
 
     /// Sends the requests that are due. Returns whether enough voters have responded.
@@ -88,13 +92,16 @@ impl QuorumProbe {
                 silent.join(", ")
             ));
         }
-        if cx.now >= self.retry_at {
-            self.retry_at = cx.now + cx.config.election_timeout / 2;
+        if self.retry.is_due(cx.now) {
+            self.retry.schedule(cx.now);
             let timeout = self.expires_at.since(cx.now);
             for member in cx.other_members().filter(|member| self.silent.contains(&member.id)) {
                 for url in &member.peer_urls {
                     let url = format!("{url}/members?{CONFIRM_QUERY}");
-                    self.calls.insert(fx.http(Call::get(url, TlsRole::Peer, timeout)), member.id);
+                    self.calls.insert(
+                        fx.http_for(Owner::ConfChanges, Call::get(url, TlsRole::Peer, timeout)),
+                        member.id,
+                    );
                 }
             }
         }

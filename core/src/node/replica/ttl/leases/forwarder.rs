@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::http::{Call, CallResponse, Method};
 use crate::base::id::{CallId, ClientId};
+use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
@@ -49,7 +50,7 @@ pub(super) struct Forwarder {
     /// Whether the leader has refused a batch.
     lacks_batches: bool,
     /// When forwarding resumes after a failure.
-    retry_at: Option<Instant>,
+    retry: Retry,
     /// Selects one of the leader's peer URLs. Each retry uses the next.
     url_index: usize,
 }
@@ -96,17 +97,20 @@ impl Forwarder {
         }
         queued.splice(..0, mem::take(&mut self.calls).into_values().flat_map(|call| call.requests));
         self.lacks_batches = false;
-        self.retry_at = None;
+        self.retry.cancel();
     }
 
     /// Resumes forwarding if the pause after a failure is over.
     pub(super) fn tick(&mut self, now: Instant) {
-        self.url_index += usize::from(self.retry_at.take_if(|at| *at <= now).is_some());
+        self.url_index += usize::from(self.retry.take_due(now));
     }
 
     /// When a pause is over, or the delay of the `queued` requests.
     pub(super) fn deadline(&self, now: Instant, queued: &[LeaseRequest]) -> Option<Instant> {
-        self.retry_at.or_else(|| self.next_batch_at(now).filter(|_| !queued.is_empty()))
+        if self.retry.is_scheduled() || queued.is_empty() {
+            return self.retry.deadline();
+        }
+        self.next_batch_at(now)
     }
 
     /// When the next batch is sent at the latest. `None` if it need not wait.
@@ -127,8 +131,10 @@ impl Forwarder {
         needs_log: impl Fn(i64) -> bool,
         mut send: impl FnMut(Call) -> CallId,
     ) {
-        let url = urls.get(self.url_index % urls.len().max(1));
-        let Some(url) = url.filter(|_| self.retry_at.is_none()) else { return };
+        if self.retry.is_scheduled() {
+            return;
+        }
+        let Some(url) = urls.get(self.url_index % urls.len().max(1)) else { return };
         let lacks_batches = self.lacks_batches;
         let kind_of = |request: &LeaseRequest| match request.is_renewal {
             true if lacks_batches => CallKind::Renewal(request.lease),
@@ -155,7 +161,7 @@ impl Forwarder {
         }
     }
 
-    /// Handles the result of a call, unless another part has made it. Returns the responses for
+    /// Handles the result of a call, unless it was abandoned. Returns the responses for
     /// clients. The other requests return to `queued`, and are sent again at `retry_at`.
     pub(super) fn handle_response(
         &mut self,
@@ -177,8 +183,8 @@ impl Forwarder {
         });
         if kind == CallKind::Batch && response.is_some_and(|it| matches!(it.status, 400..500)) {
             self.lacks_batches = true;
-        } else if !requests.is_empty() {
-            self.retry_at.get_or_insert(retry_at);
+        } else if !requests.is_empty() && !self.retry.is_scheduled() {
+            self.retry.schedule_at(retry_at);
         }
         queued.splice(..0, requests);
         responses

@@ -14,12 +14,14 @@ use serde::{Deserialize, Serialize};
 
 use super::forwarder::Forwarder;
 use super::{Leases, seconds};
+use crate::base::fitness::Impairment;
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId};
+use crate::base::owner::Owner;
 use crate::base::time::Instant;
 use crate::interface::Response;
 use crate::interface::v3::{NodeError, NodeRequest, NodeResponse};
-use crate::internal::{Effects, Output};
+use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::node::replica::serving::clients::reads::{LeaseRequest, ReadKind, ReadQueue};
 
@@ -83,7 +85,9 @@ impl Leases {
         let request = LeaseRequest { client, lease, is_renewal, is_forwarded, since: cx.now };
         self.requests.queued.push(request);
         // The request may time out before the disk responds.
-        if let Some(timers) = self.timers.as_mut().filter(|_| cx.activity.is_disk_stalled) {
+        if cx.fitness.has(Impairment::DiskStalled)
+            && let Some(timers) = &mut self.timers
+        {
             timers.extend(cx, &request);
         }
     }
@@ -166,9 +170,7 @@ impl Leases {
         let needs_log = |id| keys.lease(id).is_some_and(|lease| lease.remaining_ttl() > 0);
         let LeaseRequests { queued, forwarder, .. } = &mut self.requests;
         forwarder.forward(cx.now, urls, queued, needs_log, |request| {
-            let call = fx.next_call();
-            fx.out.push(Output::Http { call, request });
-            call
+            fx.http_for(Owner::Leases, request)
         });
     }
 

@@ -9,6 +9,7 @@ use crate::base::disk::DiskOps;
 use crate::base::disk::mock::MockDisk;
 use crate::base::id::{ClusterId, LogId};
 use crate::internal::NodeTaskResult;
+use crate::internal::Output;
 use crate::proto::kv::PutRequest;
 use crate::raft::ConfState;
 use crate::state::v3::keyspace::Keyspace;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClusterId, MemberId};
+use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::interface::Task;
@@ -73,7 +74,10 @@ impl Round {
         fx: &mut Effects<'_>,
     ) -> Self {
         let revision = keys.revision();
-        let call = fx.run(NodeTask::Pure(Task::HashKeys { keys: keys.clone(), revision }));
+        let call = fx.run_for(
+            Owner::Comparison,
+            NodeTask::Pure(Task::HashKeys { keys: keys.clone(), revision }),
+        );
         Self {
             cluster,
             revision,
@@ -173,10 +177,11 @@ impl Round {
             true => self.hashes.values().any(may_suffice),
             false => !self.hashes.is_empty() && self.hashes.values().all(may_suffice),
         };
-        let next = self.references.members.front().filter(|_| !is_settled);
+        let next = if is_settled { None } else { self.references.members.front() };
         let Some((_, url)) = next else { return self.local.ok() };
         if self.request.is_none() || self.deadline().is_some_and(|at| at <= now) {
-            let call = fx.http(self.hash_request().call(url, self.timeout()));
+            let call =
+                fx.http_for(Owner::Comparison, self.hash_request().call(url, self.timeout()));
             self.request = Some(Request::Sent { call, at: now });
         }
         None
