@@ -13,13 +13,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_core::Node;
 use quorate_core::base::disk::{Op, OpOutput, OpResult};
 use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::{HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::interface::{ListenError, Task, TaskResult};
-use quorate_core::internal::{NodeTask, NodeTaskResult, PanicCause};
+use quorate_core::internal::{Input, NodeTask, NodeTaskResult, Output, PanicCause, Timer};
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
@@ -27,6 +28,7 @@ use tokio::time::Sleep;
 use crate::platform::{
     ConnectInfo, Disk, DiskReporter, Endpoint, Listener, PendingConnection, Platform,
 };
+use crate::run::driver::Machine;
 
 const PIPE_BYTES: usize = 64 << 10;
 
@@ -59,6 +61,24 @@ pub(crate) struct MemoryConnection(pub(crate) DuplexStream);
 
 /// Completes every operation at once, and stores nothing.
 pub(crate) struct NullDisk(DiskReporter);
+
+/// A node that can run on a [`NullDisk`]. A running member takes an empty listing for the loss of its
+/// directory, so it gets no listing.
+pub(crate) struct DisklessNode(pub(crate) Node);
+
+impl Machine for DisklessNode {
+    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+        let is_listing =
+            matches!(input, Input::Disk(OpResult { result: Ok(OpOutput::Entries(_)), .. }));
+        if !is_listing || self.0.inspect().is_none() {
+            self.0.step(now, input, out);
+        }
+    }
+
+    fn next_timer(&self) -> Option<(Instant, Timer)> {
+        self.0.next_timer()
+    }
+}
 
 impl MemoryPlatform {
     pub(crate) fn new(network: Network) -> Self {

@@ -6,7 +6,7 @@ use quorate_core::config::Settings;
 use quorate_core::{Config, Node};
 use tokio::io::DuplexStream;
 
-use super::{MemoryPlatform, Network};
+use super::{DisklessNode, MemoryPlatform, Network};
 use crate::platform::Platform as _;
 use crate::run::driver::NodeDriver;
 
@@ -30,7 +30,7 @@ impl FuzzMember {
             .flag("advertise-client-urls", "http://node:2379");
         let config =
             Config::validate(settings, platform.entropy()).expect("the settings are valid");
-        let node = Node::new(config.clone(), platform.entropy(), platform.now());
+        let node = DisklessNode(Node::new(config.clone(), platform.entropy(), platform.now()));
         tokio::spawn(NodeDriver::from_config(platform.clone(), node, &config, identity).run());
         Self(platform)
     }

@@ -1,7 +1,7 @@
 //! Collects the facts for the [verdict](crate::base::fitness), and imposes it on Raft.
 //!
 //! No part tells Raft that this member must not lead or vote. It records a fact, and the replica
-//! then calls [`Replica::enforce_fitness`] before Raft sees another message or proposal.
+//! calls [`Replica::enforce_fitness`] after each step that can record one.
 
 use crate::base::fitness::{Fitness, Impairment, Restriction};
 use crate::node::replica::Replica;

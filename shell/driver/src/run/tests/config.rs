@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::platform::Platform as _;
 use crate::run::driver::NodeDriver;
-use crate::testing::{MemoryPlatform, Network};
+use crate::testing::{DisklessNode, MemoryPlatform, Network};
 
 #[tokio::test(start_paused = true)]
 async fn driver_follows_the_settings_that_are_not_in_its_options() {
@@ -22,7 +22,7 @@ async fn driver_follows_the_settings_that_are_not_in_its_options() {
         .flag("warning-apply-duration", "7s");
     let platform = MemoryPlatform::new(Network::default());
     let config = Config::validate(settings, platform.entropy()).unwrap();
-    let node = Node::new(config.clone(), platform.entropy(), platform.now());
+    let node = DisklessNode(Node::new(config.clone(), platform.entropy(), platform.now()));
     let driver = NodeDriver::from_config(platform.clone(), node, &config, identity);
     assert_eq!(driver.peer_links.read_timeout, Duration::from_secs(9));
     assert_eq!(driver.monitoring.slow_apply, Duration::from_secs(7));
