@@ -1,7 +1,5 @@
 //! The pause before the next attempt at something that has failed.
 
-#![allow(dead_code, reason = "the users follow in the next commits")]
-
 use serde::{Deserialize, Serialize};
 
 use crate::base::time::{Duration, Instant};
