@@ -135,6 +135,14 @@ impl TokioPlatform {
         self.connect(&to, CERTIFICATE_TIMEOUT).await.ok()?.certificate()
     }
 
+    /// tokio's code for a task is large, and would otherwise be compiled for each type of future.
+    fn spawn_boxed(&self, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        match &self.span {
+            Some(span) => drop(self.runtime.spawn(task.instrument(span.clone()))),
+            None => drop(self.runtime.spawn(task)),
+        }
+    }
+
     /// Connects to the Unix socket or the first reachable address of `to`.
     async fn connect_socket(&self, to: &Endpoint, limit: Duration) -> io::Result<Socket> {
         let Endpoint { host, port, role, .. } = to;
@@ -226,10 +234,7 @@ impl Platform for TokioPlatform {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        match &self.span {
-            Some(span) => drop(self.runtime.spawn(task.instrument(span.clone()))),
-            None => drop(self.runtime.spawn(task)),
-        }
+        self.spawn_boxed(Box::pin(task));
     }
 
     async fn bind(&self, url: &Url, role: TlsRole) -> Result<Vec<BoundListener>, ListenError> {
