@@ -71,9 +71,8 @@ impl HashRequest {
         let no_hash = |cause: String, is_transient| NoHash { cause, is_transient };
         let response = result.as_ref().map_err(|cause| no_hash(cause.clone(), false))?;
         if response.status != 200 {
-            let summary = response.summary();
-            let lags = summary.contains(&KeyspaceError::FutureRevision.to_string());
-            return Err(no_hash(summary, lags || response.status == 503));
+            let is_transient = is_future_revision(response) || response.status == 503;
+            return Err(no_hash(response.summary(), is_transient));
         }
         let Body { header, hash, compact_revision } = serde_json::from_slice(&response.body)
             .map_err(|_| no_hash("its response is not a hash".into(), false))?;
@@ -86,6 +85,13 @@ impl HashRequest {
         }
         Ok(hash)
     }
+}
+
+/// Whether the peer has not reached the revision yet. etcd's protocol has no code for that: the
+/// body is the text of etcd's error.
+fn is_future_revision(response: &CallResponse) -> bool {
+    let error = KeyspaceError::FutureRevision.to_string();
+    str::from_utf8(&response.body).is_ok_and(|body| body.contains(&error))
 }
 
 /// Parses the response to a request for the hash at revision 9, after a compaction to 5. Only for

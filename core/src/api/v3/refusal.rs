@@ -11,14 +11,19 @@ use crate::state::v3::auth::AuthError;
 use crate::state::v3::keyspace::KeyspaceError;
 
 impl Status {
+    /// Whether this status is `error`. In etcd's protocol, many errors share a code, and clients
+    /// tell them apart by their texts. So these texts are identifiers, and never change.
+    fn is(&self, error: RpcError) -> bool {
+        self.message == error.text()
+    }
+
     /// Returns this status as etcd would send it for `method`. etcd does not translate some
     /// errors, so clients get them with code 2 (`Unknown`).
     #[must_use]
     pub fn for_method(self, method: RpcMethod) -> Self {
-        let is = |error: RpcError| self.message == error.text();
         match method {
             // etcd has no such errors, so no client relies on another code.
-            _ if is(RpcError::DeniedByV2) || is(RpcError::NeedsV2Root) => self,
+            _ if self.is(RpcError::DeniedByV2) || self.is(RpcError::NeedsV2Root) => self,
             RpcMethod::Lock
             | RpcMethod::Unlock
             | RpcMethod::Campaign
@@ -26,7 +31,7 @@ impl Status {
             | RpcMethod::Leader
             | RpcMethod::Observe
             | RpcMethod::Resign => Self { code: GrpcCode::Unknown, ..self },
-            _ if is(RpcError::NotEnoughStarted) || is(RpcError::TooManyRequests) => {
+            _ if self.is(RpcError::NotEnoughStarted) || self.is(RpcError::TooManyRequests) => {
                 Self { code: GrpcCode::Unknown, ..self }
             }
             _ => self,
@@ -39,7 +44,7 @@ impl Status {
     /// member only if they get the former code.
     #[must_use]
     pub fn for_client(self, version: ClientApiVersion) -> Self {
-        if self.message == RpcError::NotForLearners.text() && version.is_before_3_6() {
+        if self.is(RpcError::NotForLearners) && version.is_before_3_6() {
             Self { code: GrpcCode::Unavailable, ..self }
         } else {
             self
@@ -49,8 +54,7 @@ impl Status {
     /// Returns the HTTP status that the gateway sends. It is 503 wherever another member may serve
     /// the call, because HTTP clients and load balancers fail over by the status alone.
     pub fn http_status(&self) -> u16 {
-        let is = |error: RpcError| self.message == error.text();
-        let is_local = is(RpcError::NotForLearners) || is(RpcError::NotCapable);
+        let is_local = self.is(RpcError::NotForLearners) || self.is(RpcError::NotCapable);
         if is_local { GrpcCode::Unavailable.http() } else { self.code.http() }
     }
 }
