@@ -80,7 +80,7 @@
 //!   together with tenants. v2 users, JWTs, `Observe` and a forced start that removes members run
 //!   only without faults, in the operations phase of `lockstep`.
 //! - In `migration`: disk faults of etcd's members, and damage to the files that a takeover reads;
-//!   wiped, swapped or restored directories; TLS, JWTs, watches and v2 clients; etcd's own Raft, its
+//!   wiped, swapped or restored directories; TLS, JWTs and v2 clients; etcd's own Raft, its
 //!   lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.
 //! - Members that lose their data before the cluster has formed;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum

@@ -80,7 +80,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         // cluster know each other before they send messages, so hardly any message is held.
         let optional = matches!(name, "torn_tails" | "unknown_dropped");
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
-        // give up on a lost snapshot. Few runs have segments, but no corruption checks.
+        // give up on a lost snapshot. Few runs end with damaged values, or with failed tasks.
         // Fragments need a megabyte of values, which is too costly for many runs.
         // Few runs add members as learners, or end with a diverged member that recovers.
         let rare = matches!(
@@ -91,6 +91,9 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "shrunk_to_one"
                 | "snapshots_given_up"
                 | "values_damaged"
+                | "task_retries"
+                | "task_restarts"
+                | "task_panics"
                 | "fragments"
                 | "back_in_service"
                 | "promotions"

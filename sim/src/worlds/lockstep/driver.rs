@@ -247,7 +247,7 @@ impl World {
                 }
             }
             Output::Publish(view) => {
-                let verdict = self.oracles.on_publish(process.host, &view);
+                let verdict = self.check_view(process.host, &view);
                 self.check(verdict);
                 let now = self.hosts[process.host].clock.now(self.time);
                 self.oracles.v3().admission.time_sessions(process.host, &view, now);

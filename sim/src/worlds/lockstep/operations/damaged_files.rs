@@ -4,18 +4,20 @@
 //! or refuse to start. Afterwards, each must be able to start without its peers.
 
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use bytes::Bytes;
 use quorate_core::api::health::HealthVerdict;
 use quorate_core::interface::v3::{NodeRequest, NodeResponse, WriteRequest};
 use quorate_core::interface::{Request, Response, View};
-use quorate_core::internal::Input;
+use quorate_core::internal::{DamagedValue, Input};
 use quorate_core::proto::kv::{PutRequest, RangeRequest};
 use quorate_core::proto::log::Proposal;
 
 use super::{Failure, Operator, expect};
 use crate::environment::disk::loss::FileLoss;
 use crate::environment::disk::{Corruption, FileKind, Rot};
+use crate::oracles::Violation;
 use crate::scenario::plan::{Crash, Fault};
 use crate::worlds::hosts::Hosts as _;
 use crate::worlds::lockstep::{MS, World};
@@ -50,6 +52,21 @@ impl World {
     /// Whether a watcher must wait. The daemon would close its connection at a damaged value.
     pub(in crate::worlds::lockstep) fn may_have_damaged_values(&self, view: &View) -> bool {
         self.stats.all_damaged > 0 && view.activity().has_damaged_files
+    }
+
+    /// Passes a view to the oracles. They keep earlier views, which share the values that the operator
+    /// has damaged in a member's memory. Such a value cannot be compared, but the operator compares
+    /// all values after the repair.
+    pub(in crate::worlds::lockstep) fn check_view(
+        &mut self,
+        host: usize,
+        view: &View,
+    ) -> Result<(), Violation> {
+        match catch_unwind(AssertUnwindSafe(|| self.oracles.on_publish(host, view))) {
+            Ok(verdict) => verdict,
+            Err(panic) if self.stats.all_damaged > 0 && panic.is::<DamagedValue>() => Ok(()),
+            Err(panic) => resume_unwind(panic),
+        }
     }
 }
 
