@@ -286,7 +286,7 @@ impl Replica {
         }
         self.lifecycle.root_reset.advance(cx, fx);
         fx.with_owner(Owner::Snapshots, |fx| {
-            self.snapshots.maintain_reserve(cx, &mut self.log, fx)
+            self.snapshots.maintain_reserve(cx, &mut self.log, fx);
         });
         self.log.retry(cx.now, !self.snapshots.needs_free_space(), fx.ops);
         self.log.report_if_full(cx);

@@ -260,7 +260,7 @@ impl Replica {
         match self.log.handle(cx, done, fx.ops) {
             WalEvent::Durable(ticket) => {
                 fx.with_owner(Owner::Snapshots, |fx| {
-                    self.snapshots.finish(&mut self.log, ticket, fx)
+                    self.snapshots.finish(&mut self.log, ticket, fx);
                 });
                 if self.log.has_recovered() {
                     self.log.check_space(cx.now, fx);

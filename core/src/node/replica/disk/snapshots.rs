@@ -453,7 +453,10 @@ impl Snapshots {
 /// Exits at an I/O error, even if no job waits for the operation any more. The content of such a
 /// disk is unknown, and it probably holds the log too.
 pub(crate) fn exit_on_io_error(cx: &mut Context, done: &OpResult) {
-    if planted!(IgnoreFailedDirSync) || planted!(RetrySnapshotSync) {
+    if planted!(IgnoreFailedDirSync) {
+        return;
+    }
+    if planted!(RetrySnapshotSync) {
         return;
     }
     if let Err(error) = &done.result

@@ -30,7 +30,8 @@ impl Default for RosterFile {
 
 impl RosterFile {
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
-        current_nonce(cx).and(self.file.deadline())
+        current_nonce(cx)?;
+        self.file.deadline()
     }
 
     pub(super) fn advance(&mut self, cx: &Context, ops: &mut DiskOps) {

@@ -161,7 +161,7 @@ impl HashComparison {
                 return self.finish().then_some(Outcome::Undecided);
             }
             self.rounds = self.rounds.wrapping_add(1);
-            let keys = inputs.keys.clone();
+            let keys = inputs.keys;
             self.round = Some(Round::begin(now, inputs.owner.cluster, keys, references, fx));
         }
         let local = self.round.as_mut()?.advance(now, inputs.keys.compacted(), fx)?;

@@ -69,7 +69,7 @@ impl Round {
     pub(super) fn begin(
         now: Instant,
         cluster: ClusterId,
-        keys: KeyspaceImage,
+        keys: &KeyspaceImage,
         references: References,
         fx: &mut Effects<'_>,
     ) -> Self {
