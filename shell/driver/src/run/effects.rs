@@ -177,7 +177,7 @@ impl<P: Platform> Effects<P> {
             Output::Dns { call, query } => self.resolve(call, query),
             Output::Compute { call, task } => self.spawn_input(self.runner.clone().run(call, task)),
             Output::RetryTask { call, delay } => {
-                self.spawn_input(self.runner.clone().retry(call, delay))
+                self.spawn_input(self.runner.clone().retry(call, delay));
             }
             Output::DropTask { call } => {
                 // The task may hold the last reference to a large state.
