@@ -1,6 +1,6 @@
 //! What a panic does to the process.
 //!
-//! A read of a damaged value panics by design, and starts a [repair](crate::repair). Any other panic
+//! A read of a damaged value panics by design, and starts a [`repair`]. Any other panic
 //! is a bug, and ends the process with status 70. A thread or task that just died instead would
 //! leave a member that looks alive, and may even lead, but has stopped doing a part of its work.
 
