@@ -1,5 +1,6 @@
 //! The production [`Platform`]: tokio's sockets and timers, the system clocks and a disk thread.
 
+mod blocking;
 mod disk;
 mod files;
 mod host_stats;
@@ -46,7 +47,6 @@ use quorate_shell::timer::with_timeout;
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
 use tokio::net::UnixStream;
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::task::{JoinError, JoinHandle};
 use tokio::time::Sleep;
 use tracing::{Instrument as _, Span};
 
@@ -198,17 +198,6 @@ pub(crate) fn wall_time() -> WallTime {
     WallTime::from_unix_nanos(i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX))
 }
 
-/// Returns the result of blocking work, or resumes its panic.
-async fn join<T>(work: JoinHandle<T>) -> T {
-    match work.await.map_err(JoinError::try_into_panic) {
-        Ok(result) => result,
-        // The hook has ended the process, unless the work has met a damaged value.
-        Err(Ok(panic)) => resume_unwind(panic),
-        // The runtime is shutting down, and will drop this task too.
-        Err(Err(_)) => std::future::pending().await,
-    }
-}
-
 impl Platform for TokioPlatform {
     type Stream = MaybeTlsStream;
     type Pending = IncomingConnection;
@@ -305,15 +294,15 @@ impl Platform for TokioPlatform {
         let mut failed_at = None;
         loop {
             let attempt = task.clone();
-            let panic =
-                match join(self.workers.spawn_blocking(|| panics::catch(|| attempt.run()))).await {
-                    Ok(result) => {
-                        // It may hold the last reference to a large state.
-                        mmap::drop_in_background(task);
-                        return result;
-                    }
-                    Err(panic) => panic,
-                };
+            let run = || panics::catch(|| attempt.run());
+            let panic = match blocking::run(&self.workers, run).await {
+                Ok(result) => {
+                    // It may hold the last reference to a large state.
+                    mmap::drop_in_background(task);
+                    return result;
+                }
+                Err(panic) => panic,
+            };
             let waited = failed_at.get_or_insert_with(StdInstant::now).elapsed();
             let cause = PanicCause::of(&*panic);
             match (TaskFailure { cause, necessity: Necessity::Optional }).remedy(waited) {
@@ -334,7 +323,7 @@ impl Platform for TokioPlatform {
             .with_wal_dir(self.wal_dir.as_deref());
         let attempt = task.clone();
         let run = move || panics::catch(|| attempt.run(|path, len| dir.read_uncached(path, len)));
-        match join(self.workers.spawn_blocking(run)).await {
+        match blocking::run(&self.workers, run).await {
             Ok(result) => {
                 // It may hold the last reference to a large state.
                 mmap::drop_in_background(task);
@@ -352,7 +341,7 @@ impl Platform for TokioPlatform {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Pin<Box<dyn Future<Output = T> + Send>> {
-        Box::pin(join(SCAN_POOL.spawn_blocking(work)))
+        Box::pin(blocking::run(SCAN_POOL.handle(), work))
     }
 
     fn for_clients(&self) -> Self {

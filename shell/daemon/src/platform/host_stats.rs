@@ -6,15 +6,17 @@ use procfs::process::{LimitValue, Process};
 use quorate_core::interface::condition::DiskUsage;
 use quorate_shell::ProcessStats;
 use rustix::fs::statvfs;
-use tokio::task::spawn_blocking;
+use tokio::runtime::Handle;
 use tokio::time::timeout;
+
+use super::blocking;
 
 /// A hung disk must not block the status response that could report it.
 const STAT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the usage of the file systems that hold `dirs`, each listed once.
 pub(super) async fn disks(dirs: Vec<String>) -> Vec<DiskUsage> {
-    let task = spawn_blocking(move || {
+    let task = blocking::run(&Handle::current(), move || {
         let mut found: Vec<(u64, DiskUsage)> = Vec::new();
         for path in dirs {
             let Ok(stat) = statvfs(path.as_str()) else { continue };
@@ -26,10 +28,7 @@ pub(super) async fn disks(dirs: Vec<String>) -> Vec<DiskUsage> {
         }
         found.into_iter().map(|(_, disk)| disk).collect()
     });
-    match timeout(STAT_TIMEOUT, task).await {
-        Ok(Ok(disks)) => disks,
-        _ => Vec::new(),
-    }
+    timeout(STAT_TIMEOUT, task).await.unwrap_or_default()
 }
 
 /// Reads the statistics of this process. Returns `None` if `/proc` is absent.
