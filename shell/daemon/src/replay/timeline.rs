@@ -136,6 +136,10 @@ impl TimelineBuilder {
                     mark.text = logged.join("\n");
                 }
             }
+            Output::Notice(_) | Output::Restart(_) => {
+                let lane = self.lane(member_id, &member_id.to_string());
+                self.lanes().mark(lane, at, "note", logged.join("\n"));
+            }
             Output::Send(message) => self.record_sent(member_id, at, message),
             _ => {}
         }
