@@ -15,6 +15,7 @@
 //! | send etcd a snapshot | an order in the view |
 //! | the memory limit is reached | the note for the quota, with another limit |
 //! | a call failed because of a certificate | a word in its message |
+//! | which error a gRPC status is | its text, as in etcd's protocol |
 //! | why the node wakes | the nearest released timer |
 //!
 //! The adapter also lets a member run on a disk that stores nothing, as released programs do.
@@ -30,6 +31,7 @@ use core::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::api::v3::{RpcError, Status};
 use crate::base::corruption::CheckEvent;
 use crate::base::disk::{DiskError, DiskErrorKind, OpOutput};
 use crate::base::id::CallId;
@@ -274,6 +276,14 @@ impl OutputDecoder {
             note if note == RESTART_NOTE => New::Restart(RestartCause::PeersCanRestore),
             note => Notice::in_released_note(&note).map_or(New::Note(note), New::Notice),
         }
+    }
+}
+
+impl Status {
+    /// Whether this status is `error`. Many errors share a code, and the released struct has no
+    /// other field. etcd's clients tell errors apart by their texts too, so these never change.
+    pub(crate) fn is(&self, error: RpcError) -> bool {
+        self.message == error.text()
     }
 }
 

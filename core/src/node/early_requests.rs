@@ -84,6 +84,11 @@ impl EarlyRequests {
         self.waiting.drain(..).map(|(_, id, request)| (id, request))
     }
 
+    /// Whether the last view has a member ID, with which the driver accepts and opens streams.
+    pub(super) fn has_published_id(&self) -> bool {
+        self.published.as_ref().is_some_and(|state| state.owner.is_some())
+    }
+
     /// Publishes a new view if the boot state has changed. The readers include peers that poll this
     /// member during cluster formation.
     pub(super) fn publish(&mut self, boot: &Boot, fx: &mut Effects<'_>) {

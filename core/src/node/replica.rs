@@ -535,6 +535,11 @@ impl Replica {
         raft.into_iter().chain(timers).min_by_key(|(at, _)| *at)
     }
 
+    /// Records that peers could connect while this member was starting.
+    pub(crate) const fn expect_early_handshakes(&mut self) {
+        self.data_loss.expect_early_handshakes();
+    }
+
     /// Whether this member knows that its files are on the disk.
     pub(crate) const fn has_seen_files(&self) -> bool {
         self.directory.has_seen_files()

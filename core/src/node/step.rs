@@ -164,6 +164,9 @@ fn handle_booting(
                 early.reject_all(fx);
                 return Transition::Exit(exit);
             }
+            if early.has_published_id() {
+                replica.expect_early_handshakes();
+            }
             for (id, request) in early.drain() {
                 replica.handle_request(now, id, request);
             }

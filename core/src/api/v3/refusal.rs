@@ -11,12 +11,6 @@ use crate::state::v3::auth::AuthError;
 use crate::state::v3::keyspace::KeyspaceError;
 
 impl Status {
-    /// Whether this status is `error`. In etcd's protocol, many errors share a code, and clients
-    /// tell them apart by their texts. So these texts are identifiers, and never change.
-    fn is(&self, error: RpcError) -> bool {
-        self.message == error.text()
-    }
-
     /// Returns this status as etcd would send it for `method`. etcd does not translate some
     /// errors, so clients get them with code 2 (`Unknown`).
     #[must_use]

@@ -49,6 +49,8 @@ pub(crate) struct DataLossDetector {
     pub(crate) is_marked_migrating: bool,
     /// The boot IDs on disk. Peers must not learn of a boot ID before it is durable.
     durable_boots: Option<BootHistory>,
+    /// Whether peers could connect before that, and so have a handshake without boot IDs.
+    has_early_handshakes: bool,
 }
 
 impl DataLossDetector {
@@ -75,6 +77,7 @@ impl DataLossDetector {
             file,
             is_marked_migrating,
             durable_boots: is_saved.then_some(identity.boots),
+            has_early_handshakes: false,
         }
     }
 
@@ -94,6 +97,11 @@ impl DataLossDetector {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let wait_end = (self.integrity == Integrity::Unsure).then(|| self.wait_until + TIMER_SLACK);
         self.file.deadline().into_iter().chain(wait_end).min()
+    }
+
+    /// Records that the boot sequence has published this member's ID, as it does for a repair.
+    pub(crate) const fn expect_early_handshakes(&mut self) {
+        self.has_early_handshakes = true;
     }
 
     /// Writes the file again, because it is damaged.
@@ -266,7 +274,8 @@ impl DataLossDetector {
         });
     }
 
-    /// Handles a result of that write. Returns whether the durable boot IDs have changed.
+    /// Handles a result of that write. Returns whether peers may have a handshake with other boot
+    /// IDs than the durable ones.
     pub(crate) fn handle_disk(
         &mut self,
         cx: &mut Context,
@@ -279,8 +288,16 @@ impl DataLossDetector {
         if event != WriteEvent::Durable || !self.file.is_saved() {
             return false;
         }
-        let before = self.durable_boots.replace(self.identity.boots);
-        before.is_some_and(|before| before != self.identity.boots)
+        self.record_durable_boots()
+    }
+
+    fn record_durable_boots(&mut self) -> bool {
+        match self.durable_boots.replace(self.identity.boots) {
+            Some(before) => before != self.identity.boots,
+            // Such a peer would record this run's acknowledgements under the previous boot ID. When
+            // it reports them back, they would look like lost data.
+            None => self.has_early_handshakes,
+        }
     }
 }
 
@@ -315,6 +332,20 @@ mod tests {
             identity.boots = identity.boots.next(&[byte; 32]);
         }
         DataLossDetector::new(identity, false, baseline, Instant::from_nanos(0), Start::First)
+    }
+
+    #[test]
+    fn restarted_member_reconnects_only_if_peers_could_connect_without_its_boot_id() {
+        for is_early in [false, true] {
+            let identity = Identity::next(None, &[0; 32]).unwrap();
+            let (baseline, now) = (AckPosition::default(), Instant::default());
+            let mut local = DataLossDetector::new(identity, false, baseline, now, Start::Restart);
+            if is_early {
+                local.expect_early_handshakes();
+            }
+            assert_eq!(local.record_durable_boots(), is_early);
+            assert!(!local.record_durable_boots(), "the peers know the boot ID by now");
+        }
     }
 
     #[test]
