@@ -37,14 +37,18 @@ impl Watcher {
         let view = host.view().filter(|view| view.ready).map(|view| &view.keys);
         let keys = host.etcd().map(|etcd| etcd.state().keys.as_image()).or(view).cloned();
         let (Some(keys), Some(process)) = (keys, world.process_on(number)) else { return };
-        let mut stream = if let Some((_, stream)) = open {
+        // The model's database has no deletions of the compacted revision. An open stream gets there
+        // if a snapshot has replaced the keys under it, so it is opened again like any other.
+        let is_at_model_gap = host.etcd().is_some() && self.position.next == keys.compacted();
+        let mut stream = if let Some((_, stream)) = open
+            && !is_at_model_gap
+        {
             stream
         } else {
             let server = std::mem::replace(&mut self.server, host.implementation());
             world.stats.watches_crossed += u64::from(server.is_some() && server != self.server);
             let (next, compacted) = (self.position.next, keys.compacted());
             let mut next = [next, next, next - 20, compacted][world.rngs.clients.index(4)].max(2);
-            // The model's database has no deletions of the compacted revision.
             next += i64::from(next == compacted && host.etcd().is_some());
             self.position = WatchPosition { next, compacted };
             let request = WatchCreateRequest {

@@ -85,8 +85,7 @@ impl Operator<'_> {
         self.await_repair(None)?;
         self.expects_restarts = true;
         self.world.stats.all_damaged = 1;
-        let has_checks = self.world.options.corrupt_check_ms > 0 && self.survive_bug_in_task()?;
-        self.damage_mapped_values(&expected, has_checks)?;
+        self.damage_mapped_values(&expected, key)?;
         self.rng.shuffle(&mut self.hosts);
         let is_stopped = self.rng.coin();
         if is_stopped {
@@ -108,7 +107,24 @@ impl Operator<'_> {
         self.await_repair(None)?;
         self.await_repair(Some(&expected))?;
         self.start_apart()?;
-        self.await_repair(Some(&expected))
+        self.await_repair(Some(&expected))?;
+        if self.world.stats.values_damaged == 0 {
+            return Ok(());
+        }
+        // With corruption checks, each member regularly runs a task that reads every value.
+        let drawn = std::mem::replace(&mut self.world.options.corrupt_check_ms, 1000);
+        let survived = self.survive_failed_tasks(&expected);
+        self.world.options.corrupt_check_ms = drawn;
+        survived
+    }
+
+    fn survive_failed_tasks(&mut self, expected: &Values) -> Result<(), Failure> {
+        self.restart_all();
+        self.await_repair(Some(expected))?;
+        self.survive_bug_in_task()?;
+        // No peer can supply a value that all members have lost. Their files are still intact, so
+        // the failed task must restart a member, which can then repair the others.
+        self.damage_mapped_values(expected, |_| key(0))
     }
 
     fn write_values(&mut self) -> Result<Values, Failure> {
@@ -129,12 +145,13 @@ impl Operator<'_> {
 
     /// Lets a client of each member meet a damaged value. The task of a corruption check may meet
     /// it too, and must then wait for the repair.
-    fn damage_mapped_values(&mut self, expected: &Values, has_checks: bool) -> Result<(), Failure> {
-        // If all members have lost the same value, no peer can supply it. Their files are still
-        // intact, so the failed task must restart a member, which then repairs the others.
-        let is_same_value = has_checks && self.rng.coin();
+    fn damage_mapped_values(
+        &mut self,
+        expected: &Values,
+        key_at: fn(usize) -> String,
+    ) -> Result<(), Failure> {
         for host in self.hosts.clone() {
-            let key = key(if is_same_value { 0 } else { host });
+            let key = key_at(host);
             let value = self.view(host)?.keys.damage_value(key.as_bytes());
             if let (Some(process), Some(value)) = (self.world.process_on(host), value) {
                 self.world.stats.values_damaged += 1;
@@ -146,21 +163,14 @@ impl Operator<'_> {
     }
 
     /// Lets the next task of one member panic. The oracle `fault_halts` demands that the member
-    /// exits, and its supervisor starts it again. Returns false if no task came: after a slow
-    /// corruption check, the leader pauses for minutes.
-    fn survive_bug_in_task(&mut self) -> Result<bool, Failure> {
+    /// exits, and its supervisor starts it again.
+    fn survive_bug_in_task(&mut self) -> Result<(), Failure> {
         let host = self.hosts[self.rng.index(self.hosts.len())];
         let process = self.world.process_on(host).ok_or(Failure::Inconclusive)?;
-        let set_bug = |world: &mut World, has_bug| {
-            if let Some(running) = world.hosts[host].process(process) {
-                running.has_bug_in_next_task = has_bug;
-            }
-        };
-        set_bug(self.world, true);
-        self.sleep(LISTING_TIME)?;
-        set_bug(self.world, false);
-        self.await_repair(None)?;
-        Ok(self.world.stats.task_panics > 0)
+        let running = self.world.hosts[host].process(process).ok_or(Failure::Inconclusive)?;
+        running.has_bug_in_next_task = true;
+        self.wait_until("a member with a bug to exit", |it| it.process_on(host) != Some(process))?;
+        self.await_repair(None)
     }
 
     /// Damages another value on each member, with or without its checksum.
