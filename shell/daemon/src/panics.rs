@@ -12,9 +12,18 @@ use quorate_core::internal::{self, DamagedValue, Exit};
 
 use crate::{EXIT_FAULT, repair};
 
+/// What the code on a thread does about its panics.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Handling {
+    Uncaught,
+    /// A panic is a bug, but its catcher ends the process.
+    Caught,
+    /// A panic is how a library reports an error.
+    Expected,
+}
+
 thread_local! {
-    /// Whether this thread is within [`catch`].
-    static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
+    static HANDLING: Cell<Handling> = const { Cell::new(Handling::Uncaught) };
 }
 
 /// Applies these rules to every thread of the process.
@@ -25,18 +34,31 @@ pub(crate) fn install_hook() {
         if let Some(value) = DamagedValue::in_panic(panic.payload()) {
             return repair::report_or_exit(value);
         }
-        print_panic(panic);
-        if !IS_CATCHING.get() {
-            exit_for_bug();
+        match HANDLING.get() {
+            Handling::Uncaught => {
+                print_panic(panic);
+                exit_for_bug();
+            }
+            Handling::Caught => print_panic(panic),
+            Handling::Expected => {}
         }
     }));
 }
 
 /// Runs `work`, and returns its panic instead of ending the process. The caller must see to that.
 pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> thread::Result<T> {
-    let was_catching = IS_CATCHING.replace(true);
+    run_with(Handling::Caught, work)
+}
+
+/// Runs a library call that reports an error by a panic. Prints nothing.
+pub(crate) fn catch_expected<T>(call: impl FnOnce() -> T) -> thread::Result<T> {
+    run_with(Handling::Expected, call)
+}
+
+fn run_with<T>(handling: Handling, work: impl FnOnce() -> T) -> thread::Result<T> {
+    let outer = HANDLING.replace(handling);
     let result = panic::catch_unwind(AssertUnwindSafe(work));
-    IS_CATCHING.set(was_catching);
+    HANDLING.set(outer);
     result
 }
 

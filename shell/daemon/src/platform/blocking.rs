@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
+use tracing::warn;
 
 use crate::panics;
 
@@ -49,9 +50,15 @@ fn queue(runtime: Handle, work: Box<dyn FnOnce() + Send>) -> impl Future<Output 
                 work();
             }
         };
-        panics::catch(|| runtime.spawn_blocking(run_once)).is_ok()
+        panics::catch_expected(|| runtime.spawn_blocking(run_once)).is_ok()
     };
     let mut is_queued = try_queue();
+    if !is_queued {
+        warn!(
+            event = "thread_limit",
+            "cannot start a thread, so a request or a task waits; raise pids.max, TasksMax= or ulimit -u"
+        );
+    }
     async move {
         while !is_queued {
             tokio::time::sleep(RETRY_DELAY).await;
