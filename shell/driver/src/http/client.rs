@@ -191,11 +191,9 @@ pub(crate) fn authority(host: &str, port: u16) -> String {
 }
 
 fn describe(error: impl std::error::Error) -> HttpError {
-    // hyper puts the useful detail in the error's source.
-    match error.source() {
-        Some(source) => format!("{error}: {source}"),
-        None => error.to_string(),
-    }
+    // hyper puts the useful detail in the error's sources. A canceled request has several.
+    let sources = std::iter::successors(error.source(), |source| source.source());
+    sources.fold(error.to_string(), |text, source| format!("{text}: {source}"))
 }
 
 #[cfg(test)]
