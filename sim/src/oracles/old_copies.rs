@@ -9,11 +9,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_core::Node;
 use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::repair::RepairEvent;
-use quorate_core::raft::{Body, Message};
+use quorate_core::raft::{Body, Integrity, Message};
 use quorate_core::state::cluster::boots::AckPosition;
 use quorate_core::state::cluster::identity::Introduction;
 
@@ -48,6 +49,8 @@ struct CopyState {
     loss: Option<String>,
     /// Whether the member has sent a message since, which implies that `loss` is durable.
     persisted: bool,
+    /// Whether this process has discarded its log, and has not finished its start yet.
+    is_resetting: bool,
 }
 
 impl OldCopies {
@@ -123,8 +126,8 @@ impl OldCopies {
     /// Checks a log event of a member.
     ///
     /// # Errors
-    /// If it reports a data loss although its directory was never replaced, or is elected despite a
-    /// known loss.
+    /// If it reports a data loss although its directory was never replaced, is elected despite a
+    /// known loss, or does not know the loss of a log that it has discarded.
     pub(super) fn on_note<M: Machine>(
         &mut self,
         node: usize,
@@ -143,6 +146,17 @@ impl OldCopies {
             Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::Reset { .. })) => {
                 self.has_lost_log[node] = true;
                 member.record_loss("it has discarded its log".to_owned());
+                member.is_resetting = true;
+            }
+            // A peer's record usually reveals the loss before the first vote, but no peer need have one.
+            Note::BootDecided { .. } if member.is_resetting => {
+                member.is_resetting = false;
+                let raft = machine.as_node().and_then(Node::inspect).map(|it| it.raft);
+                let has_peers = machine.voters().is_some_and(|voters| voters.len() != 1);
+                if has_peers && raft.is_some_and(|raft| raft.integrity() != Integrity::Behind) {
+                    let detail = "has discarded its log, but starts as if it had lost no data";
+                    return Err(Violation::safety(NAME, node, detail.to_owned()));
+                }
             }
             Note::BroughtBack => {
                 *member = CopyState {

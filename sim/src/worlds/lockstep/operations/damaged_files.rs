@@ -119,7 +119,10 @@ impl Operator<'_> {
     }
 
     fn survive_failed_tasks(&mut self, expected: &Values) -> Result<(), Failure> {
+        // The members must restart for the new flag. Few runs have their values in segments, so
+        // each of them also lets that start rebuild one.
         self.restart_all();
+        self.damage_distinct_values();
         self.await_repair(Some(expected))?;
         self.survive_bug_in_task()?;
         // No peer can supply a value that all members have lost. Their files are still intact, so
