@@ -255,7 +255,14 @@ impl HostStates {
             Exit::Refused(refusal, _) => {
                 let cause = swapped.or_else(|| reasons.cause(host_state, files));
                 count_refusal(cause, stats);
-                cause.is_some() && !refusal.message.is_empty() && !refusal.hints.is_empty()
+                // A reset that fails before its first write leaves the damaged log as it was. Only a
+                // quorum can repeat it, and no forced start, so the operator removes the flag.
+                let is_explained = cause.is_some()
+                    || host_state.data_lost
+                        && files.may_refuse_start()
+                        && refusal.message.starts_with("the end of the log is missing")
+                        && std::mem::take(&mut host_state.has_force_flag);
+                is_explained && !refusal.message.is_empty() && !refusal.hints.is_empty()
             }
             // Damage explains no such exit, because a running member repairs it.
             Exit::Fault(_) => reasons.has_bug,
