@@ -33,7 +33,7 @@ pub enum Notice {
 }
 
 impl Notice {
-    /// The note for the same wait, for those who record what a member waits for, but offer no
+    /// The note for the same wait, for consumers that record what a member waits for, but offer no
     /// remedy. `None` if this event is no wait.
     pub fn as_wait(&self) -> Option<Note> {
         match self {

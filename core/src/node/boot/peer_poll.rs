@@ -80,7 +80,7 @@ impl<K: Ord + Clone, S, Q> PeerPoll<K, S, Q> {
         self.calls.insert(call, (peer, query));
     }
 
-    /// Ends a call, and returns whom and what it has asked. `None` if it is not of this poll.
+    /// Ends a call, and returns its peer and its request. `None` if it is not of this poll.
     pub(crate) fn finish(&mut self, call: CallId) -> Option<(K, Q)> {
         self.calls.remove(&call)
     }
