@@ -3,6 +3,8 @@
 pub mod branches;
 pub mod record;
 pub mod stats;
+mod subject;
+pub mod time;
 pub mod trigger;
 mod violation;
 
@@ -10,6 +12,7 @@ use std::any::Any;
 
 use quorate_core::internal::PanicCause;
 
+pub use subject::Subject;
 pub use violation::{Kind, Violation};
 
 use crate::report::record::TraceEntry;
@@ -39,5 +42,5 @@ pub(crate) fn panic_violation(panic: &(dyn Any + Send)) -> Violation {
         PanicCause::Damage(value) => value.to_string(),
         PanicCause::Bug(message) => message,
     };
-    Violation { kind: Kind::Crash, oracle: "no_panic", node: None, index: None, detail }
+    Violation { kind: Kind::Crash, ..Violation::global("no_panic", detail) }
 }

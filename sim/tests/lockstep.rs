@@ -7,7 +7,9 @@ use quorate_core::internal::{Input, Output};
 use sim::options::Options;
 use sim::report::Report;
 use sim::report::branches::Branch;
-use sim::report::stats::{CEILINGS, MIGRATION_COUNTERS, Stats, WORLD_COUNTERS};
+use sim::report::stats::{
+    CEILINGS, MIGRATION_COUNTERS, Stats, WORLD_COUNTERS, are_stats_requested, is_printed,
+};
 use sim::rng::parse_seed;
 use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
@@ -36,7 +38,11 @@ fn small_swarm_finds_no_violation() {
     if let Some(seed) = seed_from_env() {
         let report = WorldKind::Lockstep.run(&scenario(seed), false);
         assert!(report.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, report));
-        println!("seed {seed}: {}\ndigest {:016x}", report.stats, report.digest);
+        println!(
+            "seed {seed}: {}\ndigest {:016x}",
+            report.stats.summary(are_stats_requested()),
+            report.digest
+        );
         return;
     }
     let reports =
@@ -71,7 +77,9 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
             continue;
         }
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
-        println!("{name} in {seen} runs");
+        if is_printed(name, seen, are_stats_requested()) {
+            println!("{name} in {seen} runs");
+        }
         if let Some((_, ceiling)) = CEILINGS.iter().find(|(excuse, _)| *excuse == name) {
             too_frequent.extend((seen > percent(*ceiling)).then_some((name, seen)));
             continue;

@@ -4,7 +4,7 @@
 
 use sim::report::Report;
 use sim::report::branches::Branch;
-use sim::report::stats::MIGRATION_COUNTERS;
+use sim::report::stats::{MIGRATION_COUNTERS, are_stats_requested, is_printed};
 use sim::rng::parse_seed;
 use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
@@ -57,7 +57,11 @@ fn small_swarm_finds_no_violation() {
     if let Ok(text) = std::env::var("SIM_SEED") {
         let report = WORLD.run(&scenario(parse_seed(&text).expect("SIM_SEED is a seed")), false);
         assert!(report.violation.is_none(), "{}", FailedRun(WORLD, report));
-        return println!("{}\ndigest {:016x}", report.stats, report.digest);
+        return println!(
+            "{}\ndigest {:016x}",
+            report.stats.summary(are_stats_requested()),
+            report.digest
+        );
     }
     let reports = run_swarm(FEW_RUNS);
     assert_eq!(reports[0], WORLD.run(&reports[0].scenario, false), "a seed repeats its run");
@@ -73,7 +77,9 @@ fn swarm_finds_no_violation_and_reaches_each_phase_with_each_release() {
         for name in MIGRATION_COUNTERS.iter().chain(&COMMON_COUNTERS) {
             let has = |report: &&Report| report.stats.values().any(|it| it.0 == *name && it.1 > 0);
             let seen = runs().filter(has).count() as u64;
-            println!("3.{minor}: {name} in {seen} of {} runs", runs().count());
+            if is_printed(name, seen, are_stats_requested()) {
+                println!("3.{minor}: {name} in {seen} of {} runs", runs().count());
+            }
             too_rare.extend((seen < RUNS / 30).then_some((minor, name, seen)));
         }
     }

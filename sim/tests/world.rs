@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use sim::report::Report;
-use sim::report::stats::{CEILINGS, MIGRATION_COUNTERS, Stats};
+use sim::report::stats::{CEILINGS, MIGRATION_COUNTERS, Stats, are_stats_requested, is_printed};
 use sim::rng::parse_seed;
 use sim::runner::FailedRun;
 use sim::scenario::Scenario;
@@ -99,7 +99,11 @@ fn small_swarm_passes_and_is_deterministic() {
     if let Some(seed) = seed_from_env() {
         let report = WorldKind::Shell.run(&scenario(seed), false);
         assert!(report.violation.is_none(), "{}", FailedRun(WorldKind::Shell, report));
-        println!("seed {seed}: {}\ndigest {:016x}", report.stats, report.digest);
+        println!(
+            "seed {seed}: {}\ndigest {:016x}",
+            report.stats.summary(are_stats_requested()),
+            report.digest
+        );
         return;
     }
     assert_eq!(run_all(FEW_RUNS).len() as u64, FEW_RUNS);
@@ -123,7 +127,9 @@ fn swarm_passes_is_deterministic_and_covers_counters() {
     let mut too_rare = Vec::new();
     for (at, (name, _)) in Stats::default().values().enumerate() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
-        println!("{name} in {seen} runs");
+        if is_printed(name, seen, are_stats_requested()) {
+            println!("{name} in {seen} runs");
+        }
         let is_rare = RARE_COUNTERS.contains(&name)
             || MIGRATION_COUNTERS.contains(&name)
             || CEILINGS.iter().any(|(excuse, _)| *excuse == name);

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use sim::report::branches::{Branch, BranchCounts};
-use sim::report::stats::Stats;
+use sim::report::stats::{Stats, is_printed};
 
 use super::output::print_line;
 
@@ -51,8 +51,8 @@ impl RunProgress {
         u128::from(self.stats.simulated_ms) / self.started_at.elapsed().as_millis().max(1)
     }
 
-    /// Removes the bar and prints the totals.
-    pub(super) fn finish(self, world: &str) {
+    /// Removes the bar and prints the totals, with `all` counters or only the excuses.
+    pub(super) fn finish(self, world: &str, all: bool) {
         self.bar.finish_and_clear();
         let runs = self.done;
         let seconds = self.stats.simulated_ms / 1000;
@@ -62,10 +62,13 @@ impl RunProgress {
             "{world}: {runs} runs, {seconds} s simulated in {wall} s, {rate} simulated s/s"
         ));
         for ((name, sum), (_, run_count)) in self.stats.values().zip(self.runs_with.values()) {
+            if !is_printed(name, sum, all) {
+                continue;
+            }
             let percent = run_count * 100 / runs.max(1);
             print_line(format_args!("  {name:<20} {sum:>14}   in {percent:>3} % of the runs"));
         }
-        if self.stats.branches == BranchCounts::default() {
+        if !all || self.stats.branches == BranchCounts::default() {
             return;
         }
         print_line("branches of boot and recovery:");

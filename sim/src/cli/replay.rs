@@ -13,6 +13,9 @@ use super::source::ScenarioArgs;
 pub(crate) struct Replay {
     #[command(flatten)]
     source: ScenarioArgs,
+    /// Print all counters. Excuses are always printed.
+    #[arg(long)]
+    stats: bool,
 }
 
 impl Replay {
@@ -24,7 +27,8 @@ impl Replay {
         }
         let scenario = &report.scenario;
         print_line(format_args!("\nseed {}, options:\n{}", scenario.seed, scenario.options));
-        print_line(format_args!("{}\ndigest {:016x}", report.stats, report.digest));
+        let counters = report.stats.summary(self.stats);
+        print_line(format_args!("{counters}\ndigest {:016x}", report.digest));
         if let Some(excused) = &report.excused {
             print_line(format_args!("\nno verdict: {excused}"));
         }

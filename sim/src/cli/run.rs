@@ -42,6 +42,9 @@ pub(crate) struct Run {
     /// Continue after a failure.
     #[arg(long)]
     keep_going: bool,
+    /// Print all counters, and the branches of boot and recovery. Excuses are always printed.
+    #[arg(long)]
+    stats: bool,
     /// Append the results to this file, at least every 30 seconds.
     #[arg(long, value_name = "FILE")]
     results: Option<PathBuf>,
@@ -148,7 +151,7 @@ impl Run {
             worst = worse(worst, kind);
             error.is_none() && (kind.is_none() || self.keep_going)
         });
-        progress.finish(world.name());
+        progress.finish(world.name(), self.stats);
         // The totals are long, and a CI system may keep only the end of the output.
         for (seed, oracle) in failures {
             print_line(format_args!("FAILED: {} seed {seed}, by {oracle}", world.name()));

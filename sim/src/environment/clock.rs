@@ -10,7 +10,7 @@ use crate::rng::SimRng;
 const SECOND: u64 = 1_000_000_000;
 
 /// 2020-01-01, the true time at the start of every run, in nanoseconds since the Unix epoch.
-const START_UNIX_NANOS: i64 = 1_577_836_800_000_000_000;
+pub(crate) const START_UNIX_NANOS: i64 = 1_577_836_800_000_000_000;
 
 /// The clocks of one host. True times are nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug)]

@@ -17,6 +17,7 @@ use quorate_core::raft::{Body, Message};
 use super::Violation;
 use super::committed_log::CommittedLog;
 use crate::environment::machine::{Machine, RaftStatus};
+use crate::report::Subject;
 
 const NAME: &str = "durability";
 
@@ -264,7 +265,9 @@ impl Durability {
                 "starts with an entry of term {actual:?}, after it acknowledged one of term {term} in \
                  term {to}"
             );
-            return Err(Violation::safety(NAME, node, detail).at(*index));
+            return Err(Violation::safety(NAME, node, detail)
+                .at(*index)
+                .about(Subject::file(".wal")));
         }
         if term >= min_term && (promised.is_none() || promised == vote) {
             return Ok(());
@@ -273,7 +276,7 @@ impl Durability {
             "starts with term {term} and vote {vote:?}, after it promised term {min_term} and vote \
              {promised:?}"
         );
-        Err(Violation::safety(NAME, node, detail))
+        Err(Violation::safety(NAME, node, detail).about(Subject::file(".wal")))
     }
 
     /// Checks that a member whose data was replaced still has the last entry that it acknowledged.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use quorate_core::state::v2::store::{Action, StoreEvent, StoreHistory};
 
 use super::Violation;
+use crate::report::Subject;
 
 const NAME: &str = "event_history";
 
@@ -94,7 +95,7 @@ impl EventHistory {
             return Ok(());
         }
         let detail = format!("the event is {event:?} here and {first:?} elsewhere");
-        Err(Violation::safety(NAME, node, detail).at(index))
+        Err(Violation::safety(NAME, node, detail).at(index).about(Subject::key(&event.node.path)))
     }
 }
 

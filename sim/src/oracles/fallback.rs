@@ -9,6 +9,7 @@ use quorate_core::base::id::LogId;
 
 use super::Violation;
 use crate::environment::disk::FileSystem;
+use crate::report::Subject;
 
 const NAME: &str = "fallback";
 
@@ -38,7 +39,8 @@ impl Fallback {
         match fallback.and_then(|(index, segments)| files.removed_part(index, &segments)) {
             Some(part) => {
                 let detail = format!("has removed {part}, which its previous snapshot needed");
-                Err(Violation::safety(NAME, node, detail).at(last.index))
+                let file = Subject::file_in(&part).unwrap_or_else(|| Subject::file(".wal"));
+                Err(Violation::safety(NAME, node, detail).at(last.index).about(file))
             }
             None => Ok(()),
         }

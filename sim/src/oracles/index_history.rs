@@ -6,6 +6,7 @@ use quorate_core::base::digest::Digest;
 use quorate_core::state::v2::store::{NodeView, StoreEvent};
 
 use super::Violation;
+use crate::report::Subject;
 
 const NAME: &str = "index_history";
 
@@ -36,7 +37,8 @@ impl IndexHistory {
                     "{} has the value {value:?}, but a client saw another change at this index",
                     node.path
                 );
-                return Err(Violation::global(NAME, detail).at(node.modified_index));
+                let violation = Violation::global(NAME, detail).at(node.modified_index);
+                return Err(violation.about(Subject::key(&node.path)));
             }
         }
         node.nodes.iter().try_for_each(|child| self.check_node(child))

@@ -13,6 +13,9 @@
 //! The tests compare this checker with it on short histories.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use crate::report::time::Seconds;
 
 #[cfg(test)]
 mod reference;
@@ -84,6 +87,19 @@ pub struct Operation {
     pub returned: Option<(u64, RegRet)>,
     /// The request.
     pub op: RegOp,
+}
+
+impl fmt::Display for Operation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { called, returned, op } = *self;
+        match returned {
+            Some((u64::MAX, result)) => write!(f, "{op:?} at the end got {result:?}"),
+            Some((at, result)) => {
+                write!(f, "{op:?} at {} got {result:?} at {}", Seconds(called), Seconds(at))
+            }
+            None => write!(f, "{op:?} at {} got no response", Seconds(called)),
+        }
+    }
 }
 
 /// The result of the search for a valid order.

@@ -9,6 +9,7 @@ use quorate_core::state::v2::store::{Action, StoreErrorCode, StoreEvent};
 use super::Violation;
 use super::event_history::EventHistory;
 use crate::environment::machine::ReadResponse;
+use crate::report::Subject;
 
 const NAME: &str = "plain_reads";
 
@@ -34,11 +35,11 @@ pub fn check_read(
     };
     if read_index != index {
         let detail = format!("the response is of index {read_index}, but reports index {index}");
-        return Err(Violation::safety(NAME, node, detail).at(index));
+        return Err(Violation::safety(NAME, node, detail).at(index).about(Subject::key(path)));
     }
     if index > history.last() {
         let detail = format!("shows index {index}, but the last change is at {}", history.last());
-        return Err(Violation::safety(NAME, node, detail).at(index));
+        return Err(Violation::safety(NAME, node, detail).at(index).about(Subject::key(path)));
     }
     let LastChange::Known(last) = last_change(path, index, history) else { return Ok(()) };
     let state = |StoreEvent { node, .. }: &StoreEvent| {
@@ -51,7 +52,7 @@ pub fn check_read(
         return Ok(());
     }
     let detail = format!("shows {path} as {found:?}, but it was {expected:?}");
-    Err(Violation::safety(NAME, node, detail).at(index))
+    Err(Violation::safety(NAME, node, detail).at(index).about(Subject::key(path)))
 }
 
 /// Whether a write is known to have left a node at `path`, which still existed at `index`.

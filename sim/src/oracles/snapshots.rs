@@ -10,6 +10,7 @@ use super::Violation;
 use super::committed_log::CommittedLog;
 use super::configurations::Configuration;
 use crate::environment::disk::FileSystem;
+use crate::report::Subject;
 
 const NAME: &str = "snapshots";
 
@@ -27,7 +28,9 @@ pub(super) fn on_save(
     let file = candidates.iter().find(|candidate| candidate.id == last);
     if let Some(segment) = file.and_then(|file| files.volatile_segment_of(&file.path)) {
         let detail = format!("saves a snapshot whose segment {segment} is not durable");
-        return Err(Violation::safety(NAME, node, detail).at(last.index));
+        return Err(Violation::safety(NAME, node, detail)
+            .at(last.index)
+            .about(Subject::file(segment)));
     }
     let content = file.and_then(|file| files.peek(&file.path));
     // A fault may have corrupted the file since.

@@ -19,6 +19,7 @@ use super::log_follower::{LogFollower, LoggedWrites};
 use crate::environment::machine::Machine;
 use crate::environment::requests::{Outcome, V2Op};
 use crate::models::store::StoreModel;
+use crate::report::Subject;
 
 const NAME: &str = "store_model";
 
@@ -146,6 +147,7 @@ impl StoreOracle {
         let verdict = self.check_response(request, since, &as_received(result.clone()), stamp);
         verdict.map(|()| true).map_err(|why| {
             Violation::global(NAME, format!("{request:?} got {result:?}, but {why}"))
+                .about(Subject::key(&request.path))
         })
     }
 

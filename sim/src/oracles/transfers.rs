@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use quorate_core::base::transfer::TransferStatus;
 
 use super::Violation;
+use crate::report::Subject;
 
 const NAME: &str = "transfers";
 
@@ -61,7 +62,9 @@ impl Transfers {
         let times = before.map_or(1, |(_, times)| times + 1);
         if times > MAX_FAILURES {
             let detail = format!("fails for the same damage {times} times: {}", failure.cause);
-            return Err(Violation::safety(NAME, node, detail));
+            return Err(
+                Violation::safety(NAME, node, detail).about(Subject::file_in(&failure.cause))
+            );
         }
         self.failures.insert(node, (failure, times));
         Ok(())

@@ -17,6 +17,8 @@ use quorate_core::state::v2::store::{Action, Command, StoreEvent, Verb};
 
 use super::Violation;
 use crate::environment::machine::Machine;
+use crate::report::Subject;
+use crate::report::time::Seconds;
 
 const NAME: &str = "ttl";
 const SECOND: u64 = 1_000_000_000;
@@ -135,14 +137,16 @@ impl TtlOracle {
             (requested, expiry) => {
                 let path = &event.node.path;
                 let detail = format!("{path} has the TTL {requested:?}, but the expiry {expiry:?}");
-                return Err(Violation::safety(NAME, node, detail).at(event.index));
+                return Err(Violation::safety(NAME, node, detail)
+                    .at(event.index)
+                    .about(Subject::key(path)));
             }
         };
         let key = (event.node.path.clone(), expiry);
         let write = TtlWrite { called, ttl_s };
         let expiration = self.expired.get(&key).copied();
         self.writes.insert(key, write);
-        expiration.map_or(Ok(()), |expiration| self.check(node, event.index, write, expiration))
+        expiration.map_or(Ok(()), |expiration| self.check(node, event, write, expiration))
     }
 
     /// Checks the expiries at the store indexes `events`, which a member reached by applying the
@@ -174,13 +178,15 @@ impl TtlOracle {
                 let detail = format!(
                     "{path} expired, but its expiry is {expiry:?} and the last sweep {swept:?}"
                 );
-                return Err(Violation::safety(NAME, node, detail).at(event.index));
+                return Err(Violation::safety(NAME, node, detail)
+                    .at(event.index)
+                    .about(Subject::key(path)));
             };
             let key = (path.clone(), expiry);
             let write = self.writes.get(&key).copied();
             let expiration = *self.expired.entry(key).or_insert(now);
             if let Some(write) = write {
-                self.check(node, event.index, write, expiration)?;
+                self.check(node, event, write, expiration)?;
             }
         }
         Ok(())
@@ -189,7 +195,7 @@ impl TtlOracle {
     fn check(
         &mut self,
         node: usize,
-        index: u64,
+        event: &StoreEvent,
         TtlWrite { called, ttl_s }: TtlWrite,
         at: u64,
     ) -> Result<(), Violation> {
@@ -200,8 +206,11 @@ impl TtlOracle {
             self.excused += u64::from(shortfall > 0);
             return Ok(());
         }
+        let (called, at) = (Seconds(called), Seconds(at));
         let detail = format!("a key with a TTL of {ttl_s} s, set at {called}, expired at {at}");
-        Err(Violation::safety(NAME, node, detail).at(index))
+        Err(Violation::safety(NAME, node, detail)
+            .at(event.index)
+            .about(Subject::key(&event.node.path)))
     }
 }
 

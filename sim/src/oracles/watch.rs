@@ -10,6 +10,7 @@ use quorate_core::state::v2::store::{StoreError, StoreErrorCode, StoreEvent, Wat
 use super::Violation;
 use super::event_history::{Delivery, EventHistory, delivery};
 use super::plain_reads::was_written;
+use crate::report::Subject;
 
 const NAME: &str = "watch";
 
@@ -161,7 +162,7 @@ fn is_same_event(expected: &StoreEvent, actual: &StoreEvent) -> bool {
 
 fn violation(watch: &WatchState, index: u64, detail: &str) -> Violation {
     let detail = format!("{detail}; the watch is {:?}, begun at {:?}", watch.request, watch.began);
-    Violation::global(NAME, detail).at(index)
+    Violation::global(NAME, detail).at(index).about(Subject::key(&watch.request.path))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! Both worlds write it. `sim replay` and `sim timeline` read it, and [triggers](crate::report::trigger)
 //! observe it. If neither is the case, events are not even created.
 
+mod applied;
 mod describe;
 mod text;
 
@@ -61,6 +62,8 @@ pub enum Traced {
     Output(String),
     /// The node emits a log event.
     Note(Note),
+    /// The node is the first to apply an entry, or to expire a v2 key.
+    Applied(String),
     /// The node sends a message.
     Send {
         /// The host that it goes to, if there is one.
@@ -165,6 +168,9 @@ pub struct Recorder {
     trace: Option<Entries>,
     /// The events that triggers have not seen yet.
     observed: Option<Entries>,
+    /// The last log index and v2 store index whose effects are in the trace.
+    applied: u64,
+    store_index: u64,
 }
 
 type Entries = Arc<Mutex<Vec<TraceEntry>>>;
@@ -180,7 +186,7 @@ fn take(entries: Option<&Entries>) -> Vec<TraceEntry> {
 impl Recorder {
     /// A recorder that records only if `on`.
     pub fn new(on: bool) -> Self {
-        Self { trace: on.then(Arc::default), observed: None }
+        Self { trace: on.then(Arc::default), ..Self::default() }
     }
 
     /// Sets whether events are also kept for [`take_observed`](Self::take_observed).

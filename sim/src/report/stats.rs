@@ -444,7 +444,24 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("missing_names", 18),
 ];
 
+/// Whether to print a counter. The excuses and exceptions that were met always are, and the others
+/// only if `all` are requested.
+pub fn is_printed(name: &str, value: u64, all: bool) -> bool {
+    all || value > 0 && CEILINGS.iter().any(|(excuse, _)| *excuse == name)
+}
+
+/// Whether the environment asks the tests to print all counters, with `SIM_STATS=1`.
+pub fn are_stats_requested() -> bool {
+    std::env::var_os("SIM_STATS").is_some_and(|value| value != "0")
+}
+
 impl Stats {
+    /// The counters above 0 that [are printed](is_printed), as `name=value` on one line.
+    pub fn summary(&self, all: bool) -> String {
+        let printed = self.values().filter(|(name, n)| *n > 0 && is_printed(name, *n, all));
+        printed.map(|(name, n)| format!("{name}={n}")).collect::<Vec<_>>().join(" ")
+    }
+
     /// Counts a log event of a member.
     pub(crate) const fn count_note(&mut self, note: &Note) {
         match note {
@@ -550,8 +567,6 @@ impl Stats {
 
 impl fmt::Display for Stats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts: Vec<String> =
-            self.values().filter(|v| v.1 > 0).map(|(n, v)| format!("{n}={v}")).collect();
-        f.write_str(&parts.join(" "))
+        f.write_str(&self.summary(true))
     }
 }

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use super::Subject;
+use super::time::with_readable_times;
+
 /// The kind of a violation, which determines the exit code of `sim`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -24,6 +27,8 @@ pub struct Violation {
     pub node: Option<usize>,
     /// The log index, or store index, in question.
     pub index: Option<u64>,
+    /// The key, lease or file in question.
+    pub subject: Option<Subject>,
     /// A description of what is wrong.
     pub detail: String,
 }
@@ -31,17 +36,17 @@ pub struct Violation {
 impl Violation {
     /// A safety violation at one member.
     pub fn safety(oracle: &'static str, node: usize, detail: String) -> Self {
-        Self { kind: Kind::Safety, oracle, node: Some(node), index: None, detail }
+        Self { kind: Kind::Safety, oracle, node: Some(node), index: None, subject: None, detail }
     }
 
     /// A safety violation of the cluster as a whole.
     pub const fn global(oracle: &'static str, detail: String) -> Self {
-        Self { kind: Kind::Safety, oracle, node: None, index: None, detail }
+        Self { kind: Kind::Safety, oracle, node: None, index: None, subject: None, detail }
     }
 
     /// A liveness violation of the cluster as a whole.
     pub const fn liveness(oracle: &'static str, detail: String) -> Self {
-        Self { kind: Kind::Liveness, oracle, node: None, index: None, detail }
+        Self { kind: Kind::Liveness, oracle, node: None, index: None, subject: None, detail }
     }
 
     /// Adds the index in question.
@@ -49,6 +54,12 @@ impl Violation {
     pub const fn at(mut self, index: u64) -> Self {
         self.index = Some(index);
         self
+    }
+
+    /// Adds the key, lease or file in question.
+    #[must_use]
+    pub fn about(self, subject: impl Into<Option<Subject>>) -> Self {
+        Self { subject: subject.into(), ..self }
     }
 }
 
@@ -61,6 +72,9 @@ impl fmt::Display for Violation {
         if let Some(index) = self.index {
             write!(f, ", index {index}")?;
         }
-        write!(f, ": {}", self.detail)
+        if let Some(subject) = &self.subject {
+            write!(f, ", {subject}")?;
+        }
+        write!(f, ": {}", with_readable_times(&self.detail))
     }
 }

@@ -1,16 +1,19 @@
-//! Explains a violation in about 20 lines: the rule, the fields that differ, and the last events.
+//! Explains a violation in about 20 lines: the rule, the fields that differ, and the last events
+//! of its subject, or else of its member.
 //!
-//! Oracles need no code for this, and passing runs pay nothing. The rules come from the manual, the
+//! Oracles only name the subject, and passing runs pay nothing. The rules come from the manual, the
 //! fields from the values in the oracle's message, and the events from a recorded run.
 
 mod difference;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use quorate_core::base::note::Note;
 
 use crate::report::record::{Actor, TraceEntry, TraceLine, Traced};
-use crate::report::{Kind, Report, Violation};
+use crate::report::time::{Seconds, with_readable_times};
+use crate::report::{Kind, Report, Subject, Violation};
 use crate::worlds::WorldKind;
 
 const ORACLE_TABLES: &str = include_str!("../../../docs/internals/simulation-oracles.md");
@@ -21,6 +24,9 @@ const MAX_DIFFERENCES: usize = 3;
 const MAX_EVENTS: usize = 11;
 /// This many of the events are of any kind. The earlier ones are milestones.
 const RECENT_EVENTS: usize = 6;
+/// The most events of a subject, and the most milestones among them.
+const SUBJECT_EVENTS: usize = 14;
+const SUBJECT_MILESTONES: usize = 6;
 
 /// Displays the violation of a run. It has events only if the run was recorded.
 #[derive(Clone, Copy, Debug)]
@@ -30,28 +36,33 @@ impl fmt::Display for Explanation<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(world, report) = *self;
         let Some((time, violation)) = &report.violation else { return Ok(()) };
-        let subject = Violation { detail: String::new(), ..violation.clone() };
-        let (seconds, nanos) = (time / 1_000_000_000, time % 1_000_000_000);
+        let heading = Violation { detail: String::new(), ..violation.clone() };
         let seed = report.scenario.seed;
-        writeln!(f, "{:?}: {subject}seed {seed}, at {seconds}.{nanos:09} s", violation.kind)?;
+        writeln!(f, "{:?}: {heading}seed {seed}, at {}", violation.kind, Seconds(*time))?;
         if let Some(rule) = rule(world, violation.oracle) {
             writeln!(f, "rule:    {rule}")?;
         }
-        let message = difference::abbreviate(&violation.detail, MAX_MESSAGE_LINES * LINE_CHARS);
+        let detail = with_readable_times(&violation.detail);
+        let message = difference::abbreviate(&detail, MAX_MESSAGE_LINES * LINE_CHARS);
         writeln!(f, "found:   {}", wrap(&message).join("\n         "))?;
         let differences = difference::find(&violation.detail);
         for difference in differences.iter().take(MAX_DIFFERENCES) {
-            writeln!(f, "differs: {difference}")?;
+            writeln!(f, "differs: {}", with_readable_times(difference))?;
         }
         if differences.len() > MAX_DIFFERENCES {
             writeln!(f, "         and {} more", differences.len() - MAX_DIFFERENCES)?;
         }
-        let events = last_events(&report.recording, *time, violation);
-        if !events.is_empty() {
+        let trace = &report.recording;
+        let mut events = subject_events(trace, *time, violation);
+        if let (Some(subject), false) = (&violation.subject, events.is_empty()) {
+            writeln!(f, "last events of {subject}:")?;
+        } else if !trace.is_empty() {
+            events = last_events(trace, *time, violation);
             writeln!(f, "last events:")?;
         }
         for event in events {
-            writeln!(f, "{}", difference::truncate(&TraceLine(event).to_string(), LINE_CHARS))?;
+            let line = format!("{:.3}", TraceLine(event));
+            writeln!(f, "{}", difference::truncate(&line, LINE_CHARS))?;
         }
         Ok(())
     }
@@ -76,6 +87,60 @@ fn wrap(text: &str) -> Vec<String> {
         }
     }
     lines
+}
+
+/// The last events that name the subject of a violation, and the faults, restarts and elections
+/// since the first of them. Empty if there is no subject, or no such event.
+fn subject_events<'a>(trace: &'a [TraceEntry], time: u64, at: &Violation) -> Vec<&'a TraceEntry> {
+    let Some(subject) = &at.subject else { return Vec::new() };
+    let trace = || trace.iter().enumerate().filter(|(_, entry)| entry.time <= time);
+    let is_file = matches!(subject, Subject::File(_));
+    // A response may not repeat the subject of its request.
+    let mut waiting = BTreeSet::new();
+    // Most disk operations have only the ID under which a process has opened the file.
+    let mut open_files = BTreeSet::new();
+    let mut is_named = |entry: &TraceEntry| {
+        let names_it = || subject.is_named_in(&entry.event.to_string());
+        match (entry.actor, &entry.event) {
+            (client, Traced::Request { .. }) if names_it() => {
+                waiting.insert(client);
+                true
+            }
+            (client, Traced::Response { .. }) => waiting.remove(&client) || names_it(),
+            (_, Traced::Send { .. } | Traced::Receive { .. } | Traced::Lost { .. }) => false,
+            // Members have files of the same names.
+            (Actor::Node(host), _) if is_file && at.node.is_some_and(|node| node != host) => false,
+            (Actor::Node(host), Traced::Disk(op)) if is_file => {
+                let id = op.split_once("FileId(").and_then(|(_, rest)| rest.split_once(')'));
+                let Some((id, rest)) = id else { return names_it() };
+                let file = (host, id.to_owned());
+                if names_it() {
+                    open_files.insert(file.clone());
+                } else if rest.starts_with(", path") {
+                    open_files.remove(&file);
+                }
+                open_files.contains(&file)
+            }
+            _ if is_file => names_it(),
+            // These repeat the requests and the responses of the clients.
+            (Actor::Node(_), Traced::Input(_) | Traced::Output(_) | Traced::Disk(_)) => false,
+            _ => names_it(),
+        }
+    };
+    let mut events: Vec<_> = trace().filter(|(_, entry)| is_named(entry)).collect();
+    events.drain(..events.len().saturating_sub(SUBJECT_EVENTS));
+    let Some(&(first, _)) = events.first() else { return Vec::new() };
+    let is_disturbance = |event: &Traced| match event {
+        Traced::Note(note) => {
+            matches!(note, Note::BecameLeader { .. } | Note::SnapshotInstalled { .. })
+        }
+        other => is_milestone(other),
+    };
+    let milestones = trace().filter(|(at, entry)| *at > first && is_disturbance(&entry.event));
+    events.extend(milestones.rev().take(SUBJECT_MILESTONES));
+    events.sort_by_key(|(at, _)| *at);
+    events.dedup_by_key(|(at, _)| *at);
+    events.into_iter().map(|(_, entry)| entry).collect()
 }
 
 /// The last events of the member in question, or of all if the violation names none.
@@ -128,7 +193,39 @@ const fn is_milestone(event: &Traced) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::record::OpStatus;
     use crate::runner::FailedRun;
+
+    #[test]
+    fn failed_run_shows_the_events_of_its_subject() {
+        let world = WorldKind::Lockstep;
+        let mut report = world.run(&world.scenario(1), false);
+        let ask =
+            |request: &str| Traced::Request { host: 0, request: request.into(), watch: false };
+        let done = || Traced::Response { status: OpStatus::Done, response: "renewed".into() };
+        let events = [
+            (Actor::Client(0), ask("KeepAlive(7)")),
+            (Actor::Client(1), ask("KeepAlive(8)")),
+            (Actor::Client(1), done()),
+            (Actor::Client(0), done()),
+            (Actor::Node(1), Traced::Timer("Heartbeat".into())),
+            (Actor::Node(0), Traced::Terminated("killed")),
+            (Actor::Node(1), Traced::Applied("LeaseRevokeRequest { id: 7 }".into())),
+        ];
+        let time = 2_500_000_001;
+        report.recording = events.map(|(actor, event)| TraceEntry { time, actor, event }).into();
+        let violation = Violation::global("leases", String::new()).about(Subject::Lease(7));
+        report.violation = Some((time, violation));
+        let text = Explanation(world, &report).to_string();
+        let (_, shown) = text.split_once("last events of lease 7:\n").expect("a heading");
+        let expected = [
+            "  2.500 c0    ask      n0 KeepAlive(7)",
+            "  2.500 c0    answer   done renewed",
+            "  2.500 n0    end      killed",
+            "  2.500 n1    apply    LeaseRevokeRequest { id: 7 }",
+        ];
+        assert!(shown.lines().eq(expected), "{text}");
+    }
 
     #[test]
     fn failed_run_shows_rule_field_and_events_in_every_world() {

@@ -6,8 +6,8 @@ use quorate_core::state::v2::store::{self, Command, StoreErrorCode, Verb};
 
 use super::{Outcome, ReadFn, V2Op, Workload, decode_value, encode_value, request};
 use crate::options::Options;
-use crate::report::Violation;
 use crate::report::stats::Stats;
+use crate::report::{Subject, Violation};
 use crate::rng::SimRng;
 
 const NAME: &str = "counter";
@@ -84,7 +84,9 @@ impl Workload for Counter {
             (Some(value), Outcome::Answered { result: Ok(event), .. }) => {
                 if decode_value(event.node.value.as_ref()) != value {
                     let detail = format!("the increment to {value} got the response {event:?}");
-                    return Err(Violation::global(NAME, detail).at(event.index));
+                    return Err(Violation::global(NAME, detail)
+                        .at(event.index)
+                        .about(Subject::key(PATH)));
                 }
                 self.acknowledged += 1;
                 state.read = value_and_index(&Ok(event.clone()));
@@ -110,7 +112,7 @@ impl Workload for Counter {
             "{acknowledged} increments were acknowledged and {unknown} have an unknown outcome, \
              but the last read got {last:?}; the highest value seen is {highest}"
         );
-        Err(Violation::global(NAME, detail))
+        Err(Violation::global(NAME, detail).about(Subject::key(PATH)))
     }
 }
 

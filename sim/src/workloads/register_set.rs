@@ -2,8 +2,8 @@
 //! history of each key, and checks that the histories are linearizable.
 
 use crate::oracles::linearizability::{Operation, RegOp, RegRet, Verdict, check};
-use crate::report::Violation;
 use crate::report::stats::Stats;
+use crate::report::{Subject, Violation};
 use crate::rng::SimRng;
 
 const NAME: &str = "linearizability";
@@ -81,7 +81,8 @@ impl RegisterSet {
     ) -> Result<(), Violation> {
         let Some((register, op)) = self.clients[client].pending.take() else { return Ok(()) };
         let result = parse(op).map_err(|response| {
-            Violation::global(NAME, format!("{op:?} on {} got {response}", self.key(register)))
+            let key = self.key(register);
+            Violation::global(NAME, format!("{op:?} got {response}")).about(Subject::key(key))
         })?;
         let seen = &mut self.clients[client].seen[register];
         match (result, op.value()) {
@@ -112,7 +113,8 @@ impl RegisterSet {
         for register in 0..self.histories.len() {
             let key = self.key(register);
             let history = &mut self.histories[register];
-            let invalid = |response| Violation::global(NAME, format!("{key} ends with {response}"));
+            let violation = |detail| Violation::global(NAME, detail).about(Subject::key(&key));
+            let invalid = |response| violation(format!("{key} ends with {response}"));
             if let Some(result) = final_read(&key).map_err(invalid)? {
                 let returned = Some((u64::MAX, result));
                 history.push(Operation { called: u64::MAX - 1, returned, op: RegOp::Read });
@@ -121,10 +123,10 @@ impl RegisterSet {
                 Verdict::Linearizable => {}
                 Verdict::Undecided => stats.undecided += 1,
                 Verdict::Violated => {
-                    let lines: Vec<_> = history.iter().map(|op| format!("\n    {op:?}")).collect();
+                    let lines: Vec<_> = history.iter().map(|op| format!("\n    {op}")).collect();
                     let detail =
                         format!("no order explains the history of {key}:{}", lines.concat());
-                    return Err(Violation::global(NAME, detail));
+                    return Err(violation(detail));
                 }
             }
         }

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use quorate_core::state::v2::store::{Command, Verb};
 
 use super::{Outcome, ReadFn, V2Op, Workload, decode_value, request};
-use crate::report::Violation;
 use crate::report::stats::Stats;
+use crate::report::{Subject, Violation};
 use crate::rng::SimRng;
 
 const NAME: &str = "acknowledged_writes";
@@ -36,7 +36,7 @@ impl Inserts {
             {
                 let detail =
                     format!("inserts {other} and {value} were both acknowledged as {name}");
-                return Err(Violation::global(NAME, detail).at(*index));
+                return Err(Violation::global(NAME, detail).at(*index).about(Subject::key(name)));
             }
         }
         Ok(())
@@ -65,7 +65,8 @@ impl Workload for Inserts {
                 self.acknowledged.insert(value, key);
                 Ok(())
             }
-            other => Err(Violation::global(NAME, format!("insert {value} got {other:?}"))),
+            other => Err(Violation::global(NAME, format!("insert {value} got {other:?}"))
+                .about(Subject::key(DIR))),
         }
     }
 
@@ -79,7 +80,9 @@ impl Workload for Inserts {
             let index = node.modified_index;
             if let Some((other, _)) = found.insert(value, (node.path.clone(), index)) {
                 let detail = format!("insert {value} exists twice: {other} and {}", node.path);
-                return Err(Violation::global(NAME, detail).at(index));
+                return Err(Violation::global(NAME, detail)
+                    .at(index)
+                    .about(Subject::key(&node.path)));
             }
         }
         for (value, key) in &self.acknowledged {
@@ -88,7 +91,7 @@ impl Workload for Inserts {
                     "insert {value} was acknowledged as {key:?}, but the last read got {:?}",
                     found.get(value)
                 );
-                return Err(Violation::global(NAME, detail).at(key.1));
+                return Err(Violation::global(NAME, detail).at(key.1).about(Subject::key(&key.0)));
             }
         }
         Ok(())

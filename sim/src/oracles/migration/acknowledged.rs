@@ -8,7 +8,7 @@ use quorate_core::api::v3::{RpcRequest, RpcResponse};
 use quorate_core::proto::kv::{KeyValue, RangeRequest};
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
-use crate::report::Violation;
+use crate::report::{Subject, Violation};
 
 const NAME: &str = "acknowledged_writes";
 
@@ -72,7 +72,7 @@ impl Acknowledged {
             };
             if !kv.is_some_and(is_kept) {
                 let detail = format!("{key:?} got {value:?} at revision {revision}, but is {kv:?}");
-                return Err(Violation::global(NAME, detail));
+                return Err(Violation::global(NAME, detail).about(Subject::key(key)));
             }
         }
         Ok(())

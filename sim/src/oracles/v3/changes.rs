@@ -12,6 +12,7 @@ use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
 use crate::models::keyspace::covers;
+use crate::report::Subject;
 
 const NAME: &str = "revisions";
 
@@ -132,7 +133,8 @@ impl Revisions {
             return Ok(());
         }
         let detail = format!("the changes are {events:?} here, and {first:?} elsewhere");
-        Err(violation(node, revision, detail))
+        let key = events[0].kv.as_ref().map(|kv| Subject::key(&kv.key));
+        Err(violation(node, revision, detail).about(key))
     }
 
     /// Takes the keys from a member's keyspace, after a gap in the known changes.
@@ -205,7 +207,7 @@ impl Revisions {
         }
         let expected: Vec<_> = visible.collect();
         let detail = format!("shows {response:?} at {at}, but the keys were {expected:?}");
-        Err(violation(node, revision, detail))
+        Err(violation(node, revision, detail).about(Subject::key(&request.key)))
     }
 }
 

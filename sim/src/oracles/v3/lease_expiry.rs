@@ -14,6 +14,7 @@ use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
 use crate::environment::requests::v3::{Outcome, V3Op};
+use crate::report::Subject;
 
 const NAME: &str = "lease_expiry";
 const SECOND: u64 = 1_000_000_000;
@@ -141,7 +142,7 @@ impl LeaseExpiry {
                 let id = stored.id();
                 let worked = worked / SECOND;
                 let detail = format!("lease {id} has {left} s of {ttl} s left after {worked} s");
-                return Err(Violation::global(NAME, detail));
+                return Err(Violation::global(NAME, detail).about(Subject::Lease(id)));
             }
             let stuck =
                 self.gaps.iter().map(|(from, until)| until.saturating_sub(since.max(*from)));

@@ -13,6 +13,8 @@ use quorate_core::state::v3::keyspace::{KeyspaceError, KeyspaceImage};
 
 use super::Violation;
 use crate::environment::requests::v3::{Outcome, V3Op};
+use crate::report::Subject;
+use crate::report::time::Seconds;
 
 const NAME: &str = "leases";
 const SECOND: u64 = 1_000_000_000;
@@ -108,9 +110,7 @@ impl LeaseOracle {
         if remaining.left > remaining.granted
             || now + left + tolerance < lease.until && !lease.revoked
         {
-            let detail =
-                format!("lease {id} is said to have {remaining:?}; it is {lease:?} at {now}");
-            return Err(Violation::global(NAME, detail));
+            return Err(lease.violation(id, &format!("it is said to have {remaining:?}")));
         }
         Ok(())
     }
@@ -118,8 +118,7 @@ impl LeaseOracle {
     fn check_not_found(&self, id: i64, now: u64) -> Result<(), Violation> {
         match self.leases.get(&id) {
             Some(lease) if now < lease.until && !lease.revoked => {
-                let detail = format!("lease {id} is reported as expired at {now}; it is {lease:?}");
-                Err(Violation::global(NAME, detail))
+                Err(lease.violation(id, "it is reported as expired"))
             }
             _ => Ok(()),
         }
@@ -153,10 +152,17 @@ impl LeaseOracle {
 
 impl Lease {
     fn check(&self, id: i64) -> Result<(), Violation> {
-        if self.revoked || self.ended.is_none_or(|ended| ended >= self.until) {
-            return Ok(());
+        match self.ended {
+            Some(ended) if ended < self.until && !self.revoked => {
+                Err(self.violation(id, &format!("it has expired at {}", Seconds(ended))))
+            }
+            _ => Ok(()),
         }
-        Err(Violation::global(NAME, format!("lease {id} has expired too early: {self:?}")))
+    }
+
+    fn violation(&self, id: i64, found: &str) -> Violation {
+        let detail = format!("{found}, but it was renewed until {}", Seconds(self.until));
+        Violation::global(NAME, detail).about(Subject::Lease(id))
     }
 }
 

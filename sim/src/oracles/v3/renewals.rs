@@ -8,6 +8,8 @@ use quorate_core::interface::v3::NodeResponse;
 use quorate_core::interface::{Response, View};
 
 use super::Violation;
+use crate::report::Subject;
+use crate::report::time::Seconds;
 
 const NAME: &str = "renewals";
 
@@ -94,9 +96,11 @@ impl Renewals {
             Response::V3(NodeResponse::Refused(why))
                 if since.is_none_or(|at| now < at + self.max_election_time) =>
             {
-                let detail =
-                    format!("refuses {renewal:?} with '{why}'; leaderless since {since:?}");
-                Err(Violation::safety(NAME, node, detail))
+                let (arrived, since) = (Seconds(renewal.arrived), since.map(Seconds));
+                let detail = format!(
+                    "refuses the renewal from {arrived} with '{why}'; leaderless since {since:?}"
+                );
+                Err(Violation::safety(NAME, node, detail).about(Subject::Lease(renewal.lease)))
             }
             _ => Ok(()),
         }
@@ -129,8 +133,10 @@ impl Renewals {
                 && renewal.forwarded.is_some_and(|(_, term)| term < view.term)
         };
         let Some(renewal) = member.pending.values().find(is_stale) else { return Ok(()) };
-        let detail = format!("knows the leader of term {}, but {renewal:?} waits", view.term);
-        Err(Violation::safety(NAME, node, detail))
+        let (term, arrived) = (view.term, Seconds(renewal.arrived));
+        let detail =
+            format!("knows the leader of term {term}, but the renewal from {arrived} waits");
+        Err(Violation::safety(NAME, node, detail).about(Subject::Lease(renewal.lease)))
     }
 }
 

@@ -17,6 +17,7 @@ use quorate_core::state::v3::keyspace::KeyspaceImage;
 use super::Violation;
 use super::changes::Revisions;
 use crate::models::keyspace::{KeyspaceModel, covers, revision_of};
+use crate::report::Subject;
 
 const NAME: &str = "v3_watch";
 
@@ -152,7 +153,9 @@ impl StreamOracle {
         };
         self.highest = self.highest.max(revision);
         verdict.map_err(|why| {
+            let watch = self.watches.get(&response.watch_id);
             Violation::safety(NAME, self.host, format!("got {response:?}, but {why}"))
+                .about(watch.map(|watch| Subject::key(&watch.request.key)))
         })
     }
 

@@ -24,7 +24,7 @@ pub(super) fn op(op: &V2Op) -> String {
     }
 }
 
-fn command(request: &Command) -> String {
+pub(super) fn command(request: &Command) -> String {
     let mut out = format!("{} {}", method(request.verb), request.path);
     if request.verb != Verb::Get && !request.value.is_empty() {
         let _ = write!(out, "={}", escape(&request.value));

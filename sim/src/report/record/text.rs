@@ -8,6 +8,7 @@
 //! | `input` `timer` | any other input of the node; a timer that fires |
 //! | `disk` `output` | a disk operation that the node requests; any other output |
 //! | `note` | a log event of the node: elections, commits, snapshots, errors |
+//! | `apply` | the first member applies an entry, or expires a v2 key |
 //! | `ask` `answer` | a request; its outcome: `done`, `failed`, `refused`, `unknown` |
 //! | `fault` `calm` | a fault of the plan begins; the liveness phase begins |
 //! | `trigger` | the kind of event that triggers the next fault |
@@ -18,8 +19,9 @@ use std::fmt;
 use quorate_core::tools::timeline::{describe_message, message_kind};
 
 use super::{Actor, OpStatus, TraceEntry, Traced};
+use crate::report::time::with_readable_times;
 
-/// A line of the event log.
+/// A line of the event log. The precision of the format, 9 by default, is that of its time.
 #[derive(Clone, Copy, Debug)]
 pub struct TraceLine<'a>(pub &'a TraceEntry);
 
@@ -27,9 +29,11 @@ impl fmt::Display for TraceLine<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let TraceEntry { time, actor, event } = self.0;
         let seconds = time / 1_000_000_000;
-        let nanos = time % 1_000_000_000;
+        let nanos = format!("{:09}", time % 1_000_000_000);
+        let digits = f.precision().unwrap_or(nanos.len());
+        let details = with_readable_times(&event.to_string());
         let actor = actor.to_string();
-        write!(f, "{seconds:>3}.{nanos:09} {actor:<5} {:<8} {event}", event.name())
+        write!(f, "{seconds:>3}.{nanos:.digits$} {actor:<5} {:<8} {details}", event.name())
     }
 }
 
@@ -57,6 +61,7 @@ impl Traced {
             Self::Disk(_) => "disk",
             Self::Output(_) => "output",
             Self::Note(_) => "note",
+            Self::Applied(_) => "apply",
             Self::Send { .. } => "send",
             Self::Receive { .. } => "receive",
             Self::Lost { .. } => "lost",
@@ -81,6 +86,7 @@ impl fmt::Display for Traced {
             | Self::Input(text)
             | Self::Disk(text)
             | Self::Output(text)
+            | Self::Applied(text)
             | Self::Trigger(text)
             | Self::Step(text)
             | Self::Halt(text) => f.write_str(text),

@@ -9,8 +9,8 @@ use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::{Outcome, V3Op, Workload, compare_equal, put, range, txn, value_and_revision};
 use crate::options::Options;
-use crate::report::Violation;
 use crate::report::stats::Stats;
+use crate::report::{Subject, Violation};
 use crate::rng::SimRng;
 
 const NAME: &str = "counter";
@@ -92,6 +92,6 @@ impl Workload for Counter {
             "{acknowledged} increments were acknowledged and {unknown} have an unknown outcome, \
              but the counter of the v3 API is at {value}"
         );
-        Err(Violation::global(NAME, detail))
+        Err(Violation::global(NAME, detail).about(Subject::key(KEY)))
     }
 }

@@ -17,8 +17,8 @@ use quorate_core::proto::log::Proposal;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::{Outcome, V3Op, Workload};
-use crate::report::Violation;
 use crate::report::stats::Stats;
+use crate::report::{Subject, Violation};
 use crate::rng::SimRng;
 
 const NAME: &str = "elections";
@@ -174,7 +174,7 @@ impl Workload for Candidates {
         candidate.stage = next.ok_or_else(|| {
             let elected = &self.elected;
             let detail = format!("{candidate:?} got {outcome:?}; the last winner is {elected:?}");
-            Violation::global(NAME, detail)
+            Violation::global(NAME, detail).about(Subject::Lease(candidate.lease))
         })?;
         Ok(())
     }

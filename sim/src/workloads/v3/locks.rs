@@ -16,7 +16,7 @@ use quorate_core::proto::lock::{CampaignRequest, LockRequest};
 use quorate_core::proto::log::Proposal;
 
 use super::{Outcome, V3Op, Workload};
-use crate::report::Violation;
+use crate::report::{Subject, Violation};
 use crate::rng::SimRng;
 
 const NAME: &str = "locks";
@@ -157,5 +157,6 @@ impl Locker {
 
     fn violation(&self, detail: &str) -> Violation {
         Violation::global(NAME, format!("{detail}; the client is {self:?}"))
+            .about(Subject::Lease(self.lease))
     }
 }

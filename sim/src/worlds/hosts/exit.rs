@@ -10,6 +10,7 @@ use super::{DataLoss, HostState, HostStates};
 use crate::environment::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE};
 use crate::options::Options;
 use crate::oracles::configurations::ConfigHistory;
+use crate::report::Subject;
 use crate::report::stats::Stats;
 use crate::report::{Kind, Violation};
 use crate::scenario::plan::{Crash, WrongList};
@@ -271,8 +272,9 @@ impl HostStates {
             return Ok(ExitAction { removed, restart: host_state.should_restart(removed) });
         }
         let detail = format!("{exit:?}");
-        let oracle = "explained_exit";
-        Err(Violation { kind: Kind::Crash, oracle, node: Some(host), index: None, detail })
+        let file = Subject::file_in(&detail);
+        let violation = Violation::safety("explained_exit", host, detail);
+        Err(Violation { kind: Kind::Crash, ..violation }.about(file))
     }
 }
 

@@ -148,6 +148,9 @@ impl World {
 
     /// Checks the outputs of one input, and executes them.
     pub(super) fn execute_all(&mut self, process: Process, outputs: &mut Vec<Output>) {
+        if let Some(node) = self.hosts[process.host].node() {
+            self.recorder.record_applied(self.time, process.host, node, outputs);
+        }
         self.check_outputs(process.host, outputs);
         for output in outputs.drain(..) {
             if self.violation.is_none() {

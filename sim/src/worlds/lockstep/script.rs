@@ -13,6 +13,7 @@ use super::{Event, MS, World};
 use crate::environment::machine::Machine;
 use crate::environment::members::host_name;
 use crate::report::record::{Actor, Recorder, TraceEntry, Traced};
+use crate::report::time::Seconds;
 use crate::report::{Report, Violation};
 use crate::scenario::Scenario;
 use crate::scenario::plan::{LivenessPlan, Plan};
@@ -238,7 +239,7 @@ impl Script {
         let Report { violation, stats, .. } = self.run(seed, false);
         match (violation, oracle) {
             (Some((_, violation)), _) if Some(violation.oracle) == oracle => Ok(()),
-            (Some((time, violation)), _) => Err(format!("at {} ms, {violation}", time / 1_000_000)),
+            (Some((time, violation)), _) => Err(format!("at {}, {violation}", Seconds(time))),
             (None, _) if stats.stranded + stats.untold > 0 => {
                 Err("the run ends without a verdict".to_owned())
             }

@@ -117,8 +117,9 @@ impl WorldState {
     }
 
     fn on_outputs(&mut self, process: Process, node: &Node, outputs: &[Output], woken: bool) {
-        self.sync_time();
+        let now = self.sync_time();
         let host = process.host;
+        self.recorder.record_applied(now, host, node, outputs);
         self.host_states[host].boot.on_outputs(node, outputs, &mut self.stats.branches);
         let halts = outputs.iter().any(|output| matches!(output, Output::Halt(_)));
         let must_halt = self.running(process).is_some_and(|running| {

@@ -20,6 +20,7 @@ use super::state::grows;
 use super::users::{login_index, operations, require};
 use super::{Admission, Entry, NAME, Published, RECORD_OVERHEAD, Violation};
 use crate::environment::requests::v3::{Outcome, V3Op};
+use crate::report::Subject;
 
 /// The errors that depend on the member's role or load, or that other oracles check.
 const UNCHECKED: [RpcError; 6] = [
@@ -68,7 +69,10 @@ impl Admission {
             V3Op::CallAs(token, request) => (Some(token.as_str()), request),
             _ => return Ok(()),
         };
-        let fail = |why| Err(Violation::global(NAME, format!("{op:?} got {outcome:?}{why}")));
+        let fail = |why| {
+            Err(Violation::global(NAME, format!("{op:?} got {outcome:?}{why}"))
+                .about(Subject::of_v3(op)))
+        };
         let mut result = match outcome {
             Outcome::Answered(response) => Ok((**response).clone()),
             Outcome::Failed(status) if status.code == GrpcCode::Internal => {

@@ -17,6 +17,7 @@ use quorate_core::state::v3::keyspace::watch::WatchStream;
 use super::users::{Users, lifetime, login_index};
 use super::{Admission, Host, NAME, Violation};
 use crate::environment::requests::v3::TENANT_RANGES;
+use crate::report::time::Seconds;
 
 /// For how many entries a stream stays open.
 const STREAM_ENTRIES: u64 = 100;
@@ -99,7 +100,8 @@ impl Admission {
         let expected = (name, login > Some(view.applied), login.filter(|_| is_due));
         let actual = (found.caller.name(), found.is_early, found.renews);
         if actual != expected {
-            return Err(fail(format!("{token} is {actual:?}, not {expected:?}, at age {age} ns")));
+            let age = Seconds(age.unsigned_abs());
+            return Err(fail(format!("{token} is {actual:?}, not {expected:?}, at age {age}")));
         }
         let guard = StreamGuard::new(found.caller.clone());
         let is_accepted = session.is_some() || !users.enabled;

@@ -15,6 +15,7 @@ use super::{KeyspaceOracle, NAME, State, Violation, Write, at_revision};
 use crate::environment::requests::v3::{Outcome, V3Op};
 use crate::models::keyspace::{MAX_TTL, Moment};
 use crate::models::validation::validate;
+use crate::report::Subject;
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -77,7 +78,10 @@ impl KeyspaceOracle {
         outcome: &Outcome,
     ) -> Result<(), Violation> {
         let Some(query) = self.log.is_current().then(|| query(op)).flatten() else { return Ok(()) };
-        let fail = |why| Violation::global(NAME, format!("{op:?} got {outcome:?}, but {why}"));
+        let fail = |why| {
+            Violation::global(NAME, format!("{op:?} got {outcome:?}, but {why}"))
+                .about(Subject::of_v3(op))
+        };
         let reply = match (refusal(op), outcome) {
             (Some(expected), Outcome::Failed(status)) if *status == expected => None,
             (expected, _) => match (expected, self.reply(outcome).map_err(fail)?) {

@@ -5,6 +5,7 @@
 
 use super::super::{MS, Process, WorldState};
 use crate::report::Violation;
+use crate::report::time::Seconds;
 
 const NAME: &str = "v3_wakeups";
 
@@ -35,6 +36,7 @@ impl Silence {
         if now < since + SETTLE_TIME {
             return Ok(());
         }
+        let since = Seconds(since);
         Err(Violation::safety(NAME, host, format!("the stream is idle since {since}: {missing}")))
     }
 }
