@@ -9,9 +9,14 @@
 
 mod archive;
 mod batch;
+mod directory;
 mod feed;
 mod follower;
+#[doc(hidden)]
+pub mod internal;
 mod replay;
+mod restore;
+mod run;
 
 pub use archive::{Archive, POSITION_FILE, RestorePoint};
 pub use batch::ChangeBatch;

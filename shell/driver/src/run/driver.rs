@@ -12,6 +12,7 @@ use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
 use quorate_core::internal::{Exit, Input, Output, Timer};
 use quorate_core::node::Node;
 use quorate_core::tools::backup::continuous::ChangeFeed;
+use quorate_core::tools::backup::continuous::internal::FeedLimits;
 
 use super::effects::Effects;
 use super::inbox::{self, Inbox, InputBatch};
@@ -60,6 +61,7 @@ pub struct NodeDriver<P: Platform, M> {
     probe: LivenessProbe,
     listener: Option<ReadinessListener>,
     audit: Option<Arc<AuditQueue>>,
+    feed_limits: Option<FeedLimits>,
 }
 
 impl<P: Platform, M: Machine> NodeDriver<P, M> {
@@ -109,12 +111,19 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             probe,
             listener,
             audit: None,
+            feed_limits: None,
         }
     }
 
     /// Adds the lines of the audit log to `queue`. By default, there is no audit log.
     pub fn audit_to(&mut self, queue: Arc<AuditQueue>) {
         self.audit = Some(queue);
+    }
+
+    /// Sets the sizes of the feed for continuous backups. By default, they follow from the memory.
+    #[must_use]
+    pub fn with_feed_limits(self, feed_limits: Option<FeedLimits>) -> Self {
+        Self { feed_limits, ..self }
     }
 
     /// Reports the readiness of the node to `listener`.
@@ -153,6 +162,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             probe,
             listener,
             audit,
+            feed_limits,
         } = self;
         let (tasks, mut shutdown) = TaskGroup::new();
         let disk = platform.disk(DiskReporter(mailbox.control.clone()));
@@ -163,6 +173,8 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
         tasks.spawn_cancelable(&clients, async move { view.notify_listeners().await });
         tasks.spawn_cancelable(&clients, inbox.relay_wakeups());
         let budget = Budget::new(resources.memory_bytes);
+        let feed_limits =
+            feed_limits.unwrap_or_else(|| FeedLimits::for_budget(resources.memory_bytes));
         let shared = Shared {
             options,
             exposure,
@@ -175,7 +187,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             node,
             published,
             metrics,
-            changes: Arc::new(Mutex::new(ChangeFeed::new(resources.memory_bytes))),
+            changes: Arc::new(Mutex::new(ChangeFeed::with_limits(feed_limits))),
             audit,
         };
         let mut effects = Effects::new(platform.clone(), tasks, shared, disk, listener);

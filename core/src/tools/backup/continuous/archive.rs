@@ -18,9 +18,6 @@ use crate::tools::backup::{BackupError, BackupHeader, BackupReader};
 /// to when an idle cluster was followed, and reveals the loss of the newest files.
 pub const POSITION_FILE: &str = "position";
 
-/// A new base is due once the changes after the last one exceed both this and its size.
-const MIN_REBASE_BYTES: u64 = 256 << 20;
-
 /// The state to restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -361,11 +358,11 @@ impl Archive {
     }
 
     /// Whether a restore from the current base would take too long, or it keeps changes from expiring.
-    pub(super) fn is_base_due(&self, expiry: i64) -> bool {
+    pub(super) fn is_base_due(&self, expiry: i64, rebase_bytes: u64) -> bool {
         let Some(Base { header, .. }) = self.current_base() else { return true };
         let later = self.changes.values().filter(|file| file.header.last.index > header.last.index);
         let bytes: u64 = later.map(|file| file.bytes).sum();
-        bytes > header.len.max(MIN_REBASE_BYTES) || bytes > 0 && header.taken.unix_nanos() < expiry
+        bytes > header.len.max(rebase_bytes) || bytes > 0 && header.taken.unix_nanos() < expiry
     }
 
     /// The files that no state after `expiry` needs. Bases come first, so that an interrupted

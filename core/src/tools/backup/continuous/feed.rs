@@ -17,7 +17,6 @@ use crate::interface::View;
 
 pub(super) const CHANGES_PATH: &str = "/quorate/backup/changes";
 
-/// A batch takes no further chunk once it has this size.
 pub(super) const BATCH_BYTES: usize = 4 << 20;
 const CHUNK_BYTES: usize = 60 << 10;
 
@@ -27,6 +26,31 @@ const MAX_BYTES: usize = 64 << 20;
 /// A feed that was not read for `IDLE_TIME` is smaller by this factor.
 const IDLE_DIVISOR: usize = 8;
 const IDLE_TIME: Duration = Duration::from_secs(3600);
+
+/// The sizes in a [`ChangeFeed`].
+#[derive(Clone, Copy, Debug)]
+pub struct FeedLimits {
+    /// The size of a feed that a backup reads.
+    pub max_bytes: usize,
+    /// A batch takes no further chunk once it has this size.
+    pub batch_bytes: usize,
+    /// The unit in which entries are sent and dropped.
+    pub chunk_bytes: usize,
+}
+
+impl FeedLimits {
+    /// The limits of a member whose clients may use `budget` bytes of memory.
+    pub fn for_budget(budget: usize) -> Self {
+        let max_bytes = MAX_BYTES.min(budget / BUDGET_DIVISOR);
+        Self { max_bytes, batch_bytes: BATCH_BYTES, chunk_bytes: CHUNK_BYTES }
+    }
+}
+
+impl Default for FeedLimits {
+    fn default() -> Self {
+        Self::for_budget(0)
+    }
+}
 
 /// A request for the entries after an index.
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +88,7 @@ struct Chunk {
 pub struct ChangeFeed {
     chunks: VecDeque<Chunk>,
     bytes: usize,
-    max_bytes: usize,
+    limits: FeedLimits,
     /// The entries after `sealed`, up to `last`.
     open: Vec<u8>,
     sealed: Position,
@@ -76,13 +100,19 @@ pub struct ChangeFeed {
 impl ChangeFeed {
     /// Creates the feed of a member whose clients may use `budget` bytes of memory.
     pub fn new(budget: usize) -> Self {
-        Self { max_bytes: MAX_BYTES.min(budget / BUDGET_DIVISOR), ..Self::default() }
+        Self::with_limits(FeedLimits::for_budget(budget))
+    }
+
+    /// Creates a feed with other sizes, for the simulator.
+    #[doc(hidden)]
+    pub fn with_limits(limits: FeedLimits) -> Self {
+        Self { limits, ..Self::default() }
     }
 
     /// Adds the entries of a view. The driver must pass each view before it publishes it.
     pub fn record(&mut self, view: &View, now: Now) {
         let is_followed = self.last_read.is_some_and(|at| now.mono.since(at) < IDLE_TIME);
-        let limit = if is_followed { self.max_bytes } else { self.max_bytes / IDLE_DIVISOR };
+        let limit = self.limits.max_bytes / if is_followed { 1 } else { IDLE_DIVISOR };
         if let Some(applied) = view.applied_entries().filter(|it| !it.entries.is_empty()) {
             self.skip_to(applied.after);
             self.last_time = now.wall.unix_nanos();
@@ -91,7 +121,7 @@ impl ChangeFeed {
                 // A vector has room for any message.
                 let _ = entry.encode_length_delimited(&mut self.open);
                 self.last = entry.position();
-                if self.open.len() >= CHUNK_BYTES {
+                if self.open.len() >= self.limits.chunk_bytes {
                     self.seal(limit);
                 }
             }
@@ -134,7 +164,7 @@ impl ChangeFeed {
         now: Instant,
     ) -> ChangeBatch {
         self.last_read = Some(now);
-        self.seal(self.max_bytes);
+        self.seal(self.limits.max_bytes);
         let mut header = BatchHeader {
             lineage: Lineage::of(view.cluster_id.unwrap_or_default(), &view.cluster),
             after: self.last,
@@ -159,7 +189,7 @@ impl ChangeFeed {
             }
             bytes += encoded.len();
             chunks.push(encoded);
-            if bytes >= BATCH_BYTES && chunk.last != self.last {
+            if bytes >= self.limits.batch_bytes && chunk.last != self.last {
                 (header.last, header.until, header.has_more) = (chunk.last, chunk.time, true);
                 break;
             }

@@ -21,9 +21,24 @@ use crate::tools::backup::fetch::{BackupSources, refusal_cause};
 
 /// How long a member may send nothing, before the next one is asked.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
-/// This many files are merged into one, if it would be small.
-const MERGED_FILES: usize = 60;
 const MAX_REVIEW_INTERVAL: Duration = Duration::from_secs(300);
+
+/// When a follower merges files, and takes a base.
+#[derive(Clone, Copy, Debug)]
+pub struct FollowerLimits {
+    /// This many files are merged with the next one.
+    pub merged_files: usize,
+    /// Files that together exceed this size are not merged.
+    pub merged_bytes: usize,
+    /// A new base is due once the changes after the last one exceed both this and its size.
+    pub rebase_bytes: u64,
+}
+
+impl Default for FollowerLimits {
+    fn default() -> Self {
+        Self { merged_files: 60, merged_bytes: BATCH_BYTES, rebase_bytes: 256 << 20 }
+    }
+}
 
 /// What to do after a response, in the order of the fields.
 #[derive(Debug, Default)]
@@ -56,6 +71,7 @@ struct Round {
 pub struct BackupFollower {
     sources: BackupSources,
     keep_for: Duration,
+    limits: FollowerLimits,
     lineage: Option<Lineage>,
     /// The last stored batch.
     end: Option<BatchHeader>,
@@ -64,6 +80,8 @@ pub struct BackupFollower {
     recent: Vec<ChangeBatch>,
     round: Round,
     is_interrupted: bool,
+    /// Whether this process has begun a span, and no response has continued it yet.
+    is_span_new: bool,
 }
 
 impl BackupFollower {
@@ -90,13 +108,19 @@ impl BackupFollower {
         Self {
             sources,
             keep_for,
+            limits: FollowerLimits::default(),
             lineage: archive.lineage(),
             end: archive.last_changes(),
             has_base: archive.current_base().is_some(),
             recent: Vec::new(),
             round: Round::default(),
             is_interrupted: false,
+            is_span_new: false,
         }
+    }
+
+    pub(super) fn with_limits(self, limits: FollowerLimits) -> Self {
+        Self { limits, ..self }
     }
 
     /// The request for the next changes.
@@ -148,6 +172,12 @@ impl BackupFollower {
             _ if !header.is_confirmed => self.handle_failure("it cannot reach a quorum"),
             None => Ok(self.restart(header)),
             Some(end) if after.index > end.index && after.revision >= end.revision => {
+                // Asking the other members takes seconds if one is down, and the position ages
+                // meanwhile. In a busy cluster, each new span would again begin too early. A span
+                // without entries has nothing to lose, so it begins again here and now.
+                if self.is_span_new {
+                    return Ok(self.restart(header));
+                }
                 self.round.restart = Some(header);
                 self.handle_failure("it no longer has the next changes")
             }
@@ -206,7 +236,7 @@ impl BackupFollower {
                 header.last.index
             )
         }));
-        self.has_base = false;
+        (self.has_base, self.is_span_new) = (false, true);
         self.recent.clear();
         step.write.push((header.file_name(), ChangeBatch { header, chunks: Vec::new() }.encode()));
         self.advance(header, step)
@@ -214,6 +244,7 @@ impl BackupFollower {
 
     fn store(&mut self, batch: ChangeBatch, encoded: &Bytes) -> FollowerStep {
         let header = batch.header;
+        self.is_span_new = false;
         let mut step = FollowerStep { is_urgent: header.has_more, ..FollowerStep::default() };
         if !header.is_confirmed {
             self.sources.rotate();
@@ -221,10 +252,12 @@ impl BackupFollower {
         if header.is_empty() {
             return self.advance(header, step);
         }
-        if self.recent.iter().map(ChangeBatch::encoded_len).sum::<usize>() > BATCH_BYTES {
+        if self.recent.iter().map(ChangeBatch::encoded_len).sum::<usize>()
+            > self.limits.merged_bytes
+        {
             self.recent.clear();
         }
-        if self.recent.len() < MERGED_FILES {
+        if self.recent.len() < self.limits.merged_files {
             step.write.push((header.file_name(), encoded.clone()));
             self.recent.push(batch);
         } else {
@@ -273,7 +306,7 @@ impl BackupFollower {
         self.has_base = archive.current_base().is_some();
         let keep_for = i64::try_from(self.keep_for.as_nanos()).unwrap_or(i64::MAX);
         let expiry = now.unix_nanos().saturating_sub(keep_for);
-        let is_due = self.end.is_some() && archive.is_base_due(expiry);
+        let is_due = self.end.is_some() && archive.is_base_due(expiry, self.limits.rebase_bytes);
         (archive.expired(expiry), is_due.then(|| self.sources.clone()))
     }
 }
