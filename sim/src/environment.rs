@@ -3,6 +3,7 @@
 //!
 //! The models are pure: time and randomness are arguments. So every world can use them.
 
+pub(crate) mod archive;
 pub mod certificates;
 pub(crate) mod clock;
 pub mod discovery;

@@ -40,6 +40,9 @@
 //! - **Operators**: wrong member lists and tokens; wiped, swapped and restored data directories; a
 //!   second process with a member's flags; conflicting membership changes.
 //! - **Clients**: they lose responses, time out, and continue at another member.
+//! - **A continuous backup** (the options `backup_…`): the follower loses responses, falls out of small
+//!   feeds, and is killed or loses power in any file operation. Its operator restores it to random
+//!   points, damages copies of it, and starts a member on a restored directory.
 //! - **Unequal members**: quotas, request limits and internal limits differ between processes. In
 //!   `lockstep`, one member may report an older release for a while.
 //! - **Triggers**: crashes, pauses, isolations and disk faults at, or just after, any kind of note,
@@ -72,6 +75,10 @@
 //! - `slow_leaders`: a leader cannot tell a slow network from slow followers. Writes must still succeed.
 //! - `missing_names`: etcd's format of the member list has no name for a member that has not started.
 //!
+//! # Known faults
+//! - `known_late_changes`: a continuous backup gives a change the time at which the followed member
+//!   applied it. If that member was catching up, a restore to a time silently lacks older changes.
+//!
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs.
 //! - In `world`: several threads; TLS for clients; v3 discovery; WebSockets, gzip and `Snapshot`
@@ -85,7 +92,9 @@
 //! - Members that lose their data before the cluster has formed;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum
 //!   is left without them.
-//! - Media errors; backups, `quorate join`, `-wal-dir` and
+//! - Backups with a login, with `-local` or with `-keep`; errors of the backup's own disk; a restore
+//!   while the follower writes; a restored cluster of several members.
+//! - Media errors; `quorate join`, `-wal-dir` and
 //!   `-initial-cluster-form majority`. Tests of the core and of real processes cover those.
 //! - A file system that makes a name durable together with its file.
 

@@ -4,6 +4,7 @@
 //! Each run enables a random subset of the faults at random rates (swarm testing): if everything
 //! failed at once, the faults would mask each other.
 
+mod backups;
 mod careless;
 mod features;
 mod migration;
@@ -335,6 +336,12 @@ options! {
     mixed_limits,
     /// Until when the first member reports an older release without v3; only in `lockstep`.
     old_release_ms,
+    /// The size of each member's feed of changes; 0 for a run without a continuous backup.
+    backup_feed_bytes,
+    /// The `-keep-for` of that backup; 0 keeps everything.
+    backup_keep_ms,
+    /// The mean time until its process is killed or loses power; 0 for never.
+    backup_uptime_ms,
     /// Time between two corruption checks; 0 turns them off.
     corrupt_check_ms,
     /// What is damaged in one member after the liveness phase: 1 for a v2 key, 2 for a v3 key, 3 for
@@ -426,6 +433,7 @@ impl Options {
         options.file_losses = [0, 0, 0, 6][SimRng::new(seed, RngStream::FileLossOptions).index(4)];
         options.draw_v3_discovery(seed);
         options.draw_corruption_checks(seed);
+        options.draw_backups(seed);
         options.draw_features(seed);
         options.draw_careless(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
@@ -614,6 +622,7 @@ impl Options {
         self.manual_learners = 0;
         self.imported = 0;
         self.adapt_wide_clients();
+        self.adapt_backups();
         self.old_release_ms = 0;
         self.divergence = 0;
         self.operations = 0;

@@ -4,6 +4,7 @@
 //! `node` is always the number of a host, and *true time* is the simulator's own clock, without
 //! drift or skew. `machine` is the member under test (see [`Machine`]).
 
+pub(crate) mod backups;
 pub mod bootstrap;
 pub mod committed_log;
 pub mod configurations;
@@ -110,6 +111,7 @@ pub struct Oracles {
     fallback: fallback::Fallback,
     restarts: restarts::Restarts,
     restores: restores::Restores,
+    pub(crate) backups: backups::BackupHistory,
     etcd_snapshots: etcd_snapshots::EtcdSnapshots,
     v3: v3::V3Oracles,
     undetected_loss: Option<undetected_loss::UndetectedLoss>,
@@ -151,6 +153,7 @@ impl Oracles {
             fallback: fallback::Fallback::default(),
             restarts: restarts::Restarts::default(),
             restores: restores::Restores::default(),
+            backups: backups::BackupHistory::default(),
             etcd_snapshots: etcd_snapshots::EtcdSnapshots::default(),
             v3: v3::V3Oracles::new(members),
             undetected_loss: None,
@@ -183,6 +186,7 @@ impl Oracles {
         self.store_model.log.set_on(options.v2_wide > 0);
         self.v3.model.log.set_on(options.v3_wide > 0);
         self.releases = releases::Releases::new(options);
+        self.backups = backups::BackupHistory::new(options);
         self.v3.set_features(options);
         self.v3.set_drift(options.drift_ppm);
         self.v3.set_election_timeout(options.election_ms * 1_000_000);
@@ -203,6 +207,7 @@ impl Oracles {
         self.completeness.on_note(node, note);
         self.lost_directories.on_note(node, note);
         self.full_disk.on_note(node, note);
+        self.backups.on_note(node, note, self.committed_log.applied_index(node), machine);
         self.restarts.on_note(node, note)?;
         false_alarms::on_note(node, note)?;
         self.publications.on_note(node, note, self.committed_log.last_index());
@@ -569,6 +574,7 @@ impl Oracles {
         self.restarts.on_publish(node, view);
         self.lost_directories.on_publish(node, view)?;
         self.restores.on_publish(view);
+        self.backups.on_publish(node, view, self.time);
         self.v3.model.on_publish(view);
         self.releases.on_publish(node, view);
         self.replicated.on_publish(node, view)?;

@@ -30,6 +30,10 @@ pub enum RngStream {
     V3 = 7,
     /// The options of wide clients.
     Wide = 26,
+    /// The options of the continuous backup.
+    BackupOptions = 201,
+    /// Its faults, and the points to which it is restored.
+    Backup = 202,
     /// The requests and the pace of watch streams.
     Streams = 27,
     /// The times and hosts of bursts.

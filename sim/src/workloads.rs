@@ -1,5 +1,6 @@
 //! The v2 workloads: each generates client requests and checks the responses.
 
+pub(crate) mod backup;
 mod counter;
 mod register;
 mod register_set;

@@ -28,6 +28,7 @@ impl Oracles {
         self.health[node] = health::ProcessHealth::default();
         self.fallback.forget(node);
         self.restarts.on_start(node);
+        self.backups.on_start(node);
         self.v3.on_start(node);
     }
 

@@ -297,7 +297,7 @@ fn compare_v2(here: &StoreImage, there: &StoreImage) -> Result<(), String> {
     })
 }
 
-fn compare_stores(
+pub(super) fn compare_stores(
     [here, there]: [&StoreImage; 2],
     both: [&KeyspaceImage; 2],
 ) -> Result<(), String> {

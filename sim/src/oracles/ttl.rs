@@ -108,6 +108,11 @@ impl TtlOracle {
         self.wall_error = self.wall_error.saturating_add(millis.saturating_mul(1_000_000));
     }
 
+    /// How far any two wall clocks may have differed so far, in nanoseconds.
+    pub(super) const fn wall_error(&self) -> u64 {
+        self.wall_error
+    }
+
     /// Records an election. Only a cluster without etcd members `logs_offsets` of its clock.
     pub(super) fn on_elected(&mut self, node: usize, now: u64, logs_offsets: bool) {
         if matches!(self.clocks[node], ClockState::Unsynced(_)) {

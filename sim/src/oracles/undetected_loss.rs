@@ -7,13 +7,14 @@
 use super::{Oracles, Violation};
 
 /// The oracles that are the first to see those consequences.
-const CONSEQUENCES: [&str; 6] = [
+const CONSEQUENCES: [&str; 7] = [
     "election_safety",
     "leader_completeness",
     "state_machine_safety",
     "log_matching",
     "read_index",
     "linearizability",
+    "backups",
 ];
 
 #[derive(Debug)]

@@ -332,6 +332,24 @@ counters! {
     progress_responses,
     /// Times at which a v3 watcher stopped reading its stream.
     watcher_stalls,
+    /// Backups that members have sent to the continuous backup, as its bases.
+    backups_taken,
+    /// Kills and power losses of the continuous backup.
+    backup_crashes,
+    /// Gaps in it, because no member had the next entries any more.
+    backup_gaps,
+    /// Reviews in which it deleted expired files.
+    backup_expiries,
+    /// Copies of its directory in which a file was damaged or deleted.
+    archives_damaged,
+    /// Restores from it that were compared with the cluster's state.
+    restores_compared,
+    /// Restores to a point that it does not have.
+    restores_refused,
+    /// Members that started on a restored directory.
+    restored_members,
+    /// Restores to a time that lack an older change, because the followed member applied it late.
+    known_late_changes,
     /// Renewals of leases.
     leases_renewed,
     /// Batches with several renewals that a leader has received.
@@ -440,6 +458,7 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("divergences_copied", 6),
     ("early_ttls", 5),
     ("late_leases", 1),
+    ("known_late_changes", 5),
     ("slow_leaders", 1),
     ("missing_names", 18),
 ];

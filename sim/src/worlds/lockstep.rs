@@ -5,6 +5,7 @@
 //!
 //! The `migration` world runs on the same event loop; `mixed` has what it adds.
 
+mod backup;
 mod bursts;
 mod call_steps;
 mod clients;
@@ -96,6 +97,7 @@ pub(crate) struct World {
     clients: Vec<Client>,
     workloads: Vec<Box<dyn Workload>>,
     v3: v3::V3Clients,
+    backups: backup::Backups,
     oracles: Oracles,
     /// Only in the `migration` world.
     pub(super) mixed: Option<MixedCluster>,
@@ -174,6 +176,7 @@ impl World {
             clients,
             workloads,
             v3: v3::V3Clients::new(&options, seed),
+            backups: backup::Backups::new(&options, seed),
             oracles: Oracles::new(host_count),
             mixed: None,
             new_wrapper: None,
@@ -213,6 +216,7 @@ impl World {
             self.queue.push(at, Event::ClientSend(client));
         }
         self.begin_v3();
+        self.begin_backup();
         self.schedule_bursts(self.seed);
     }
 
@@ -307,6 +311,7 @@ impl World {
             Event::Timeout { client, seq } => self.time_out(client, seq),
             Event::Burst(host) => self.send_burst(host),
             Event::V3(event) => self.dispatch_v3(event),
+            Event::Backup(event) => self.dispatch_backup(event),
             Event::Crash(process, crash) => self.fire_crash(process, crash),
             Event::Start(process) => self.start(process),
             Event::Resume(process) => self.resume(process),
@@ -430,6 +435,8 @@ enum Event {
     Burst(usize),
     /// An event of a v3 client.
     V3(V3Event),
+    /// An event of the continuous backup.
+    Backup(backup::BackupEvent),
     /// A crash that was delayed until a sync or an election.
     Crash(Process, PendingCrash),
     /// A process starts.
@@ -483,6 +490,7 @@ impl Event {
             }
             Self::Timeout { client, .. } => add_event(digest, 13, *client),
             Self::Burst(host) => add_event(digest, 46, *host),
+            Self::Backup(_) => add_event(digest, 201, 0),
             Self::Fault(event) => {
                 let (kind, subject) = event.digest_key();
                 add_event(digest, kind, subject);

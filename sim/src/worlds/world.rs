@@ -8,6 +8,7 @@
 //!
 //! The options, the plan, the workloads and the oracles are shared with the `lockstep` world.
 
+mod backup;
 mod clients;
 mod discovery;
 mod disk;
@@ -51,6 +52,7 @@ use crate::report::record::{Actor, Recorder, Traced};
 use crate::report::stats::Stats;
 use crate::rng::Rngs;
 use crate::scenario::Scenario;
+use crate::workloads::backup::BackupClient;
 use crate::workloads::{self, Workload};
 use crate::worlds::hosts::{FaultEvent, HostStates, PendingCrash};
 
@@ -88,6 +90,7 @@ struct WorldState {
     clients: Vec<Client>,
     workloads: Vec<Box<dyn Workload>>,
     v3: V3Clients,
+    backup: Option<BackupClient>,
     oracles: Oracles,
     rngs: Rngs,
     stats: Stats,
@@ -135,6 +138,7 @@ impl World {
             clients,
             workloads,
             v3: V3Clients::new(options, *seed),
+            backup: BackupClient::new(options, *seed),
             oracles: Oracles::new(members),
             rngs,
             stats: Stats::default(),

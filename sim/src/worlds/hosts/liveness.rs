@@ -140,6 +140,7 @@ pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> O
     unconverged(&quorum, progress, pending, last)
         .or_else(|| unpromoted(&learners))
         .or_else(|| world.missing_event())
+        .or_else(|| world.parts().oracles.backups.unmet.clone())
         .or_else(|| overdue(world, healthy))
         .or_else(|| {
             healthy

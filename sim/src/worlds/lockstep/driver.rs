@@ -253,6 +253,7 @@ impl World {
                 let verdict = self.check_view(process.host, &view);
                 self.check(verdict);
                 let now = self.hosts[process.host].clock.now(self.time);
+                self.record_changes(process, &view);
                 self.oracles.v3().admission.time_sessions(process.host, &view, now);
                 let view = self.oracles.releases.as_reported(process.host, view, self.time);
                 if let Some(running) = self.hosts[process.host].process(process) {
@@ -334,6 +335,9 @@ impl World {
         self.check(verdict);
         if let Some((_, awaited)) = self.operator_request.as_mut().filter(|it| it.0 == id) {
             *awaited = Some(response);
+            return;
+        }
+        if self.serve_backup(id, Some(&response)) {
             return;
         }
         let Some(running) = self.hosts[process.host].process(process) else { return };

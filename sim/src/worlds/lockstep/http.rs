@@ -48,7 +48,7 @@ fn to_response(reply: Reply) -> CallResponse {
     CallResponse { status: reply.status, headers: headers.collect(), body: reply.body }
 }
 
-fn request_head(call: &Call) -> RequestHead {
+pub(super) fn request_head(call: &Call) -> RequestHead {
     let target = call.url.splitn(4, '/').nth(3).unwrap_or_default();
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let headers = call.headers.iter().map(|(name, value)| (name.to_lowercase(), value.clone()));

@@ -58,6 +58,7 @@ impl World {
             queues,
             ..it
         });
+        let driver = driver.with_feed_limits(state.scenario.options.feed_limits());
         let host_state = &state.host_states[process.host];
         let reasons = ExitReasons::new(host_state, &host.files);
         host.running = Some(LiveProcess::new(node, driver.stopper(), reasons));

@@ -56,6 +56,7 @@ async fn simulate(scenario: Scenario, recorder: Recorder, slot: &OnceCell<World>
     world.begin();
     world.begin_clients();
     world.begin_v3();
+    world.begin_backup();
     world.run_events().await;
     world.shut_down().await;
     world.lock().report(&recorder)
