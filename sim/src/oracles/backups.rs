@@ -78,7 +78,7 @@ impl BackupHistory {
         Self { limits, unmet, feeds: vec![Feed::default(); options.hosts()], ..Self::default() }
     }
 
-    /// Forgets the history, once the backup has caught up and was restored.
+    /// Forgets the history, once the backup has stopped.
     pub(crate) fn end(&mut self) {
         *self = Self::default();
     }

@@ -160,8 +160,7 @@ impl BackupClient {
             Connection::Changes => self.next_poll(cx),
             Connection::Base => Ok(self.next_download(cx)),
         };
-        self.take_printed(cx);
-        action.map_err(violation)
+        self.conclude(action, cx)
     }
 
     /// Handles the result of the connection's call.
@@ -175,8 +174,26 @@ impl BackupClient {
             Connection::Changes => self.finish_poll(response, cx),
             Connection::Base => self.finish_download(response, cx),
         };
+        self.conclude(verdict, cx)
+    }
+
+    /// Stops the backup at a violation. A world may continue after one, if it follows from a
+    /// history that was replaced, and liveness must then not wait for this backup.
+    fn conclude<T>(
+        &mut self,
+        result: Result<T, String>,
+        cx: &mut BackupContext<'_>,
+    ) -> Result<T, Violation> {
         self.take_printed(cx);
-        verdict.map_err(violation)
+        if result.is_err() {
+            self.stop(cx);
+        }
+        result.map_err(violation)
+    }
+
+    fn stop(&mut self, cx: &mut BackupContext<'_>) {
+        cx.oracles.backups.end();
+        (self.process, self.is_stopped) = (None, true);
     }
 
     /// Records what the follower has done, and returns the lines that it has printed.
@@ -343,8 +360,7 @@ impl BackupClient {
             cx.stats.restored_members += 1;
         }
         cx.record(|| "has caught up, and is stopped".to_owned());
-        cx.oracles.backups.end();
-        (self.process, self.is_stopped) = (None, true);
+        self.stop(cx);
         Ok(())
     }
 
