@@ -10,6 +10,7 @@ use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION};
 use hyper::{Method, Request, Response};
 use quorate_core::base::url::{is_socket_path, server_name};
 use quorate_core::internal::{CallError, CallErrorKind};
+use tokio::sync::oneshot;
 
 use super::{ClientBody, Io};
 use crate::platform::{Endpoint, Platform};
@@ -76,6 +77,8 @@ pub(crate) fn error_kind(error: &(dyn std::error::Error + 'static)) -> CallError
 /// A connection that sends one request at a time.
 pub(crate) struct ClientConnection {
     sender: http1::SendRequest<ClientBody>,
+    /// The error that has ended the connection while no request was in flight.
+    failure: Option<oneshot::Receiver<hyper::Error>>,
 }
 
 impl ClientConnection {
@@ -98,11 +101,28 @@ impl ClientConnection {
     ) -> Result<Self, HttpClientError> {
         let (sender, connection) =
             http1::handshake(Io::new(stream)).await.map_err(HttpClientError::Http)?;
+        let (report, failure) = oneshot::channel();
         tasks.spawn(platform, async move {
-            // The request in flight reports any failure.
-            let _ = connection.with_upgrades().await;
+            if let Err(error) = connection.with_upgrades().await {
+                drop(report.send(error));
+            }
         });
-        Ok(Self { sender })
+        Ok(Self { sender, failure: Some(failure) })
+    }
+
+    /// Replaces the error of a request that met a closed connection by the cause of that.
+    ///
+    /// With TLS 1.3, a server rejects the client's certificate only after the handshake. If that alert
+    /// arrives before the request is queued, only the connection's task sees it.
+    async fn explain(&mut self, error: hyper::Error) -> HttpClientError {
+        if (error.is_canceled() || error.is_closed())
+            && self.sender.is_closed()
+            && let Some(failure) = self.failure.take()
+            && let Ok(cause) = failure.await
+        {
+            return HttpClientError::Http(cause);
+        }
+        HttpClientError::Http(error)
     }
 
     /// Sends a request and waits for the response head.
@@ -110,17 +130,21 @@ impl ClientConnection {
         &mut self,
         request: Request<ClientBody>,
     ) -> Result<Response<Incoming>, HttpClientError> {
-        self.sender.ready().await.map_err(HttpClientError::Http)?;
+        if let Err(error) = self.sender.ready().await {
+            return Err(self.explain(error).await);
+        }
         self.send_first(request).await
     }
 
-    /// Like [`Self::send`] on a new connection, which need not be ready. If that fails at once, only
-    /// a queued request learns the cause.
+    /// Like [`Self::send`] on a new connection, which need not be ready.
     pub(crate) async fn send_first(
         &mut self,
         request: Request<ClientBody>,
     ) -> Result<Response<Incoming>, HttpClientError> {
-        self.sender.send_request(request).await.map_err(HttpClientError::Http)
+        match self.sender.send_request(request).await {
+            Ok(response) => Ok(response),
+            Err(error) => Err(self.explain(error).await),
+        }
     }
 
     /// Like [`Self::send`], but returns `None` if the connection closed before the request was sent.
