@@ -9,6 +9,7 @@ mod checks;
 mod leadership;
 mod metrics;
 mod migration;
+pub(crate) mod remedy;
 mod report;
 mod responses;
 mod status;

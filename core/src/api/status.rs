@@ -1,6 +1,9 @@
 //! The status resources `/version` and `/debug/vars`.
 
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
 
 use super::capacity::Capacity;
 use super::corruption::{self, CorruptionReport};
@@ -8,6 +11,7 @@ use super::health::HealthReport;
 use super::migration::{self, MigrationReport};
 use super::versions::ClientVersions;
 use crate::base::http::{Reply, reply};
+use crate::base::id::LogId;
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::status::*;
 use crate::interface::View;
@@ -82,6 +86,25 @@ pub struct MemberVariables<'a> {
     pub openings: &'a [OpenAccess],
 }
 
+/// The variable `quorate.log`: what a diagnosis cannot ask a leader for, if there is none.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct LogReport {
+    /// The end of the member's log.
+    pub(crate) last: LogId,
+    /// The IDs of the learners. `/v2/members` does not tell them from voters.
+    pub(crate) learners: Vec<String>,
+}
+
+impl LogReport {
+    /// `None` while the member has no log.
+    fn of(view: &View) -> Option<Self> {
+        let last = view.status()?.last_entry?;
+        let learners = view.cluster.iter().filter(|member| member.learner);
+        Some(Self { last, learners: learners.map(|member| member.id.to_string()).collect() })
+    }
+}
+
 /// Like [`variables`], with all that the cluster diagnosis reads.
 pub fn member_variables(
     view: &View,
@@ -106,6 +129,9 @@ pub fn member_variables(
         }
         if !leader_losses.is_empty() {
             lines.value("quorate.leaderLosses", |w| w.serialize(&leader_losses));
+        }
+        if let Some(report) = LogReport::of(view) {
+            lines.value("quorate.log", |w| w.serialize(&report));
         }
         if let Some(report) = CorruptionReport::of(view) {
             lines.value(corruption::VARIABLE, |w| w.serialize(&report));
@@ -144,7 +170,6 @@ pub(super) fn raft_state(view: &View) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use alloc::string::ToString as _;
     use alloc::vec;
 
     use super::*;

@@ -7,6 +7,7 @@ use super::activity::Activity;
 use super::applied::AppliedEntries;
 use super::corruption::CorruptionStatus;
 use super::fitness::Fitness;
+use super::id::LogId;
 use super::migration::MigrationStatus;
 use super::repair::StoredRecords;
 use super::transfer::{EtcdSnapshotOrder, Transfers};
@@ -15,6 +16,9 @@ use super::transfer::{EtcdSnapshotOrder, Transfers};
 #[derive(Clone, Default)]
 pub(crate) struct MemberStatus {
     pub(crate) applied: AppliedEntries,
+    /// The end of the log; `None` until that is loaded. An append causes no new view, but the loss
+    /// of the leader does. So this is exact whenever the member has no leader.
+    pub(crate) last_entry: Option<LogId>,
     pub(crate) extended_quota: Option<u64>,
     pub(crate) nearer_limit: Option<u64>,
     pub(crate) transfers: Transfers,

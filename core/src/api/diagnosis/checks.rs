@@ -4,26 +4,38 @@ mod capacity;
 mod corruption;
 mod health;
 mod member;
+mod quorum;
 
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::report::{ClusterReport, Finding, MemberReport, MemberRole, Severity, UnavailableUrl};
+use super::remedy::QuorumRemedy;
+use super::report::{ClusterReport, Finding, MemberReport, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, Responses};
 use crate::api::capacity::Capacity;
-use crate::base::http::call_error::CallErrorKind;
 use crate::base::time::{WallTime, rfc3339};
 
 /// This many elections within an hour indicate a problem.
 const ELECTIONS_PER_HOUR_WARN: usize = 4;
 
-struct FindingList(Vec<Finding>);
+/// The result of the checks.
+#[derive(Default)]
+pub(super) struct FindingList {
+    pub(super) findings: Vec<Finding>,
+    /// The remedy of the finding that the cluster has no quorum, if there is one.
+    pub(super) quorum_remedy: Option<QuorumRemedy>,
+}
 
 impl FindingList {
     fn add(&mut self, severity: Severity, problem: impl Into<String>, remedy: impl Into<String>) {
-        self.0.push(Finding { severity, what: problem.into(), remedy: remedy.into() });
+        self.findings.push(Finding { severity, what: problem.into(), remedy: remedy.into() });
+    }
+
+    fn add_quorum_loss(&mut self, problem: String, remedy: QuorumRemedy) {
+        self.add(Severity::Error, problem, remedy.to_string());
+        self.quorum_remedy = Some(remedy);
     }
 
     fn warn(&mut self, problem: impl Into<String>, remedy: impl Into<String>) {
@@ -43,16 +55,15 @@ pub(super) fn findings(
     store: Option<&(Capacity, &Responses)>,
     results: &[EndpointResult],
     now: WallTime,
-) -> Vec<Finding> {
+) -> FindingList {
     let now_s = now.unix_nanos() / 1_000_000_000;
-    let mut found = FindingList(Vec::new());
+    let mut found = FindingList::default();
     if report.members.is_empty() {
         check_no_members(report, results, &mut found);
-        return found.0;
+        return found;
     }
     health::check_leaders(report, results, &mut found);
-    let has_disk_fault = members.iter().any(|(_, own)| own.verdict().disk_fault().is_some());
-    let has_quorum = check_quorum(report, results, has_disk_fault, &mut found);
+    let has_quorum = quorum::check(report, members, results, &mut found);
     health::check(report, members, has_quorum, &mut found);
     if let Some((capacity, source)) = store {
         capacity::check(capacity, source, &mut found);
@@ -78,7 +89,7 @@ pub(super) fn findings(
     let responses = results.iter().flat_map(|result| &result.outcome);
     let is_migrating = responses.into_iter().any(|state| state.vars.migration.is_some());
     check_releases(report, members, is_migrating, &mut found);
-    found.0
+    found
 }
 
 fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &mut FindingList) {
@@ -95,13 +106,9 @@ fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &
     }
     for waiting in &report.waiting {
         let problem = format!("{} waits for {}", waiting.url, waiting.cause);
-        found.add(
-            Severity::Error,
-            problem,
-            "start the missing members or services, or correct its flags",
-        );
+        found.add_quorum_loss(problem, QuorumRemedy::StartAwaited);
     }
-    if !found.0.is_empty() {
+    if !found.findings.is_empty() {
         return;
     }
     let causes: Vec<String> =
@@ -110,8 +117,7 @@ fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &
         [] => "no endpoint is a member of a cluster".to_string(),
         causes => format!("no member is reachable. {}", causes.join("; ")),
     };
-    let remedy = "start the members, or list their client URLs with --endpoints";
-    found.add(Severity::Error, problem, remedy);
+    found.add_quorum_loss(problem, QuorumRemedy::StartAll);
 }
 
 fn check_elections(report: &ClusterReport, now_s: i64, found: &mut FindingList) {
@@ -172,100 +178,5 @@ fn check_releases(
             format!("the members run different releases: {}", Vec::from_iter(releases).join(", ")),
             "finish the upgrade, one member at a time",
         );
-    }
-}
-
-/// Returns whether a leader has a quorum, and reports how many more failures the cluster tolerates.
-fn check_quorum(
-    report: &ClusterReport,
-    results: &[EndpointResult],
-    has_disk_fault: bool,
-    found: &mut FindingList,
-) -> bool {
-    let voters: Vec<&MemberReport> = report.members.iter().filter(|member| member.votes).collect();
-    let present = voters.iter().filter(|member| member.is_reachable()).count();
-    let majority = voters.len() / 2 + 1;
-    // A member that fails a TLS handshake is running, and may be healthy.
-    let is_unverified = |member: &MemberReport| {
-        let own = results.iter().filter(|result| result.url == member.url);
-        let mut errors = own.filter_map(|result| result.outcome.as_ref().err());
-        errors.any(|error| error.kind == CallErrorKind::Certificate)
-    };
-    let running = voters.iter().filter(|it| it.is_reachable() || is_unverified(it)).count();
-    let (problem, writes_fail) = match report.leader.is_empty() {
-        _ if !report.formed => ("the cluster has not formed yet", true),
-        true => ("there is no leader, so writes fail", true),
-        false => ("there is no quorum, so writes fail", running < majority),
-    };
-    if writes_fail {
-        let mut problem = format!("{problem}: {present} of {} voters are reachable", voters.len());
-        for member in &report.members {
-            let waits_for = member.condition.iter().flat_map(|condition| &condition.waits_for);
-            let waits_for: Vec<&str> = waits_for.map(String::as_str).collect();
-            if !waits_for.is_empty() {
-                problem.push_str(&format!(
-                    ". {} waits for {}",
-                    member.label(),
-                    waits_for.join("; ")
-                ));
-            }
-        }
-        let missing = voters.iter().filter(|it| !it.is_reachable() && !is_unverified(it));
-        let missing: Vec<&str> = missing.map(|member| member.label()).collect();
-        let remedy = if has_disk_fault && missing.is_empty() {
-            "follow the remedy for each disk or data directory below".to_string()
-        } else {
-            quorum_remedy(report, &missing, running < majority)
-        };
-        found.add(Severity::Error, problem, remedy);
-    }
-    for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
-        let silent = report.silent.iter().find(|silent| silent.url == member.url);
-        let cause = match silent {
-            Some(silent) => silent.cause.as_str(),
-            None if member.url.is_empty() => continue,
-            None => "another member responds there",
-        };
-        let problem = format!("{} is unreachable at {}: {cause}", member.label(), member.url);
-        if is_unverified(member) && !member.heard {
-            found.warn(problem, "check its certificate, and this client's. quorate status trusts the CAs in --cacert, \
-                 and the status page those in -trusted-ca-file or SSL_CERT_FILE");
-            continue;
-        }
-        if member.heard {
-            // The leader is in contact with the member, so only this client cannot reach it.
-            found.advise(
-                format!("{problem}. The leader can reach it"),
-                "look for a firewall between this machine and its client port",
-            );
-            continue;
-        }
-        let impact = match present.saturating_sub(majority) {
-            _ if writes_fail || !member.votes => String::new(),
-            0 => ". If one more voter fails, writes stop".to_string(),
-            spare => format!(". If {} more voters fail, writes stop", spare + 1),
-        };
-        found.warn(
-            problem + &impact,
-            "start it, or check its log. If its data is lost, run quorate join -replace on its \
-             machine",
-        );
-    }
-    !writes_fail && present >= majority
-}
-
-fn quorum_remedy(report: &ClusterReport, missing: &[&str], too_few: bool) -> String {
-    let missing = missing.join(" and ");
-    match (report.formed, too_few) {
-        (false, _) if !missing.is_empty() => {
-            format!("start {missing}. All members need the same -initial-cluster")
-        }
-        (true, true) => format!(
-            "start {missing}. If a majority has permanently lost its data, one member can continue \
-             alone: quorate -force-new-cluster"
-        ),
-        _ => "the members cannot reach each other: check their peer URLs (quorate member list), \
-            and firewalls between them"
-            .to_string(),
     }
 }

@@ -12,6 +12,7 @@ use crate::api::corruption::CorruptionReport;
 use crate::api::health::{HealthProblem, HealthReport, HealthVerdict};
 use crate::api::migration::MigrationReport;
 use crate::api::progress;
+use crate::api::status::LogReport;
 use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
@@ -86,6 +87,8 @@ pub(super) struct DebugVars {
     pub(super) health: HealthReport,
     #[serde(rename = "quorate.leaderLosses")]
     pub(super) leader_losses: Vec<LeaderLoss>,
+    #[serde(rename = "quorate.log")]
+    pub(super) log: Option<LogReport>,
     #[serde(rename = "quorate.corruption")]
     pub(super) corruption: CorruptionReport,
     #[serde(rename = "quorate.migration")]
@@ -116,6 +119,8 @@ impl RaftStatus {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct HealthBody {
+    /// A string, as in etcd.
+    health: String,
     pub(super) reason: String,
 }
 
@@ -171,6 +176,27 @@ impl Responses {
             .with(HealthProblem::AlarmNospace, self.has_nospace_alarm())
             .with(HealthProblem::NoLeader, raft.lead == NO_MEMBER)
             .with(HealthProblem::DataLost, condition.is_some_and(|it| !it.lost_data.is_empty()))
+    }
+
+    /// Whether the member is in contact with a leader. A member that may not campaign, such as a
+    /// learner, keeps naming a leader that has long been silent.
+    pub(super) fn has_leader(&self) -> bool {
+        self.vars.raft.knows_leader() && !self.vars.health.problems.has(HealthProblem::NoLeader)
+    }
+
+    /// Whether the member has loaded a log. An empty member, and one that waits for a repair, has not.
+    pub(super) const fn has_log(&self) -> bool {
+        self.vars.raft.term > 0
+    }
+
+    /// Whether the member reports that it takes no part in elections and commits.
+    pub(super) fn cannot_vote(&self) -> bool {
+        self.vars.quorate.is_some()
+            && (!self.has_log() || self.verdict().has(HealthProblem::DataLost))
+    }
+
+    pub(super) fn passes_health_check(&self) -> bool {
+        self.health.health == "true"
     }
 
     /// Whether the server is etcd: it shows no sign of any release of Quorate.

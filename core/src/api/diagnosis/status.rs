@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::leadership::LeadershipPeriod;
 use super::migration::MigrationProgress;
+use super::remedy::QuorumRemedy;
 use super::report::ClusterReport;
 use crate::api::capacity::Capacity;
 use crate::api::usage::{Activity, MAX_ROWS, SlowRequest, Usage};
@@ -34,6 +35,9 @@ pub struct ClusterStatus {
     /// The migration from etcd, while the way back is open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationProgress>,
+    /// The report has its text.
+    #[serde(skip)]
+    pub(super) quorum_remedy: Option<QuorumRemedy>,
 }
 
 impl ClusterStatus {

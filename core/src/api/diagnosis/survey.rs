@@ -6,9 +6,10 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::checks;
+use super::checks::{self, FindingList};
 use super::leadership::{self, Witness};
 use super::migration::MigrationProgress;
+use super::remedy::QuorumRemedy;
 use super::report::{ClusterReport, MemberReport, MemberRole, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, FollowerStatus, ListedMember, NO_MEMBER, Responses};
 use super::status::{ClusterStatus, merge_usage};
@@ -39,6 +40,11 @@ pub fn record_survey_results(
     results: Vec<Result<CallResponse, CallError>>,
 ) {
     survey.record(url, results);
+}
+
+/// The remedy of the finding that the cluster has no quorum, if the status has that finding.
+pub const fn quorum_remedy(status: &ClusterStatus) -> Option<&QuorumRemedy> {
+    status.quorum_remedy.as_ref()
 }
 
 /// A crawl of a cluster: first the given endpoints, then the members that they list.
@@ -133,11 +139,13 @@ impl Survey {
     /// Builds the report, and all else that the responses say, as of `now`.
     pub fn status(&self, now: WallTime) -> ClusterStatus {
         let responded = || successes(&self.results).map(|(_, state)| state);
-        let knows_leader = |state: &Responses| state.vars.raft.knows_leader();
         // A member without a leader may have a stale member list.
         let listing = responded().filter(|state| !state.members.is_empty());
-        let best = listing.max_by_key(|state| (knows_leader(state), state.vars.raft.term));
-        let newest = responded().filter(|state| knows_leader(state)).map(|state| &state.vars.raft);
+        let best = listing.max_by_key(|state| {
+            let term = if state.has_leader() { state.vars.raft.term } else { 0 };
+            (state.has_leader(), term, state.vars.raft.applied, state.vars.raft.term)
+        });
+        let newest = responded().filter(|state| state.has_leader()).map(|state| &state.vars.raft);
         let newest = newest.max_by_key(|raft| raft.term);
         let leader =
             newest.and_then(|raft| responded().find(|state| state.vars.raft.id == raft.lead));
@@ -150,7 +158,7 @@ impl Survey {
         if let Some(best) = best {
             report.cluster_id.clone_from(&best.cluster_id);
             report.cluster_version.clone_from(&best.version.etcdcluster);
-            let describe = |listed| member_report(listed, &self.results, leader);
+            let describe = |listed| member_report(listed, best, &self.results, leader);
             report.members = best.members.iter().map(describe).collect();
             report.members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
         } else {
@@ -179,7 +187,7 @@ impl Survey {
         });
         let members: Vec<_> = members.collect();
         let store = fullest_store(&members);
-        let mut findings =
+        let FindingList { mut findings, quorum_remedy } =
             checks::findings(&report, &members, leader, store.as_ref(), &self.results, now);
         let migration = MigrationProgress::of(&report, &members);
         findings.extend(migration.iter().flat_map(|migration| migration.findings(&report, now)));
@@ -201,7 +209,16 @@ impl Survey {
         report.well = findings.iter().all(|finding| finding.severity == Severity::Advice);
         report.findings = findings;
         let headline = headline(&report, capacity.as_ref());
-        ClusterStatus { headline, capacity, report, leadership, usage, usage_withheld, migration }
+        ClusterStatus {
+            headline,
+            capacity,
+            report,
+            leadership,
+            usage,
+            usage_withheld,
+            migration,
+            quorum_remedy,
+        }
     }
 }
 
@@ -249,9 +266,10 @@ fn last_election(report: &ClusterReport) -> Option<Election> {
     best.map(|(election, _)| election.clone())
 }
 
-/// Describes one member, from its own responses and the leader's.
+/// Describes one member, from its own responses, the leader's, and those with the member list.
 fn member_report(
     listed: &ListedMember,
+    lister: &Responses,
     results: &[EndpointResult],
     leader: Option<&Responses>,
 ) -> MemberReport {
@@ -261,7 +279,10 @@ fn member_report(
             id => id == listed.id,
         });
     let follower = leader.and_then(|leader| leader.follower(&listed.id));
-    let learner = listed.is_learner || follower.is_some_and(|follower| follower.role == "learner");
+    let learners = lister.vars.log.as_ref().map(|log| &log.learners);
+    let learner = listed.is_learner
+        || learners.is_some_and(|learners| learners.contains(&listed.id))
+        || follower.is_some_and(|follower| follower.role == "learner");
     let mut report = MemberReport {
         id: listed.id.clone(),
         name: listed.name.clone(),
@@ -288,7 +309,9 @@ fn member_report(
         return report;
     };
     let metrics = &responses.metrics;
-    let learner = learner || metrics.count("etcd_server_is_learner") == Some(1);
+    // A member that lags may not know of its promotion, so its own word comes last.
+    let learner =
+        learner || learners.is_none() && metrics.count("etcd_server_is_learner") == Some(1);
     report.votes = !learner;
     report.role = match responses.vars.raft.lead == listed.id {
         _ if learner => MemberRole::Learner,

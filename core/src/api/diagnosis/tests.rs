@@ -1,5 +1,6 @@
 mod health;
 mod migration;
+mod quorum;
 mod status;
 
 use alloc::string::{String, ToString as _};

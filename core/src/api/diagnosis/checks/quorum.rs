@@ -1,0 +1,140 @@
+//! Checks whether the cluster has a quorum, and chooses the remedy if it has none.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use super::FindingList;
+use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, labels};
+use crate::api::diagnosis::report::{ClusterReport, MemberReport, MemberRole};
+use crate::api::diagnosis::responses::{EndpointResult, Responses};
+use crate::api::health::HealthProblem;
+use crate::base::http::call_error::CallErrorKind;
+
+type Respondent<'a> = (&'a MemberReport, &'a Responses);
+
+/// Returns whether a leader has a quorum, and reports how many more failures the cluster tolerates.
+pub(super) fn check(
+    report: &ClusterReport,
+    members: &[Respondent<'_>],
+    results: &[EndpointResult],
+    found: &mut FindingList,
+) -> bool {
+    let voters: Vec<&MemberReport> = report.members.iter().filter(|member| member.votes).collect();
+    let present = voters.iter().filter(|member| member.is_reachable()).count();
+    let majority = voters.len() / 2 + 1;
+    // A member that fails a TLS handshake is running, and may be healthy.
+    let is_unverified = |member: &MemberReport| {
+        let own = results.iter().filter(|result| result.url == member.url);
+        let mut errors = own.filter_map(|result| result.outcome.as_ref().err());
+        errors.any(|error| error.kind == CallErrorKind::Certificate)
+    };
+    let missing = voters.iter().filter(|it| !it.is_reachable() && !is_unverified(it));
+    let missing: Vec<NamedMember> = missing.map(|member| NamedMember::of(member)).collect();
+    let unable = members.iter().filter(|(it, own)| report.formed && it.votes && own.cannot_vote());
+    let unable: Vec<NamedMember> = unable.map(|(member, _)| NamedMember::of(member)).collect();
+    let has_too_few = voters.len() < majority + missing.len() + unable.len();
+    // A member passes its health check only after a quorum has confirmed a read. So the voters that
+    // seem to be missing are only unreachable from this client.
+    let is_confirmed = members.iter().any(|(_, own)| own.passes_health_check());
+    let (problem, writes_fail) = match report.leader.is_empty() {
+        _ if !report.formed => ("the cluster has not formed yet", true),
+        true => ("there is no leader, so writes fail", true),
+        false => ("there is no quorum, so writes fail", has_too_few && !is_confirmed),
+    };
+    if writes_fail {
+        let problem = format!("{problem}: {present} of {} voters are reachable", voters.len());
+        let problem = with_causes(problem, report, &unable);
+        let has_disk_fault = members.iter().any(|(_, own)| own.verdict().disk_fault().is_some());
+        let remedy = if has_disk_fault && missing.is_empty() {
+            QuorumRemedy::RepairDisks
+        } else if !report.formed && !missing.is_empty() {
+            QuorumRemedy::StartFounders(missing)
+        } else if report.formed && has_too_few && missing.len() + unable.len() > 0 {
+            // A leader without a quorum steps down within seconds. Until then, the cluster may work.
+            let survivor = if report.leader.is_empty() { survivor(members) } else { None };
+            QuorumRemedy::RestoreVoters { missing, unable, survivor }
+        } else {
+            QuorumRemedy::Reconnect(missing)
+        };
+        found.add_quorum_loss(problem, remedy);
+    }
+    for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
+        let silent = report.silent.iter().find(|silent| silent.url == member.url);
+        let cause = match silent {
+            Some(silent) => silent.cause.as_str(),
+            // A founder is listed by name from the start, but publishes its URLs only once it runs.
+            None if member.url.is_empty() => {
+                if !member.name.is_empty() && !member.heard && !writes_fail {
+                    let problem = format!("{} has not joined the cluster yet", member.name);
+                    found.warn(problem, "start it, or check its log");
+                }
+                continue;
+            }
+            None => "another member responds there",
+        };
+        let problem = format!("{} is unreachable at {}: {cause}", member.label(), member.url);
+        if is_unverified(member) && !member.heard {
+            found.warn(problem, "check its certificate, and this client's. quorate status trusts the CAs in --cacert, \
+                 and the status page those in -trusted-ca-file or SSL_CERT_FILE");
+            continue;
+        }
+        if member.heard {
+            // The leader is in contact with the member, so only this client cannot reach it.
+            found.advise(
+                format!("{problem}. The leader can reach it"),
+                "look for a firewall between this machine and its client port",
+            );
+            continue;
+        }
+        let impact = match present.checked_sub(majority) {
+            _ if writes_fail || !member.votes => String::new(),
+            None => ". The cluster has a quorum, so it may be running".to_string(),
+            Some(0) => ". If one more voter fails, writes stop".to_string(),
+            Some(spare) => format!(". If {} more voters fail, writes stop", spare + 1),
+        };
+        found.warn(
+            problem + &impact,
+            "start it, or check its log. If its data is lost, run quorate join -replace on its \
+             machine",
+        );
+    }
+    !writes_fail && present >= majority
+}
+
+/// Adds to `problem` which voters cannot vote, and what the members wait for.
+fn with_causes(mut problem: String, report: &ClusterReport, unable: &[NamedMember]) -> String {
+    if !unable.is_empty() {
+        problem.push_str(&format!(", but {} cannot vote", labels(unable)));
+    }
+    for member in &report.members {
+        let waits_for = member.condition.iter().flat_map(|condition| &condition.waits_for);
+        let waits_for: Vec<&str> = waits_for.map(String::as_str).collect();
+        if !waits_for.is_empty() {
+            problem.push_str(&format!(". {} waits for {}", member.label(), waits_for.join("; ")));
+        }
+    }
+    problem
+}
+
+/// The member on which a forced start loses the fewest writes.
+///
+/// That is the one that would win an election: the log with the highest last term, and then index,
+/// has every committed entry that another of these logs has. etcd and earlier releases do not report
+/// that position. If such a member responds, the commit index is the best available measure.
+fn survivor(members: &[Respondent<'_>]) -> Option<NamedMember> {
+    let candidates = members.iter().filter(|(_, own)| {
+        let verdict = own.verdict();
+        own.has_log()
+            && !verdict.has(HealthProblem::DirectoryLost)
+            && !verdict.has(HealthProblem::OutOfService)
+    });
+    let knows_all = candidates.clone().all(|(_, own)| own.vars.log.is_some());
+    let best = candidates.max_by_key(|(member, own)| {
+        let last = if knows_all { own.vars.log.as_ref().map(|log| log.last) } else { None };
+        let commit = if knows_all { 0 } else { own.vars.raft.commit };
+        // A forced start asks no peer for a repair.
+        (last, commit, !own.verdict().has(HealthProblem::DamagedFiles), member.votes)
+    });
+    best.map(|(member, _)| NamedMember::of(member))
+}

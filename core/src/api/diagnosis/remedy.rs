@@ -1,0 +1,99 @@
+//! The remedy for a cluster that serves no writes, as a value from which its text is derived.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::report::MemberReport;
+
+/// A member that a remedy names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedMember {
+    /// The member ID, in hex.
+    pub id: String,
+    /// The name in the text.
+    pub label: String,
+}
+
+impl NamedMember {
+    pub(super) fn of(member: &MemberReport) -> Self {
+        Self { id: member.id.clone(), label: member.label().into() }
+    }
+}
+
+/// What an operator must do for a cluster without a quorum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum QuorumRemedy {
+    /// No member responds: start them all.
+    StartAll,
+    /// The processes that respond have no cluster yet: start what they wait for.
+    StartAwaited,
+    /// The cluster has not formed: start these founders.
+    StartFounders(Vec<NamedMember>),
+    /// Too few voters can vote.
+    RestoreVoters {
+        /// The voters to start.
+        missing: Vec<NamedMember>,
+        /// The voters that run, but cannot vote.
+        unable: Vec<NamedMember>,
+        /// The member that can continue alone, if those do not return. `None` while a member still
+        /// has a leader, because the cluster may then work.
+        survivor: Option<NamedMember>,
+    },
+    /// Enough voters run, but they elect no leader: start these others, and check the network.
+    Reconnect(Vec<NamedMember>),
+    /// All voters run, but some cannot write their logs.
+    RepairDisks,
+}
+
+impl fmt::Display for QuorumRemedy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::StartAll => {
+                f.write_str("start the members, or list their client URLs with --endpoints")
+            }
+            Self::StartAwaited => {
+                f.write_str("start the missing members or services, or correct its flags")
+            }
+            Self::StartFounders(missing) => {
+                write!(f, "start {}. All members need the same -initial-cluster", labels(missing))
+            }
+            Self::RestoreVoters { missing, unable, survivor } => {
+                match (missing.is_empty(), unable.is_empty()) {
+                    (false, true) => write!(f, "start {}", labels(missing)),
+                    (true, _) => write!(f, "check the log of {}", labels(unable)),
+                    (false, false) => write!(
+                        f,
+                        "start {}, and check the log of {}",
+                        labels(missing),
+                        labels(unable)
+                    ),
+                }?;
+                let Some(NamedMember { label, .. }) = survivor else { return Ok(()) };
+                // A forced start is refused while a majority responds, even one that cannot vote.
+                write!(
+                    f,
+                    ". If no majority can return with its data, stop all members, and start \
+                     {label} with -force-new-cluster: no member that responds has a newer log"
+                )
+            }
+            Self::Reconnect(missing) => {
+                if !missing.is_empty() {
+                    write!(f, "start {}. If no leader is elected then, ", labels(missing))?;
+                }
+                f.write_str(
+                    "the members cannot reach each other: check their peer URLs (quorate member \
+                     list), and firewalls between them",
+                )
+            }
+            Self::RepairDisks => {
+                f.write_str("follow the remedy for each disk or data directory below")
+            }
+        }
+    }
+}
+
+/// The names of these members, as a list in a sentence.
+pub(super) fn labels(members: &[NamedMember]) -> String {
+    Vec::from_iter(members.iter().map(|member| member.label.as_str())).join(" and ")
+}

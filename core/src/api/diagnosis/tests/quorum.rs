@@ -1,0 +1,41 @@
+use super::*;
+
+/// The responses of a member without a leader, whose log ends at this term and index.
+fn leaderless(member: usize, (term, index): (u64, u64), problems: &[&str]) -> Vec<CallResponse> {
+    let mut all = responses(member, 0, &healthy_condition());
+    let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+    vars["quorate.log"] = json!({"last": {"term": term, "index": index}});
+    vars["quorate.health"] = json!({"problems": problems});
+    all[1] = response(200, &vars.to_string());
+    all
+}
+
+#[test]
+fn forced_start_is_suggested_for_the_newest_log_if_a_majority_has_lost_data() {
+    let report = survey(|member| {
+        Ok(match member {
+            1 => leaderless(1, (5, 900), &[]),
+            2 => leaderless(2, (6, 100), &["data_lost"]),
+            _ => leaderless(3, (6, 99), &["data_lost"]),
+        })
+    });
+    let first = &report.findings[0];
+    assert!(first.what.ends_with("reachable, but infra2 and infra3 cannot vote"), "{first:?}");
+    assert!(first.remedy.contains("start infra2 with -force-new-cluster"), "{first:?}");
+}
+
+#[test]
+fn forced_start_is_not_suggested_while_a_member_has_a_leader() {
+    for (health, works) in [(r#"{"health":"true"}"#, true), ("{}", false)] {
+        let report = survey(|member| match member {
+            1 => {
+                let mut all = responses(1, 2, &healthy_condition());
+                all[3] = response(200, health);
+                Ok(all)
+            }
+            _ => Err("connection refused".to_string()),
+        });
+        assert_eq!(severities(&report).contains(&Severity::Error), !works, "{report:?}");
+        assert!(report.findings.iter().all(|it| !it.remedy.contains("-force")), "{report:?}");
+    }
+}
