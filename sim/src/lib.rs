@@ -38,7 +38,8 @@
 //!   registrations, lists members twice, or loses the responses to requests that took effect. A v3
 //!   service also restarts, compacts its history, lets logins expire, and has a dead endpoint.
 //! - **Operators**: wrong member lists and tokens; wiped, swapped and restored data directories; a
-//!   second process with a member's flags; conflicting membership changes.
+//!   second process with a member's flags; conflicting membership changes. They read the status
+//!   among faults. If no quorum is left at the end, they follow its first remedy.
 //! - **Clients**: they lose responses, time out, and continue at another member.
 //! - **A continuous backup** (the options `backup_…`): the follower loses responses, falls out of small
 //!   feeds, and is killed or loses power in any file operation. Its operator restores it to random
@@ -66,8 +67,9 @@
 //! # Excuses
 //! `docs/operate/failures.md` lists these limits for operators. Each excuses only its own
 //! consequences, and has a [ceiling](report::stats::CEILINGS) in the swarm of `lockstep`.
-//! - `stranded`: no quorum remains, because a majority has lost its data, or only members that have
-//!   left knew of the last removal. Only liveness is excused.
+//! - `forks`: a forced start has dropped committed entries that no running member had. The member
+//!   must keep all others, and acknowledge a write. The oracles that need the earlier history end.
+//! - `all_data_lost`: no voter has intact data, so no remedy of the status can help.
 //! - `untold`: a member runs on an older copy of its directory, and no remaining peer can detect
 //!   that. Only the consequences of its forgotten votes and entries are excused, and printed.
 //! - `requests_overtaken`, `operations_disturbed` and `divergences_copied` end a last phase early.
@@ -78,14 +80,17 @@
 //! # Known faults
 //! - `known_late_changes`: a continuous backup gives a change the time at which the followed member
 //!   applied it. If that member was catching up, a restore to a time silently lacks older changes.
+//! - `known_missed_quorums`: the status asks only the client URLs that its endpoints list. At one member
+//!   with an outdated list, it misses a working quorum, and suggests a forced start.
 //!
 //! # Not modelled
-//! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs.
+//! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs; the metrics and the
+//!   linearizable read that the status asks for.
 //! - In `world`: several threads; TLS for clients; v3 discovery; WebSockets, gzip and `Snapshot`
 //!   streams; fragments of watch responses; members of older releases.
 //! - Client certificates, the memory limit of the store, v2 writes to a full store; wide clients
-//!   together with tenants. v2 users, JWTs, `Observe` and a forced start that removes members run
-//!   only without faults, in the operations phase of `lockstep`.
+//!   together with tenants. v2 users, JWTs and `Observe` run only without faults, in the operations
+//!   phase of `lockstep`. A forced start removes members only after the faults have ended.
 //! - In `migration`: disk faults of etcd's members, and damage to the files that a takeover reads;
 //!   wiped, swapped or restored directories; TLS, JWTs and v2 clients; etcd's own Raft, its
 //!   lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.

@@ -8,6 +8,7 @@ mod backups;
 mod careless;
 mod features;
 mod migration;
+mod outages;
 mod themes;
 mod transport;
 mod triggers;
@@ -16,6 +17,7 @@ mod wide;
 
 use std::fmt;
 
+pub(crate) use outages::Outage;
 use serde::{Deserialize, Serialize};
 
 use crate::rng::{RngStream, SimRng};
@@ -175,6 +177,10 @@ options! {
     old_copy_mean_ms,
     /// Whether wipes may hit all members but one, so that the cluster is lost.
     wipe_most,
+    /// What hits a majority of the voters when the faults end: 1 stops them, 2 wipes them.
+    outage,
+    /// Time between two readings of the status among faults; 0 for none.
+    status_interval_ms,
     /// Whether a single founder gets two peers, and is then wiped.
     grows,
     /// Whether an added member is wiped before it has published its name.
@@ -436,6 +442,7 @@ impl Options {
         options.draw_backups(seed);
         options.draw_features(seed);
         options.draw_careless(seed);
+        options.draw_outages(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;

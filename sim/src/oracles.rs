@@ -16,6 +16,7 @@ pub mod event_history;
 pub mod fairness;
 mod fallback;
 mod false_alarms;
+pub(crate) mod forced_start;
 mod full_disk;
 pub(crate) mod health;
 mod incarnations;
@@ -42,6 +43,7 @@ mod restarts;
 mod restores;
 mod rules;
 mod snapshots;
+pub(crate) mod status;
 mod store_model;
 mod swapped_directories;
 mod token;
@@ -114,6 +116,7 @@ pub struct Oracles {
     pub(crate) backups: backups::BackupHistory,
     etcd_snapshots: etcd_snapshots::EtcdSnapshots,
     v3: v3::V3Oracles,
+    history: forced_start::History,
     undetected_loss: Option<undetected_loss::UndetectedLoss>,
     /// The true time, in nanoseconds since the start of the run.
     time: u64,
@@ -156,6 +159,7 @@ impl Oracles {
             backups: backups::BackupHistory::default(),
             etcd_snapshots: etcd_snapshots::EtcdSnapshots::default(),
             v3: v3::V3Oracles::new(members),
+            history: forced_start::History::default(),
             undetected_loss: None,
             time: 0,
         }
@@ -287,6 +291,7 @@ impl Oracles {
                 self.durability.on_replace(node);
             }
             Note::DiskRecovered => self.repetition.on_disk_recovered(node),
+            Note::Forced { .. } => self.on_forced_start(machine),
             Note::Formed => self.bootstrap.on_formed(node, machine)?,
             Note::Joined => self.bootstrap.on_joined(node)?,
             _ => {}

@@ -49,6 +49,8 @@ pub enum RngStream {
     Careless = 61,
     /// Those mistakes themselves.
     CarelessFaults = 62,
+    /// The options for the status and for outages.
+    Outages = 74,
     /// The options of v3 discovery.
     Discovery = 12,
     /// The options of corruption checks.

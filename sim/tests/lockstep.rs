@@ -90,6 +90,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
         // give up on a lost snapshot. Few runs end with damaged values, or with failed tasks.
         // Fragments need a megabyte of values, which is too costly for many runs.
+        // Few runs end with a forced start.
         // Few runs add members as learners, or end with a diverged member that recovers.
         let rare = matches!(
             name,
@@ -104,6 +105,8 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "task_panics"
                 | "fragments"
                 | "back_in_service"
+                | "unopposed_forces"
+                | "forced_recoveries"
                 | "promotions"
                 | "promotions_refused"
         );

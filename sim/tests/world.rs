@@ -21,6 +21,7 @@ const RARE_COUNTERS: &[&str] = &[
     // Few of these short runs fill their quota.
     "over_quota",
     "torn_tails",
+    "unopposed_forces",
     "cleared",
     "streamed_v3",
     "fragments",

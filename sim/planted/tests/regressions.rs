@@ -38,11 +38,11 @@ fn each_regression_finds_its_bugs_and_nothing_else() {
     assert!(unnamed.is_empty(), "no script finds {unnamed:?}");
 }
 
-/// Two of three members lose their data just before the end, so no quorum is left. That excuses only
-/// liveness.
+/// Two of three members lose their data just before the end, so no quorum is left. The operator then
+/// forces the third, but the history before that is checked too.
 #[test]
 fn client_history_is_checked_when_no_quorum_is_left() {
-    let stranded_run = |seed| {
+    let forced_run = |seed| {
         let options = Options {
             members: 3,
             wipe_most: 1,
@@ -60,11 +60,12 @@ fn client_history_is_checked_when_no_quorum_is_left() {
         let wipe = |host| TimedFault { at_us, fault: Fault::Wipe { host, down_us: 1_000_000 } };
         scenario.plan.faults.extend([wipe(0), wipe(1)]);
         let report = WorldKind::Lockstep.run(&scenario, false);
-        (report.stats.stranded > 0).then(|| report.violation.map(|(_, violation)| violation.oracle))
+        (report.stats.recoveries > 0)
+            .then(|| report.violation.map(|(_, violation)| violation.oracle))
     };
-    let correct: BTreeSet<_> = with_bug(None, || (0..200).filter_map(stranded_run).collect());
+    let correct: BTreeSet<_> = with_bug(None, || (0..200).filter_map(forced_run).collect());
     assert_eq!(correct, BTreeSet::from([None]));
-    let is_detected = |seed| stranded_run(seed) == Some(Some("linearizability"));
+    let is_detected = |seed| forced_run(seed) == Some(Some("linearizability"));
     assert!(with_bug(Some(Bug::ReadWithoutQuorum), || (0..200).any(is_detected)));
 }
 

@@ -146,8 +146,8 @@ counters! {
     directories_lost,
     /// Members that got `-force-new-cluster` among faults.
     force_flags,
-    /// Forced starts that reached no quorum, and that the operator interrupted.
-    forces_interrupted,
+    /// Such starts that reached no quorum, so that the operator stopped the other members.
+    unopposed_forces,
     /// Wiped founders that no added member reached in time, and that the operator interrupted.
     foundings_interrupted,
     /// Members that lost all their data.
@@ -227,8 +227,20 @@ counters! {
     grown_to_two,
     /// Clusters that shrank from two voters to one.
     shrunk_to_one,
-    /// Runs without a liveness phase: the members that knew of the last removal have left.
-    stranded,
+    /// Statuses that were compared with the state of the members.
+    statuses_checked,
+    /// Statuses that suggested a forced start, because they did not ask the members that work.
+    known_missed_quorums,
+    /// Times at which the operator took over a cluster that might have no quorum.
+    recoveries,
+    /// Members that the operator started, because the status said so.
+    members_started,
+    /// Members that served alone after a forced start that removed the others.
+    forced_recoveries,
+    /// Such starts that dropped committed entries. Only some oracles stay on after that.
+    forks,
+    /// Runs without a liveness phase: no voter has intact data, so only a backup could help.
+    all_data_lost,
     /// Snapshots saved.
     snapshots_saved,
     /// Snapshots installed from a leader.
@@ -448,10 +460,11 @@ pub const WORLD_COUNTERS: &[&str] =
 /// the `lockstep` swarm's runs in which it may happen.
 pub const CEILINGS: &[(&str, u64)] = &[
     ("undecided", 1),
-    ("stranded", 4),
+    ("all_data_lost", 1),
+    ("forks", 6),
+    ("known_missed_quorums", 1),
     ("untold", 2),
     // No member can tell unreachable peers from lost ones.
-    ("forces_interrupted", 15),
     ("foundings_interrupted", 4),
     ("operations_disturbed", 1),
     ("requests_overtaken", 1),

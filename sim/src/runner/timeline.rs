@@ -49,7 +49,7 @@ impl TimelineBuilder {
             (_, Traced::LivenessBegin(_)) => {
                 let chart = &mut self.lanes.chart;
                 // `calm` is the start of the liveness phase, and `cuts` are the network partitions.
-                chart.calm = Some(at);
+                chart.calm.get_or_insert(at);
                 // The faults end: all partitions heal, and all disks have space again.
                 let members = chart.members.iter_mut().flat_map(|m| &mut m.spans);
                 for span in members.chain(&mut chart.cuts) {

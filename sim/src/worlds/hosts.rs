@@ -11,8 +11,10 @@ mod interface;
 pub(crate) mod liveness;
 mod lost_files;
 mod membership;
+pub(crate) mod operator;
 mod quorum;
 pub(crate) mod splits;
+pub(crate) mod status;
 mod triggers;
 
 use std::ops::{Index, IndexMut};
@@ -100,6 +102,7 @@ pub(crate) struct HostState {
     /// Whether processes start with `-force-new-cluster`.
     pub(crate) has_force_flag: bool,
     split: splits::SplitWatch,
+    shown: Option<status::ShownState>,
     /// An earlier copy of the data directory.
     backup: Option<FileSystem>,
     /// Whether the member may have lost acknowledged data, and so does not count toward a quorum.
@@ -128,6 +131,11 @@ pub(crate) struct HostStates {
     /// Whether members are added as learners.
     manual_learners: bool,
     triggers: Triggers,
+    /// How many views have changed what the status shows.
+    shown_changes: u64,
+    /// The operator's work, while the cluster has no quorum after the faults.
+    recovery: Option<operator::Recovery>,
+    was_forced: bool,
 }
 
 impl Index<usize> for HostStates {
@@ -254,6 +262,9 @@ impl HostStates {
             allows_second_cluster: false,
             manual_learners,
             triggers: Triggers::default(),
+            shown_changes: 0,
+            recovery: None,
+            was_forced: false,
         }
     }
 

@@ -22,6 +22,7 @@ mod operations;
 mod process;
 mod queue;
 mod script;
+mod status;
 mod tasks;
 mod transport;
 mod v3;
@@ -137,6 +138,7 @@ impl World {
     fn new(scenario: Scenario, recorder: Recorder) -> Self {
         let mut world = Self::create(scenario, recorder);
         world.schedule_faults();
+        world.schedule_status_sample();
         world.queue.push(world.options.safety_ms * MS, Event::BeginLiveness);
         world
     }
@@ -317,6 +319,7 @@ impl World {
             Event::Resume(process) => self.resume(process),
             Event::StopDeadline(process) => self.on_stop_timeout(process),
             Event::Fault(event) => self.handle_fault_event(event),
+            Event::SampleStatus => self.sample_status(),
             Event::Timer => {}
             Event::BeginLiveness => self.begin_liveness(),
             Event::CheckLiveness if self.divergence.is_some() => self.check_divergence(),
@@ -348,6 +351,7 @@ impl World {
     fn check(&mut self, result: Result<(), Violation>) {
         if let (Err(violation), false) = (result, self.oracles_ended)
             && self.only_oracle.is_none_or(|only| only == violation.oracle)
+            && !self.oracles.follows_from_fork(&violation)
         {
             self.fail(violation);
         }
@@ -447,6 +451,8 @@ enum Event {
     StopDeadline(Process),
     /// A fault starts or ends.
     Fault(FaultEvent),
+    /// Time to read the status among faults.
+    SampleStatus,
     /// The script, an operator or a client of a migration may have waited long enough.
     Timer,
     /// The faults end.
@@ -498,6 +504,7 @@ impl Event {
             Self::Start(p) => add_event(digest, 16, p.host),
             Self::Resume(p) => add_event(digest, 17, p.host),
             Self::StopDeadline(p) => add_event(digest, 18, p.host),
+            Self::SampleStatus => add_event(digest, 74, 0),
             Self::Timer => add_event(digest, 31, 0),
             Self::BeginLiveness => add_event(digest, 20, 0),
             Self::CheckLiveness => add_event(digest, 21, 0),

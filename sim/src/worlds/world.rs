@@ -22,6 +22,7 @@ mod platform;
 mod run;
 mod scheduler;
 mod sleep;
+mod status;
 mod tcp;
 mod v3;
 
@@ -54,6 +55,7 @@ use crate::rng::Rngs;
 use crate::scenario::Scenario;
 use crate::workloads::backup::BackupClient;
 use crate::workloads::{self, Workload};
+use crate::worlds::hosts::status::StatusReading;
 use crate::worlds::hosts::{FaultEvent, HostStates, PendingCrash};
 
 /// Identifies a process by its host and boot count, so that its events never reach a successor.
@@ -220,7 +222,9 @@ impl WorldState {
     }
 
     fn check(&mut self, result: Result<(), Violation>) {
-        if let Err(violation) = result {
+        if let Err(violation) = result
+            && !self.oracles.follows_from_fork(&violation)
+        {
             self.fail(violation);
         }
     }
@@ -247,6 +251,10 @@ enum Event {
     Resume(Process),
     /// A graceful stop times out.
     StopDeadline(Process),
+    /// Time to read the status among faults.
+    SampleStatus,
+    /// A reading of the status begins.
+    Survey(Box<StatusReading>),
     /// The faults end.
     BeginLiveness,
     /// Time to check whether the healthy quorum has converged.
@@ -273,6 +281,8 @@ impl Event {
             Self::Resume(process) => 12 + ((process.host as u64) << 8),
             Self::StopDeadline(process) => 13 + ((process.host as u64) << 8),
             Self::MemberChange { host, .. } => 17 + ((*host as u64) << 8),
+            Self::SampleStatus => 74,
+            Self::Survey(_) => 75,
             Self::BeginLiveness => 15,
             Self::CheckLiveness => 16,
         }

@@ -20,6 +20,8 @@ const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("addresses", &[0]),
     ("tls", &[0]),
     ("wipe_most", &[0]),
+    ("outage", &[0]),
+    ("status_interval_ms", &[0]),
     ("spares", &[0, 1]),
     // The greatest values that are drawn: no snapshot, all entries kept, a single segment.
     ("snapshot_count", &[10_000]),

@@ -22,9 +22,13 @@ pub(super) fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot) {
 pub(super) fn wipe(world: &mut impl Hosts, host: usize, down_us: u64) {
     let WorldParts { options, host_states, oracles, .. } = world.parts();
     let may_lose_cluster = options.wipe_most > 0 && host_states.may_lose_quorum(host, oracles);
-    if !world.may_lose_data(host) && !may_lose_cluster {
-        return;
+    if world.may_lose_data(host) || may_lose_cluster {
+        erase(world, host, down_us);
     }
+}
+
+/// Like [`wipe`], whether or not the cluster survives it.
+pub(super) fn erase(world: &mut impl Hosts, host: usize, down_us: u64) {
     replace(world, host, FileSystem::default(), down_us);
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
     host_states[host].permanent_loss = Some(DataLoss::Wiped);

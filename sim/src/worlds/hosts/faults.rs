@@ -35,7 +35,7 @@ pub(crate) trait Injector: Hosts + Sized {
             FaultEvent::RetryChange(number) => membership::send_change(self, number),
             FaultEvent::PutBack(host) => lost_files::put_back(self, host),
             FaultEvent::SwapBack => data::swap_back(self),
-            FaultEvent::InterruptForce(host) => splits::interrupt_force(self, host),
+            FaultEvent::CheckForce(host) => splits::check_force(self, host),
             FaultEvent::InterruptForming(host) => splits::interrupt_forming(self, host),
             FaultEvent::StopImpostor(host) => membership::stop_impostor(self, host),
             FaultEvent::FixDiscovery => self.set_discovery_fault(None),
@@ -148,6 +148,9 @@ pub(crate) trait Injector: Hosts + Sized {
     /// Passes an output of a host's node to the triggers.
     fn observe_output(&mut self, host: usize, output: &Output) {
         splits::on_output(self, host, output);
+        if let Output::Publish(view) = output {
+            self.parts().host_states.on_publish(host, view);
+        }
         observe(self, host, || HostEvent::of_output(output));
     }
 

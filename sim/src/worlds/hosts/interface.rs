@@ -46,8 +46,8 @@ pub(crate) enum FaultEvent {
     PutBack(usize),
     /// Swapped directories are swapped back.
     SwapBack,
-    /// The operator interrupts a forced start.
-    InterruptForce(usize),
+    /// A forced start has nearly finished asking its peers.
+    CheckForce(usize),
     /// The operator interrupts a wiped founder.
     InterruptForming(usize),
     /// The impostor (a duplicate of another host's member) on a host is stopped.
@@ -69,7 +69,7 @@ impl FaultEvent {
             Self::RetryChange(number) => (25, number),
             Self::PutBack(host) => (57, host),
             Self::SwapBack => (26, 0),
-            Self::InterruptForce(host) => (61, host),
+            Self::CheckForce(host) => (61, host),
             Self::InterruptForming(host) => (62, host),
             Self::StopImpostor(host) => (27, host),
             Self::FixDiscovery => (28, 0),
@@ -107,6 +107,11 @@ pub(crate) trait Hosts {
     fn files(&mut self, host: usize) -> &mut FileSystem;
 
     fn is_running(&self, host: usize) -> bool;
+
+    fn is_paused(&self, host: usize) -> bool;
+
+    /// Schedules the end of the faults for now.
+    fn end_safety_phase(&mut self);
 
     /// Whether the process of a host last reported that it is the leader.
     fn is_leader(&self, host: usize) -> bool;

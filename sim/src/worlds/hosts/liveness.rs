@@ -26,6 +26,18 @@ pub(crate) trait Liveness: Injector {
     /// Resumes the process of a host, if it is paused.
     fn resume_host(&mut self, host: usize);
 
+    /// Cancels the scheduled starts of a host that is down.
+    fn cancel_start(&mut self, host: usize);
+
+    /// Chooses the hosts that may start and that clients use, and begins their time to converge.
+    fn set_healthy(&mut self, healthy: &[usize]);
+
+    /// Makes the clients give up their requests, and demands a new acknowledged write.
+    fn restart_clients(&mut self);
+
+    /// Checks the histories of the v3 clients, without a final state.
+    fn check_v3_histories(&mut self);
+
     /// Aborts the pending requests of all clients.
     fn abort_requests(&mut self);
 
@@ -52,21 +64,17 @@ pub(crate) trait Liveness: Injector {
     fn missing_event(&self) -> Option<String>;
 }
 
-/// Ends the faults. Returns the hosts that stay healthy, or `None` if no quorum is left. In that
-/// case, the client histories are checked and the run ends.
-pub(crate) fn begin(world: &mut impl Liveness) -> Option<Vec<usize>> {
-    world.handle_fault_event(FaultEvent::SwapBack);
-    let WorldParts { host_states, oracles, plan, network, stats, .. } = world.parts();
-    let healthy = host_states.choose_quorum(&plan.liveness, oracles);
-    if healthy.is_some() {
-        network.end_faults();
-        oracles.end_faults();
-    } else {
-        stats.stranded += 1;
-        world.abort_requests();
-        finish(world, &[]);
-    }
-    healthy
+/// Begins the phase for these healthy hosts. After the operator's work, it begins again.
+pub(super) fn begin(world: &mut impl Liveness, healthy: &[usize]) {
+    world.set_healthy(healthy);
+    heal(world, healthy);
+    world.restart_clients();
+}
+
+/// Checks what the clients have seen so far, without a final state. No request may be pending.
+pub(super) fn check_histories(world: &mut impl Liveness) {
+    finish(world, &[]);
+    world.check_v3_histories();
 }
 
 /// Repairs all hosts, and starts the healthy ones. The remaining hosts stay faulty.
@@ -154,19 +162,6 @@ fn promotion_blocker(world: &mut impl Liveness, healthy: &[usize], host: usize) 
     let leader = healthy.iter().copied().find(|host| world.is_leader(*host))?;
     let learner = world.parts().host_states[host].assigned?;
     world.inspect(leader, |node, _| node.promotion_blocker(learner)).flatten()
-}
-
-/// Ends a run whose healthy members have not converged in time. That is a violation, unless a removal
-/// that was still pending has left them without a quorum.
-pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) {
-    let WorldParts { host_states, oracles, stats, .. } = world.parts();
-    if host_states.is_current_quorum(healthy, oracles) {
-        let detail = format!("healthy members {healthy:?}: {why}");
-        return world.check(Err(Violation::liveness("liveness", detail)));
-    }
-    stats.stranded += 1;
-    world.abort_requests();
-    finish(world, &[]);
 }
 
 /// Describes an event that is overdue by the leader's clock, such as the expiry of a key.

@@ -179,7 +179,7 @@ impl HostStates {
     }
 
     /// The hosts of the voters that have taken part and have intact data, without `except`.
-    fn healthy_voters(&self, except: Option<usize>, oracles: &Oracles) -> Vec<usize> {
+    pub(super) fn healthy_voters(&self, except: Option<usize>, oracles: &Oracles) -> Vec<usize> {
         let config = self.latest_config(oracles.committed_log().configurations());
         let mut hosts = self.hosts_of(&config.voters);
         hosts.retain(|host| {

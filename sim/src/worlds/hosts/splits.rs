@@ -1,8 +1,9 @@
 //! The mistakes that can split a cluster, and the `one_cluster` oracle: all founders are wiped, or
 //! a member starts with `-force-new-cluster`.
 //!
-//! A member cannot tell unreachable peers from lost ones. If it has listened or asked in vain, the
-//! operator interrupts it before it splits the cluster. So the run continues under all oracles.
+//! A member cannot tell unreachable peers from lost ones. So the operator interrupts a founder that
+//! has listened in vain. If a forced start has asked in vain, the faults end, and the operator stops
+//! the other members. The forced member must then serve alone.
 
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
@@ -22,6 +23,9 @@ const MIN_LISTEN_NS: u64 = 280_000_000;
 /// Shorter than the time for which a forced start asks its peers.
 const FORCE_PATIENCE_US: u64 = 2_000_000;
 
+/// How often a mistaken forced start checks whether its peers have a quorum.
+const FORCE_RETRY_US: u64 = 500_000;
+
 /// The downtime of an interrupted founder.
 const FOUNDER_DOWN_US: u64 = 10_000_000;
 
@@ -38,6 +42,8 @@ pub(super) struct SplitWatch {
     is_asking: bool,
     /// Whether a quorum has confirmed a response to that.
     has_seen_quorum: bool,
+    /// Whether it has asked for so long that no quorum will respond.
+    is_unopposed: bool,
 }
 
 impl HostStates {
@@ -62,25 +68,59 @@ pub(crate) fn is_flag_left(files: &FileSystem) -> bool {
 }
 
 /// Restarts a member with `-force-new-cluster`. The flag stays until a start with it fails.
+///
+/// The mistake waits until the peers can refuse it. Otherwise it would end most runs early.
 pub(super) fn force(world: &mut impl Hosts, host: usize, down_us: u64) {
-    let WorldParts { host_states, stats, .. } = world.parts();
-    if host_states[host].formed {
+    let WorldParts { host_states, oracles, network, .. } = world.parts();
+    if !host_states[host].formed {
+        return;
+    }
+    let is_alone = oracles.committed_log().configurations().members().count() == 1;
+    let mut peers = host_states.healthy_voters(Some(host), oracles);
+    peers.retain(|peer| !network.is_cut(host, *peer) && !network.is_cut(*peer, host));
+    peers.retain(|peer| world.is_running(*peer) && !world.is_paused(*peer));
+    let is_running = world.is_running(host);
+    let WorldParts { host_states, oracles, stats, .. } = world.parts();
+    if is_alone || is_running && host_states.is_current_quorum(&peers, oracles) {
         host_states[host].has_force_flag = true;
         stats.force_flags += 1;
         data::restart(world, host, down_us);
+    } else {
+        let fault = Box::new(Fault::Force { host, down_us });
+        world.schedule_fault(FORCE_RETRY_US, FaultEvent::Fire(fault));
     }
 }
 
-/// Interrupts a forced start that has found no quorum, and removes the flag.
-pub(super) fn interrupt_force(world: &mut impl Hosts, host: usize) {
+/// Ends the faults if a forced start has found no quorum, because it is about to remove its peers.
+pub(super) fn check_force(world: &mut impl Hosts, host: usize) {
     let is_running = world.is_running(host);
-    let WorldParts { host_states, stats, .. } = world.parts();
-    let state = &mut host_states[host];
-    if !is_running || !state.split.is_asking || !std::mem::take(&mut state.has_force_flag) {
-        return;
+    let WorldParts { host_states, in_liveness, .. } = world.parts();
+    let HostState { has_force_flag, split, .. } = &mut host_states[host];
+    if is_running && !in_liveness && *has_force_flag && split.is_asking {
+        split.is_unopposed = true;
+        world.end_safety_phase();
     }
-    stats.forces_interrupted += 1;
-    data::restart(world, host, 0);
+}
+
+/// Removes the flags that are still to take effect, when the faults end. Returns the host of a forced
+/// start that has found no quorum; that one continues.
+pub(super) fn end_forced_starts(world: &mut impl Hosts) -> Option<usize> {
+    let mut unopposed = None;
+    for host in 0..world.parts().host_states.count() {
+        if !world.parts().host_states[host].has_force_flag || is_flag_left(world.files(host)) {
+            continue;
+        }
+        let state = &mut world.parts().host_states[host];
+        if state.split.is_unopposed && unopposed.is_none() {
+            unopposed = Some(host);
+            continue;
+        }
+        state.has_force_flag = false;
+        if !state.split.has_decided {
+            data::restart(world, host, 0);
+        }
+    }
+    unopposed
 }
 
 /// Interrupts a wiped founder that has begun to form a second cluster.
@@ -145,13 +185,13 @@ fn check_founder(world: &mut impl Hosts, host: usize, output: &Output) -> Result
 }
 
 fn check_forced(world: &mut impl Hosts, host: usize, output: &Output) -> Result<(), &'static str> {
-    let HostState { has_force_flag: true, split: watch, .. } = &mut world.parts().host_states[host]
-    else {
+    let WorldParts { host_states, in_liveness, .. } = world.parts();
+    let HostState { has_force_flag: true, split: watch, .. } = &mut host_states[host] else {
         return Ok(());
     };
     match output {
         Output::Note(Note::BootDecided { .. }) => watch.has_decided = true,
-        Output::Note(Note::Forced { removed }) if !removed.is_empty() => {
+        Output::Note(Note::Forced { removed }) if !removed.is_empty() && !in_liveness => {
             return Err("-force-new-cluster removes members without waiting for their responses");
         }
         Output::Http { .. } if watch.has_seen_quorum => {
@@ -165,7 +205,7 @@ fn check_forced(world: &mut impl Hosts, host: usize, output: &Output) -> Result<
             if is_flag_left(world.files(host)) {
                 return Err("a -force-new-cluster that was left in place takes effect again");
             }
-            world.schedule_fault(FORCE_PATIENCE_US, FaultEvent::InterruptForce(host));
+            world.schedule_fault(FORCE_PATIENCE_US, FaultEvent::CheckForce(host));
         }
         _ => {}
     }

@@ -122,6 +122,7 @@ impl World {
                 .record(self.time, Actor::Node(process.host), || Traced::Input(brief(&input)));
         }
         self.observe_input(process.host, &input);
+        self.count_input(process.host, &input);
         if self.hosts[process.host].etcd().is_some() {
             return self.handle_in_etcd(process, input);
         }
@@ -226,6 +227,7 @@ impl World {
     fn execute(&mut self, process: Process, output: Output) {
         self.record_output(process.host, &output);
         self.observe_output(process.host, &output);
+        self.count_output(process.host, &output);
         match output {
             Output::Send(message) => self.send(process, message, None),
             Output::Reply { id, response, last } => self.handle_reply(process, id, *response, last),

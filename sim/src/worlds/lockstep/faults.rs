@@ -48,6 +48,14 @@ impl Hosts for World {
         self.hosts[host].running.is_some()
     }
 
+    fn is_paused(&self, host: usize) -> bool {
+        self.hosts[host].is_paused()
+    }
+
+    fn end_safety_phase(&mut self) {
+        self.queue.push(self.time, Event::BeginLiveness);
+    }
+
     fn is_leader(&self, host: usize) -> bool {
         self.hosts[host].running.as_ref().is_some_and(|running| running.is_leader())
     }

@@ -11,6 +11,7 @@ use quorate_core::base::id::{CallId, ClientId, ClusterId, MemberId};
 use quorate_core::base::member::Member;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::interface::View;
+use quorate_core::interface::stats::MemberStats;
 use quorate_core::internal::{Exit, Input, NodeTask, Output};
 use quorate_core::peer::etcd_transfer::TransferRequest;
 use quorate_core::raft::Raft;
@@ -89,6 +90,8 @@ pub(super) struct LiveProcess {
     pub(super) server: Server,
     pub(super) wrapper: Option<Box<dyn NodeWrapper>>,
     pub(super) view: Option<Arc<View>>,
+    /// The statistics that the driver keeps for the status.
+    pub(super) member_stats: Option<MemberStats>,
     pub(super) listening: bool,
     pub(super) peers: Vec<Link>,
     /// Inputs that wait while the process is paused.
@@ -219,6 +222,7 @@ impl LiveProcess {
             server,
             wrapper: None,
             view: None,
+            member_stats: None,
             listening: false,
             peers: Vec::new(),
             paused: None,

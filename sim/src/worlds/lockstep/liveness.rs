@@ -10,6 +10,7 @@ use crate::report::Violation;
 use crate::report::record::{Actor, Traced};
 use crate::workloads::Workload;
 use crate::worlds::hosts::liveness::{self, Liveness};
+use crate::worlds::hosts::operator::{self, NextStep};
 
 /// The interval between convergence checks.
 const POLL_INTERVAL: u64 = 50 * MS;
@@ -21,6 +22,27 @@ impl Liveness for World {
         if let Some(process) = self.process_on(host) {
             self.resume(process);
         }
+    }
+
+    fn cancel_start(&mut self, host: usize) {
+        self.hosts[host].boot += 1;
+    }
+
+    fn set_healthy(&mut self, healthy: &[usize]) {
+        self.recorder.record(self.time, Actor::World, || Traced::LivenessBegin(healthy.to_vec()));
+        self.liveness_since = self.time;
+        self.healthy = Some(healthy.to_vec());
+        self.clients_paused = true;
+    }
+
+    fn restart_clients(&mut self) {
+        // Without writers of the v2 API, only `unmet_v3` demands a write.
+        self.write_acknowledged = !self.options.writes_v2() && self.options.writes_v3();
+        self.abort_requests();
+    }
+
+    fn check_v3_histories(&mut self) {
+        self.finish_v3(&[]);
     }
 
     fn abort_requests(&mut self) {
@@ -56,31 +78,32 @@ impl Liveness for World {
 impl World {
     /// Ends the faults, and starts the liveness phase.
     pub(super) fn begin_liveness(&mut self) {
-        let Some(healthy) = liveness::begin(self) else {
-            self.finish_v3(&[]);
-            self.done = true;
-            return;
-        };
-        self.recorder.record(self.time, Actor::World, || Traced::LivenessBegin(healthy.clone()));
-        self.liveness_since = self.time;
-        self.healthy = Some(healthy.clone());
-        self.clients_paused = true;
-        // Without writers of the v2 API, only `unmet_v3` demands a write.
-        self.write_acknowledged |= !self.options.writes_v2() && self.options.writes_v3();
-        liveness::heal(self, &healthy);
-        self.abort_requests();
-        self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);
+        // A forced start may have ended them early.
+        if self.healthy.is_none() {
+            operator::end_faults(self);
+            self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);
+        }
     }
 
     /// Ends the run if the quorum has converged, or has run out of time.
     pub(super) fn check_liveness(&mut self) {
+        match operator::poll(self) {
+            NextStep::CheckConvergence => self.check_convergence(),
+            NextStep::Wait => self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness),
+            NextStep::EndRun => self.done = true,
+        }
+    }
+
+    fn check_convergence(&mut self) {
         if let Some(healthy) = self.healthy.as_mut().filter(|_| self.options.extra > 0) {
             self.host_states.retain_members(healthy, &self.oracles);
         }
         let Some(healthy) = self.healthy.clone() else { return };
         // A leader with a hung disk resigns sooner if it has to write.
         let may_hang = self.stats.lasting_faults > 0;
-        if self.clients_paused && (may_hang || self.leader_has_committed(&healthy)) {
+        let may_write =
+            may_hang || self.oracles.has_forked() || self.leader_has_committed(&healthy);
+        if self.clients_paused && may_write {
             self.clients_paused = false;
             for client in 0..self.clients.len() {
                 self.send_request(client);
@@ -92,14 +115,17 @@ impl World {
             None => {
                 liveness::finish(self, &healthy);
                 self.finish_v3(&healthy);
+                // The last phases begin with the members and the flags of an ordinary cluster.
+                self.done |= self.host_states.was_forced();
                 if !self.done && !self.begin_divergence(&healthy) {
                     self.run_operations(&healthy);
                     self.done = true;
                 }
             }
             Some(why) if self.time > self.liveness_since + self.options.liveness_ms * MS => {
-                liveness::time_out(self, &healthy, &why);
-                self.done = true;
+                let continues = operator::time_out(self, &healthy, &why);
+                self.done |= !continues;
+                self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);
             }
             Some(_) => self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness),
         }

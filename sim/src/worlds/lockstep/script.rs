@@ -240,7 +240,7 @@ impl Script {
         match (violation, oracle) {
             (Some((_, violation)), _) if Some(violation.oracle) == oracle => Ok(()),
             (Some((time, violation)), _) => Err(format!("at {}, {violation}", Seconds(time))),
-            (None, _) if stats.stranded + stats.untold > 0 => {
+            (None, _) if stats.all_data_lost + stats.forks + stats.untold > 0 => {
                 Err("the run ends without a verdict".to_owned())
             }
             (None, Some(oracle)) => Err(format!("{oracle} does not fire")),

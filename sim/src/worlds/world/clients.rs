@@ -63,7 +63,9 @@ pub(super) async fn run_client(platform: SimPlatform, number: usize) {
     loop {
         Sleep::new(world.clone(), think_time).await;
         let Some(NextRequest { host, op, timeout }) = world.lock().next_request(number) else {
-            return;
+            // The liveness phase begins again after the operator's work.
+            liveness.notified().await;
+            continue;
         };
         let on_item = |item: WatchItem| world.lock().on_watch_item(number, item);
         let outcome = tokio::select! {

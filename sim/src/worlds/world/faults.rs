@@ -48,6 +48,14 @@ impl Hosts for WorldState {
         self.hosts[host].running.is_some()
     }
 
+    fn is_paused(&self, host: usize) -> bool {
+        self.hosts[host].running.as_ref().is_some_and(|running| running.paused)
+    }
+
+    fn end_safety_phase(&mut self) {
+        self.schedule(0, Event::BeginLiveness);
+    }
+
     fn is_leader(&self, host: usize) -> bool {
         self.hosts[host].running.as_ref().is_some_and(|running| running.is_leader)
     }

@@ -9,6 +9,7 @@ use crate::report::Violation;
 use crate::report::record::{Actor, Traced};
 use crate::workloads::Workload;
 use crate::worlds::hosts::liveness::{self, Liveness};
+use crate::worlds::hosts::operator::{self, NextStep};
 
 /// The interval between convergence checks.
 const POLL_INTERVAL: u64 = 50 * MS;
@@ -20,6 +21,26 @@ impl Liveness for WorldState {
         if let Some(process) = self.process_on(host) {
             self.resume(process);
         }
+    }
+
+    fn cancel_start(&mut self, host: usize) {
+        self.hosts[host].boot += 1;
+    }
+
+    fn set_healthy(&mut self, healthy: &[usize]) {
+        self.record(Actor::World, || Traced::LivenessBegin(healthy.to_vec()));
+        self.liveness_since = Self::now(self);
+        self.healthy = Some(healthy.to_vec());
+    }
+
+    fn restart_clients(&mut self) {
+        self.write_acknowledged = false;
+        self.begin_liveness_v3();
+        self.liveness_began.notify_waiters();
+    }
+
+    fn check_v3_histories(&mut self) {
+        self.finish_v3(&[]);
     }
 
     fn abort_requests(&mut self) {
@@ -59,22 +80,23 @@ impl Liveness for WorldState {
 impl WorldState {
     /// Ends the faults, and starts the liveness phase.
     pub(super) fn begin_liveness(&mut self) {
-        let Some(healthy) = liveness::begin(self) else {
-            self.finish_v3(&[]);
-            self.done = true;
-            return;
-        };
-        self.record(Actor::World, || Traced::LivenessBegin(healthy.clone()));
-        self.liveness_since = self.now();
-        self.healthy = Some(healthy.clone());
-        liveness::heal(self, &healthy);
-        self.begin_liveness_v3();
-        self.liveness_began.notify_waiters();
-        self.schedule(POLL_INTERVAL, Event::CheckLiveness);
+        // A forced start may have ended them early.
+        if self.healthy.is_none() {
+            operator::end_faults(self);
+            self.schedule(POLL_INTERVAL, Event::CheckLiveness);
+        }
     }
 
     /// Ends the run if the quorum has converged, or has run out of time.
     pub(super) fn check_liveness(&mut self) {
+        match operator::poll(self) {
+            NextStep::CheckConvergence => self.check_convergence(),
+            NextStep::Wait => self.schedule(POLL_INTERVAL, Event::CheckLiveness),
+            NextStep::EndRun => self.done = true,
+        }
+    }
+
+    fn check_convergence(&mut self) {
         let Some(healthy) = self.healthy.clone() else { return };
         match liveness::unmet_condition(self, &healthy).or_else(|| self.unmet_v3(&healthy)) {
             None => {
@@ -83,8 +105,9 @@ impl WorldState {
                 self.finish_v3(&healthy);
             }
             Some(why) if self.now() > self.liveness_since + self.options().liveness_ms * MS => {
-                liveness::time_out(self, &healthy, &why);
-                self.done = true;
+                let continues = operator::time_out(self, &healthy, &why);
+                self.done |= !continues;
+                self.schedule(POLL_INTERVAL, Event::CheckLiveness);
             }
             Some(_) => self.schedule(POLL_INTERVAL, Event::CheckLiveness),
         }

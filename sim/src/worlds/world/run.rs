@@ -76,6 +76,7 @@ impl World {
             }
         }
         state.schedule_faults();
+        state.schedule_status_sample();
         state.scheduler.push(state.scenario.options.safety_ms * MS, Event::BeginLiveness);
     }
 
@@ -164,6 +165,11 @@ impl World {
             }
             Event::Resume(process) => state.resume(process),
             Event::StopDeadline(process) => state.on_stop_timeout(process),
+            Event::SampleStatus => state.sample_status(),
+            Event::Survey(reading) => {
+                drop(state);
+                self.survey(*reading);
+            }
             Event::BeginLiveness => state.begin_liveness(),
             Event::CheckLiveness => state.check_liveness(),
         }

@@ -1,0 +1,369 @@
+//! The operator who follows the status, and the `remedies` oracle.
+//!
+//! When the faults end and no quorum is left, the operator reads the status every few seconds, and
+//! applies its first remedy. The cluster must then serve. A forced start must keep every committed
+//! entry that a running member still has. The liveness phase follows, for the members that remain.
+//!
+//! The operator acts only on the status. The simulator's knowledge decides how long it waits.
+
+use std::collections::BTreeSet;
+
+use quorate_core::api::diagnosis::ClusterStatus;
+use quorate_core::base::id::MemberId;
+use quorate_core::internal::{NamedMember, QuorumRemedy, quorum_remedy};
+
+use super::interface::{FaultEvent, WorldParts};
+use super::liveness::{self, Liveness};
+use super::status::{self, StatusReading, StatusSource};
+use super::{DataLoss, HostStates, data, splits};
+use crate::environment::machine::Machine as _;
+use crate::options::Outage;
+use crate::oracles::forced_start::REMEDIES;
+use crate::report::Violation;
+use crate::report::record::Traced;
+use crate::scenario::plan::Crash;
+
+const SECOND: u64 = 1_000_000_000;
+
+/// How long the operator waits for a remedy to work. An election takes less.
+const REMEDY_TIMEOUT: u64 = 5 * SECOND;
+
+/// How long it waits for a forced start, which first asks the peers.
+const FORCE_TIMEOUT: u64 = 10 * SECOND;
+
+/// The time for all remedies, beyond that of the liveness phase. A forced start may fail once or
+/// twice, because it finds damaged files or an earlier flag.
+const RECOVERY_TIMEOUT: u64 = 50 * SECOND;
+
+/// A quorum that has just been recovered may be lost again by a removal that was pending.
+const MAX_RECOVERIES: u64 = 3;
+
+/// The operator's work on a cluster without a quorum.
+#[derive(Debug)]
+pub(super) struct Recovery {
+    deadline: u64,
+    /// When to read the status; `None` while it is being read.
+    next_reading: Option<u64>,
+    /// The IDs of the members that the operator has started, or has waited for.
+    awaited: BTreeSet<String>,
+    forced_start: Option<ForcedStart>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ForcedStart {
+    host: usize,
+    /// The last committed index of which a running member had a copy.
+    last_copy: u64,
+}
+
+/// What a world does after [`poll`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NextStep {
+    /// Check whether the healthy members have converged.
+    CheckConvergence,
+    /// Poll again later.
+    Wait,
+    EndRun,
+}
+
+/// Ends the safety phase. Either a quorum is left, which must converge, or the operator takes over.
+pub(crate) fn end_faults(world: &mut impl Liveness) {
+    world.handle_fault_event(FaultEvent::SwapBack);
+    let unopposed = splits::end_forced_starts(world);
+    let WorldParts { options, host_states, oracles, plan, network, .. } = world.parts();
+    let healthy = host_states.choose_quorum(&plan.liveness, oracles);
+    let outage = Outage::of(options);
+    network.end_faults();
+    oracles.end_faults();
+    match (unopposed, healthy, outage) {
+        (None, Some(healthy), None) => liveness::begin(world, &healthy),
+        (None, Some(_), Some(outage)) => {
+            begin_recovery(world);
+            cause_outage(world, outage);
+        }
+        (None, None, _) => begin_recovery(world),
+        // The manual's remedy for two clusters: stop the other members first.
+        (Some(host), ..) => {
+            begin_recovery(world);
+            world.parts().stats.unopposed_forces += 1;
+            stop_others(world, ForcedStart { host, last_copy: 0 });
+        }
+    }
+}
+
+/// Handles healthy members that have not converged in time. That is a violation, unless they are no
+/// quorum any more: a removal that was still pending has taken effect. Returns whether the run continues.
+pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) -> bool {
+    let WorldParts { host_states, oracles, stats, network, .. } = world.parts();
+    if host_states.was_forced
+        || stats.recoveries >= MAX_RECOVERIES
+        || host_states.is_current_quorum(healthy, oracles)
+    {
+        let detail = format!("healthy members {healthy:?}: {why}");
+        world.check(Err(Violation::liveness("liveness", detail)));
+        return false;
+    }
+    // The other members are needed now, so their partitions and hung disks end too.
+    network.heal_all();
+    for host in (0..host_states.count()).filter(|host| !healthy.contains(host)) {
+        world.kill_process(host, Crash::Kill);
+    }
+    begin_recovery(world);
+    true
+}
+
+fn begin_recovery(world: &mut impl Liveness) {
+    for host in 0..world.parts().host_states.count() {
+        world.handle_fault_event(FaultEvent::StopImpostor(host));
+    }
+    let WorldParts { options, host_states, oracles, stats, .. } = world.parts();
+    let now = oracles.time();
+    stats.recoveries += 1;
+    host_states.recovery = Some(Recovery {
+        deadline: now + options.liveness_ms * 1_000_000 + RECOVERY_TIMEOUT,
+        next_reading: Some(now + REMEDY_TIMEOUT),
+        awaited: BTreeSet::new(),
+        forced_start: None,
+    });
+    let all = host_states.member_hosts();
+    liveness::begin(world, &all);
+}
+
+/// Stops or wipes a majority of the voters.
+fn cause_outage(world: &mut impl Liveness, outage: Outage) {
+    let WorldParts { host_states, oracles, plan, .. } = world.parts();
+    let mut voters = host_states.member_hosts();
+    host_states.retain_members(&mut voters, oracles);
+    let has_wiped = host_states.all.iter().any(|it| it.permanent_loss == Some(DataLoss::Wiped));
+    let mut hosts = plan.liveness.quorum_of(&voters, |_| false);
+    match outage {
+        // Wiped founders would form a second cluster while the members with data are down.
+        Outage::Stop if has_wiped => {}
+        Outage::Stop => hosts.into_iter().for_each(|host| stop(world, host)),
+        Outage::Wipe => {
+            // The more survivors there are, the more the choice among them matters.
+            hosts.truncate(voters.len().div_ceil(2));
+            for host in hosts {
+                let WorldParts { host_states, oracles, .. } = world.parts();
+                if host_states.may_lose_quorum(host, oracles) {
+                    data::erase(world, host, 0);
+                }
+            }
+        }
+    }
+}
+
+/// Lets the operator act, if the cluster needs that.
+pub(crate) fn poll(world: &mut impl StatusSource) -> NextStep {
+    let WorldParts { host_states, oracles, .. } = world.parts();
+    let (now, has_forked) = (oracles.time(), oracles.has_forked());
+    let Some(Recovery { next_reading, forced_start, .. }) = host_states.recovery else {
+        // After a fork, there is no log to converge to. An acknowledged write ends the run.
+        let is_done = has_forked && world.progress().0;
+        return if is_done { NextStep::EndRun } else { NextStep::CheckConvergence };
+    };
+    let truth = status::truth(world);
+    if let Some(forced) = forced_start {
+        if truth.processes[forced.host].as_ref().is_some_and(|it| it.serves_alone()) {
+            finish_forced_start(world, forced);
+            return NextStep::Wait;
+        }
+    } else if let Some(quorum) = truth.working_quorum() {
+        let WorldParts { host_states, oracles, plan, .. } = world.parts();
+        host_states.recovery = None;
+        let healthy = host_states.choose_quorum(&plan.liveness, oracles).unwrap_or(quorum.hosts);
+        liveness::begin(world, &healthy);
+        return NextStep::Wait;
+    }
+    if next_reading.is_some_and(|at| now >= at) {
+        update(world, |recovery| recovery.next_reading = None);
+        let reading = StatusReading::for_operator(world);
+        world.read_status(reading);
+    }
+    NextStep::Wait
+}
+
+fn update(world: &mut impl Liveness, change: impl FnOnce(&mut Recovery)) {
+    if let Some(recovery) = &mut world.parts().host_states.recovery {
+        change(recovery);
+    }
+}
+
+/// Handles a complete reading of the status. Returns whether the run ends.
+pub(crate) fn on_status(world: &mut impl Liveness, reading: StatusReading) -> bool {
+    let is_for_operator = reading.is_for_operator;
+    let status = reading.finish(world);
+    let WorldParts { host_states, oracles, .. } = world.parts();
+    let now = oracles.time();
+    let (true, Some(recovery)) = (is_for_operator, &mut host_states.recovery) else { return false };
+    if now > recovery.deadline {
+        give_up(world, &status);
+        return true;
+    }
+    recovery.next_reading = Some(now + REMEDY_TIMEOUT);
+    if let Some(ForcedStart { host, .. }) = recovery.forced_start.take() {
+        // Its refusal, or its warning about an earlier flag, says to start it without the flag.
+        host_states[host].has_force_flag = false;
+        undo_forced_start(world, host);
+        return false;
+    }
+    // The operator reads from the top, and cannot act on any other first finding.
+    let first = status.report.findings.first().map(|finding| &finding.remedy);
+    if let Some(remedy) = quorum_remedy(&status).filter(|it| Some(&it.to_string()) == first) {
+        apply(world, remedy);
+    }
+    false
+}
+
+/// Restarts a member whose forced start has failed, and allows the others to start again.
+fn undo_forced_start(world: &mut impl Liveness, host: usize) {
+    update(world, |recovery| recovery.awaited.clear());
+    let all = world.parts().host_states.member_hosts();
+    world.set_healthy(&all);
+    stop(world, host);
+    start(world, host);
+}
+
+fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
+    match remedy {
+        QuorumRemedy::StartAll | QuorumRemedy::StartAwaited => {
+            let all = world.parts().host_states.member_hosts();
+            all.into_iter().for_each(|host| start(world, host));
+        }
+        QuorumRemedy::StartFounders(missing) | QuorumRemedy::Reconnect(missing) => {
+            start_named(world, missing);
+        }
+        QuorumRemedy::RestoreVoters { missing, unable, survivor } => {
+            let mut is_news = false;
+            update(world, |recovery| {
+                for member in missing.iter().chain(unable) {
+                    is_news |= recovery.awaited.insert(member.id.clone());
+                }
+            });
+            let WorldParts { host_states, oracles, plan, .. } = world.parts();
+            // A quorum with its data must return without a forced start, however long that takes.
+            let may_return =
+                is_news || host_states.choose_quorum(&plan.liveness, oracles).is_some();
+            match survivor.as_ref().and_then(|member| host_states.host_of_named(member)) {
+                Some(host) if !may_return => force(world, host),
+                _ => start_named(world, missing),
+            }
+        }
+        // The faults of the disks have ended, so the members must notice that by themselves.
+        QuorumRemedy::RepairDisks => {}
+    }
+}
+
+impl HostStates {
+    fn host_of_named(&self, member: &NamedMember) -> Option<usize> {
+        let id = MemberId::parse_hex(&member.id)?;
+        self.all.iter().position(|state| state.assigned == Some(id))
+    }
+
+    /// Whether the operator has reduced the cluster to one member.
+    pub(crate) const fn was_forced(&self) -> bool {
+        self.was_forced
+    }
+}
+
+fn start_named(world: &mut impl Liveness, members: &[NamedMember]) {
+    for member in members {
+        if let Some(host) = world.parts().host_states.host_of_named(member) {
+            start(world, host);
+        }
+    }
+}
+
+fn start(world: &mut impl Liveness, host: usize) {
+    if !world.is_running(host) {
+        world.parts().stats.members_started += 1;
+        world.schedule_start(host, 0);
+    }
+}
+
+/// Stops a member, so that its supervisor does not start it again.
+fn stop(world: &mut impl Liveness, host: usize) {
+    world.kill_process(host, Crash::Kill);
+    world.cancel_start(host);
+}
+
+/// Stops all members, and starts one with `-force-new-cluster`.
+fn force(world: &mut impl Liveness, host: usize) {
+    world.record_fault(|| Traced::Step(format!("the operator forces n{host}")));
+    let WorldParts { host_states, oracles, .. } = world.parts();
+    let configs = oracles.committed_log().configurations();
+    let mut intact = host_states.member_hosts();
+    intact.retain(|it| {
+        !host_states[*it].has_permanent_loss() && !host_states[*it].was_removed(configs)
+    });
+    let last_copy =
+        intact.into_iter().map(|it| last_committed_in_log(world, it)).max().unwrap_or(0);
+    stop(world, host);
+    stop_others(world, ForcedStart { host, last_copy });
+    world.parts().host_states[host].has_force_flag = true;
+    world.schedule_start(host, 0);
+}
+
+fn stop_others(world: &mut impl Liveness, forced: ForcedStart) {
+    let WorldParts { host_states, oracles, .. } = world.parts();
+    let (count, now) = (host_states.count(), oracles.time());
+    oracles.expect_forced_start();
+    update(world, |recovery| {
+        recovery.forced_start = Some(forced);
+        recovery.next_reading = Some(now + FORCE_TIMEOUT);
+    });
+    world.set_healthy(&[forced.host]);
+    (0..count).filter(|host| *host != forced.host).for_each(|host| stop(world, host));
+    // The start may fork the history, so this is the last chance to check what clients have seen.
+    world.restart_clients();
+    world.abort_requests();
+    liveness::check_histories(world);
+}
+
+/// The index of the last committed entry in the log of a host.
+///
+/// An entry counts only if it was committed in its own term. Any other may still have lost against
+/// a log with a later term, so no member can know that it must be kept.
+fn last_committed_in_log(world: &mut impl Liveness, host: usize) -> u64 {
+    let Some((base, last)) = world.inspect(host, |node, _| (node.base().index, node.last().index))
+    else {
+        return 0;
+    };
+    let is_committed = |index: &u64| {
+        let term = world.inspect(host, |node, _| node.entry(*index).map(|it| it.term)).flatten();
+        let committed = world.parts().oracles.committed_log().get(*index);
+        committed.is_some_and(|it| Some(it.term) == term && it.committed_in == it.term)
+    };
+    (base + 1..=last).rev().find(is_committed).unwrap_or(base)
+}
+
+/// Checks a member that serves after its forced start, and begins the liveness phase for it.
+fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy }: ForcedStart) {
+    let WorldParts { host_states, oracles, stats, .. } = world.parts();
+    host_states.recovery = None;
+    host_states.was_forced = true;
+    host_states[host].has_force_flag = false;
+    stats.forced_recoveries += 1;
+    stats.forks += u64::from(oracles.has_forked());
+    if let Some(kept) = oracles.kept_index().filter(|kept| *kept < last_copy) {
+        let detail = format!(
+            "the forced start keeps the committed log up to {kept}, but a member had it up to \
+             {last_copy}"
+        );
+        world.check(Err(Violation::safety(REMEDIES, host, detail).at(last_copy)));
+    }
+    liveness::begin(world, &[host]);
+}
+
+/// Ends a run whose cluster does not serve despite the remedies.
+fn give_up(world: &mut impl Liveness, status: &ClusterStatus) {
+    let WorldParts { host_states, oracles, stats, .. } = world.parts();
+    if host_states.healthy_voters(None, oracles).is_empty() {
+        stats.all_data_lost = 1;
+        world.abort_requests();
+        return liveness::check_histories(world);
+    }
+    let first = status.report.findings.first();
+    let detail = format!("the operator has followed the status in vain. It still says {first:?}");
+    world.check(Err(Violation::liveness(REMEDIES, detail)));
+}

@@ -1,0 +1,176 @@
+//! Reads the status as `quorate status` does, and passes it to the `status` oracle.
+//!
+//! The core's [`Survey`] chooses the URLs and builds the report. Each world supplies the responses.
+
+use std::sync::Arc;
+
+use quorate_core::api::diagnosis::{ClusterStatus, SURVEY_PATHS, Survey};
+use quorate_core::api::health::HealthVerdict;
+use quorate_core::base::http::CallResponse;
+use quorate_core::base::id::MemberId;
+use quorate_core::base::url::Url;
+use quorate_core::interface::View;
+use quorate_core::internal::{CallError, record_survey_results};
+use quorate_core::state::cluster::Cluster;
+
+use super::HostStates;
+use super::interface::WorldParts;
+use super::liveness::Liveness;
+use crate::environment::machine::Machine as _;
+use crate::environment::members::{CLIENT_PORT, host_name, host_number};
+use crate::oracles::status::{ClusterTruth, Contact, ProcessTruth, StatusCheck};
+use crate::report::record::Traced;
+
+/// The results of the [`SURVEY_PATHS`] at one URL, up to the first failure.
+pub(crate) type SurveyResults = Vec<Result<CallResponse, CallError>>;
+
+/// How a world asks its members for the status.
+pub(crate) trait StatusSource: Liveness {
+    /// Records the members' responses in a reading, now or later. Then passes it to
+    /// [`on_status`](super::operator::on_status).
+    fn read_status(&mut self, reading: StatusReading);
+}
+
+/// The parts of a host's last view that the status shows.
+#[derive(Debug)]
+pub(super) struct ShownState {
+    raft: (Option<MemberId>, u64, Option<MemberId>),
+    verdict: HealthVerdict,
+    cluster: Arc<Cluster>,
+}
+
+impl HostStates {
+    /// Counts a view if it changes the status.
+    pub(super) fn on_publish(&mut self, host: usize, view: &View) {
+        let (raft, verdict) = ((view.member, view.term, view.leader), HealthVerdict::of(view));
+        let is_same = self[host].shown.as_ref().is_some_and(|last| {
+            (last.raft, last.verdict) == (raft, verdict)
+                && Arc::ptr_eq(&last.cluster, &view.cluster)
+        });
+        if !is_same {
+            self[host].shown =
+                Some(ShownState { raft, verdict, cluster: Arc::clone(&view.cluster) });
+            self.shown_changes += 1;
+        }
+    }
+
+    /// The hosts that an operator knows as those of members.
+    pub(super) fn member_hosts(&self) -> Vec<usize> {
+        (0..self.count()).filter(|host| self[*host].has_member()).collect()
+    }
+}
+
+/// One run of `quorate status`.
+#[derive(Debug)]
+pub(crate) struct StatusReading {
+    survey: Survey,
+    /// The state at the beginning.
+    truth: ClusterTruth,
+    /// If set, a firewall hides the client ports of all other hosts.
+    only_reachable: Option<usize>,
+    contacts: Vec<Contact>,
+    /// Whether the operator waits for this status.
+    pub(super) is_for_operator: bool,
+}
+
+impl StatusReading {
+    fn new(truth: ClusterTruth, endpoints: &[usize]) -> Self {
+        let url = |host: &usize| format!("http://{}:{CLIENT_PORT}", host_name(*host));
+        Self {
+            survey: Survey::new(&Vec::from_iter(endpoints.iter().map(url))),
+            only_reachable: None,
+            contacts: vec![Contact::NotAsked; truth.processes.len()],
+            is_for_operator: false,
+            truth,
+        }
+    }
+
+    /// A reading by the operator. As the manual says, it names all members, a random one first.
+    pub(super) fn for_operator(world: &mut impl Liveness) -> Self {
+        Self { is_for_operator: true, ..Self::new(truth(world), &shuffled_members(world)) }
+    }
+
+    /// A reading among faults: at all members, at one, or at one through a firewall.
+    pub(crate) fn sample(world: &mut impl Liveness) -> Self {
+        let (truth, members) = (truth(world), shuffled_members(world));
+        match (world.random_index(3), truth.working_quorum()) {
+            (0, _) => Self::new(truth, &members),
+            (1, Some(quorum)) => {
+                let host = quorum.hosts[world.random_index(quorum.hosts.len())];
+                Self { only_reachable: Some(host), ..Self::new(truth, &[host]) }
+            }
+            _ => Self::new(truth, &members[..members.len().min(1)]),
+        }
+    }
+
+    /// Takes the URLs to query, each with its host if that is reachable. Empty at the end.
+    pub(crate) fn take_urls(&mut self) -> Vec<(String, Option<usize>)> {
+        let urls = self.survey.next_urls();
+        let with_host = |url: String| {
+            let host = self.host_of(&url);
+            (url, host.filter(|host| self.only_reachable.is_none_or(|only| only == *host)))
+        };
+        urls.into_iter().map(with_host).collect()
+    }
+
+    fn host_of(&self, url: &str) -> Option<usize> {
+        host_number(Url::parse(url).ok()?.host(), self.contacts.len())
+    }
+
+    pub(crate) fn record(&mut self, url: &str, results: SurveyResults) {
+        if let Some(host) = self.host_of(url) {
+            let mut responses = SURVEY_PATHS.iter().zip(results.iter().flatten());
+            let passes_health_check =
+                responses.any(|(path, it)| (*path, it.status) == ("/health", 200));
+            self.contacts[host] = match results.first() {
+                Some(Ok(_)) => Contact::Responded { passes_health_check },
+                _ => Contact::NoResponse,
+            };
+        }
+        record_survey_results(&mut self.survey, url, results);
+    }
+
+    /// Builds the status, and compares it with the truth unless that has changed meanwhile.
+    pub(super) fn finish(self, world: &mut impl Liveness) -> ClusterStatus {
+        let status = self.survey.status(world.now(0).wall);
+        world.record_fault(|| {
+            let first = status.report.findings.first();
+            let first = first.map(|it| format!(": {}: {}", it.what, it.remedy)).unwrap_or_default();
+            Traced::Step(format!("status: {}{first}", status.headline))
+        });
+        let check = StatusCheck { status: &status, truth: &self.truth, contacts: &self.contacts };
+        if truth(world) == self.truth && check.is_decidable() {
+            let stats = world.parts().stats;
+            stats.statuses_checked += 1;
+            stats.known_missed_quorums += u64::from(check.has_missed_quorum());
+            world.check(check.check());
+        }
+        status
+    }
+}
+
+fn shuffled_members(world: &mut impl Liveness) -> Vec<usize> {
+    let mut hosts = world.parts().host_states.member_hosts();
+    let first = world.random_index(hosts.len());
+    hosts.rotate_left(first);
+    hosts
+}
+
+/// The state of all hosts now.
+pub(super) fn truth(world: &mut impl Liveness) -> ClusterTruth {
+    let WorldParts { host_states, oracles, stats, .. } = world.parts();
+    let changes = host_states.shown_changes + stats.restarts + stats.pauses;
+    let config = oracles.committed_log().configurations().latest().cloned();
+    let impostors = Vec::from_iter(host_states.all.iter().map(|it| it.impersonates.is_some()));
+    let process = |(host, is_impostor)| {
+        if world.is_paused(host) {
+            return None;
+        }
+        world.inspect(host, |node, view| {
+            let raft = node.as_node().and_then(|node| node.inspect()).map(|it| it.raft);
+            Some(ProcessTruth::new(raft, view?, is_impostor))
+        })?
+    };
+    let processes = impostors.into_iter().enumerate().map(process).collect();
+    ClusterTruth { processes, config, changes }
+}
