@@ -462,7 +462,7 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("undecided", 1),
     ("all_data_lost", 1),
     ("forks", 6),
-    ("known_missed_quorums", 1),
+    ("known_missed_quorums", 3),
     ("untold", 2),
     // No member can tell unreachable peers from lost ones.
     ("foundings_interrupted", 4),

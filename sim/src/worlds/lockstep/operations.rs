@@ -35,7 +35,9 @@ const TIMEOUT: u64 = 30_000 * MS;
 
 /// Why the phase ends early.
 enum Failure {
-    /// The run has ended for another reason, or a request has lost its result.
+    /// The run has a violation of another oracle, or an excuse that is counted.
+    Ended,
+    /// The damage to the files could not be arranged.
     Inconclusive,
     /// The cluster did not behave as it must.
     Wrong(String),
@@ -103,7 +105,7 @@ impl World {
                 self.stats.operations_disturbed = 1;
             }
             Err(Failure::Wrong(detail)) => self.fail(Violation::global(NAME, detail)),
-            Err(Failure::Inconclusive) | Ok(()) => {}
+            Err(Failure::Ended | Failure::Inconclusive) | Ok(()) => {}
         }
     }
 
@@ -208,7 +210,7 @@ impl Operator<'_> {
                 return Err(Failure::Wrong(format!("timed out waiting for {subject}")));
             }
             if !self.world.run_event() {
-                return Err(Failure::Inconclusive);
+                return Err(Failure::Ended);
             }
         }
         Ok(())
@@ -248,7 +250,7 @@ impl Operator<'_> {
             }
             response => response,
         }
-        .ok_or(Failure::Inconclusive)
+        .ok_or(Failure::Ended)
     }
 
     /// Waits until all members have published what the member on `host` has.

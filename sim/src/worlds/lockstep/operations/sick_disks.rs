@@ -49,7 +49,8 @@ impl Operator<'_> {
         let via = self.pick(&self.voters().into_iter().filter(is_usable).collect::<Vec<_>>());
         let has_lease = self.grant_lease(via)?;
         if self.was_disturbed() {
-            return Err(Failure::Inconclusive);
+            self.world.stats.operations_disturbed = 1;
+            return Err(Failure::Ended);
         }
         self.expects_elections = true;
         self.world.stats.lasting_faults = 1;
@@ -86,7 +87,10 @@ impl Operator<'_> {
         let grant = Request::V3(Box::new(NodeRequest::Write(WriteRequest::internal(grant))));
         let response = self.request(via, grant)?;
         self.world.oracles.v3().on_request(&V3Op::KeepAlive(LEASE));
-        self.sleep(until.checked_sub(self.world.time).ok_or(Failure::Inconclusive)?)?;
+        let Some(remaining) = until.checked_sub(self.world.time) else {
+            return Err(Failure::Wrong("a lease grant took nearly the whole TTL".to_owned()));
+        };
+        self.sleep(remaining)?;
         Ok(matches!(response, Response::V3(NodeResponse::Written { .. })))
     }
 
