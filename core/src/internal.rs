@@ -9,9 +9,13 @@
 
 mod effects;
 mod exit;
+mod host;
 mod input;
 mod notice;
 mod output;
+mod path_mapper;
+mod restart;
+mod succession;
 mod task;
 mod task_failure;
 mod timer;
@@ -21,9 +25,14 @@ pub use crate::compat::internal::*;
 pub use crate::state::v3::keyspace::damage::{DamagedValue, set_damage_handler};
 pub(crate) use effects::Effects;
 pub use exit::{Exit, FailureKind, StopCause};
+pub use host::{DiskSpace, HostSyscalls, detect_provenance, locate_data, probe_host};
 pub use input::Input;
 pub use notice::Notice;
 pub use output::{Output, RestartCause};
+pub use path_mapper::{DirSyscalls, PathMapper, RealPath};
+pub use restart::{PanicRemedy, confirms_load};
+pub(crate) use succession::successor_config;
+pub use succession::{AfterExit, Succession};
 pub use task::{NodeTask, NodeTaskResult};
 pub use task_failure::{Necessity, PanicCause, TaskFailure, TaskRemedy};
 pub use timer::Timer;

@@ -15,6 +15,7 @@ mod explain;
 mod fd_limit;
 mod flags;
 mod gateway;
+mod host;
 mod import;
 mod jwt_keys;
 mod logging;

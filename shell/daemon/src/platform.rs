@@ -17,7 +17,7 @@ mod tls;
 mod uncached;
 
 pub(crate) use files::{
-    DataDir, layout_of, parent_dir, resolve_wal_dir, separate_wal_dir, sync_dir,
+    DataDir, layout_of, list_dir, parent_dir, resolve_wal_dir, separate_wal_dir, sync_dir,
 };
 pub(crate) use tls::{EndpointTls, read_private_key, read_public_key};
 

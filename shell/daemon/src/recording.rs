@@ -14,7 +14,7 @@ use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::transfer::TransferDirection;
 use quorate_core::config::{Config, RecordingConfig};
-use quorate_core::internal::{Input, Output, Timer};
+use quorate_core::internal::{Input, Output, Timer, confirms_load};
 use quorate_core::node::Node;
 use quorate_core::tools::recording::{MemberCopy, Recorder, RecordingHeader, Redactor};
 use quorate_shell::internal::Machine;
@@ -280,7 +280,7 @@ impl Machine for RecordedNode {
         if let Err(panic) = panics::catch(|| self.node.step(now, input, out)) {
             resume_unwind(panic);
         }
-        if out[before..].iter().any(|it| matches!(it, Output::Note(Note::BootDecided { .. }))) {
+        if out[before..].iter().any(confirms_load) {
             repair::record_loaded();
         }
         if let Some(recorder) = &mut self.recorder {

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, Thread};
 
-use quorate_core::internal::{DamagedValue, RestartCause};
+use quorate_core::internal::{DamagedValue, PanicCause, PanicRemedy, RestartCause};
 use quorate_shell::DamageReporter;
 
 use crate::EXIT_FAULT;
@@ -55,6 +55,11 @@ fn restarter() -> Option<&'static Thread> {
     RESTARTER.get().filter(|_| HAS_LOADED.load(Ordering::SeqCst))
 }
 
+/// Whether a member runs, so that a restart can repair it.
+pub(crate) fn has_loaded() -> bool {
+    restarter().is_some()
+}
+
 /// Whether a member is about to verify the files that are read now.
 pub(crate) fn is_loading() -> bool {
     RESTARTER.get().is_some() && restarter().is_none()
@@ -67,7 +72,8 @@ pub(crate) fn record_loaded() {
 
 /// Lets the member repair a damaged value. If no member runs, ends the process with a message.
 pub(crate) fn report_or_exit(value: DamagedValue) {
-    if restarter().is_none() {
+    let remedy = PanicRemedy::of(&PanicCause::Damage(value), has_loaded());
+    if remedy == PanicRemedy::ExitForDamage(value) {
         exit(&value.to_string());
     }
     if let Some(member) = &*member() {
@@ -78,7 +84,7 @@ pub(crate) fn report_or_exit(value: DamagedValue) {
 /// Restarts the process as its member has asked. Returns only if the process is not the member's
 /// alone, as in `quorate dev`.
 pub(crate) fn restart_for(cause: RestartCause) {
-    if restarter().is_none() {
+    if !has_loaded() {
         return;
     }
     match cause {
@@ -107,7 +113,8 @@ pub(crate) fn restart(cause: &str) -> ! {
     exit(&format!("{cause}, and the restart has failed: {error}"))
 }
 
-fn exit(cause: &str) -> ! {
+/// Ends the process because of damage that it cannot repair.
+pub(crate) fn exit(cause: &str) -> ! {
     print_fatal(cause);
     process::exit(EXIT_FAULT.into())
 }

@@ -1,6 +1,5 @@
 //! Runs a member: combines the node, the driver and the platform, and starts the runtime.
 
-use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::thread;
@@ -11,23 +10,21 @@ use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Readiness;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
 use quorate_core::config::{Config, RecordingConfig, Settings, grpc_proxy};
-use quorate_core::internal::{DamagedValue, Exit, StopCause};
-use quorate_core::storage::provenance::Provenance;
+use quorate_core::internal::{self, AfterExit, Exit, PanicCause, PanicRemedy, Succession};
 use quorate_shell::internal::NodeDriver;
-use quorate_shell::{DriverOptions, FileOps as _, Platform as _, ReadinessListener, Stopper};
-use rustix::fs::statvfs;
+use quorate_shell::{DriverOptions, Platform as _, ReadinessListener, Stopper};
 use tokio::runtime::{Builder, Runtime};
 use tracing::{Instrument as _, Span, info, warn};
 
 use crate::exit::print_exit;
 use crate::flags::{self, Command, CommandLine, ConfigFormat};
+use crate::host::LocalHost;
 use crate::jwt_keys::JwtKeys;
 use crate::logging::AuditWriter;
-use crate::new_dir::nearest_dir;
 use crate::notify::ServiceManager;
-use crate::platform::{DataDir, EndpointTls, TokioPlatform, layout_of, resolve_wal_dir};
+use crate::platform::{EndpointTls, TokioPlatform, resolve_wal_dir};
 use crate::recording::{RecordedNode, RecordingToggle};
-use crate::{console, fd_limit, memory, mmap, panics, repair, signals, start_log};
+use crate::{console, fd_limit, mmap, panics, repair, signals, start_log};
 
 /// How many tasks run on the loop's thread before it polls the sockets again.
 const LOOP_EVENT_INTERVAL: u32 = 8;
@@ -76,18 +73,24 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     let recorders = vec![member.recording_toggle()];
     signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
     let exit = member.run();
-    Ok(print_exit(&run_successors(&runtime, &config, &cli.settings, audit.as_ref(), exit)?))
+    Ok(print_exit(&run_successors(&runtime, config, &cli.settings, audit.as_ref(), exit)?))
 }
 
-/// Lets a removed or damaged member ask for a new place in its cluster. Returns the last exit.
+/// Runs the nodes that follow the first one, which has halted with `exit`. Returns the last exit.
 fn run_successors(
     runtime: &Runtime,
-    config: &Config,
+    first: Config,
     settings: &Settings,
     audit: Option<&AuditWriter>,
     mut exit: Exit,
 ) -> Result<Exit, Refusal> {
-    while let Some(config) = Node::successor_after(config, &exit, TokioPlatform::random()) {
+    let mut nodes = Succession::new(first);
+    loop {
+        let entropy = TokioPlatform::random();
+        let config = match nodes.after_exit(exit.clone(), signals::is_stopping(), entropy) {
+            AfterExit::Successor(config) => config,
+            AfterExit::End(last) => return Ok(last),
+        };
         if let Exit::Refused(damage, _) = &exit {
             warn!(
                 event = "awaiting_replacement",
@@ -101,17 +104,12 @@ fn run_successors(
         let manager = member.attach_service_manager();
         let recorders = vec![member.recording_toggle()];
         signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
+        // A signal may have come since the decision, and gone to the previous node.
         if signals::is_stopping() {
-            break;
+            return Ok(exit);
         }
-        match member.run() {
-            Exit::Stopped(StopCause::NotReadmitted) if !signals::is_stopping() => break,
-            // A disk that damages the new files too needs an operator.
-            refused @ Exit::Refused(..) => return Ok(refused),
-            next => exit = next,
-        }
+        exit = member.run();
     }
-    Ok(exit)
 }
 
 /// Validates the settings of a member.
@@ -162,45 +160,18 @@ pub(crate) fn print_config(cli: &CommandLine, format: ConfigFormat) -> Result<Ex
 /// Adds facts about the host to the settings: the memory and disk size, and other directories in
 /// which the user may expect the member's data.
 pub(crate) fn probe_host(settings: &mut Settings) {
-    *settings = locate_data(settings.clone());
-    if let Some(bytes) = memory::limit() {
-        settings.memory_found(bytes);
-    }
-    if let Ok(disk) = statvfs(nearest_dir(Path::new(&settings.data_dir()))) {
-        // Some file systems report no size at all.
-        if disk.f_blocks > 0 {
-            settings.free_disk_found(disk.f_bavail.saturating_mul(disk.f_frsize));
-        }
-        // The store is memory-mapped, so it cannot use more of the disk than of the address space.
-        let mappable = memory::limit().filter(|_| memory::is_address_space_limited());
-        let size = disk.f_blocks.saturating_mul(disk.f_frsize);
-        settings.disk_found(size.min(mappable.unwrap_or(u64::MAX)));
-    }
-    detect_data_dir_origin(settings);
-    // The data directory as it was typed, before typographic quotes and the like were removed.
-    // Earlier releases did not remove them, and may have stored the data there.
-    if let Some(dir) = settings.literal_dir().filter(|dir| Path::new(dir).is_dir()) {
-        settings.literal_dir_found(dir);
-    }
+    internal::probe_host(settings, &LocalHost);
 }
 
 /// Chooses between the default data directories, and detects the layout.
 pub(crate) fn locate_data(mut settings: Settings) -> Settings {
-    if let Some(dir) = settings.etcd_dir().filter(|dir| Path::new(dir).is_dir()) {
-        let has_own_dir = Path::new(&settings.data_dir()).symlink_metadata().is_ok();
-        let mut dir = DataDir::new(dir.into());
-        settings.choose_default_dir(has_own_dir, |path| dir.list(path));
-    }
-    settings.layout_found(layout_of(Path::new(&settings.data_dir())));
+    internal::locate_data(&mut settings, &LocalHost);
     settings
 }
 
 /// Records the data directory's provenance (what created it). Startup reports any read error.
 pub(crate) fn detect_data_dir_origin(settings: &mut Settings) {
-    let mut dir = DataDir::new(settings.data_dir().into());
-    if let Some(provenance) = Provenance::detect(|path| dir.list(path).ok()) {
-        settings.provenance_found(provenance);
-    }
+    internal::detect_provenance(settings, &LocalHost);
 }
 
 impl MemberRunner {
@@ -293,10 +264,10 @@ impl MemberRunner {
         // A name lookup may still block one of its threads.
         self.runtime.shutdown_background();
         exit.unwrap_or_else(|error| {
-            // The node has panicked in the middle of an input, so it can neither continue nor decide.
-            match DamagedValue::in_panic(&*error.into_panic()) {
-                Some(value) => repair::restart(&value.to_string()),
-                None => panics::exit_for_bug(),
+            match PanicRemedy::of(&PanicCause::of(&*error.into_panic()), repair::has_loaded()) {
+                PanicRemedy::Restart(value) => repair::restart(&value.to_string()),
+                PanicRemedy::ExitForDamage(value) => repair::exit(&value.to_string()),
+                PanicRemedy::ExitForBug => panics::exit_for_bug(),
             }
         })
     }

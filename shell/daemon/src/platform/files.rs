@@ -13,7 +13,8 @@ use bytes::Bytes;
 use procfs::{Current as _, LockType, Locks};
 use quorate_core::Config;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
-use quorate_core::storage::disk_state::{LOCK, LOG_LOCK, ROOT};
+use quorate_core::internal::{DirSyscalls, PathMapper, RealPath};
+use quorate_core::storage::disk_state::ROOT;
 use quorate_core::storage::layout::DirLayout;
 use quorate_core::storage::snap;
 use quorate_core::storage::{checkpoint, wal};
@@ -37,18 +38,22 @@ const PREALLOCATE_CHUNK: u64 = 4 << 20;
 /// locks.
 #[derive(Debug)]
 pub(crate) struct DataDir {
-    root: PathBuf,
-    layout: DirLayout,
-    /// Whether this process has written or found the guard of the layout.
-    is_guarded: bool,
-    wal_dir: Option<PathBuf>,
-    locks: Vec<File>,
+    mapper: PathMapper,
+    system: RealDirs,
     /// Whether locks are only probed, not taken.
     is_dry_run: bool,
+    on_lock: Option<LockHook>,
+}
+
+/// The same directories, by their real paths.
+#[derive(Debug)]
+struct RealDirs {
+    root: PathBuf,
+    wal_dir: Option<PathBuf>,
+    locks: Vec<File>,
     /// Directories that were synced before. They stay open, so that a later sync cannot fail for
     /// lack of a file descriptor: by then the member already relies on their contents.
     dirs: BTreeMap<PathBuf, File>,
-    on_lock: Option<LockHook>,
 }
 
 /// Writes files that are not the core's, once this process owns the directory.
@@ -66,16 +71,8 @@ impl DataDir {
     }
 
     pub(crate) const fn with_layout(layout: DirLayout, root: PathBuf) -> Self {
-        Self {
-            root,
-            layout,
-            is_guarded: false,
-            wal_dir: None,
-            locks: Vec::new(),
-            is_dry_run: false,
-            dirs: BTreeMap::new(),
-            on_lock: None,
-        }
+        let system = RealDirs { root, wal_dir: None, locks: Vec::new(), dirs: BTreeMap::new() };
+        Self { mapper: PathMapper::new(layout, false), system, is_dry_run: false, on_lock: None }
     }
 
     /// Runs `hook` when the locks have been taken.
@@ -86,7 +83,8 @@ impl DataDir {
 
     /// Sets the directory of the log, if it is separate.
     pub(crate) fn with_wal_dir(mut self, dir: Option<&str>) -> Self {
-        self.wal_dir = dir.map(PathBuf::from);
+        self.mapper = PathMapper::new(self.mapper.layout(), dir.is_some());
+        self.system.wal_dir = dir.map(PathBuf::from);
         self
     }
 
@@ -97,11 +95,7 @@ impl DataDir {
     }
 
     pub(crate) fn path(&self, path: &str) -> PathBuf {
-        match (path.strip_prefix(wal::DIR), &self.wal_dir) {
-            (Some(""), Some(log)) => log.clone(),
-            (Some(rest), Some(log)) if rest.starts_with('/') => log.join(&rest[1..]),
-            _ => self.in_root(&self.layout.path(path)),
-        }
+        self.system.path(&self.mapper.path(path))
     }
 
     /// Reads at least `len` leading bytes of a file from the device.
@@ -109,29 +103,64 @@ impl DataDir {
         let path = self.path(path);
         super::uncached::read(&path, len).map_err(|error| disk_error("read", &path, &error))
     }
+}
 
-    fn in_root(&self, real_path: &str) -> PathBuf {
-        if real_path.is_empty() { self.root.clone() } else { self.root.join(real_path) }
+impl RealDirs {
+    fn path(&self, path: &RealPath) -> PathBuf {
+        let (dir, rest) = match path {
+            RealPath::InDataDir(rest) => (&self.root, rest),
+            RealPath::InWalDir(rest) => (self.wal_dir.as_ref().expect("-wal-dir is set"), rest),
+        };
+        if rest.is_empty() { dir.clone() } else { dir.join(rest) }
+    }
+}
+
+impl DirSyscalls for RealDirs {
+    fn list(&self, dir: &RealPath) -> Result<Vec<DirEntry>, DiskError> {
+        let path = self.path(dir);
+        match self.dirs.get(&path) {
+            Some(open) if is_other_inode(open, &path) => Ok(Vec::new()),
+            _ => list_dir(&path),
+        }
     }
 
-    /// Writes the guard of the layout, unless it exists.
-    fn ensure_guard(&mut self) -> Result<(), DiskError> {
-        let Some((path, text)) = self.layout.guard().filter(|_| !self.is_guarded) else {
-            return Ok(());
-        };
-        let path = self.root.join(path);
-        make_dir(parent_dir(&path))?;
-        // A script, or a failed start of etcd, may have left an empty directory.
-        let _ = fs::remove_dir(&path);
+    fn holds_lock(&self, dir: &RealPath, name: &str) -> bool {
+        let path = self.path(dir).join(name);
+        path.exists() && self.locks.iter().any(|held| !is_other_inode(held, &path))
+    }
+
+    fn lock(&mut self, dir: &RealPath, name: &str) -> Result<(), DiskError> {
+        let file = lock(&self.path(dir), name)?;
+        self.locks.push(file);
+        Ok(())
+    }
+
+    fn make_dir(&mut self, dir: &RealPath) -> Result<(), DiskError> {
+        make_dir(&self.path(dir))
+    }
+
+    fn remove_empty_dir(&mut self, dir: &RealPath) {
+        let _ = fs::remove_dir(self.path(dir));
+    }
+
+    fn create_if_absent(&mut self, file: &RealPath, text: &str) -> Result<(), DiskError> {
+        let path = self.path(file);
         match OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(&path) {
-            // An empty file is a guard too.
             Ok(file) => drop(file.write_all_at(text.as_bytes(), 0)),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             Err(error) => return Err(disk_error("create", &path, &error)),
         }
-        self.sync_dir(ROOT)?;
-        self.is_guarded = true;
         Ok(())
+    }
+
+    fn sync_dir(&mut self, dir: &RealPath) -> Result<(), DiskError> {
+        let path = self.path(dir);
+        let to_error = |error| disk_error("fsync", &path, &error);
+        let dir = match self.dirs.entry(path.clone()) {
+            Entry::Occupied(open) => open.into_mut(),
+            Entry::Vacant(free) => free.insert(File::open(&path).map_err(to_error)?),
+        };
+        dir.sync_all().map_err(to_error)
     }
 }
 
@@ -139,18 +168,11 @@ impl FileOps for DataDir {
     type File = OpenFile;
 
     fn lock(&mut self) -> Result<(), DiskError> {
-        let own = (parent_dir(&self.path(LOCK)).to_owned(), LOCK);
-        let mut wanted = [own].into_iter().chain(self.wal_dir.clone().map(|log| (log, LOG_LOCK)));
         if self.is_dry_run {
-            return wanted.try_for_each(|(dir, name)| check_lock(&dir, name));
+            let mut wanted = self.mapper.lock_files().into_iter();
+            return wanted.try_for_each(|(dir, name)| check_lock(&self.system.path(&dir), name));
         }
-        for (dir, name) in wanted {
-            // A takeover locks again, after it has moved the lock of the data directory.
-            let path = dir.join(name);
-            if !path.exists() || self.locks.iter().all(|held| is_other_inode(held, &path)) {
-                self.locks.push(lock(&dir, name)?);
-            }
-        }
+        self.mapper.lock(&mut self.system)?;
         if let Some(LockHook(hook)) = self.on_lock.take() {
             hook();
         }
@@ -160,26 +182,20 @@ impl FileOps for DataDir {
     fn make_dir(&mut self, path: &str) -> Result<(), DiskError> {
         // A new directory in the place of a lost one would keep an operator from moving that back.
         let own = self.path(ROOT);
-        if self.dirs.contains_key(&own) {
+        if self.system.dirs.contains_key(&own) {
             fs::metadata(&own).map_err(|error| disk_error("stat", &own, &error))?;
         }
         let is_repairable = [checkpoint::SEGMENT_DIR, snap::DIR].contains(&path);
         let path = self.path(path);
-        if is_repairable && self.dirs.get(&path).is_some_and(|dir| is_other_inode(dir, &path)) {
-            self.dirs.remove(&path);
+        let dirs = &mut self.system.dirs;
+        if is_repairable && dirs.get(&path).is_some_and(|dir| is_other_inode(dir, &path)) {
+            dirs.remove(&path);
         }
         make_dir(&path)
     }
 
     fn list(&mut self, path: &str) -> Result<Vec<DirEntry>, DiskError> {
-        let list = |path: PathBuf| match self.dirs.get(&path) {
-            Some(dir) if is_other_inode(dir, &path) => Ok(Vec::new()),
-            _ => list_dir(&path),
-        };
-        match &self.wal_dir {
-            Some(log) if path == wal::DIR => list(log.clone()),
-            _ => self.layout.list(path, |path| list(self.in_root(path))),
-        }
+        self.mapper.list(path, &self.system)
     }
 
     fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {
@@ -187,7 +203,7 @@ impl FileOps for DataDir {
         let is_immutable =
             checkpoint::is_immutable(path) && !(self.is_dry_run && path.ends_with(".wal"));
         let is_own = path.starts_with(ROOT);
-        let is_etcd_database = path.ends_with("/snap/db");
+        let is_etcd_database = PathMapper::is_etcd_database(path);
         let path = self.path(path);
         let to_error = |error| disk_error("read", &path, &error);
         if !is_immutable {
@@ -207,8 +223,8 @@ impl FileOps for DataDir {
     }
 
     fn create(&mut self, path: &str) -> Result<OpenFile, DiskError> {
-        self.ensure_guard()?;
-        let path = self.path(path);
+        let path = self.mapper.prepare_create(path, &mut self.system)?;
+        let path = self.system.path(&path);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true).mode(FILE_MODE);
         options.open(&path).map(OpenFile::new).map_err(|error| disk_error("create", &path, &error))
@@ -289,17 +305,7 @@ impl FileOps for DataDir {
     }
 
     fn sync_dir(&mut self, path: &str) -> Result<(), DiskError> {
-        // The layout has moved some entries of the data directory, such as the file of a proxy.
-        if path.is_empty() && self.is_guarded {
-            self.sync_dir(ROOT)?;
-        }
-        let path = self.path(path);
-        let to_error = |error| disk_error("fsync", &path, &error);
-        let dir = match self.dirs.entry(path.clone()) {
-            Entry::Occupied(open) => open.into_mut(),
-            Entry::Vacant(free) => free.insert(File::open(&path).map_err(to_error)?),
-        };
-        dir.sync_all().map_err(to_error)
+        self.mapper.sync_dir(path, &mut self.system)
     }
 
     fn is_replaced(&mut self, open: &mut OpenFile, path: &str) -> bool {
@@ -312,7 +318,8 @@ pub(crate) fn layout_of(dir: &Path) -> DirLayout {
     DirLayout::detect(|path| list_dir(&dir.join(path)))
 }
 
-fn list_dir(path: &Path) -> Result<Vec<DirEntry>, DiskError> {
+/// Lists a directory, sorted by name. A missing directory has no entries.
+pub(crate) fn list_dir(path: &Path) -> Result<Vec<DirEntry>, DiskError> {
     let to_error = |error| disk_error("list", path, &error);
     let entries = match fs::read_dir(path) {
         Ok(entries) => entries,

@@ -1,0 +1,42 @@
+//! The system calls with which the core probes this machine.
+
+use std::path::Path;
+
+use quorate_core::base::disk::{DirEntry, DiskError};
+use quorate_core::internal::{DiskSpace, HostSyscalls};
+use rustix::fs::statvfs;
+
+use crate::memory;
+use crate::new_dir::nearest_dir;
+use crate::platform::list_dir;
+
+/// The machine on which this process runs.
+pub(crate) struct LocalHost;
+
+impl HostSyscalls for LocalHost {
+    fn exists(&self, path: &str) -> bool {
+        Path::new(path).symlink_metadata().is_ok()
+    }
+
+    fn is_dir(&self, path: &str) -> bool {
+        Path::new(path).is_dir()
+    }
+
+    fn list(&self, dir: &str, path: &str) -> Result<Vec<DirEntry>, DiskError> {
+        list_dir(&Path::new(dir).join(path))
+    }
+
+    fn memory(&self) -> Option<u64> {
+        memory::limit()
+    }
+
+    fn is_address_space_limited(&self) -> bool {
+        memory::is_address_space_limited()
+    }
+
+    fn disk_space(&self, dir: &str) -> Option<DiskSpace> {
+        let disk = statvfs(nearest_dir(Path::new(dir))).ok()?;
+        let size = disk.f_blocks.saturating_mul(disk.f_frsize);
+        Some(DiskSpace { size, free: disk.f_bavail.saturating_mul(disk.f_frsize) })
+    }
+}
