@@ -29,6 +29,9 @@
 //!   process reads data that never reaches the disk.
 //! - **Processes**: kills and power losses at any moment, of one member or all; graceful stops,
 //!   pauses, late timers, slow encoding of snapshots.
+//! - **Hosts**: each process gets flags, and probes its host with the daemon's code. Memory and disk
+//!   sizes differ, and in runs with a full store they may be its limit. Directories have either
+//!   layout, with its locks and its guard. `-wal-dir` is on the same disk.
 //! - **Clocks**: monotonic clocks that drift, wall clocks that are skewed and jump.
 //! - **Certificates** ([`environment::certificates`]): expired, from an unknown CA, or for another
 //!   host.
@@ -58,7 +61,8 @@
 //! - **etcd 3.5 to 3.7**: their entries, apply rules, leases, tokens, peer routes, corruption
 //!   checks, snapshots and data directories. `environment/etcd.rs` lists where the model differs from etcd.
 //! - **An operator** who adds, promotes and removes members of both kinds, starts Quorate on etcd's
-//!   directory, moves the leader, and finishes the migration.
+//!   directory, moves the leader, and finishes the migration. etcd tries to start on that directory
+//!   after each change of its entries, and after each crash.
 //! - **v3 clients** at both kinds: transactions, leases, compactions, logins, users and alarms.
 //! - The faults of `lockstep` for the network, processes and clocks, and its triggers. Quorate's
 //!   members also get those for disks, in the middle of a takeover too. The operator replaces a
@@ -88,9 +92,9 @@
 //!   linearizable read that the status asks for.
 //! - In `world`: several threads; TLS for clients; v3 discovery; WebSockets, gzip and `Snapshot`
 //!   streams; fragments of watch responses; members of older releases.
-//! - Client certificates, the memory limit of the store, v2 writes to a full store; wide clients
-//!   together with tenants. v2 users, JWTs and `Observe` run only without faults, in the operations
-//!   phase of `lockstep`. A forced start removes members only after the faults have ended.
+//! - Client certificates, v2 writes to a full store; wide clients together with tenants. v2 users,
+//!   JWTs and `Observe` run only without faults, in the operations phase of `lockstep`. A forced
+//!   start removes members only after the faults have ended.
 //! - In `migration`: disk faults of etcd's members, and damage to the files that a takeover reads;
 //!   wiped, swapped or restored directories; TLS, JWTs and v2 clients; etcd's own Raft, its
 //!   lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.
@@ -99,7 +103,7 @@
 //!   is left without them.
 //! - Backups with a login, with `-local` or with `-keep`; errors of the backup's own disk; a restore
 //!   while the follower writes; a restored cluster of several members.
-//! - Media errors; `quorate join`, `-wal-dir` and
+//! - Media errors; `quorate join`, a `-wal-dir` that is lost alone, and
 //!   `-initial-cluster-form majority`. Tests of the core and of real processes cover those.
 //! - A file system that makes a name durable together with its file.
 

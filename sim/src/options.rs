@@ -7,6 +7,7 @@
 mod backups;
 mod careless;
 mod features;
+mod hosts;
 mod migration;
 mod outages;
 mod themes;
@@ -56,6 +57,12 @@ options! {
     members,
     /// Hosts that start without a member.
     spares,
+    /// The seed from which each host draws its memory and its disk size; 0 if they are unknown.
+    host_seed,
+    /// The share of the hosts whose directories have the layout of release 0.2.0.
+    legacy_percent,
+    /// Whether members keep their log in `-wal-dir`.
+    wal_dir,
     /// Length of the safety phase, in which faults are injected.
     safety_ms,
     /// How long a healthy quorum may take to elect, commit and catch up.
@@ -334,6 +341,8 @@ options! {
     v3_session_s,
     /// The lowest quota of a member. Others have up to twice as much; 0 for none.
     quota_bytes,
+    /// Whether a small memory or a small disk may set that limit, instead of a flag.
+    small_hosts,
     /// The retention of periodic automatic compaction; 0 turns it off.
     compaction_ms,
     /// The retention of automatic compaction by revisions; 0 turns it off.
@@ -443,6 +452,7 @@ impl Options {
         options.draw_features(seed);
         options.draw_careless(seed);
         options.draw_outages(seed);
+        options.draw_hosts(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;
@@ -476,6 +486,7 @@ impl Options {
             self.spares = 0;
         }
         self.normalize_features();
+        self.normalize_hosts();
         self
     }
 

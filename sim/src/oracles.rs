@@ -441,6 +441,9 @@ impl Oracles {
             rules.forget(node);
         }
         self.health[node].on_input(input, self.time);
+        if matches!(input, Input::Disk(done) if done.result.is_err()) {
+            self.v3.admission.on_disk_error(node);
+        }
         if let (Some(rules), Some(member)) = (&mut self.rules, machine.as_node()) {
             rules.on_input(node, member, now.mono, input, self.committed_log.last_index());
         }

@@ -3,6 +3,7 @@
 pub mod branches;
 pub mod record;
 pub mod stats;
+mod store_limits;
 mod subject;
 pub mod time;
 pub mod trigger;

@@ -59,6 +59,10 @@ pub enum RngStream {
     Features = 23,
     /// The limits of one process. Its entropy is the seed.
     Limits = 24,
+    /// The options for the memory, the disks and the directories of hosts.
+    HostOptions = 721,
+    /// Those properties of one host. An option is the seed.
+    HostProfile = 722,
     /// The options of triggered faults.
     Triggers = 31,
     /// The triggered faults themselves.

@@ -86,9 +86,11 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         }
         // These need not happen. A torn record counts only if it is read again. Members that form a
         // cluster know each other before they send messages, so hardly any message is held.
-        let optional = matches!(name, "torn_tails" | "unknown_dropped");
+        // A start rarely meets both a small memory and damage to each of its snapshots.
+        let optional = matches!(name, "torn_tails" | "unknown_dropped" | "rebuilds_too_large");
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
         // give up on a lost snapshot. Few runs end with damaged values, or with failed tasks.
+        // Few runs fill their store, and each process of those has another limit.
         // Fragments need a megabyte of values, which is too costly for many runs.
         // Few runs end with a forced start.
         // Few runs add members as learners, or end with a diverged member that recovers.
@@ -104,6 +106,10 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "task_restarts"
                 | "task_panics"
                 | "fragments"
+                | "default_quotas_full"
+                | "quotas_extended"
+                | "memory_full"
+                | "deletions_reserved"
                 | "back_in_service"
                 | "unopposed_forces"
                 | "forced_recoveries"

@@ -20,6 +20,11 @@ const FEW_RUNS: u64 = 10;
 const RARE_COUNTERS: &[&str] = &[
     // Few of these short runs fill their quota.
     "over_quota",
+    "default_quotas_full",
+    "quotas_extended",
+    "memory_full",
+    "deletions_reserved",
+    "rebuilds_too_large",
     "torn_tails",
     "unopposed_forces",
     "cleared",

@@ -9,6 +9,7 @@
 mod content;
 mod crash;
 mod file;
+mod layout;
 pub mod loss;
 mod rot;
 mod startable;
@@ -19,11 +20,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 pub use crash::CrashDamage;
+pub(crate) use layout::WAL_DIR;
 use quorate_core::base::disk::{DiskError, DiskErrorKind, FileId, Op, OpOutput, OpResult, Ticket};
 use quorate_core::storage::checkpoint::SEGMENT_DIR;
 use serde::{Deserialize, Serialize};
 pub use system::{FdExhaustion, FileSystem, Inode};
-pub(crate) use system::{IO_ERROR, NO_FILES, NO_SPACE};
+pub(crate) use system::{IO_ERROR, NO_FILES, NO_SPACE, NOT_A_DIRECTORY};
 use system::{error, parent};
 
 use crate::rng::SimRng;
@@ -126,7 +128,7 @@ impl Disk {
                 None
             }
             Op::List { path, ticket } => {
-                let result = Ok(OpOutput::Entries(self.files.list(&path)));
+                let result = self.files.try_list(&path).map(OpOutput::Entries);
                 Some(OpResult { ticket, result })
             }
             Op::Read { path, ticket } => Some(OpResult { ticket, result: self.read(&path) }),

@@ -21,6 +21,7 @@ mod directory;
 mod entry;
 mod member;
 mod membership;
+mod start;
 mod state;
 mod users;
 
@@ -31,6 +32,7 @@ pub(crate) use directory::EtcdStorage;
 pub(crate) use entry::{LoggedRequest, decode_entry};
 pub(crate) use member::{EtcdInput, EtcdMember, EtcdOutput, EtcdSettings};
 use quorate_core::state::cluster::version::Version;
+pub(crate) use start::EtcdStart;
 pub(crate) use state::EtcdState;
 pub(crate) use users::{AuthStore, fake_hash};
 

@@ -1,22 +1,25 @@
 //! The members of a simulated cluster, with their names, URLs and settings.
 
+mod host;
 mod limits;
 
 use std::net::IpAddr;
 
+pub(crate) use host::HostProfile;
+use host::SimHost;
 use quorate_core::Config;
-use quorate_core::base::http::gate::OriginPolicy;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::time::Duration;
 use quorate_core::base::url::Url;
-use quorate_core::config::environment_proxy::EnvironmentProxy;
-use quorate_core::config::security::{CertSource, TlsConfig};
-use quorate_core::config::{self, Bounds, ProxyConfig, Security, Settings, StorageConfig};
+use quorate_core::config::{Bounds, Settings};
+use quorate_core::internal::probe_host;
 use quorate_core::raft::RaftLimits;
 use quorate_core::state::cluster::list::InitialCluster;
 use serde::{Deserialize, Serialize};
 
+use super::disk::{FileSystem, WAL_DIR};
 use crate::options::Options;
+use crate::rng::{RngStream, SimRng};
 
 /// The port for peers.
 pub(crate) const PEER_PORT: u16 = 2380;
@@ -184,21 +187,22 @@ fn bootstrap_flags(options: &Options, first_start: &FirstStart) -> Settings {
 }
 
 /// With TLS, members present and require certificates. The named files are never opened.
-fn security(options: &Options) -> Security {
+fn with_security(settings: Settings, options: &Options) -> Settings {
     if options.tls == 0 {
-        return Security::default();
+        return settings;
     }
-    let own = CertSource::Files { certificate: "peer.pem".to_owned(), key: "peer.key".to_owned() };
-    let authorities = Some("ca.pem".to_owned());
-    let peer = TlsConfig { own, authorities, demand: true, ..TlsConfig::default() };
-    Security { peer, ..Security::default() }
+    settings
+        .flag("peer-cert-file", "peer.pem")
+        .flag("peer-key-file", "peer.key")
+        .flag("peer-trusted-ca-file", "ca.pem")
+        .flag("peer-client-cert-auth", "true")
 }
 
-/// The resource limits of a member. An option of 0 leaves the default.
-fn bounds(options: &Options) -> Bounds {
+/// The internal limits of a member. An option of 0 leaves the `default`.
+fn bounds(options: &Options, default: Bounds) -> Bounds {
     let or_default = |value: u64, default: usize| if value > 0 { value as usize } else { default };
     let Bounds { apply_bytes, log_bytes, catch_up_bytes, requests, held_messages, raft, .. } =
-        Bounds::default();
+        default;
     Bounds {
         apply_bytes: or_default(options.apply_bytes, apply_bytes),
         log_bytes: or_default(options.log_bytes, log_bytes as usize) as u64,
@@ -207,7 +211,7 @@ fn bounds(options: &Options) -> Bounds {
         requests: or_default(options.waiting_requests, requests),
         held_messages: or_default(options.held_messages, held_messages),
         lease_checkpoint: match options.v3_checkpoint_s {
-            0 => Bounds::default().lease_checkpoint,
+            0 => default.lease_checkpoint,
             seconds => Duration::from_secs(seconds),
         },
         raft: RaftLimits {
@@ -219,57 +223,62 @@ fn bounds(options: &Options) -> Bounds {
                 as u32,
             learner_lag: or_default(options.learner_lag, raft.learner_lag as usize) as u64,
         },
-        ..Bounds::default()
+        ..default
     }
 }
 
-/// The configuration of a process on the host `at` that runs as the member of `host`.
-pub(crate) fn config(
+/// The flags of a process on the host `at` that runs as the member of `host`.
+pub(crate) fn flags(
     options: &Options,
     at: usize,
     host: usize,
     first_start: &FirstStart,
-    entropy: [u8; 32],
-) -> Config {
+) -> Settings {
     let (_, token) = initial_cluster(options, first_start.wrong_list());
     let name = if options.addresses == 0 { "n" } else { ADDRESS_PREFIX };
     let advertised = format!("{}://{name}{host}:{PEER_PORT}", scheme(options));
-    let config = Config {
-        name: format!("m{host}"),
-        data_dir: format!("m{host}.quorate"),
-        listen_peer_urls: vec![peer_url(options, at)],
-        listen_client_urls: vec![client_url(at)],
-        listen_metrics_urls: Vec::new(),
-        advertise_client_urls: vec![client_url(host)],
-        first_start: bootstrap_flags(options, first_start)
-            .flag("initial-advertise-peer-urls", advertised)
-            .flag("max-learners", "8")
-            .flag("initial-cluster-token", token)
-            .flag("corrupt-check", (options.corrupt_check_ms > 0).to_string())
-            .flag("corrupt-check-time", format!("{}ms", options.corrupt_check_ms)),
-        endpoints: Vec::new(),
-        replaces: false,
-        resolver: None,
-        security: security(options),
-        proxying: ProxyConfig::default(),
-        environment_proxy: EnvironmentProxy::default(),
-        strict_reconfig_check: options.unchecked_changes == 0,
-        force_new_cluster: false,
-        etcd_dir: None,
-        gate: OriginPolicy::default(),
-        limits: config::ClientLimits::default(),
-        storage: StorageConfig::default(),
-        v3: config::V3Config::default(),
-        signed_tokens: None,
-        bounds: bounds(options),
-        heartbeat_interval: Duration::from_millis(options.heartbeat_ms),
-        election_timeout: Duration::from_millis(options.election_ms),
-        snapshot_count: options.snapshot_count,
-        snapshot_catch_up_entries: options.catch_up_entries,
-        wal_segment_bytes: options.segment_bytes,
-        entropy,
-    };
-    limits::with_limits(config, options)
+    with_security(bootstrap_flags(options, first_start), options)
+        .flag("name", format!("m{host}"))
+        .flag("data-dir", format!("m{host}.quorate"))
+        .flag("listen-peer-urls", peer_url(options, at).as_str())
+        .flag("listen-client-urls", client_url(at).as_str())
+        .flag("advertise-client-urls", client_url(host).as_str())
+        .flag("initial-advertise-peer-urls", advertised)
+        .flag("initial-cluster-token", token)
+        .flag("max-learners", "8")
+        .flag("strict-reconfig-check", (options.unchecked_changes == 0).to_string())
+        .flag("corrupt-check", (options.corrupt_check_ms > 0).to_string())
+        .flag("corrupt-check-time", format!("{}ms", options.corrupt_check_ms))
+}
+
+/// Configures a process as the daemon does: it probes the host `at`, whose data directory is
+/// `files`, and validates the flags. Only then are the limits lowered that no flag sets.
+pub(crate) fn config(
+    flags: Settings,
+    options: &Options,
+    at: usize,
+    files: &mut FileSystem,
+    entropy: [u8; 32],
+) -> Config {
+    let seed = entropy.first_chunk().copied().map_or(0, u64::from_le_bytes);
+    let rng = &mut SimRng::new(seed, RngStream::Limits);
+    let HostProfile { mut size, is_legacy } = HostProfile::of(options, at);
+    let mut settings = flags
+        .flag("heartbeat-interval", options.heartbeat_ms.to_string())
+        .flag("election-timeout", options.election_ms.to_string());
+    if options.wal_dir > 0 {
+        settings = settings.flag("wal-dir", WAL_DIR);
+    }
+    settings = limits::with_limit_flags(settings, &mut size, options, rng);
+    if is_legacy && files.list_real("").is_ok_and(|entries| entries.is_empty()) {
+        files.leave_legacy_lock();
+    }
+    probe_host(&mut settings, &SimHost { size, files });
+    let mut config = Config::validate(settings, entropy).expect("the simulator's flags are valid");
+    files.mount(&config);
+    config.wal_segment_bytes = options.segment_bytes;
+    config.bounds = bounds(options, config.bounds);
+    limits::with_limits(config, options, rng)
 }
 
 /// An error in the initial cluster of a member.

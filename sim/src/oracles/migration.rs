@@ -6,6 +6,7 @@
 pub(crate) mod acknowledged;
 mod etcd_equality;
 pub(crate) mod etcd_survives;
+pub(crate) mod takeover_guard;
 pub(crate) mod watches;
 mod way_back;
 

@@ -112,6 +112,10 @@ counters! {
     stopped,
     /// Restarts.
     restarts,
+    /// Starts on a directory with the layout of release 0.2.0.
+    legacy_starts,
+    /// Starts with `-wal-dir`.
+    wal_dir_starts,
     /// Processes paused.
     pauses,
     /// Faults that an event has triggered.
@@ -320,6 +324,16 @@ counters! {
     denied,
     /// v3 calls that were refused because of the quota or its alarm.
     over_quota,
+    /// Stores that reached the default quota of their member.
+    default_quotas_full,
+    /// Views of members that had extended their default quota for a larger store.
+    quotas_extended,
+    /// Stores that reached the memory limit of their member.
+    memory_full,
+    /// Such stores that kept a part of the memory for deleting their keys.
+    deletions_reserved,
+    /// Starts that needed a damaged segment, and had too little memory to rebuild it.
+    rebuilds_too_large,
     /// v3 elections that a client won.
     campaigns_won,
     /// Events that v3 watchers saw.
@@ -374,12 +388,16 @@ counters! {
     takeovers,
     /// Takeovers that a disk error ended.
     takeovers_failed,
-    /// Takeovers that were refused, after which etcd ran again.
+    /// Takeovers that were refused or interrupted early, after which etcd ran again.
     takeovers_refused,
     /// Takeovers that began again after an interruption.
     takeovers_repeated,
     /// Takeovers of a log that ends with a torn write.
     takeovers_torn,
+    /// Starts of etcd that a guard refused after an interrupted takeover.
+    etcd_starts_refused,
+    /// Starts of etcd that found its database locked by a takeover.
+    etcd_starts_blocked,
     /// Members that `quorate join` has added among etcd members.
     joined_by_command,
     /// Exits of etcd at a disk error.
@@ -430,6 +448,8 @@ pub const MIGRATION_COUNTERS: &[&str] = &[
     "takeovers_refused",
     "takeovers_repeated",
     "takeovers_torn",
+    "etcd_starts_refused",
+    "etcd_starts_blocked",
     "joined_by_command",
     "etcd_disk_failures",
     "watches_crossed",

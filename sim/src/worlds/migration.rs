@@ -7,7 +7,8 @@
 //! Three members of etcd form a cluster. The operator then follows a route that the seed selects:
 //!
 //! 1. Replace one to three members with Quorate: by a learner, a voter, `quorate join` or a takeover.
-//!    A careless operator forgets its flag or the mount. After a refusal, etcd runs again.
+//!    A careless operator forgets its flag or the mount, or to stop etcd. After a refusal, etcd runs
+//!    again. It also tries to start at each step of a takeover, and after it.
 //! 2. Replace some of them with etcd again.
 //! 3. In half of the runs, move all members and finish. One request to finish comes too early.
 //!

@@ -176,6 +176,7 @@ fn default_options() -> Options {
         heartbeat_ms: 100,
         election_ms: 1000,
         rule_checks: 1,
+        legacy_percent: 100,
         snapshot_count: 10_000,
         catch_up_entries: 1000,
         segment_bytes: 65_536,

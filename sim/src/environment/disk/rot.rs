@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::file::File;
+use super::layout::{WAL_DIR, file_name};
 use super::system::{FileSystem, Inode, parent};
 use super::{Corruption, FileKind, Rot};
 
@@ -16,12 +17,18 @@ use super::{Corruption, FileKind, Rot};
 const SECTOR: usize = 512;
 
 impl FileKind {
-    fn matches(self, path: &str) -> bool {
-        match self {
-            Self::Log => parent(path) == "quorate/wal" && path.ends_with(".wal"),
-            Self::Snapshot => parent(path) == "quorate/snap" && path.ends_with(".snap"),
-            Self::Segment => parent(path) == "quorate/segments" && path.ends_with(".seg"),
-            Self::Identity => path == "quorate/identity",
+    pub(super) fn matches(self, path: &str) -> bool {
+        // The path is a real one, in any layout.
+        let name = file_name(path);
+        match (self, parent(path)) {
+            // Until a takeover, etcd's log is in the same place. Its name ends with the index 0.
+            (Self::Log, "quorate/wal" | "member/wal" | WAL_DIR) => {
+                name.ends_with(".wal") && !name.ends_with("-0000000000000000.wal")
+            }
+            (Self::Snapshot, "quorate/snap" | "member/snapshots") => name.ends_with(".snap"),
+            (Self::Segment, "quorate/segments" | "member/segments") => name.ends_with(".seg"),
+            (Self::Identity, "quorate" | "member") => name == "identity",
+            _ => false,
         }
     }
 

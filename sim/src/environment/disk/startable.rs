@@ -10,6 +10,7 @@ use quorate_core::base::id::LogId;
 
 use super::FileKind;
 use super::file::File;
+use super::layout::file_name;
 use super::rot::segment::snapshot_marks;
 use super::system::{FileSystem, Inode};
 
@@ -33,7 +34,7 @@ impl FileSystem {
         let log = FileKind::Log.inodes(&self.names).pop().and_then(|last| self.files.get(&last));
         let marks = log.map(|log| snapshot_marks(&log.content())).unwrap_or_default();
         let is_corrupt = |(term, index): &(u64, u64)| {
-            let path = snapshot_path(*term, *index);
+            let path = self.snapshot_path(*term, *index);
             let mut files = [&path].into_iter().chain(self.segments_of(&path));
             files.any(|path| self.names.get(path).is_some_and(|inode| self.is_corrupt(*inode)))
         };
@@ -42,15 +43,16 @@ impl FileSystem {
 
     /// The existing segments of the snapshot that ends with `last`.
     pub(crate) fn snapshot_segments(&self, last: LogId) -> Vec<Arc<str>> {
-        self.segments_of(&snapshot_path(last.term, last.index)).cloned().collect()
+        self.segments_of(&self.snapshot_path(last.term, last.index)).cloned().collect()
     }
 
     /// Names one of the `segments`, or an entry after `index`, that the member itself has removed.
     pub(crate) fn removed_part(&self, index: u64, segments: &[Arc<str>]) -> Option<String> {
-        let first_entry = self.names.keys().find_map(|path| {
-            let name = path.strip_prefix("quorate/wal/")?.strip_suffix(".wal")?;
-            u64::from_str_radix(name.split_once('-')?.1, 16).ok()
-        });
+        let first_entry =
+            self.names.keys().filter(|it| FileKind::Log.matches(it)).find_map(|path| {
+                let name = file_name(path).strip_suffix(".wal")?;
+                u64::from_str_radix(name.split_once('-')?.1, 16).ok()
+            });
         let entry = (first_entry > Some(index + 1)).then(|| format!("entry {}", index + 1));
         let segment = segments.iter().find(|path| !self.names.contains_key(*path));
         let has_fault = self.has_lost_files || self.is_unlinked;
@@ -71,10 +73,11 @@ impl FileSystem {
     /// independent of the core's manifest parser.
     fn segments_of(&self, path: &str) -> impl Iterator<Item = &Arc<str>> {
         let id = |path: &str| {
-            let name = path.strip_prefix("quorate/segments/")?.strip_suffix(".seg")?;
+            let name = file_name(path).strip_suffix(".seg")?;
             u64::from_str_radix(name, 16).ok()
         };
-        let segments = self.names.keys().filter_map(|path| Some((id(path)?, path)));
+        let segments = self.names.keys().filter(|path| FileKind::Segment.matches(path));
+        let segments = segments.filter_map(|path| Some((id(path)?, path)));
         let mut unlisted: BTreeMap<u64, &Arc<str>> = segments.collect();
         let snapshot = self.peek(path).filter(|_| !unlisted.is_empty()).unwrap_or_default();
         // A lookup in the map for every offset would take 3 % of a run.
@@ -88,8 +91,8 @@ impl FileSystem {
     fn is_corrupt(&self, inode: Inode) -> bool {
         self.misread_files.contains(&inode) || self.files.get(&inode).is_some_and(File::is_corrupt)
     }
-}
 
-fn snapshot_path(term: u64, index: u64) -> Arc<str> {
-    format!("quorate/snap/{term:016x}-{index:016x}.snap").into()
+    fn snapshot_path(&self, term: u64, index: u64) -> Arc<str> {
+        self.real(&format!("quorate/snap/{term:016x}-{index:016x}.snap")).into()
+    }
 }

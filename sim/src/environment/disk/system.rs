@@ -6,14 +6,16 @@
 //! file system, but POSIX allows it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use quorate_core::base::digest::Digest;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
+use quorate_core::internal::PathMapper;
 
 use super::Rot;
 use super::file::{File, Write};
+use super::layout::key;
 use crate::rng::SimRng;
 
 /// The identity of a file, independent of its names.
@@ -27,6 +29,9 @@ pub(crate) const NO_FILES: &str = "too many open files";
 /// See [`NO_SPACE`].
 pub(crate) const IO_ERROR: &str = "input/output error";
 
+/// The message for a listing of a guard, which is no fault.
+pub(crate) const NOT_A_DIRECTORY: &str = "list: not a directory";
+
 /// The scope of a file descriptor shortage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FdExhaustion {
@@ -39,12 +44,13 @@ pub enum FdExhaustion {
     System,
 }
 
-/// One data directory.
+/// One data directory. Its operations take the paths of the core, in any layout.
 #[derive(Debug, Default)]
 pub struct FileSystem {
+    pub(super) mapper: PathMapper,
     pub(super) files: BTreeMap<Inode, File>,
     next_inode: u64,
-    /// The paths of files, as the process sees them.
+    /// The [real](Self::real) paths of files, as the process sees them.
     pub(super) names: BTreeMap<Arc<str>, Inode>,
     pub(super) durable_names: BTreeMap<Arc<str>, Inode>,
     pub(super) dirs: BTreeSet<Arc<str>>,
@@ -53,7 +59,12 @@ pub struct FileSystem {
     pub(super) pending: Vec<DirChange>,
     /// How many times each file is open.
     open: BTreeMap<Inode, u32>,
-    locked: bool,
+    /// The lock files that the process holds.
+    pub(super) locks: Vec<Inode>,
+    /// Alive while the process holds a shared lock on etcd's database.
+    pub(super) database_lock: Weak<()>,
+    /// Whether etcd holds the exclusive lock on its database.
+    pub(super) runs_etcd: bool,
     full: bool,
     /// The bytes that all files may take together.
     capacity: Option<u64>,
@@ -91,6 +102,20 @@ impl DirChange {
             Self::Rename(_, to, _) | Self::RenameDir(_, to) => parent(to),
         }
     }
+
+    /// Whether the change concerns the directory `dir`, or anything in it.
+    fn is_within(&self, dir: &str) -> bool {
+        match self {
+            Self::Dir(path) | Self::Link(path, _) | Self::Unlink(path) => is_within(path, dir),
+            Self::Rename(from, to, _) | Self::RenameDir(from, to) => {
+                is_within(from, dir) || is_within(to, dir)
+            }
+        }
+    }
+}
+
+fn is_within(path: &str, dir: &str) -> bool {
+    path.strip_prefix(dir).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 pub(super) fn error(kind: DiskErrorKind, message: impl Into<String>) -> DiskError {
@@ -109,9 +134,9 @@ fn move_dir(
     from: &str,
     to: &str,
 ) {
-    let moved = |path: Arc<str>| match path.strip_prefix(from) {
-        Some(rest) if rest.is_empty() || rest.starts_with('/') => format!("{to}{rest}").into(),
-        _ => path,
+    let moved = |path: Arc<str>| match is_within(&path, from) {
+        true => format!("{to}{}", &path[from.len()..]).into(),
+        false => path,
     };
     *dirs = std::mem::take(dirs).into_iter().map(moved).collect();
     *names = std::mem::take(names).into_iter().map(|(path, inode)| (moved(path), inode)).collect();
@@ -166,7 +191,7 @@ impl FileSystem {
         self.failed_opens
     }
 
-    fn check_fd(&mut self) -> Result<(), DiskError> {
+    pub(super) fn check_fd(&mut self) -> Result<(), DiskError> {
         if self.is_out_of_fds() {
             self.failed_opens += 1;
             return Err(error(DiskErrorKind::NoFiles, format!("open: {NO_FILES}")));
@@ -175,7 +200,7 @@ impl FileSystem {
     }
 
     /// Fails only in a system-wide shortage: for operations that need no new descriptor.
-    fn check_system_fd(&mut self) -> Result<(), DiskError> {
+    pub(super) fn check_system_fd(&mut self) -> Result<(), DiskError> {
         if self.fd_exhaustion == FdExhaustion::System { self.check_fd() } else { Ok(()) }
     }
 
@@ -184,10 +209,11 @@ impl FileSystem {
         self.durable_names.is_empty()
     }
 
-    /// A digest of everything that a process would find here.
+    /// A digest of everything that a process would find here, except the lock files: even a start
+    /// that is refused creates those.
     pub fn digest(&self) -> u64 {
         let mut digest = Digest::default();
-        for (path, inode) in &self.names {
+        for (path, inode) in self.names.iter().filter(|(path, _)| !path.ends_with(".lock")) {
             digest.add_bytes(path.as_bytes());
             let content = self.files.get(inode).map(File::content).unwrap_or_default();
             digest.add(content.len() as u64);
@@ -202,6 +228,7 @@ impl FileSystem {
             return intact.durable_copy();
         }
         Self {
+            mapper: PathMapper::new(self.mapper.layout(), self.mapper.has_wal_dir()),
             has_lost_files: self.has_lost_files,
             files: self.files.iter().map(|(inode, file)| (*inode, file.durable_copy())).collect(),
             next_inode: self.next_inode,
@@ -219,17 +246,16 @@ impl FileSystem {
         *self = Self { full, capacity, no_space, misreads, failed_opens, fd_exhaustion, ..other };
     }
 
-    /// Takes the lock of the data directory.
+    /// Takes the locks of the data directory.
     ///
     /// # Errors
-    /// If it is held already, or no descriptor is left.
+    /// No descriptor is left.
     pub fn lock(&mut self) -> Result<(), DiskError> {
-        self.check_system_fd()?;
-        if self.locked {
-            return Err(error(DiskErrorKind::Locked, "lock: held by another process"));
+        let (mapper, is_first) = (self.mapper, self.locks.is_empty());
+        mapper.lock(self)?;
+        if is_first {
+            self.misread_files.clear();
         }
-        self.locked = true;
-        self.misread_files.clear();
         Ok(())
     }
 
@@ -238,6 +264,7 @@ impl FileSystem {
         if self.begin_change().is_err() {
             return;
         }
+        let path = self.real(path);
         let mut end = 0;
         while end < path.len() {
             end = path[end..].find('/').map_or(path.len(), |at| end + at);
@@ -251,8 +278,24 @@ impl FileSystem {
 
     /// The entries of a directory, sorted by name; empty if it does not exist.
     pub fn list(&self, path: &str) -> Vec<DirEntry> {
+        self.try_list(path).unwrap_or_default()
+    }
+
+    /// Lists a directory for the process.
+    ///
+    /// # Errors
+    /// The path leads to or through a file, or the directory has data in both layouts.
+    pub fn try_list(&self, path: &str) -> Result<Vec<DirEntry>, DiskError> {
+        self.mapper.list(path, self)
+    }
+
+    /// The same for a real path.
+    pub(crate) fn list_real(&self, path: &str) -> Result<Vec<DirEntry>, DiskError> {
         if self.is_unlinked {
-            return Vec::new();
+            return Ok(Vec::new());
+        }
+        if [path, parent(path)].iter().any(|path| self.names.contains_key(*path)) {
+            return Err(error(DiskErrorKind::Other, NOT_A_DIRECTORY));
         }
         let inside = |name: &str| -> Option<String> {
             (parent(name) == path).then(|| name[path.len()..].trim_start_matches('/').to_owned())
@@ -268,7 +311,7 @@ impl FileSystem {
         let dirs = self.dirs.iter().filter_map(|d| inside(d));
         entries.extend(dirs.map(|name| DirEntry { name, is_dir: true, len: 0 }));
         entries.sort_by(|a, b| a.name.cmp(&b.name));
-        entries
+        Ok(entries)
     }
 
     /// Reads a file.
@@ -278,15 +321,19 @@ impl FileSystem {
     pub fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {
         self.check_system_fd()?;
         self.check_linked()?;
-        let file = self.names.get(path).and_then(|inode| self.files.get(inode));
+        let real = self.real(path);
+        let file = self.names.get(&*real).and_then(|inode| self.files.get(inode));
         let file = file.ok_or_else(|| error(DiskErrorKind::NotFound, "read: no such file"))?;
         let content = file.content();
-        Ok(self.apply_misread(path, content).into())
+        if PathMapper::is_etcd_database(path) {
+            return self.share_database(content);
+        }
+        Ok(self.apply_misread(&real, content).into())
     }
 
     /// Reads a file for an oracle, without injecting read faults.
     pub fn peek(&self, path: &str) -> Option<Bytes> {
-        let file = self.files.get(self.names.get(path)?)?;
+        let file = self.files.get(self.names.get(&*self.real(path))?)?;
         Some(file.content().into())
     }
 
@@ -302,21 +349,30 @@ impl FileSystem {
     pub fn create(&mut self, path: &str) -> Result<Inode, DiskError> {
         self.check_fd()?;
         self.begin_change()?;
-        let dir = parent(path);
+        let mut mapper = self.mapper;
+        let path = key(&mapper.prepare_create(path, self)?);
+        self.mapper = mapper;
+        let dir = parent(&path);
         if !dir.is_empty() && !self.dirs.contains(dir) {
             return Err(error(DiskErrorKind::NotFound, "create: no such directory"));
         }
-        if self.names.contains_key(path) {
+        if self.names.contains_key(&*path) {
             return Err(error(DiskErrorKind::Other, "create: file exists"));
         }
+        let inode = self.link_new_file(&path);
+        self.open.insert(inode, 1);
+        Ok(inode)
+    }
+
+    /// Creates an empty file at a real path.
+    pub(super) fn link_new_file(&mut self, path: &str) -> Inode {
         let path: Arc<str> = Arc::from(path);
         let inode = Inode(self.next_inode);
         self.next_inode += 1;
         self.files.insert(inode, File::default());
         self.names.insert(path.clone(), inode);
         self.pending.push(DirChange::Link(path, inode));
-        self.open.insert(inode, 1);
-        Ok(inode)
+        inode
     }
 
     /// Opens a file.
@@ -326,7 +382,7 @@ impl FileSystem {
     pub fn open(&mut self, path: &str) -> Result<Inode, DiskError> {
         self.check_fd()?;
         self.begin_change()?;
-        let inode = self.names.get(path).copied();
+        let inode = self.names.get(&*self.real(path)).copied();
         let inode = inode.ok_or_else(|| error(DiskErrorKind::NotFound, "open: no such file"))?;
         *self.open.entry(inode).or_default() += 1;
         Ok(inode)
@@ -401,6 +457,7 @@ impl FileSystem {
     /// Simulates a failed directory sync, and returns the error. A random prefix of the changes
     /// becomes durable; the rest can still be lost.
     pub fn fail_sync_dir(&mut self, path: &str, rng: &mut SimRng) -> DiskError {
+        let path = self.real(path);
         let pending = std::mem::take(&mut self.pending);
         let change_count = pending.iter().filter(|change| change.dir() == path).count();
         let mut left = rng.index(change_count + 1);
@@ -415,13 +472,15 @@ impl FileSystem {
         error(DiskErrorKind::Other, format!("sync directory: {IO_ERROR}"))
     }
 
-    /// Renames a file, replacing the target, or a directory without unsynced changes.
+    /// Renames a file, replacing the target, or a directory.
     ///
     /// # Errors
     /// The file does not exist.
     pub fn rename(&mut self, from: &str, to: Arc<str>) -> Result<(), DiskError> {
         self.begin_change()?;
+        let (from, to): (&str, Arc<str>) = (&self.real(from), self.real_key(to));
         if self.dirs.contains(from) {
+            self.settle(|change| change.is_within(from) || change.is_within(&to));
             move_dir(&mut self.dirs, &mut self.names, from, &to);
             self.pending.push(DirChange::RenameDir(Arc::from(from), to));
             return Ok(());
@@ -434,23 +493,50 @@ impl FileSystem {
         Ok(())
     }
 
-    /// Removes a file, if it exists.
+    /// Removes a file or an empty directory, if it exists.
     pub fn remove(&mut self, path: Arc<str>) {
-        if self.begin_change().is_ok() && self.names.remove(&path).is_some() {
+        let path = self.real_key(path);
+        if self.begin_change().is_err() {
+            return;
+        }
+        if self.names.remove(&path).is_some() {
             self.pending.push(DirChange::Unlink(path));
+        } else {
+            self.remove_real_dir(&path);
+        }
+    }
+
+    /// Removes the directory at a real path, if it is empty.
+    pub(super) fn remove_real_dir(&mut self, path: &str) {
+        if self.dirs.contains(path) && self.list_real(path).is_ok_and(|it| it.is_empty()) {
+            self.settle(|change| change.is_within(path));
+            self.dirs.remove(path);
+            self.pending.push(DirChange::Unlink(path.into()));
         }
     }
 
     /// Makes the entries of a directory durable.
     pub fn sync_dir(&mut self, path: &str) {
+        let mapper = self.mapper;
+        mapper.sync_dir(path, self).expect("only `fail_sync_dir` fails");
+    }
+
+    /// The same for a real path.
+    pub(super) fn sync_real_dir(&mut self, path: &str) {
+        self.settle(|change| change.dir() == path);
+        self.collect_garbage();
+    }
+
+    /// Makes some changes durable. They name their files by path, so those within a directory
+    /// cannot stay pending once another directory may get its name.
+    fn settle(&mut self, is_selected: impl Fn(&DirChange) -> bool) {
         for change in std::mem::take(&mut self.pending) {
-            if change.dir() == path {
+            if is_selected(&change) {
                 self.make_durable(change);
             } else {
                 self.pending.push(change);
             }
         }
-        self.collect_garbage();
     }
 
     pub(super) fn make_durable(&mut self, change: DirChange) {
@@ -472,13 +558,16 @@ impl FileSystem {
             }
             DirChange::Unlink(path) => {
                 self.durable_names.remove(&path);
+                self.durable_dirs.remove(&path);
             }
         }
     }
 
     /// Releases the lock of the process and closes its files.
     pub(super) fn end_process(&mut self) {
-        self.locked = false;
+        self.locks.clear();
+        self.database_lock = Weak::new();
+        self.mapper = PathMapper::new(self.mapper.layout(), self.mapper.has_wal_dir());
         self.is_unlinked = false;
         if self.fd_exhaustion == FdExhaustion::Process {
             self.fd_exhaustion = FdExhaustion::None;

@@ -155,9 +155,13 @@ fn lock_is_held_until_process_exits() {
         let done = disk.perform(Op::Lock { ticket: T }).expect("a ticket");
         done.result.map_err(|e| e.kind)
     };
-    assert_eq!(lock(&mut disk), Ok(OpOutput::Nothing));
-    assert_eq!(lock(&mut disk), Err(DiskErrorKind::Locked));
+    assert!(!disk.files().is_locked());
+    for _ in 0..2 {
+        assert_eq!(lock(&mut disk), Ok(OpOutput::Nothing));
+        assert!(disk.files().is_locked());
+    }
     disk.kill();
+    assert!(!disk.files().is_locked());
     assert_eq!(lock(&mut disk), Ok(OpOutput::Nothing));
 }
 

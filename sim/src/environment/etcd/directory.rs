@@ -109,11 +109,11 @@ impl EtcdStorage {
         self.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default()
     }
 
-    /// The paths and contents of the files, as etcd writes them.
-    pub(crate) fn files(&self, owner: LogOwner) -> Vec<(String, Bytes)> {
+    /// The paths and contents of the files, as etcd writes them with its log in `wal_dir`.
+    pub(crate) fn files(&self, owner: LogOwner, wal_dir: &str) -> Vec<(String, Bytes)> {
         let mut files = vec![
             ("member/snap/db".to_owned(), self.database.database(&ConfState::from(&self.conf))),
-            (format!("member/wal/{0:016x}-{0:016x}.wal", 0), self.wal(owner)),
+            (format!("{wal_dir}/{0:016x}-{0:016x}.wal", 0), self.wal(owner)),
         ];
         if let Some(snapshot) = &self.snapshot {
             let LogId { term, index } = snapshot.last;

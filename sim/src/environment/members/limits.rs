@@ -2,30 +2,66 @@
 
 use quorate_core::Config;
 use quorate_core::base::time::Duration;
-use quorate_core::config::Retention;
+use quorate_core::config::Settings;
 use quorate_core::state::v2::auth::password::COST_MIN;
 
+use super::host::HostSize;
 use crate::options::Options;
-use crate::rng::{RngStream, SimRng};
+use crate::rng::SimRng;
 
-/// Sets the v3 flags of the run, and draws the limits of one process from its entropy.
-pub(super) fn with_limits(mut config: Config, options: &Options) -> Config {
-    let seed = config.entropy.first_chunk().copied().map_or(0, u64::from_le_bytes);
-    let rng = &mut SimRng::new(seed, RngStream::Limits);
-    config.v3.history = retention(options);
+/// Sets the flags for the limits of one process. It may get a smaller `host` instead of a quota.
+pub(super) fn with_limit_flags(
+    mut settings: Settings,
+    host: &mut HostSize,
+    options: &Options,
+    rng: &mut SimRng,
+) -> Settings {
+    let mut numbers = Vec::new();
+    for (flag, value, lower) in [
+        ("snapshot-count", options.snapshot_count, 150),
+        ("snapshot-catchup-entries", options.catch_up_entries, 5),
+    ] {
+        let is_lowered = options.mixed_limits > 0 && rng.below(3) == 0;
+        numbers.push((flag, if is_lowered { value.min(lower) } else { value }));
+    }
     if options.v3_tenants > 0 {
         // Otherwise v3 auth closes the v2 API of a cluster that has no v2 keys yet.
-        config.first_start = config.first_start.flag("enable-v2", "true");
-        config.v3.password_cost = COST_MIN;
-        config.v3.request_bytes = [600, 1 << 20, 1 << 20][rng.index(3)];
-        config.v3.txn_operations = [2, 3, 128, 128][rng.index(4)];
+        settings = settings.flag("enable-v2", "true");
+        numbers.push(("bcrypt-cost", COST_MIN.into()));
+        numbers.push(("max-request-bytes", [600, 1 << 20, 1 << 20][rng.index(3)]));
+        numbers.push(("max-txn-ops", [2, 3, 128, 128][rng.index(4)]));
     }
     if options.v3_session_s > 0 {
-        config.v3.session_ttl = Duration::from_secs(options.v3_session_s);
+        numbers.push(("auth-token-ttl", options.v3_session_s));
     }
     if options.quota_bytes > 0 {
-        config.storage.quota = Some(options.quota_bytes * [2, 2, 3, 4][rng.index(4)] / 2);
+        numbers.extend(draw_size_limit(host, options, rng).map(|it| ("quota-backend-bytes", it)));
     }
+    if options.v3_progress_ms > 0 {
+        let interval = format!("{}ms", options.v3_progress_ms);
+        settings = settings.flag("watch-progress-notify-interval", interval);
+    }
+    let settings = with_retention(settings, options);
+    numbers.into_iter().fold(settings, |all, (flag, number)| all.flag(flag, number.to_string()))
+}
+
+/// Draws the size at which the store of a process is full, and what causes that: the flag, whose
+/// value it then returns, or the host. A container can get another memory or volume at each start.
+fn draw_size_limit(host: &mut HostSize, options: &Options, rng: &mut SimRng) -> Option<u64> {
+    let bytes = options.quota_bytes * [2, 2, 3, 4][rng.index(4)] / 2;
+    match if options.small_hosts > 0 { rng.below(6) } else { 0 } {
+        0 | 1 => return Some(bytes),
+        // The default quota is a quarter of the disk or of the memory.
+        2 => host.disk = Some(4 * bytes),
+        3 => *host = HostSize { memory: Some(4 * bytes), disk: None },
+        // The store may take 40 % of the memory, although the disk has room for much more.
+        _ => *host = HostSize { memory: Some(bytes * 5 / 2), disk: Some(1 << 30) },
+    }
+    None
+}
+
+/// Draws the internal limits of one process.
+pub(super) fn with_limits(mut config: Config, options: &Options, rng: &mut SimRng) -> Config {
     if options.mixed_limits > 0 {
         lower_limits(&mut config, rng);
     }
@@ -39,8 +75,6 @@ fn lower_limits(config: &mut Config, rng: &mut SimRng) {
             *limit = to.min(*limit);
         }
     }
-    lower(&mut config.snapshot_count, 150, rng);
-    lower(&mut config.snapshot_catch_up_entries, 5, rng);
     let bounds = &mut config.bounds;
     lower(&mut bounds.apply_bytes, 100, rng);
     lower(&mut bounds.log_bytes, 60_000, rng);
@@ -51,10 +85,11 @@ fn lower_limits(config: &mut Config, rng: &mut SimRng) {
     lower(&mut bounds.raft.inflight, 8, rng);
 }
 
-const fn retention(options: &Options) -> Retention {
-    match (options.compaction_ms, options.compaction_revisions) {
-        (0, 0) => Retention::All,
-        (0, revisions) => Retention::Revisions(revisions.cast_signed()),
-        (millis, _) => Retention::Time(Duration::from_millis(millis)),
-    }
+fn with_retention(settings: Settings, options: &Options) -> Settings {
+    let (mode, retention) = match (options.compaction_ms, options.compaction_revisions) {
+        (0, 0) => return settings,
+        (0, revisions) => ("revision", revisions.to_string()),
+        (millis, _) => ("periodic", format!("{millis}ms")),
+    };
+    settings.flag("auto-compaction-mode", mode).flag("auto-compaction-retention", retention)
 }

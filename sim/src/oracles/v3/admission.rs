@@ -6,6 +6,7 @@
 //! then. The oracle runs only with tenants, who are then the only v3 clients.
 
 mod calls;
+mod space;
 mod state;
 mod tokens;
 mod users;
@@ -24,6 +25,7 @@ use quorate_core::proto::maintenance::{AlarmAction, AlarmType};
 use quorate_core::raft::EntryKind;
 use quorate_core::state::cluster::Cluster;
 use quorate_core::state::entry::request::EntryRequest;
+use space::{Limits, Space};
 use state::State;
 use users::Users;
 
@@ -32,9 +34,6 @@ use crate::environment::machine::Machine;
 use crate::options::Options;
 
 const NAME: &str = "admission";
-
-/// More than the bytes that the quota counts for a record, besides its key and value.
-const RECORD_OVERHEAD: u64 = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
@@ -46,7 +45,7 @@ pub(crate) struct Admission {
     index: u64,
     /// The v3 entries up to that index.
     entries: Vec<Entry>,
-    /// The members that have ever used more than 90 % of their quota.
+    /// The members that have ever used more than 90 % of a limit.
     were_full: BTreeSet<u64>,
 }
 
@@ -65,6 +64,7 @@ struct Entry {
 #[derive(Debug, Default)]
 struct Host {
     settings: V3Settings,
+    limits: Limits,
     /// The views of all processes on the host, in order.
     views: Vec<Published>,
     /// The users with which the process was last compared.
@@ -86,9 +86,10 @@ struct Published {
     applied: u64,
     cluster: Arc<Cluster>,
     settings: V3Settings,
-    /// The size of the store, and a lower bound of the size that the quota counts.
+    /// The size of the store, and the size at which the member reports it as full.
     bytes: u64,
-    counted_bytes: u64,
+    size_limit: Option<u64>,
+    space: Space,
     state: State,
 }
 
@@ -113,7 +114,22 @@ impl Admission {
         if let Some(host) = self.hosts.get_mut(node) {
             (host.settings, host.compared, host.stream) = (V3Settings::of(config), None, None);
             host.ages = tokens::SessionAges::default();
+            host.limits = Limits::of(config);
         }
+    }
+
+    /// Whether the process on a host has no `-quota-backend-bytes`. False if the oracle is off.
+    pub(crate) fn has_default_quota(&self, node: usize) -> bool {
+        self.hosts.get(node).is_some_and(|host| host.limits.is_default)
+    }
+
+    /// Records that a disk operation of a member has failed.
+    pub(in crate::oracles) fn on_disk_error(&mut self, node: usize) {
+        let Some(host) = self.hosts.get_mut(node) else { return };
+        let latest = host.views.last_mut().filter(|view| view.until == u64::MAX);
+        host.limits.on_disk_error(latest.map(|view| &mut view.space));
+        let full = host.views.last().filter(|view| !view.space.has_room());
+        self.were_full.extend(full.map(|view| view.member.0));
     }
 
     /// Records that the last view of a host is no longer served.
@@ -190,12 +206,13 @@ impl Admission {
         self.end_view(node, now);
         let state = self.state_at(view.applied);
         let host = &mut self.hosts[node];
-        let verdict = host.compare(view, &state);
-        let bytes = view.bytes();
-        if host.settings.quota.is_some_and(|quota| bytes > quota / 10 * 9) {
+        let space = host.limits.measure(view, state.keys.as_image());
+        if !space.has_room() || host.limits.is_near_quota(view) {
             self.were_full.insert(member.0);
         }
-        let counted_bytes = counted_bytes(view);
+        let was_full = self.were_full.contains(&member.0);
+        let verdict =
+            host.compare(view, &state).and_then(|()| host.limits.check(view, &space, was_full));
         host.views.push(Published {
             until: u64::MAX,
             member,
@@ -206,8 +223,9 @@ impl Admission {
             applied: view.applied,
             cluster: view.cluster.clone(),
             settings: host.settings,
-            bytes,
-            counted_bytes,
+            bytes: view.bytes(),
+            size_limit: view.size_limit(host.settings.quota),
+            space,
             state,
         });
         verdict.map_err(|detail| Violation::safety(NAME, node, detail).at(view.applied))
@@ -217,7 +235,7 @@ impl Admission {
     pub(crate) fn overdue_alarm(&self, node: usize) -> Option<String> {
         let view = self.hosts.get(node)?.views.last()?;
         let is_automatic = view.state.alarms.get(&(view.member.0, AlarmType::Nospace.into()))?;
-        (*is_automatic && view.bytes <= view.settings.quota? / 10 * 9)
+        (*is_automatic && view.space.has_room())
             .then(|| format!("node {node} has room, but has not disarmed its alarm"))
     }
 }
@@ -238,14 +256,6 @@ impl Host {
             && (compared.is_some_and(|it| Arc::ptr_eq(&it, users)) || has_users(view, users));
         if is_same { Ok(()) } else { Err(format!("{:?} does not match {users:?}", view.users)) }
     }
-}
-
-/// A lower bound of the bytes that the member compares with its quota.
-fn counted_bytes(view: &View) -> u64 {
-    // A sweep frees bytes before the next view.
-    let compacted = view.keys.compacted();
-    let is_swept = view.keys.changes(0).next().is_none_or(|it| it.revision() >= compacted);
-    if is_swept { view.bytes().saturating_sub(4 * RECORD_OVERHEAD) } else { 0 }
 }
 
 /// Whether a view has the users, the roles and the oldest session of the model.

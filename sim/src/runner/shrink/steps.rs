@@ -19,6 +19,8 @@ const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("srv", &[0]),
     ("addresses", &[0]),
     ("tls", &[0]),
+    ("wal_dir", &[0]),
+    ("legacy_percent", &[0]),
     ("wipe_most", &[0]),
     ("outage", &[0]),
     ("status_interval_ms", &[0]),

@@ -7,7 +7,7 @@ use quorate_core::base::note::Note;
 use quorate_core::internal::{Exit, Input, PanicCause};
 
 use super::{DataLoss, HostState, HostStates};
-use crate::environment::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE};
+use crate::environment::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE, NOT_A_DIRECTORY};
 use crate::options::Options;
 use crate::oracles::configurations::ConfigHistory;
 use crate::report::Subject;
@@ -141,7 +141,7 @@ impl ExitReasons {
     pub(crate) fn on_disk_result(&mut self, done: &OpResult) {
         if let Err(e) = &done.result {
             self.lacks_space_or_fds |= e.kind.is_resource_exhausted();
-            self.must_halt |= e.kind == DiskErrorKind::Other;
+            self.must_halt |= e.kind == DiskErrorKind::Other && e.message != NOT_A_DIRECTORY;
         }
     }
 

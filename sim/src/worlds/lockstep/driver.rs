@@ -143,6 +143,8 @@ impl World {
         }
         let branches = &mut self.stats.branches;
         self.host_states[process.host].boot.on_outputs(&**node, &outputs, branches);
+        let has_default_quota = self.oracles.v3().admission.has_default_quota(process.host);
+        self.stats.count_store_limits(node, &outputs, has_default_quota);
         self.execute_all(process, &mut outputs);
         self.outputs = outputs;
     }
@@ -420,6 +422,7 @@ impl World {
             // the process find damage, and must leave it as it is.
             let may_end_takeover =
                 host.is_taking_over && matches!(&op, Op::SyncDir { path, .. } if path.is_empty());
+            let may_change_entries = !matches!(op, Op::Write { .. } | Op::Sync { .. });
             let done = if fails {
                 self.stats.count_sync_error(&op);
                 host.disk.fail_sync(&op, &mut self.rngs.disk)
@@ -428,6 +431,9 @@ impl World {
             };
             if may_end_takeover {
                 self.on_corruption(process.host);
+            }
+            if may_change_entries {
+                self.try_etcd(process.host);
             }
             if let (Some(done), Some(running)) = (done, self.hosts[process.host].process(process)) {
                 running.exit_reasons.on_disk_result(&done);

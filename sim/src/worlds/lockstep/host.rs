@@ -45,6 +45,10 @@ pub(crate) struct Host {
     pub(super) etcd_storage: Option<EtcdStorage>,
     /// Whether the conversion of etcd's directory has begun, but not completed.
     pub(super) is_taking_over: bool,
+    /// The last process that has begun such a conversion.
+    pub(super) converting_boot: Option<u32>,
+    /// The paths and contents of the files that etcd had left for the last takeover.
+    pub(super) etcd_files: Vec<(String, Bytes)>,
     /// Why the last process exited by itself.
     pub(crate) last_exit: Option<Exit>,
 }
@@ -69,6 +73,8 @@ pub(crate) enum TakeoverAttempt {
     /// With `-strict-reconfig-check=false`.
     Unchecked,
     WithoutFlag,
+    /// While etcd only hangs, and so still holds the lock of its database.
+    BesideEtcd,
     /// On an empty directory, with the flags of a member that has founded its cluster alone.
     WrongMount,
 }
@@ -263,6 +269,8 @@ impl Host {
             installation: None,
             etcd_storage: None,
             is_taking_over: false,
+            converting_boot: None,
+            etcd_files: Vec::new(),
             last_exit: None,
         }
     }

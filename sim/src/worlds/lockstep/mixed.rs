@@ -4,6 +4,7 @@
 //! oracles of `lockstep` assume that every member runs Quorate, so those of migrations replace them.
 
 mod etcd;
+mod etcd_starts;
 mod installation;
 mod routes;
 mod snapshots;
@@ -195,6 +196,8 @@ impl World {
             Note::TakingOver { .. } => {
                 let is_repeated = std::mem::replace(&mut self.hosts[host].is_taking_over, true);
                 self.stats.takeovers_repeated += u64::from(is_repeated);
+                self.hosts[host].converting_boot = Some(self.hosts[host].boot);
+                self.try_etcd(host);
             }
             Note::BootDecided { .. } => self.end_takeover(host),
             _ => {}

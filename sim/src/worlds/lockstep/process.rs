@@ -6,7 +6,7 @@ use quorate_core::{Config, Node};
 use super::host::{LiveProcess, Server};
 use super::v3::CallServer;
 use super::{Process, World};
-use crate::environment::members::{FirstStart, config};
+use crate::environment::members::{self, FirstStart};
 use crate::report::record::{Actor, Traced};
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::{ExitReasons, Hosts as _, ProcessExit, RESTART_DELAY_US};
@@ -14,11 +14,15 @@ use crate::worlds::hosts::{ExitReasons, Hosts as _, ProcessExit, RESTART_DELAY_U
 impl World {
     /// Starts a process on a host.
     pub(super) fn start(&mut self, process: Process) {
-        let host = &mut self.hosts[process.host];
+        let host = &self.hosts[process.host];
         let vacant = self.host_states[process.host].is_unused();
         if host.boot != process.boot || host.running.is_some() || vacant {
             return;
         }
+        if self.roll_back_to_etcd(process.host) {
+            return;
+        }
+        let host = &mut self.hosts[process.host];
         self.stats.restarts += u64::from(process.boot > 0);
         let origin = self.rngs.hosts.below(1 << 50);
         host.clock.restart(self.time, origin);
@@ -30,6 +34,7 @@ impl World {
             Some(etcd) => (etcd, CallServer::default()),
             None => {
                 let config = self.config(process.host, &identity, entropy);
+                self.stats.count_start(&config, self.hosts[process.host].disk.files());
                 self.oracles.v3().admission.on_config(process.host, &config);
                 self.oracles.on_config(process.host, &self.options, &config);
                 let call_server = CallServer::new(&config);
@@ -52,18 +57,23 @@ impl World {
 
     /// The configuration of a node on a host. `identity` is the host whose member it runs as, and
     /// how it starts without data.
-    fn config(&self, number: usize, identity: &(usize, FirstStart), entropy: [u8; 32]) -> Config {
-        let host = &self.hosts[number];
+    fn config(
+        &mut self,
+        number: usize,
+        identity: &(usize, FirstStart),
+        entropy: [u8; 32],
+    ) -> Config {
+        let host = &mut self.hosts[number];
         if let Some(installation) = &host.installation {
-            return installation.config(&self.options, number, entropy);
+            return installation.config(&self.options, number, host.disk.files(), entropy);
         }
-        let mut config = config(&self.options, number, identity.0, &identity.1, entropy);
+        let is_forced = host.forces_new_cluster || self.host_states[number].has_force_flag;
+        let mut flags = members::flags(&self.options, number, identity.0, &identity.1)
+            .flag("force-new-cluster", is_forced.to_string());
         if let Some(other) = host.named_after {
-            config.name = format!("m{other}");
+            flags = flags.flag("name", format!("m{other}"));
         }
-        config.force_new_cluster =
-            host.forces_new_cluster || self.host_states[number].has_force_flag;
-        config
+        members::config(flags, &self.options, number, host.disk.files(), entropy)
     }
 
     /// Terminates the process of a node that has halted, and schedules its restart.

@@ -22,7 +22,9 @@ use crate::report::record::{Actor, Traced, brief};
 use crate::rng::{RngStream, SimRng};
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::Hosts;
-use crate::worlds::lockstep::TakeoverAttempt::{Correct, Unchecked, WithoutFlag, WrongMount};
+use crate::worlds::lockstep::TakeoverAttempt::{
+    BesideEtcd, Correct, Unchecked, WithoutFlag, WrongMount,
+};
 use crate::worlds::lockstep::{Installation, MS};
 
 /// One step of the operator's route.
@@ -358,7 +360,8 @@ impl Migration<'_> {
         if is_healthy {
             let attempt = match self.world.options.careless_takeovers {
                 0 => Correct,
-                _ => [Correct, Unchecked, WithoutFlag, WrongMount][self.operator.rng.index(4)],
+                _ => [Correct, Correct, Unchecked, WithoutFlag, WrongMount, BesideEtcd]
+                    [self.operator.rng.index(6)],
             };
             self.world.take_over(host, attempt, stop);
             self.operator.subject = self.world.hosts[host].member_id();

@@ -121,7 +121,7 @@ impl FileOps for DataDir {
     }
 
     fn list(&mut self, path: &str) -> Result<Vec<DirEntry>, DiskError> {
-        self.with(|files| Ok(files.list(path)))
+        self.with(|files| files.try_list(path))
     }
 
     fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {

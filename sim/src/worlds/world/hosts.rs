@@ -13,7 +13,7 @@ use super::machine::ObservedNode;
 use super::platform::SimPlatform;
 use super::{Process, World, WorldState};
 use crate::environment::machine::Machine as _;
-use crate::environment::members::config;
+use crate::environment::members;
 use crate::report::record::{Actor, Traced};
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::{ExitReasons, Hosts as _, ProcessExit, RESTART_DELAY_US};
@@ -37,12 +37,11 @@ impl World {
         let configs = state.oracles.committed_log().configurations();
         let (identity_host, first_start) =
             state.host_states.on_start(process.host, configs, &mut state.stats);
-        let mut config =
-            config(&state.scenario.options, process.host, identity_host, &first_start, entropy);
-        config.force_new_cluster = state.host_states[process.host].has_force_flag;
-        if let millis @ 1.. = state.scenario.options.v3_progress_ms {
-            config.v3.progress_interval = Duration::from_millis(millis);
-        }
+        let options = &state.scenario.options;
+        let flags = members::flags(options, process.host, identity_host, &first_start)
+            .flag("force-new-cluster", state.host_states[process.host].has_force_flag.to_string());
+        let config = members::config(flags, options, process.host, &mut host.files, entropy);
+        state.stats.count_start(&config, &host.files);
         state.oracles.v3().admission.on_config(process.host, &config);
         state.oracles.on_config(process.host, &state.scenario.options, &config);
         let queues = match state.scenario.options.queue as usize {

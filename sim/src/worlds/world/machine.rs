@@ -121,6 +121,8 @@ impl WorldState {
         let host = process.host;
         self.recorder.record_applied(now, host, node, outputs);
         self.host_states[host].boot.on_outputs(node, outputs, &mut self.stats.branches);
+        let has_default_quota = self.oracles.v3().admission.has_default_quota(host);
+        self.stats.count_store_limits(node, outputs, has_default_quota);
         let halts = outputs.iter().any(|output| matches!(output, Output::Halt(_)));
         let must_halt = self.running(process).is_some_and(|running| {
             running.halted |= halts;

@@ -18,7 +18,7 @@ use quorate_core::state::v3::keyspace::{KvHash, Lease};
 
 use super::state::grows;
 use super::users::{login_index, operations, require};
-use super::{Admission, Entry, NAME, Published, RECORD_OVERHEAD, Violation};
+use super::{Admission, Entry, NAME, Published, Violation};
 use crate::environment::requests::v3::{Outcome, V3Op};
 use crate::report::Subject;
 
@@ -260,10 +260,9 @@ impl Call<'_> {
     /// Whether the request is within the limits of the member of `view`.
     fn fits(&self, view: &Published) -> bool {
         let limits = view.settings.limits;
-        let needed = self.growth().map(|growth| view.counted_bytes + growth);
         self.request.encoded_len() <= limits.request_bytes
             && self.operation_count() <= limits.txn_operations
-            && view.settings.quota.is_none_or(|quota| needed <= Some(quota))
+            && self.growth().is_none_or(|growth| view.space.may_fit(growth))
     }
 
     /// Whether the call has failed with the error of a limit that it exceeds.
@@ -274,8 +273,7 @@ impl Call<'_> {
             Err(RpcError::RequestTooLarge) => {
                 self.request.encoded_len() + ENTRY_OVERHEAD > limits.request_bytes
             }
-            Err(RpcError::NoSpace) => (self.growth().zip(view.settings.quota))
-                .is_some_and(|(growth, quota)| view.bytes + growth + RECORD_OVERHEAD > quota),
+            Err(RpcError::NoSpace) => self.growth().is_some_and(|it| view.space.may_overflow(it)),
             _ => false,
         }
     }
@@ -450,7 +448,7 @@ fn status(view: &Published, actual: &StatusResponse) -> StatusResponse {
     StatusResponse {
         db_size: view.bytes.cast_signed(),
         db_size_in_use: view.bytes.cast_signed(),
-        db_size_quota: view.settings.quota.unwrap_or(0).cast_signed(),
+        db_size_quota: view.size_limit.unwrap_or(0).cast_signed(),
         leader: view.leader.unwrap_or_default().0,
         raft_index: view.last_index,
         raft_term: view.term,

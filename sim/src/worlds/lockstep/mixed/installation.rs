@@ -8,22 +8,28 @@ use quorate_core::internal::Exit;
 use quorate_core::raft::RaftSettings;
 use quorate_core::storage::disk_state::LOCK;
 
-use crate::environment::disk::FileSystem;
-use crate::environment::etcd::{EtcdSettings, EtcdState, EtcdStorage, Implementation};
-use crate::environment::members::{FirstStart, config};
+use crate::environment::disk::{FileSystem, WAL_DIR};
+use crate::environment::etcd::{EtcdSettings, EtcdStart, EtcdState, EtcdStorage, Implementation};
+use crate::environment::members::{self, FirstStart, HostProfile};
 use crate::options::Options;
+use crate::oracles::migration::takeover_guard;
 use crate::report::Violation;
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::{HostState, Hosts as _};
 use crate::worlds::lockstep::World;
 use crate::worlds::lockstep::host::Installation;
 use crate::worlds::lockstep::host::TakeoverAttempt::{
-    self, Correct, Unchecked, WithoutFlag, WrongMount,
+    self, BesideEtcd, Correct, Unchecked, WithoutFlag, WrongMount,
 };
 
 /// A new data directory of etcd. A joining member has no `founders`.
 pub(super) fn new_directory(options: &Options, founders: &[Member]) -> EtcdStorage {
     EtcdStorage::new(EtcdState::new(options.etcd_release(), options.election_ms), founders)
+}
+
+/// The real directory of etcd's log. A takeover keeps the flags of etcd.
+pub(super) const fn etcd_wal_dir(options: &Options) -> &'static str {
+    if options.wal_dir > 0 { WAL_DIR } else { "member/wal" }
 }
 
 impl Installation {
@@ -43,25 +49,32 @@ impl Installation {
     }
 
     /// The flags that `etcdctl member add` prints. A takeover keeps those of etcd.
-    pub(crate) fn config(&self, options: &Options, host: usize, entropy: [u8; 32]) -> Config {
+    pub(crate) fn config(
+        &self,
+        options: &Options,
+        host: usize,
+        files: &mut FileSystem,
+        entropy: [u8; 32],
+    ) -> Config {
         let Self { member, peers, takeover, .. } = self;
         let item = |member: &Member| format!("{}={}", member.name, member.peer_urls[0]);
         let list = peers.iter().chain([member]).map(item).collect::<Vec<_>>().join(",");
         let first_start = FirstStart::Join { list, auto: false };
-        let mut config = config(options, host, host, &first_start, entropy);
-        config.name.clone_from(&member.name);
-        config.listen_peer_urls.clone_from(&member.peer_urls);
-        config.first_start = config
-            .first_start
+        let mut flags = members::flags(options, host, host, &first_start)
+            .flag("name", &member.name)
+            .flag("listen-peer-urls", member.peer_urls[0].as_str())
             .flag("initial-advertise-peer-urls", member.peer_urls[0].as_str())
-            .flag("migrate-from-etcd", takeover.is_some_and(|it| it != WithoutFlag).to_string());
+            .flag("migrate-from-etcd", takeover.is_some_and(|it| it != WithoutFlag).to_string())
+            // Short enough that sessions need renewals.
+            .flag("auth-token-ttl", "20");
         if *takeover == Some(WrongMount) {
-            let alone = config.first_start.flag("initial-cluster", item(member));
-            config.first_start = alone.flag("initial-cluster-state", "new");
+            flags =
+                flags.flag("initial-cluster", item(member)).flag("initial-cluster-state", "new");
         }
-        config.strict_reconfig_check &= *takeover != Some(Unchecked);
-        // Short enough that sessions need renewals.
-        config.v3.session_ttl = Duration::from_secs(20);
+        if *takeover == Some(Unchecked) {
+            flags = flags.flag("strict-reconfig-check", "false");
+        }
+        let config = members::config(flags, options, host, files, entropy);
         if !self.adds_itself {
             return config;
         }
@@ -127,17 +140,25 @@ impl World {
             return;
         };
         let mut files = FileSystem::default();
+        let wal_dir = etcd_wal_dir(&self.options);
         files.make_dir("member/snap");
-        files.make_dir("member/wal");
+        files.make_dir(wal_dir);
         let owner = LogOwner { member: etcd.member.id, cluster: etcd.cluster };
-        for (path, content) in storage.files(owner) {
-            let file = files.create(&path).expect("the directory is empty");
-            files.write(file, 0, content).expect("the directory has space");
+        host.etcd_files = storage.files(owner, wal_dir);
+        for (path, content) in &host.etcd_files {
+            let file = files.create(path).expect("the directory is empty");
+            files.write(file, 0, content.clone()).expect("the directory has space");
             files.sync(file);
             files.close(file);
         }
-        for dir in ["", "member", "member/snap", "member/wal"] {
+        for dir in ["", "member", "member/snap", wal_dir] {
             files.sync_dir(dir);
+        }
+        if attempt == BesideEtcd {
+            files.lock_database_for_etcd();
+        }
+        if HostProfile::of(&self.options, number).is_legacy {
+            files.leave_legacy_lock();
         }
         host.disk.replace(if attempt == WrongMount { FileSystem::default() } else { files });
         let implementation = Implementation::Quorate;
@@ -151,14 +172,15 @@ impl World {
         exit: &Exit,
     ) -> bool {
         let host = &mut self.hosts[number];
-        let (Exit::Refused(refusal, _), Some(storage), Some(installed), Some(mixed)) =
-            (exit, &host.etcd_storage, host.installation.clone(), &mut self.mixed)
+        let (Exit::Refused(refusal, _), Some(storage), Some(installed)) =
+            (exit, &host.etcd_storage, &host.installation)
         else {
             return false;
         };
         let (says, database) = (|text| refusal.message.contains(text), &storage.database);
         let has_cause = match installed.takeover {
             Some(WithoutFlag) => says("was written by etcd"),
+            Some(BesideEtcd) => says("etcd is still running"),
             Some(WrongMount) => says("there is no data of etcd"),
             Some(Correct) if says("the alarm") => !database.alarms.is_empty(),
             // Of three members, the quorum needs this one as soon as another is down.
@@ -168,16 +190,30 @@ impl World {
             }
             Some(Unchecked) | None => false,
         };
-        let root = host.disk.files().list("");
-        if !has_cause || root.iter().any(|entry| !["member", LOCK].contains(&&*entry.name)) {
+        let root = host.disk.files().list_real("").unwrap_or_default();
+        if !has_cause || root.iter().any(|entry| !["member", LOCK, WAL_DIR].contains(&&*entry.name))
+        {
             return false;
         }
+        // etcd must be able to run again, on files that are unchanged.
+        if self.try_etcd(number).is_some_and(|start| start != EtcdStart::OnFiles) {
+            return false;
+        }
+        self.return_to_etcd(number);
+        true
+    }
+
+    /// Starts etcd again after a takeover that has not happened. The operator then repeats that.
+    pub(super) fn return_to_etcd(&mut self, number: usize) {
+        let host = &mut self.hosts[number];
+        let (Some(installed), Some(mixed)) = (host.installation.clone(), &mut self.mixed) else {
+            return;
+        };
         (mixed.is_takeover_refused, host.is_taking_over) = (true, false);
         self.stats.takeovers_refused += 1;
         host.disk.replace(FileSystem::default());
         let implementation = Implementation::Etcd;
         self.install(number, Installation { implementation, takeover: None, ..installed });
-        true
     }
 
     /// Records that Quorate starts as a member, which a mistaken takeover must never do.
@@ -186,10 +222,14 @@ impl World {
         self.stats.takeovers_torn +=
             u64::from(host.etcd_storage.take().is_some_and(|it| it.torn.is_some()));
         host.is_taking_over = false;
-        if let Some(mistake @ (WithoutFlag | WrongMount)) =
+        if let Some(mistake @ (WithoutFlag | WrongMount | BesideEtcd)) =
             host.installation.as_ref().and_then(|it| it.takeover)
         {
             self.fail(Violation::safety("way_back", number, format!("starts after {mistake:?}")));
+        }
+        if self.try_etcd(number).is_some() {
+            let verdict = takeover_guard::check_locks(number, self.hosts[number].disk.files());
+            self.check(verdict);
         }
     }
 

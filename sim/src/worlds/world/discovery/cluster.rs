@@ -10,21 +10,19 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{CONTENT_TYPE, HOST};
 use hyper::{Request, StatusCode};
+use quorate_core::Node;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::time::{Instant, Now};
-use quorate_core::base::url::Url;
-use quorate_core::config::{Security, Settings};
+use quorate_core::config::Settings;
 use quorate_core::interface::View;
 use quorate_core::internal::{Input, Output, Timer};
-use quorate_core::{Config, Node};
 use quorate_shell::Platform as _;
 use quorate_shell::internal::{Machine, NodeDriver};
 
 use super::super::http::connect;
 use super::super::platform::SimPlatform;
 use super::super::{Event, MS, Process, World, WorldState};
-use crate::environment::members::{self, CLIENT_PORT, DISCOVERY_HOST, FirstStart, PEER_PORT};
-use crate::options::Options;
+use crate::environment::members::{self, CLIENT_PORT, DISCOVERY_HOST, PEER_PORT};
 
 /// The delay between two attempts to create the token.
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
@@ -93,7 +91,8 @@ impl World {
         let rng = &mut state.rngs.hosts;
         let service_host = &mut state.hosts[host];
         service_host.clock.restart(time, rng.below(1 << 50));
-        let config = config(&state.scenario.options, rng.seed());
+        let (options, files) = (&state.scenario.options, &mut service_host.files);
+        let config = members::config(flags(), options, host, files, rng.seed());
         let node = Node::new(config.clone(), rng.seed(), service_host.clock.now(time));
         let process = Process { host, boot: service_host.boot };
         state.runtime.restart(service_host.id);
@@ -137,27 +136,19 @@ impl WorldState {
     }
 }
 
-/// The settings of the service's only member.
-fn config(options: &Options, entropy: [u8; 32]) -> Config {
-    let at = |port| {
-        let text = format!("http://{DISCOVERY_HOST}:{port}");
-        Url::parse(&text).expect("the simulator's URLs are valid")
-    };
-    let peers = at(PEER_PORT);
-    let clients = at(CLIENT_PORT);
-    Config {
-        name: DISCOVERY_HOST.to_owned(),
-        data_dir: format!("{DISCOVERY_HOST}.quorate"),
-        first_start: Settings::default()
-            .flag("corrupt-check", "false")
-            .flag("initial-cluster", format!("{DISCOVERY_HOST}={peers}"))
-            .flag("initial-advertise-peer-urls", peers.as_str()),
-        listen_peer_urls: vec![peers],
-        listen_client_urls: vec![clients.clone()],
-        advertise_client_urls: vec![clients],
-        security: Security::default(),
-        ..members::config(options, 0, 0, &FirstStart::Bootstrap, entropy)
-    }
+/// The flags of the service's only member.
+fn flags() -> Settings {
+    let [peers, clients] =
+        [PEER_PORT, CLIENT_PORT].map(|port| format!("http://{DISCOVERY_HOST}:{port}"));
+    Settings::default()
+        .flag("name", DISCOVERY_HOST)
+        .flag("data-dir", format!("{DISCOVERY_HOST}.quorate"))
+        .flag("corrupt-check", "false")
+        .flag("initial-cluster", format!("{DISCOVERY_HOST}={peers}"))
+        .flag("initial-advertise-peer-urls", &peers)
+        .flag("listen-peer-urls", peers)
+        .flag("advertise-client-urls", &clients)
+        .flag("listen-client-urls", clients)
 }
 
 /// Creates the token, then schedules the start of the members that use it.
