@@ -26,7 +26,7 @@ use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
 use crate::storage::checkpoint::{
     self, CheckpointIo, Completion, SegmentError, SegmentFiles, SegmentVerifier, StoredFile,
 };
-use crate::storage::disk_state::{JOIN_MEMBERS, ROOT};
+use crate::storage::disk_state::{JOIN_MEMBERS, LOG_LOCK, ROOT};
 use crate::storage::join_members;
 use crate::storage::origin::Origin;
 use crate::storage::snap::{self, SnapshotCandidate, SnapshotDir};
@@ -372,7 +372,9 @@ impl MemberLoader {
         if is_blank(&recovered) {
             lost_files::check_unused(&self.config, [root, snapshot_files, segment_files])?;
             let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
-            return Ok(LoadResult::Blank(log_files.iter().map(path).collect()));
+            // This process holds the lock of `-wal-dir`, and would lose it with the file.
+            let segments = log_files.iter().filter(|entry| entry.name != LOG_LOCK);
+            return Ok(LoadResult::Blank(segments.map(path).collect()));
         }
         let adopted = self
             .rebuilt

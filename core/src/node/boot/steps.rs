@@ -37,7 +37,8 @@ use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{self, DiskState};
 use crate::storage::peers::write_initial;
-use crate::storage::{join_members, origin};
+use crate::storage::wal::location::LOCATION_FILE;
+use crate::storage::{join_members, origin, sync_dir};
 
 impl Boot {
     pub(super) fn begin(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
@@ -312,6 +313,11 @@ impl Boot {
 
     /// Removes the empty WAL segments of an earlier start, before this start writes anything.
     pub(super) fn remove_blank_segments(&mut self, ops: &mut DiskOps) {
+        if self.config.storage.wal_dir.is_some() && !self.blank_segments.is_empty() {
+            // A recorded location without a log means that the log is lost, so the record goes first.
+            ops.push(Op::Remove { path: LOCATION_FILE.into() });
+            sync_dir(disk_state::ROOT, ops);
+        }
         ops.extend(self.blank_segments.drain(..).map(|path| Op::Remove { path }));
     }
 
