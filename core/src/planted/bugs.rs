@@ -393,6 +393,36 @@ bugs! {
     SendEmptyDatabase,
     /// A leader's response to a forwarded TTL query has no header.
     OmitLeaseHeader,
+    /// A member that has discarded its log forgets its peers if it restarts before it is restored.
+    ForgetResetAtRestart,
+    /// A running member asks each peer for a damaged value only once.
+    AskForValuesOnce,
+    /// The roster is written once after each start, and not when the members change.
+    KeepOutdatedRoster,
+    /// A segment is rebuilt from its own index, although that index is damaged.
+    TrustDamagedIndex,
+    /// A renewal overtakes the task that is revoking its lease.
+    RenewDuringRevocation,
+    /// The sweep continues while a task applies entries to a copy of the state.
+    SweepDuringApply,
+    /// A member adopts the result of a task that began before it installed a snapshot.
+    AdoptAfterSnapshot,
+    /// A large watch response loses the event that does not fit into a chunk.
+    SkipEventAfterChunk,
+    /// A leader lets a process with `-auto-join` replace a member that it still hears from.
+    ReplaceRunningMember,
+    /// A leader admits a new member by `-auto-join` although a founder has never started.
+    GrowBeforeFounders,
+    /// A process with `-auto-join` takes any member list in response to its request as admission.
+    JoinAfterRefusal,
+    /// The subdirectories of the files that were set aside before are not emptied.
+    KeepNestedSetAside,
+    /// An entry that is left to a task is passed to continuous backups before it is applied.
+    JournalDeferredEntry,
+    /// A file of changes expires if it begins before the oldest base, although it ends after it.
+    ExpireChangesAcrossBase,
+    /// A restore to a revision stops at the first state with that revision, not at the last.
+    RestoreFirstOfRevision,
 
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.

@@ -183,6 +183,9 @@ impl JoinAdmission {
             ));
         }
         let Some(&old) = related.first() else {
+            if planted!(GrowBeforeFounders) {
+                return Ok(None);
+            }
             // A late founder needs a response from every voter. If a new voter lost its data before
             // that, neither could start, and the others might be no quorum.
             return match view.cluster.iter().find(|it| !it.learner && it.client_urls.is_empty()) {
@@ -194,7 +197,7 @@ impl JoinAdmission {
             let mut all = progress.members.iter();
             all.any(|it| it.id == member.id && it.followed.as_ref().is_some_and(|it| it.heard))
         };
-        if is_running(old) {
+        if is_running(old) && !planted!(ReplaceRunningMember) {
             return Err(format!("member {} has this name, and still responds", old.id));
         }
         let is_catching_up = |member: &&Member| {

@@ -177,7 +177,9 @@ impl PlaceSearch {
                     ConfirmedBy::Responder(cause) => Some(cause.clone()),
                 };
                 self.add_peers(now, info.members.iter().flat_map(|member| &member.peer_urls));
-                if info.confirmed_by == ConfirmedBy::Quorum {
+                if info.confirmed_by == ConfirmedBy::Quorum
+                    || planted!(JoinAfterRefusal) && self.admission == Some(call)
+                {
                     return self.handle_consent(now, call, url, info, fx);
                 }
             }

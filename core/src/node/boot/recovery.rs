@@ -180,6 +180,7 @@ impl Recovery {
                     loaded.repairs.resets = self.resets;
                     if let Some(roster) = &self.roster
                         && roster.is_reset
+                        && (self.resets > 0 || !planted!(ForgetResetAtRestart))
                         && self.identity.behind
                     {
                         loaded.join_members = roster.members();

@@ -46,7 +46,7 @@ impl SetAside {
             OpOutput::Entries(entries) => {
                 for entry in entries {
                     let path = format!("{dir}/{}", entry.name);
-                    if entry.is_dir {
+                    if entry.is_dir && !planted!(KeepNestedSetAside) {
                         self.pending.insert(list_dir(&path, ops).0, path.clone());
                     }
                     self.previous.push(path);

@@ -261,7 +261,9 @@ impl Replica {
         let Some((last, snapshot)) = installed else { return };
         let notified_index = cx.state.store.as_image().index();
         cx.state = snapshot.into_state(last.term);
-        cx.background_apply = None;
+        if !planted!(AdoptAfterSnapshot) {
+            cx.background_apply = None;
+        }
         cx.view_dirty = true;
         self.clients.watches.catch_up(cx, notified_index);
         self.expiry.restore_clock(cx);

@@ -25,7 +25,12 @@ impl Context {
         self.background_apply
             .as_ref()
             .filter(|it| self.now >= it.since + self.config.heartbeat_interval)?;
-        let unapplied = self.raft.applied_index() + 1..=self.raft.commit();
+        let mut first = self.raft.applied_index() + 1;
+        if planted!(RenewDuringRevocation) {
+            // Bug: look only at the entries that wait for the task.
+            first += self.background_apply.as_ref()?.len as u64;
+        }
+        let unapplied = first..=self.raft.commit();
         let revoked = unapplied.filter_map(|index| {
             match key_write(self.raft.log().get(index)?)?.proposal? {
                 Proposal::LeaseRevoke(request) => Some(request.id),

@@ -22,7 +22,7 @@ impl AppliedEntries {
 
     /// Records the effect of that entry.
     pub(crate) fn finish(&mut self, applied: &Applied, state: &State) {
-        if matches!(applied, Applied::Deferred) {
+        if matches!(applied, Applied::Deferred) && !planted!(JournalDeferredEntry) {
             self.entries.pop();
             return;
         }

@@ -90,7 +90,7 @@ impl Space {
 
     /// Frees one batch of compacted history, and passes each record to `on_drop`.
     pub(crate) fn sweep(&mut self, cx: &mut Context, mut on_drop: impl FnMut(DroppedRecord)) {
-        if cx.background_apply.is_some() {
+        if cx.background_apply.is_some() && !planted!(SweepDuringApply) {
             return;
         }
         let keys = &mut cx.state.keys;

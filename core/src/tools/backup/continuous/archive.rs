@@ -371,7 +371,11 @@ impl Archive {
         let old = self.bases.iter().take_while(|(_, it)| it.header.taken.unix_nanos() <= expiry);
         let Some((&first, _)) = old.last() else { return Vec::new() };
         let bases = self.bases.range(..first).map(|(_, base)| base.name.clone());
-        let changes = self.headers().filter(|header| header.last.index < first);
+        let changes = self.headers().filter(|header| {
+            let position =
+                if planted!(ExpireChangesAcrossBase) { header.after } else { header.last };
+            position.index < first
+        });
         bases.chain(changes.map(BatchHeader::file_name)).collect()
     }
 }

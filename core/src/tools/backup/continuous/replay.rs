@@ -72,7 +72,9 @@ impl ChangeReplay {
             if index - 1 != self.header.last.index {
                 break;
             }
-            if !self.point.includes(revision, time) {
+            let stops_early = planted!(RestoreFirstOfRevision)
+                && self.point == RestorePoint::Revision(self.state.keys.as_image().revision());
+            if stops_early || !self.point.includes(revision, time) {
                 self.end = self.header.last.index;
                 return Ok(());
             }

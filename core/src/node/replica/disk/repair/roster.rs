@@ -38,8 +38,10 @@ impl RosterFile {
         let Some(nonce) = current_nonce(cx) else { return };
         let cluster = &cx.state.cluster;
         if !cluster.iter().eq(&self.members) {
+            if self.members.is_empty() || !planted!(KeepOutdatedRoster) {
+                self.file.mark_dirty();
+            }
             self.members = cluster.iter().cloned().collect();
-            self.file.mark_dirty();
         }
         if !self.file.is_due(cx.now) {
             return;

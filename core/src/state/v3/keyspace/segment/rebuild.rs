@@ -86,7 +86,7 @@ impl SegmentRebuilder {
             Self { id, range, live_records, dropped, is_verified, indexed, damaged, copies };
         for item in items(&segment.file).filter(|item| range.contains(item.id)) {
             this.indexed.insert(item.id);
-            let copy = to_copy(&item, is_verified);
+            let copy = to_copy(&item, is_verified || planted!(TrustDamagedIndex));
             if has_value(&segment, &item) {
                 this.insert(copy, usize::MAX);
             } else if this.dropped.binary_search(&item.id).is_err() {

@@ -142,7 +142,8 @@ impl DeferredEvents {
             for (at, change) in scanned.filter(|(_, change)| filter.matches(change)) {
                 bytes += filter.size(change);
                 if bytes > max_bytes && !changes.is_empty() {
-                    unread.push_front(at..positions.end);
+                    let next = if planted!(SkipEventAfterChunk) { at + 1 } else { at };
+                    unread.push_front(next..positions.end);
                     break 'scan;
                 }
                 changes.push(change);
