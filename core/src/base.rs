@@ -35,6 +35,7 @@ pub mod secret;
 pub mod server_url;
 pub(crate) mod sparse;
 pub(crate) mod status;
+pub(crate) mod thresholds;
 pub mod time;
 pub mod timer;
 pub mod tls;

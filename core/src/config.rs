@@ -85,6 +85,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::error::Refusal;
 use crate::base::http::gate::OriginPolicy;
+use crate::base::thresholds::Thresholds;
 use crate::base::time::Duration;
 use crate::base::url::Url;
 use crate::storage::layout::DirLayout;
@@ -231,6 +232,18 @@ impl Config {
     /// Whether the path of `-wal-dir` leads through a directory with this name.
     pub(crate) fn has_wal_dir_below(&self, name: &str) -> bool {
         self.storage.wal_dir.iter().flat_map(|dir| dir.split('/')).any(|part| part == name)
+    }
+}
+
+impl Thresholds {
+    /// The thresholds of a process with this configuration.
+    pub const fn of(config: &Config) -> &Self {
+        &config.first_start.thresholds
+    }
+
+    /// Makes these the thresholds of the node and the driver that are built from `config`.
+    pub fn apply_to(self, config: &mut Config) {
+        config.first_start.thresholds = self;
     }
 }
 

@@ -21,6 +21,7 @@ mod task_failure;
 mod timer;
 
 pub use crate::base::http::call_error::{CallError, CallErrorKind};
+pub use crate::base::thresholds::{Threshold, Thresholds};
 pub use crate::compat::internal::*;
 pub use crate::state::v3::keyspace::damage::{DamagedValue, set_damage_handler};
 pub(crate) use effects::Effects;

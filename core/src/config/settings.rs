@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::{Flag, ParsedFlags, RejoinCause, feature_gates, flags};
 use crate::base::disk::{DirEntry, DiskError};
 use crate::base::secret::{REDACTED, Secret, redact};
+use crate::base::thresholds::Thresholds;
 use crate::state::entry::redactor::Redactor;
 use crate::storage::disk_state::{DiskState, classify_dir, is_vacant};
 use crate::storage::layout::DirLayout;
@@ -50,6 +51,9 @@ pub struct Settings {
     /// Why this is the second start in its process. A recording needs it to replay that start.
     #[serde(default)]
     pub(super) rejoin_cause: Option<RejoinCause>,
+    /// No flag sets them. They are here because a `Config` cannot gain a field.
+    #[serde(default)]
+    pub(super) thresholds: Thresholds,
     #[serde(skip)]
     parsed: ParsedCache,
 }
@@ -114,6 +118,7 @@ impl Settings {
             layout: DirLayout::Legacy,
             uses_etcd_dir: false,
             rejoin_cause: None,
+            thresholds: Thresholds::DEFAULT,
             parsed: ParsedCache(OnceBox::new()),
         }
     }

@@ -236,6 +236,10 @@ impl Boot {
         self.stage.members()
     }
 
+    pub(super) fn config(&self) -> &Config {
+        &self.config
+    }
+
     /// The records that this member serves while it waits for a repair.
     pub(crate) fn stored_records(&self) -> Option<Arc<StoredRecords>> {
         match &self.stage {

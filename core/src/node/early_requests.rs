@@ -8,6 +8,7 @@ use alloc::sync::Arc;
 
 use crate::base::id::{ClientId, LogOwner, MemberId};
 use crate::base::status::MemberStatus;
+use crate::base::thresholds::Thresholds;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::{Request, RequestFailure, Response, View};
@@ -16,6 +17,7 @@ use crate::node::boot::Boot;
 use crate::node::replica;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 use crate::state::v3::auth::Users;
+use crate::state::v3::keyspace::Keyspace;
 
 /// The maximum number of queued requests. More are refused.
 const MAX_WAITING: usize = 1024;
@@ -113,7 +115,11 @@ fn view_before_start(boot: &Boot) -> View {
     if planted!(ServeBeforeLoading) {
         is_provisional = false;
     }
+    // The member may serve the records in its files, in pages.
+    let mut keys = Keyspace::new();
+    keys.set_thresholds(Thresholds::of(boot.config()));
     View {
+        keys: keys.image(),
         member: owner.map(|owner| owner.member),
         cluster_id: owner.map(|owner| owner.cluster),
         // A peer connection may outlive the boot phase, so this member's introduction (`said`) must

@@ -1,6 +1,7 @@
 //! Read-only access to the internal state of a node, for tests and the simulator.
 
 use super::{Node, NodePhase};
+use crate::base::thresholds::Thresholds;
 use crate::config::BoundsReached;
 use crate::interface::progress::Progress;
 use crate::raft::{Message, Raft};
@@ -23,6 +24,13 @@ pub struct Inspection<'a> {
     pub ready: bool,
     /// Which of its internal limits the member has reached since it started.
     pub reached: BoundsReached,
+}
+
+impl Thresholds {
+    /// The thresholds of a node, in any phase.
+    pub fn of_node(node: &Node) -> &Self {
+        Self::of(&node.config)
+    }
 }
 
 impl Node {

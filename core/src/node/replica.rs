@@ -597,7 +597,7 @@ impl Replica {
     pub(crate) fn restore(&mut self, snapshot: StateSnapshot) {
         self.cx.flags = RuntimeFlags::of(&self.cx.config);
         let cluster = self.cx.state.cluster.clone();
-        self.cx.state = snapshot.into_state(self.cx.state.term);
+        self.cx.load_state(snapshot, self.cx.state.term);
         self.cx.state.cluster = cluster;
     }
 }

@@ -15,6 +15,7 @@ use alloc::vec::Vec;
 use prost::Message as _;
 
 use crate::base::http::{CallResponse, Reply};
+use crate::base::thresholds::{Threshold, Thresholds};
 use crate::state::v3::keyspace::RecordId;
 use crate::state::v3::keyspace::copies::{RecordCopy, RecordQuery};
 use crate::storage::checkpoint::records::encode_page;
@@ -33,8 +34,6 @@ pub(crate) const STATE_QUERY: &str = "state";
 /// The size of the segments in that state.
 pub(crate) const STATE_SEGMENT_BYTES: usize = 8 << 20;
 
-const PAGE_BYTES: usize = 4 << 20;
-
 pub(crate) fn request_url(peer: &str, query: RecordQuery) -> String {
     let [first, last, history] = [query.first, query.last, query.history].map(format_id);
     format!("{peer}{RECORDS_PATH}?first={first}&last={last}&history={history}")
@@ -46,12 +45,12 @@ pub(crate) fn parse_query(query: &str) -> Option<RecordQuery> {
     Some(RecordQuery { first: id("first")?, last: id("last")?, history: id("history")? })
 }
 
-pub(crate) fn reply(copies: impl Iterator<Item = RecordCopy>) -> Reply {
+pub(crate) fn reply(copies: impl Iterator<Item = RecordCopy>, thresholds: &Thresholds) -> Reply {
     let mut copies = copies.peekable();
     let mut page = Vec::new();
     let mut bytes = 0;
-    while let Some(copy) = copies.next_if(|it| bytes == 0 || bytes + it.encoded_len() <= PAGE_BYTES)
-    {
+    let fits = |bytes| !thresholds.is_exceeded(Threshold::RecordPageBytes, bytes);
+    while let Some(copy) = copies.next_if(|it| bytes == 0 || fits(bytes + it.encoded_len())) {
         bytes += copy.encoded_len();
         page.push(copy);
     }

@@ -21,6 +21,7 @@ use super::v3::auth::UsersImage;
 use super::v3::keyspace::{KeyRows, KeyspaceImage};
 use crate::base::corruption::StateParts;
 use crate::base::digest::Digest;
+use crate::base::thresholds::Threshold;
 
 /// Digests are comparable only if their formats are equal.
 pub(crate) const DIGEST_FORMAT: u32 = 1;
@@ -72,6 +73,13 @@ impl StateHasher {
     /// Takes O(1).
     pub(crate) const fn new(store: StoreImage, keys: KeyspaceImage, users: UsersImage) -> Self {
         Self { store, keys, users, progress: None }
+    }
+
+    /// Runs the [step](Self::step) of one task.
+    pub(crate) fn next_step(&mut self) -> Option<StateDigest> {
+        let digest = self.step(self.keys.thresholds().get(Threshold::HashStepBytes));
+        self.keys.thresholds().mark_if(Threshold::HashStepBytes, digest.is_none());
+        digest
     }
 
     /// Hashes about `bytes` of v3 records, and returns the digest after the last one. The first

@@ -45,17 +45,17 @@ use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::{Instant, WallTime};
 use quorate_core::config::{ClientLimits, Resources};
 use quorate_core::interface::{self, Request, Task, TaskResult, View};
+use quorate_core::internal::{Threshold, Thresholds};
 use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 
-use self::throttle::{LARGE_BODY_BYTES, reserve_body};
+use self::throttle::reserve_body;
 use self::turns::Turns;
 use crate::audit::AuditGuard;
 use crate::http::{
     ConnectionState, Http2Request, Incoming, PortLimits, ResponseBody, ServerRequest,
     ServerResponse, Service,
 };
-use crate::mailbox::MAX_BATCH_INPUTS;
 use crate::node_client::NodeClient;
 use crate::platform::{ConnectInfo, Platform};
 use crate::proxy::Forwarder;
@@ -83,16 +83,13 @@ pub(crate) const fn port_limits(limits: &ClientLimits, resources: Resources) -> 
 
 /// How many events a v2 watcher may lag behind before it is disconnected: etcd's 100, plus the
 /// events that one loop iteration can produce before any reader runs.
-pub(crate) const WATCH_QUEUE_LEN: usize = MAX_BATCH_INPUTS + 100;
+pub(crate) const WATCH_QUEUE_LEN: usize = Threshold::BatchInputs.default_value() + 100;
 
 /// How many copies of a request body are in memory: raw, decoded, and in the log entry.
 const BODY_COPY_FACTOR: usize = 3;
 
 /// Maximum number of concurrent computations over the whole store. Each occupies a thread.
 const MAX_COMPUTATIONS: usize = 2;
-
-/// The window of the log for each place in the loop's queue, in bytes. That gives 2 MiB.
-const WINDOW_BYTES_PER_INPUT: usize = 512;
 
 /// The service that handles client requests.
 pub(crate) struct ClientPort<P: Platform> {
@@ -197,9 +194,11 @@ impl<P: Platform> ClientPort<P> {
         let mailbox = shared.mailbox.clone();
         let rng = IdRng::new(&platform.entropy());
         let forwarder = Forwarder { platform: platform.clone(), tasks: tasks.clone(), mailbox };
+        let window = shared.thresholds.get(Threshold::WindowBytesPerInput);
+        let max_scans = shared.thresholds.get(Threshold::ClientScans);
         let state = PortState {
-            writes: Turns::new(shared.options.queues.inputs * WINDOW_BYTES_PER_INPUT),
-            scans: Turns::new(platform.scan_threads()),
+            writes: Turns::new(shared.options.queues.inputs * window),
+            scans: Turns::new(platform.scan_threads().min(max_scans)),
             gateway_limit: GatewayLimit::new(shared.resources.streams),
             platform,
             shared,
@@ -356,7 +355,8 @@ impl<P: Platform> ClientPort<P> {
         body: &mut Incoming<'_>,
         limit: usize,
     ) -> Result<Bytes, ReadBodyError> {
-        read_request(&self.platform, &self.shared.options, body, limit).await
+        read_request(&self.platform, &self.shared.options, &self.shared.thresholds, body, limit)
+            .await
     }
 
     /// Reads and discards a body. A truncated body is an error: the client may have failed in the
@@ -488,20 +488,25 @@ impl From<ReadBodyError> for Reply {
 pub(crate) async fn read_request<P: Platform>(
     platform: &P,
     options: &DriverOptions,
+    thresholds: &Thresholds,
     body: &mut Incoming<'_>,
     limit: usize,
 ) -> Result<Bytes, ReadBodyError> {
-    with_body_timeout(platform, options, read_reserved(platform, body, limit)).await?
+    with_body_timeout(platform, options, read_reserved(platform, thresholds, body, limit)).await?
 }
 
 /// Reads a body. A large one first waits for its memory, and others reserve it as they arrive.
 async fn read_reserved(
     platform: &impl Platform,
+    thresholds: &Thresholds,
     body: &mut Incoming<'_>,
     limit: usize,
 ) -> Result<Bytes, ReadBodyError> {
     let announced = body.size_hint().exact().and_then(|len| usize::try_from(len).ok());
-    if let Some(len) = announced.filter(|len| (LARGE_BODY_BYTES..=limit).contains(len)) {
+    if let Some(len) = announced
+        && len <= limit
+        && thresholds.is_reached(Threshold::LargeBodyBytes, len)
+    {
         let reserving = reserve_body(platform, body.reservation.account(), BODY_COPY_FACTOR * len);
         body.prepaid = Some(Box::pin(reserving).await);
     }

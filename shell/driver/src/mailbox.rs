@@ -19,15 +19,6 @@ use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 use tokio::sync::{mpsc, oneshot};
 
-/// Maximum number of inputs that are received at once from the control and peer channels.
-pub(crate) const MAX_BATCH_INPUTS: usize = 4096;
-
-/// Maximum number of client requests that are received at once. A loop iteration receives twice:
-/// before and after yielding. Small batches pipeline the work: the disk and the other CPUs process
-/// one batch while the event loop takes the next. With one large batch, each would wait for the
-/// other.
-pub(crate) const MAX_BATCH_REQUESTS: usize = 64;
-
 /// The sending ends of the event loop's channels.
 #[derive(Clone)]
 pub(crate) struct Mailbox {

@@ -12,6 +12,7 @@ use quorate_core::api::v3;
 use quorate_core::base::http::gate::OriginPolicy;
 use quorate_core::base::url::Url;
 use quorate_core::config::{ClientLimits, Exposure, PeerLinkConfig, Resources};
+use quorate_core::internal::Thresholds;
 use quorate_core::state::v3::auth::jwt::JwtOptions;
 use quorate_core::tools::backup::continuous::ChangeFeed;
 
@@ -31,6 +32,7 @@ pub(crate) struct Shared {
     pub(crate) exposure: Arc<Exposure>,
     pub(crate) resources: Resources,
     pub(crate) peer_links: PeerLinkConfig,
+    pub(crate) thresholds: Thresholds,
     pub(crate) join_policy: Arc<JoinPolicy>,
     /// The memory budget of all clients.
     pub(crate) budget: Budget,

@@ -55,8 +55,8 @@ pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply
         let query = records::parse_query(&head.query);
         let query = query.ok_or_else(|| reply::text(400, "the range of records is malformed\n"))?;
         return Ok(match view.stored_records() {
-            Some(stored) => records::reply(stored.copies(query)),
-            None => records::reply(view.keys.copies(query)),
+            Some(stored) => records::reply(stored.copies(query), view.keys.thresholds()),
+            None => records::reply(view.keys.copies(query), view.keys.thresholds()),
         });
     }
     let transfers = view.transfers();

@@ -2,11 +2,9 @@
 
 use alloc::vec::Vec;
 
+use crate::base::thresholds::Threshold;
 use crate::proto::kv::{KeyValue, RangeRequest};
 use crate::state::v3::keyspace::KeyspaceImage;
-
-/// The approximate size of a batch.
-pub(super) const BATCH_BYTES: usize = if cfg!(test) { 100 } else { 256 * 1024 };
 
 /// The approximate encoded size of a key-value pair, excluding the key and the value.
 const KV_OVERHEAD_BYTES: usize = 30;
@@ -35,11 +33,12 @@ impl Iterator for KeyBatches {
         if self.remaining == 0 {
             return None;
         }
+        let thresholds = self.image.thresholds();
         let mut bytes = 0;
         let batch = self.image.range_while(&self.request, |len| {
             bytes += len + KV_OVERHEAD_BYTES;
             self.remaining -= 1;
-            self.remaining > 0 && bytes < BATCH_BYTES
+            self.remaining > 0 && !thresholds.is_reached(Threshold::RangeBatchBytes, bytes)
         });
         // Appending a zero byte gives the smallest key after the last one.
         self.request.key = [&batch.last()?.key[..], &[0]].concat().into();

@@ -11,10 +11,8 @@ use prost::Message as _;
 use super::frame;
 use super::response::RpcResponse;
 use super::status::Status;
+use crate::base::thresholds::{Threshold, Thresholds};
 use crate::proto::kv::{KeyValue, RangeResponse};
-
-/// The approximate size of a chunk. Smaller responses are encoded at once.
-const CHUNK_BYTES: usize = 256 * 1024;
 
 /// A response in its gRPC frame.
 #[derive(Debug)]
@@ -50,6 +48,7 @@ pub struct RangeChunks {
     kvs: vec::IntoIter<KeyValue>,
     /// The fields after the keys.
     suffix: Option<RangeResponse>,
+    chunk_bytes: usize,
 }
 
 /// Encodes a response in a gRPC frame.
@@ -57,28 +56,39 @@ pub struct RangeChunks {
 /// # Errors
 /// The response is larger than any client accepts.
 pub fn framed(response: RpcResponse) -> Result<FramedResponse, Status> {
-    match response {
-        RpcResponse::Range(range) if is_long(&range) => {
-            RangeChunks::new(range).map(FramedResponse::Pieces)
-        }
-        response => {
-            let mut out = BytesMut::new();
-            response.write_frame(&mut out)?;
-            Ok(FramedResponse::Whole(out.freeze()))
+    Thresholds::DEFAULT.frame_response(response)
+}
+
+impl Thresholds {
+    /// Like [`framed`], with these thresholds.
+    ///
+    /// # Errors
+    /// The response is larger than any client accepts.
+    pub fn frame_response(&self, response: RpcResponse) -> Result<FramedResponse, Status> {
+        match response {
+            RpcResponse::Range(range) if is_long(&range, self) => {
+                let chunk_bytes = self.get(Threshold::ResponseChunkBytes);
+                RangeChunks::new(range, chunk_bytes).map(FramedResponse::Pieces)
+            }
+            response => {
+                let mut out = BytesMut::new();
+                response.write_frame(&mut out)?;
+                Ok(FramedResponse::Whole(out.freeze()))
+            }
         }
     }
 }
 
-fn is_long(range: &RangeResponse) -> bool {
+fn is_long(range: &RangeResponse, thresholds: &Thresholds) -> bool {
     let mut bytes = 0;
     range.kvs.iter().any(|kv| {
         bytes += kv.key.len() + kv.value.len();
-        bytes > CHUNK_BYTES
+        thresholds.is_exceeded(Threshold::ResponseChunkBytes, bytes)
     })
 }
 
 impl RangeChunks {
-    fn new(range: RangeResponse) -> Result<Self, Status> {
+    fn new(range: RangeResponse, chunk_bytes: usize) -> Result<Self, Status> {
         let len = range.encoded_len();
         let head = frame::head(len)?;
         // Concatenated protobuf messages decode as one merged message.
@@ -86,7 +96,7 @@ impl RangeChunks {
         let header = RangeResponse { header, ..RangeResponse::default() }.encode_to_vec();
         let prefix = Some([&head[..], &header].concat().into());
         let suffix = Some(RangeResponse { more, count, ..RangeResponse::default() });
-        Ok(Self { len: head.len() + len, prefix, kvs: kvs.into_iter(), suffix })
+        Ok(Self { len: head.len() + len, prefix, kvs: kvs.into_iter(), suffix, chunk_bytes })
     }
 }
 
@@ -99,7 +109,7 @@ impl Iterator for RangeChunks {
         }
         let mut kvs = Vec::new();
         let mut bytes = 0;
-        while bytes < CHUNK_BYTES
+        while bytes < self.chunk_bytes
             && let Some(kv) = self.kvs.next()
         {
             bytes += kv.key.len() + kv.value.len();
@@ -120,6 +130,8 @@ mod tests {
     use crate::api::v3::RpcMethod;
     use crate::api::v3::frame::FrameReader;
     use crate::proto::ResponseHeader;
+
+    const CHUNK_BYTES: usize = Threshold::ResponseChunkBytes.default_value();
 
     fn range(values: &[usize]) -> RpcResponse {
         let kv = |len: &usize| KeyValue { value: vec![7; *len].into(), ..KeyValue::default() };

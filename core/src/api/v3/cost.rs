@@ -89,7 +89,9 @@ pub fn response(request: &NodeRequest, view: &View, limit: usize) -> usize {
 pub fn needs_scan(request: &NodeRequest, view: &View, prefetch: Prefetch) -> bool {
     let NodeRequest::Write(write) = request else { return false };
     !matches!(&write.proposal, Proposal::DeleteRange(it) if !it.prev_kv)
-        && !WorkLimit::for_client(prefetch).allows_write(&view.keys, &write.proposal, true)
+        && !WorkLimit::allows_client(&view.keys, prefetch, |limit| {
+            limit.allows_write(&view.keys, &write.proposal, true)
+        })
 }
 
 /// Returns the length of a request that must pass the [fair queue](crate::api::fair_queue). Reads,

@@ -7,12 +7,12 @@ use core::iter::{from_fn, once};
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::batches::BATCH_BYTES;
 use super::cost::PinnedHistory;
 use super::{Status, frame, gateway, json};
+use crate::base::thresholds::Threshold;
 use crate::proto::kv::Event;
 use crate::proto::watch::WatchResponse;
-use crate::state::v3::keyspace::watch::{DeferredEvents, MAX_FRAGMENT_BYTES};
+use crate::state::v3::keyspace::watch::DeferredEvents;
 
 /// The format of a stream of responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +64,9 @@ impl EventChunks {
 
     fn next_message(&mut self) -> Option<Result<Bytes, Status>> {
         let all = (!self.events.may_fragment).then(|| self.events.clone());
-        let events = self.events.take(if all.is_some() { BATCH_BYTES } else { MAX_FRAGMENT_BYTES });
+        let size =
+            if all.is_some() { Threshold::EventChunkBytes } else { Threshold::FragmentBytes };
+        let events = take(&mut self.events, size);
         self.built_events += events.len();
         let fragment = !self.events.is_done();
         if let Some(all) = all.filter(|_| fragment) {
@@ -81,7 +83,9 @@ impl EventChunks {
 
     /// Returns the first chunk of a message whose events have the length `len`.
     fn begin_sending(&mut self, mut all: DeferredEvents, len: usize) -> Result<Bytes, Status> {
-        let batches = from_fn(move || (!all.is_done()).then(|| batch(all.take(BATCH_BYTES))));
+        let batches = from_fn(move || {
+            (!all.is_done()).then(|| batch(take(&mut all, Threshold::EventChunkBytes)))
+        });
         if self.format == StreamFormat::JsonLines {
             let batches = batches.map(|batch| json::write(&batch));
             let chunks = json::splice(&json::write(&self.head), batches, b"{}");
@@ -108,7 +112,7 @@ impl Iterator for EventChunks {
                 Some(self.begin_sending(all, len))
             }
             Stage::Measuring { len, .. } => {
-                let events = self.events.take(BATCH_BYTES);
+                let events = take(&mut self.events, Threshold::EventChunkBytes);
                 self.built_events += events.len();
                 *len += batch(events).encoded_len();
                 Some(Ok(Bytes::new()))
@@ -116,6 +120,13 @@ impl Iterator for EventChunks {
             Stage::Sending(chunks) => chunks.next().map(Ok),
         }
     }
+}
+
+/// Builds the next events, up to this `size`.
+fn take(events: &mut DeferredEvents, size: Threshold) -> Vec<Event> {
+    let taken = events.take(events.image.thresholds().get(size));
+    events.image.thresholds().mark_if(size, !events.is_done());
+    taken
 }
 
 fn batch(events: Vec<Event>) -> WatchResponse {

@@ -14,14 +14,12 @@ use super::batches::KeyBatches;
 use super::check::has_revision_filter;
 use super::cost::PinnedHistory;
 use super::{RpcResponse, Status, frame, json};
+use crate::base::thresholds::Threshold;
 use crate::proto::ResponseHeader;
 use crate::proto::kv::{
     DeleteRangeResponse, KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget,
 };
 use crate::state::v3::keyspace::{KeyspaceError, KeyspaceImage};
-
-/// Responses with more keys are streamed.
-const MAX_BUFFERED_KEYS: usize = if cfg!(test) { 5 } else { 2000 };
 
 /// The response to a range, or to a deletion with `prev_kv`, that is read and encoded in batches.
 #[derive(Clone, Debug)]
@@ -46,12 +44,16 @@ impl LargeRange {
         header: ResponseHeader,
         image: &KeyspaceImage,
     ) -> Result<Option<Self>, KeyspaceError> {
-        let is_short = (1..=MAX_BUFFERED_KEYS as i64).contains(&request.limit);
+        let thresholds = image.thresholds();
+        let max_keys = thresholds.get(Threshold::BufferedRangeKeys);
+        let is_short = (1..=max_keys as i64).contains(&request.limit);
         if is_short || !is_streamable(request) {
             return Ok(None);
         }
         let range = Self::new(request, header, image)?;
-        Ok(Some(range).filter(|range| range.keys.remaining > MAX_BUFFERED_KEYS))
+        Ok(thresholds
+            .is_exceeded(Threshold::BufferedRangeKeys, range.keys.remaining)
+            .then_some(range))
     }
 
     /// Starts the response to a [streamable](is_streamable) request that matches at least one key.

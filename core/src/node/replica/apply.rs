@@ -17,6 +17,7 @@ use super::ttl::etcd_ttls;
 use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::base::owner::Owner;
+use crate::base::thresholds::Threshold;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeError, NodeResponse, WriteOutcome};
 use crate::interface::{RequestFailure, Response};
@@ -35,10 +36,6 @@ use crate::storage::checkpoint::Completion;
 /// Visiting a key counts like this many bytes of a batch.
 const BYTES_PER_KEY: usize = 32;
 
-/// The most entries and visited keys of a batch. They take more time than bytes do.
-const MAX_ENTRIES: usize = 128;
-const MAX_KEYS: usize = 1024;
-
 #[deny(clippy::wildcard_enum_match_arm)]
 impl Replica {
     /// Applies the committed log at startup. The first campaign needs the membership in it.
@@ -55,7 +52,8 @@ impl Replica {
     /// Applies what is brief, or adopts what the task has applied.
     pub(super) fn apply_brief(&mut self, fx: &mut Effects<'_>) {
         if self.cx.background_apply.as_ref().is_none_or(|task| task.results.is_some()) {
-            let keys = MAX_KEYS.min(self.cx.config.bounds.apply_bytes / BYTES_PER_KEY);
+            let keys = self.cx.thresholds().get(Threshold::ApplyKeys);
+            let keys = keys.min(self.cx.config.bounds.apply_bytes / BYTES_PER_KEY);
             self.apply_batch(Some(WorkLimit::for_node(keys, self.snapshots.saved_revision())), fx);
         }
     }
@@ -120,6 +118,7 @@ impl Replica {
 
     fn begin_background_apply(&mut self, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
+        cx.thresholds().mark_if(Threshold::ApplyKeys, true);
         let entries = next_batch(cx);
         let responds = |id| self.clients.proposals.contains(id);
         let writes = KeyWrites::new(&cx.state, &entries, responds, cx.flags.connection_bytes);
@@ -260,7 +259,7 @@ impl Replica {
         let cx = &mut self.cx;
         let Some((last, snapshot)) = installed else { return };
         let notified_index = cx.state.store.as_image().index();
-        cx.state = snapshot.into_state(last.term);
+        cx.load_state(snapshot, last.term);
         if !planted!(AdoptAfterSnapshot) {
             cx.background_apply = None;
         }
@@ -290,7 +289,10 @@ fn cannot_apply(state: &State, index: u64, cause: &MalformedEntry) -> Exit {
 }
 
 fn next_batch(cx: &Context) -> Vec<Entry> {
-    let indexes = (cx.raft.applied_index() + 1..=cx.raft.commit()).take(MAX_ENTRIES);
+    let (applied, commit) = (cx.raft.applied_index(), cx.raft.commit());
+    let max_entries = cx.thresholds().get(Threshold::ApplyEntries);
+    cx.thresholds().mark_if(Threshold::ApplyEntries, commit > applied + max_entries as u64);
+    let indexes = (applied + 1..=commit).take(max_entries);
     let sizes = indexes.filter_map(|index| Some(cx.raft.log().get(index)?.data.len()));
     cx.raft.to_apply(cx.config.bounds.apply_bytes.min(sizes.sum()))
 }

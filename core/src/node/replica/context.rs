@@ -21,6 +21,7 @@ use crate::base::error::Refusal;
 use crate::base::fitness::{Fitness, Impairment};
 use crate::base::id::{ClientId, LogOwner};
 use crate::base::member::Member;
+use crate::base::thresholds::Thresholds;
 use crate::base::time::{Duration, Instant, Now};
 use crate::config::{BoundsReached, Config, RuntimeFlags};
 use crate::interface::{IndexStamp, RequestFailure, Response};
@@ -126,12 +127,13 @@ impl Context {
         owner: LogOwner,
         now: Now,
         raft: Raft,
-        state: State,
+        mut state: State,
         join_members: Cluster,
         join_version: Option<Version>,
     ) -> Self {
         let start_millis = now.wall.unix_nanos().unsigned_abs() / 1_000_000;
         let start_millis = if planted!(ReuseRequestIds) { 0 } else { start_millis };
+        state.keys.set_thresholds(Thresholds::of(&config));
         Self {
             migration: MigrationContext::new(join_version, config.exposure().v2_keys),
             flags: RuntimeFlags::of(&config),
@@ -192,6 +194,16 @@ impl Context {
     /// Which of its internal limits this member has reached since it started.
     pub(crate) const fn bounds_reached(&self) -> BoundsReached {
         BoundsReached { raft: self.raft.limits_reached(), ..self.bounds_reached }
+    }
+
+    pub(super) fn thresholds(&self) -> &Thresholds {
+        Thresholds::of(&self.config)
+    }
+
+    /// Replaces the state by that of a snapshot, whose last entry has the `term`.
+    pub(super) fn load_state(&mut self, snapshot: StateSnapshot, term: u64) {
+        self.state = snapshot.into_state(term);
+        self.state.keys.set_thresholds(Thresholds::of(&self.config));
     }
 
     pub(super) fn request_timeout(&self) -> Duration {

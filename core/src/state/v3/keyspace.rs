@@ -67,6 +67,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::base::status::MemberStatus;
+use crate::base::thresholds::Thresholds;
 use crate::state::tree::Tree;
 use compaction::Residue;
 use history::ChangeHistory;
@@ -142,6 +143,11 @@ impl Keyspace {
     pub fn as_image(&self) -> &KeyspaceImage {
         &self.image
     }
+
+    /// Sets the thresholds of this keyspace and its later images.
+    pub(crate) fn set_thresholds(&mut self, thresholds: &Thresholds) {
+        self.image.state_mut().thresholds = thresholds.clone();
+    }
 }
 
 impl Default for Keyspace {
@@ -178,6 +184,9 @@ struct KeyspaceState {
     residue: Residue,
     /// Set only in the copy of a reader that may wait for the disk.
     prefetch: Option<Prefetch>,
+    /// Those of this process. They are here because every reader has an image, and released functions
+    /// cannot take another argument.
+    thresholds: Thresholds,
 }
 
 /// The size of all records, in bytes.
@@ -228,6 +237,7 @@ impl KeyspaceState {
             size: SizeStats::default(),
             residue: Residue::default(),
             prefetch: None,
+            thresholds: Thresholds::DEFAULT,
         }
     }
 }
@@ -246,6 +256,10 @@ impl KeyspaceImage {
     /// Copies the state first if another image shares it.
     fn state_mut(&mut self) -> &mut KeyspaceState {
         Arc::make_mut(&mut self.state)
+    }
+
+    pub(crate) fn thresholds(&self) -> &Thresholds {
+        &self.state.thresholds
     }
 
     /// Returns a copy that requests mapped values before it reads them.

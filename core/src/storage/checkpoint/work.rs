@@ -25,9 +25,6 @@ use crate::storage::error::{DecodeError, corrupt};
 use crate::storage::etcd_snapshot::{ConversionError, ReceivedSnapshot};
 use crate::storage::snap::{self, SnapError};
 
-/// The bytes of records that one task hashes. A process that exits waits for a running task.
-const HASH_STEP_BYTES: usize = 8 << 20;
-
 /// One step of writing, verifying or loading a checkpoint, or of hashing or repairing the state.
 #[derive(Clone)]
 pub struct StorageTask(pub(crate) Box<TaskKind>);
@@ -237,7 +234,7 @@ impl TaskKind {
                 }
             }
             Self::Hash(mut pending) => {
-                let digest = pending.hasher.as_mut().and_then(|it| it.step(HASH_STEP_BYTES));
+                let digest = pending.hasher.as_deref_mut().and_then(StateHasher::next_step);
                 ResultKind::Hashed(digest.map_or(HashProgress::Paused(pending), HashProgress::Done))
             }
         }

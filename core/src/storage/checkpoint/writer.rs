@@ -15,12 +15,10 @@ use super::{
 };
 use crate::base::disk::{DiskError, DiskOps};
 use crate::base::id::CallId;
+use crate::base::thresholds::Threshold;
 use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
 use crate::state::v3::keyspace::{DroppedRecord, KeyspaceImage, RecordId};
 use crate::storage::catalog::{Catalog, SegmentInfo};
-
-/// The damaged segments that one checkpoint replaces. New values stay on the heap until it ends.
-const MAX_REPAIRS: usize = 32;
 
 /// Writes the segments of one checkpoint.
 #[derive(Clone, Debug)]
@@ -209,7 +207,10 @@ impl CheckpointWriter {
         let intact =
             planned.iter().filter(|run| (run.start..run.end).all(|at| damage(at).is_none()));
         let repairs = (0..self.catalog.segments.len()).filter(|at| damage(*at) == Some(&true));
-        let repairs = repairs.take(MAX_REPAIRS).map(|at| at..at + 1);
+        let thresholds = self.keys.thresholds();
+        let max_repairs = thresholds.get(Threshold::RepairedSegments);
+        thresholds.mark_if(Threshold::RepairedSegments, repairs.clone().count() > max_repairs);
+        let repairs = repairs.take(max_repairs).map(|at| at..at + 1);
         let mut runs: Vec<_> = intact.cloned().chain(repairs).collect();
         runs.sort_by_key(|run| run.start);
         runs

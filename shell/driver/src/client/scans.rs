@@ -7,14 +7,12 @@ use std::time::Duration;
 use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::v3::{GrpcCode, Status};
+use quorate_core::internal::Threshold;
 use tokio::sync::oneshot;
 
 use super::ClientPort;
 use super::throttle::Throttle;
 use crate::platform::Platform;
-
-/// The memory that is reserved while a chunk is read from the store.
-const CHUNK_BYTES: usize = 512 << 10;
 
 /// Resolves to the result of a scan, and the time that it waited for its turn. Dropping it cancels a
 /// scan that has not begun.
@@ -38,6 +36,7 @@ impl<P: Platform> ClientPort<P> {
         self.tasks.spawn(&self.platform, async move {
             let since = port.platform.mono();
             let turn = port.scans.join(client, 1);
+            port.shared.thresholds.mark_if(Threshold::ClientScans, !turn.is_immediate);
             tokio::select! {
                 biased;
                 () = sender.closed() => return,
@@ -92,10 +91,13 @@ impl<P: Platform, T: Send + 'static> ScannedChunks<P, T> {
 
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<T, Status>>> {
         if self.idle.is_some() {
-            ready!(self.throttle.poll(cx, || self.account.fits(CHUNK_BYTES).then_some(())))?;
+            let thresholds = &self.port.shared.thresholds;
+            let bytes = thresholds.get(Threshold::ScanChunkBytes);
+            let waits = || thresholds.mark_if(Threshold::ScanChunkBytes, !self.account.fits(bytes));
+            ready!(self.throttle.poll(cx, || (!waits()).then_some(())))?;
             self.running = self.idle.take().map(|mut chunks| {
                 let scan = self.port.scan(self.client, move || Some((chunks.next()?, chunks)));
-                (scan, self.account.charge(CHUNK_BYTES))
+                (scan, self.account.charge(bytes))
             });
         }
         let Some((scan, _)) = &mut self.running else { return Poll::Ready(None) };

@@ -16,9 +16,6 @@ use crate::timer::DeadlineTimer;
 const RETRY_MIN: Duration = Duration::from_millis(1);
 const RETRY_MAX: Duration = Duration::from_millis(250);
 
-/// Longer requests wait for their memory before they are received.
-pub(super) const LARGE_BODY_BYTES: usize = 32 << 10;
-
 pub(super) struct Throttle<P: Platform> {
     platform: P,
     timeout: Option<Duration>,

@@ -8,6 +8,7 @@ use quorate_core::api::budget::Account;
 use quorate_core::api::fair_queue::{ClientKey, FairQueue, QueueTicket, write_cost};
 use quorate_core::base::time::Instant;
 use quorate_core::interface::{Request, RequestFailure, Response};
+use quorate_core::internal::Threshold;
 
 use super::ClientPort;
 use super::throttle::Throttle;
@@ -22,7 +23,7 @@ pub(super) struct Turns(Mutex<FairQueue<Option<Waker>>>);
 pub(super) struct Turn<'a> {
     turns: &'a Turns,
     ticket: QueueTicket,
-    is_immediate: bool,
+    pub(super) is_immediate: bool,
 }
 
 /// The sender and the size of a write.
@@ -84,6 +85,7 @@ impl<P: Platform> ClientPort<P> {
         if turn.is_immediate && demand.fits() {
             return self.write_now(now, request, &demand, trace).await;
         }
+        self.shared.thresholds.mark_if(Threshold::WindowBytesPerInput, !turn.is_immediate);
         let delayed = async {
             let turn = {
                 let _throttled = trace.throttled();

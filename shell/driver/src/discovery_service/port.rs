@@ -2,6 +2,7 @@
 
 use quorate_core::api::discovery_service as service;
 use quorate_core::api::v2::keys;
+use quorate_core::internal::Thresholds;
 
 use super::{DiscoveryHandler, TokenStore};
 use crate::client::{Audience, admit_request, read_request};
@@ -29,7 +30,9 @@ impl<P: Platform, K: TokenStore> Service for DiscoveryPort<P, K> {
             Err(refusal) => return Some(refusal.into()),
         };
         let platform = &self.handler.platform;
-        let reply = match read_request(platform, &self.options, body, service::BODY_LIMIT).await {
+        let thresholds = Thresholds::DEFAULT;
+        let read = read_request(platform, &self.options, &thresholds, body, service::BODY_LIMIT);
+        let reply = match read.await {
             Ok(form) => {
                 let parsed = service::parse(head, &form);
                 tokio::select! {

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use bytes::{Bytes, BytesMut};
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::LinkEvent;
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, Threshold};
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::raft::Message;
 use tokio::sync::mpsc;
@@ -17,11 +17,6 @@ use super::codec::StreamEncoder;
 use super::handle::PeerContext;
 use crate::http::{BodyError, BodyStream};
 use crate::platform::Platform;
-
-/// Maximum number of messages that are dequeued at once.
-const MAX_BATCH_MESSAGES: usize = 2048;
-/// A chunk is sent once it reaches this size.
-const CHUNK_BYTES: usize = 1 << 20;
 
 /// The response body of an attached stream: queued messages, and periodic link heartbeats that show
 /// the reader that the connection is alive.
@@ -71,15 +66,18 @@ impl<P: Platform> BodyStream for StreamBody<P> {
         if self.poll_heartbeat(cx) {
             self.encoder.heartbeat(&mut self.buffer);
         }
+        let thresholds = &self.context.shared.thresholds;
         if self.pending.is_empty() {
+            let max = thresholds.get(Threshold::PeerBatchMessages);
             let mut batch = Vec::from(std::mem::take(&mut self.pending));
-            if self.messages.poll_recv_many(cx, &mut batch, MAX_BATCH_MESSAGES) == Poll::Ready(0) {
+            if self.messages.poll_recv_many(cx, &mut batch, max) == Poll::Ready(0) {
                 self.replaced = true;
                 return Poll::Ready(None);
             }
+            thresholds.mark_if(Threshold::PeerBatchMessages, batch.len() == max);
             self.pending = batch.into();
         }
-        while self.buffer.len() < CHUNK_BYTES {
+        while !thresholds.is_reached(Threshold::PeerChunkBytes, self.buffer.len()) {
             let Some(message) = self.pending.pop_front() else { break };
             self.encoder.encode(&message, &mut self.buffer);
         }

@@ -9,7 +9,7 @@ use quorate_core::api::budget::Budget;
 use quorate_core::api::peer::join::JoinPolicy;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
-use quorate_core::internal::{Exit, Input, Output, Timer};
+use quorate_core::internal::{Exit, Input, Output, Thresholds, Timer};
 use quorate_core::node::Node;
 use quorate_core::tools::backup::continuous::ChangeFeed;
 use quorate_core::tools::backup::continuous::internal::FeedLimits;
@@ -55,6 +55,9 @@ pub struct NodeDriver<P: Platform, M> {
     pub(crate) resources: Resources,
     pub(crate) peer_links: PeerLinkConfig,
     pub(crate) monitoring: Monitoring,
+    thresholds: Thresholds,
+    /// `None` until it is first needed, because the resources may change before that.
+    budget: Option<Budget>,
     join_policy: Arc<JoinPolicy>,
     inbox: Inbox,
     mailbox: Mailbox,
@@ -86,6 +89,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
         self.resources = Resources::of(config);
         self.peer_links = PeerLinkConfig::of(config);
         self.monitoring = Monitoring::of(config);
+        self.thresholds = Thresholds::of(config).clone();
     }
 
     /// Creates a driver that uses the flags' default values for all settings outside `options`.
@@ -105,6 +109,8 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             resources,
             peer_links,
             monitoring,
+            thresholds: Thresholds::DEFAULT,
+            budget: None,
             join_policy: Arc::default(),
             inbox,
             mailbox,
@@ -136,6 +142,11 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
         self.probe.clone()
     }
 
+    /// Returns the memory budget of the clients, for an observer.
+    pub fn budget(&mut self) -> Budget {
+        self.budget.get_or_insert_with(|| Budget::new(self.resources.memory_bytes)).clone()
+    }
+
     /// Returns a handle that stops this node. It can be used from any thread.
     pub fn stopper(&self) -> Stopper {
         Stopper::new(self.mailbox.control.clone())
@@ -147,7 +158,8 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
     }
 
     /// Runs the node until it halts, then shuts down its tasks and closes its disk.
-    pub async fn run(self) -> Exit {
+    pub async fn run(mut self) -> Exit {
+        let budget = self.budget();
         let Self {
             platform,
             mut machine,
@@ -156,6 +168,8 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             resources,
             peer_links,
             monitoring,
+            thresholds,
+            budget: _,
             join_policy,
             mut inbox,
             mailbox,
@@ -172,7 +186,6 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
         let (clients, view) = (platform.for_clients(), Arc::clone(&published));
         tasks.spawn_cancelable(&clients, async move { view.notify_listeners().await });
         tasks.spawn_cancelable(&clients, inbox.relay_wakeups());
-        let budget = Budget::new(resources.memory_bytes);
         let feed_limits =
             feed_limits.unwrap_or_else(|| FeedLimits::for_budget(resources.memory_bytes));
         let shared = Shared {
@@ -180,6 +193,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             exposure,
             resources,
             peer_links,
+            thresholds,
             join_policy,
             budget,
             eviction: Arc::default(),
@@ -224,7 +238,8 @@ async fn run_loop<P: Platform, M: Machine>(
             let mut due = false;
             let mut yielded = false;
             poll_fn(|cx| {
-                let has_input = inbox.poll_batch(cx, &mut batch) || effects.has_backlog();
+                let has_input =
+                    inbox.poll_batch(cx, &mut batch, effects.thresholds()) || effects.has_backlog();
                 due = due || !has_input && timer.poll(platform, cx).is_ready();
                 if !has_input && !due {
                     return Poll::Pending;

@@ -13,7 +13,7 @@ use quorate_core::base::time::Now;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, ListenError, View};
-use quorate_core::internal::{Exit, Input, Output};
+use quorate_core::internal::{Exit, Input, Output, Threshold, Thresholds};
 
 use super::inbox::InputBatch;
 use super::replies::ReplyRouter;
@@ -32,10 +32,6 @@ use crate::readiness::{self, ReadinessListener};
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
 use crate::sync::lock;
-
-/// Freeing a view after more keys have come or gone would hold up the loop.
-const MAX_FREED_KEYS: usize = 10_000;
-const MAX_FREED_V2_BYTES: u64 = 1 << 20;
 
 /// The resources that the node's outputs act on.
 pub(super) struct Effects<P: Platform> {
@@ -61,7 +57,7 @@ impl<P: Platform> Effects<P> {
         listener: Option<ReadinessListener>,
     ) -> Self {
         let links = Links::new(platform.clone(), tasks.clone(), shared.clone());
-        let replies = ReplyRouter::default();
+        let replies = ReplyRouter::new(shared.thresholds.clone());
         let http = Arc::new(HttpClient::in_group(platform.clone(), tasks.clone()));
         let runner = TaskRunner::new(platform.clone(), Arc::clone(&shared.metrics));
         let ops = Vec::new();
@@ -79,6 +75,10 @@ impl<P: Platform> Effects<P> {
             feedback,
             listener,
         }
+    }
+
+    pub(super) const fn thresholds(&self) -> &Thresholds {
+        &self.shared.thresholds
     }
 
     pub(super) fn into_disk(self) -> P::Disk {
@@ -230,14 +230,15 @@ impl<P: Platform> Effects<P> {
     }
 
     fn publish(&self, view: Arc<View>) {
-        let Shared { published, budget, resources, eviction, .. } = &self.shared;
+        let Shared { published, budget, resources, eviction, thresholds, .. } = &self.shared;
         budget.update_loan(resources.lendable_bytes, &view);
         if budget.is_loan_exceeded() {
             eviction.notify_last();
         }
         let costly = published.view_if(|last| {
-            last.keys.len().abs_diff(view.keys.len()) > MAX_FREED_KEYS
-                || last.store.bytes() > view.store.bytes() + MAX_FREED_V2_BYTES
+            let v2_bytes = last.store.bytes().saturating_sub(view.store.bytes()) as usize;
+            thresholds.is_exceeded(Threshold::FreedKeys, last.keys.len().abs_diff(view.keys.len()))
+                || thresholds.is_exceeded(Threshold::FreedV2Bytes, v2_bytes)
         });
         published.publish(view);
         if let Some(last) = costly {

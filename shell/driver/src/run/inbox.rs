@@ -1,15 +1,15 @@
 //! The receiving ends of the [`Mailbox`], from which the event loop takes its inputs in batches.
 
 use std::sync::Arc;
-use std::task::{Context, Wake, Waker};
+use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::task::AtomicWaker;
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, Threshold, Thresholds};
 use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 use tokio::sync::{Notify, mpsc};
 
-use crate::mailbox::{ClientRequest, MAX_BATCH_INPUTS, MAX_BATCH_REQUESTS, Mailbox};
+use crate::mailbox::{ClientRequest, Mailbox};
 use crate::timer::yield_now;
 
 pub(super) struct Inbox {
@@ -68,15 +68,32 @@ impl Inbox {
 
     /// Adds the ready inputs of all channels to `batch`. Returns false if the batch is still empty,
     /// in which case the next input wakes the task.
-    pub(super) fn poll_batch(&mut self, cx: &mut Context<'_>, batch: &mut InputBatch) -> bool {
+    pub(super) fn poll_batch(
+        &mut self,
+        cx: &mut Context<'_>,
+        batch: &mut InputBatch,
+        thresholds: &Thresholds,
+    ) -> bool {
         // All three are polled, so that each can wake the task. A closed channel would look empty,
         // but none closes: the event loop holds a sender of each.
-        let _ = self.control.poll_recv_many(cx, &mut batch.control, MAX_BATCH_INPUTS);
-        let _ = self.peers.poll_recv_many(cx, &mut batch.peers, MAX_BATCH_INPUTS);
+        receive(thresholds, Threshold::BatchInputs, |max| {
+            self.control.poll_recv_many(cx, &mut batch.control, max)
+        });
+        receive(thresholds, Threshold::BatchInputs, |max| {
+            self.peers.poll_recv_many(cx, &mut batch.peers, max)
+        });
         self.relay.event_loop.register(cx.waker());
         let relay = Waker::from(Arc::clone(&self.relay));
         let cx = &mut Context::from_waker(&relay);
-        let _ = self.clients.poll_recv_many(cx, &mut batch.clients, MAX_BATCH_REQUESTS);
+        receive(thresholds, Threshold::BatchRequests, |max| {
+            self.clients.poll_recv_many(cx, &mut batch.clients, max)
+        });
         !(batch.control.is_empty() && batch.peers.is_empty() && batch.clients.is_empty())
     }
+}
+
+/// Polls a channel for a batch of at most this `size`.
+fn receive(thresholds: &Thresholds, size: Threshold, poll: impl FnOnce(usize) -> Poll<usize>) {
+    let max = thresholds.get(size);
+    thresholds.mark_if(size, poll(max) == Poll::Ready(max));
 }

@@ -11,21 +11,11 @@ use quorate_core::api::{RenderContext, Rendered, render};
 use quorate_core::base::id::ClientId;
 use quorate_core::base::time::{Instant, WallTime};
 use quorate_core::interface::Response;
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, Threshold, Thresholds};
 use quorate_core::state::v2::store::StoreEvent;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::mailbox::{ReplyTo, StreamItem, StreamMessage};
-
-/// Maximum number of stream items sent per loop iteration. The rest wait for later iterations.
-const MAX_ITEMS_PER_ITERATION: usize = 1024;
-/// A smaller limit for an iteration that starts without a backlog, because the task of the client
-/// that wrote can run only after the iteration. With buffer reuse, this cuts write latency by a
-/// seventh with 1,000 watchers.
-const MAX_ITEMS_FIRST_ITERATION: usize = 64;
-/// Maximum number of waiting stream items. Beyond it, each new item pushes out the oldest, which is
-/// sent at once.
-const MAX_BACKLOG: usize = 65_536;
 
 /// The clients whose responses are outstanding.
 #[derive(Default)]
@@ -39,6 +29,7 @@ pub(super) struct ReplyRouter {
     /// Whether the last iteration left a backlog.
     had_backlog: bool,
     events: EventCache,
+    thresholds: Thresholds,
 }
 
 struct UnaryWaiter {
@@ -48,6 +39,10 @@ struct UnaryWaiter {
 }
 
 impl ReplyRouter {
+    pub(super) fn new(thresholds: Thresholds) -> Self {
+        Self { thresholds, ..Self::default() }
+    }
+
     /// Registers a waiting client. Returns false if it has already disconnected. Its request must
     /// then be skipped, because its [`Input::Gone`] may have arrived first, on another channel.
     pub(super) fn register(
@@ -95,7 +90,7 @@ impl ReplyRouter {
             other => StreamItem::Other(Box::new(other)),
         };
         self.backlog.push_back((id, StreamMessage { item, last }));
-        if self.backlog.len() <= MAX_BACKLOG {
+        if !self.thresholds.is_exceeded(Threshold::BacklogItems, self.backlog.len()) {
             return None;
         }
         let (id, message) = self.backlog.pop_front()?;
@@ -116,13 +111,16 @@ impl ReplyRouter {
     /// dropped readers in `feedback`.
     pub(super) fn end_iteration(&mut self, feedback: &mut Vec<Input>) {
         self.send_ready();
-        let limit =
-            if self.had_backlog { MAX_ITEMS_PER_ITERATION } else { MAX_ITEMS_FIRST_ITERATION };
-        for _ in 0..limit {
+        let limit = if self.had_backlog {
+            Threshold::IterationItems
+        } else {
+            Threshold::FirstIterationItems
+        };
+        for _ in 0..self.thresholds.get(limit) {
             let Some((id, message)) = self.backlog.pop_front() else { break };
             feedback.extend(self.deliver(id, message));
         }
-        self.had_backlog = self.has_backlog();
+        self.had_backlog = self.thresholds.mark_if(limit, self.has_backlog());
     }
 
     pub(super) fn has_backlog(&self) -> bool {
@@ -193,6 +191,9 @@ mod tests {
     use super::*;
 
     const ID: ClientId = ClientId(1);
+    const MAX_ITEMS_PER_ITERATION: usize = Threshold::IterationItems.default_value();
+    const MAX_ITEMS_FIRST_ITERATION: usize = Threshold::FirstIterationItems.default_value();
+    const MAX_BACKLOG: usize = Threshold::BacklogItems.default_value();
 
     fn failed() -> Box<Response> {
         Box::new(Response::Failed(RequestFailure::Stopping))

@@ -63,12 +63,14 @@ mod tests {
 
     use super::*;
     use crate::api::v2::fixture;
-    use crate::api::v3::batches::BATCH_BYTES;
     use crate::api::v3::call::{Caller, V3Settings};
     use crate::api::v3::{RpcError, Status};
+    use crate::base::thresholds::Threshold;
     use crate::interface::View;
     use crate::proto::kv::{DeleteRangeRequest, PutRequest};
     use crate::state::v3::keyspace::Keyspace;
+
+    const BATCH_BYTES: usize = Threshold::RangeBatchBytes.default_value();
 
     fn stream(request: &RangeRequest, view: &View) -> Result<RangeStream, Status> {
         let settings = V3Settings::default();

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::api::v3::large_range::{LargeRange, is_streamable};
 use crate::api::v3::{RpcResponse, Status};
+use crate::base::thresholds::Threshold;
 use crate::interface::v3::NodeRequest;
 use crate::proto::auth::{
     AuthStatusResponse, RoleGetResponse, RoleListResponse, UserGetResponse, UserListResponse,
@@ -22,10 +23,6 @@ use crate::proto::lock::LeaderResponse;
 use crate::proto::log::Proposal;
 use crate::state::v3::auth::AuthError;
 use crate::state::v3::keyspace::{Keyspace, KeyspaceImage, Lease, WorkLimit};
-
-/// A range that needs more memory is streamed, which reads it twice. A page of a Kubernetes list
-/// stays below this limit.
-const MAX_BUFFERED_RANGE_BYTES: usize = 8 << 20;
 
 #[derive(Debug)]
 pub(super) enum ViewRead {
@@ -47,15 +44,15 @@ impl ViewRead {
     /// Serves the read if it is brief, and otherwise asks the driver for a scan.
     pub(super) fn step(self, context: CallContext<'_>) -> Result<CallStep, Status> {
         let keys = &context.view.keys;
-        let is_brief = context.caller.prefetch.map(WorkLimit::for_client).is_none_or(
-            |mut limit| match &self {
+        let is_brief = context.caller.prefetch.is_none_or(|prefetch| {
+            WorkLimit::allows_client(keys, prefetch, |limit| match &self {
                 Self::Range(request) => limit.allows_range(keys, request, true),
                 Self::Txn(request) => limit.allows_txn(keys, request, true),
                 Self::Leader(name) => limit.allows_range(keys, &leader_range(name, 0), true),
                 Self::Leases => limit.allows_keys(keys.lease_count()),
                 _ => true,
-            },
-        );
+            })
+        });
         if is_brief { self.serve(keys, context) } else { Ok(self.into_scan(0)) }
     }
 
@@ -78,8 +75,10 @@ impl ViewRead {
                 if let Some(listing) = LargeRange::begin(request, header, keys)? {
                     return Ok(CallStep::List(Box::new(listing)));
                 }
-                let cost = keys.range_cost(request, MAX_BUFFERED_RANGE_BYTES);
-                if cost > MAX_BUFFERED_RANGE_BYTES || cost > 0 && !context.caller.can_reserve(cost)
+                let thresholds = keys.thresholds();
+                let cost = keys.range_cost(request, thresholds.get(Threshold::BufferedRangeBytes));
+                if thresholds.is_exceeded(Threshold::BufferedRangeBytes, cost)
+                    || cost > 0 && !context.caller.can_reserve(cost)
                 {
                     return Ok(CallStep::List(Box::new(LargeRange::new(request, header, keys)?)));
                 }

@@ -4,6 +4,7 @@ use alloc::collections::BTreeSet;
 
 use super::Context;
 use crate::base::id::CallId;
+use crate::base::thresholds::Threshold;
 use crate::base::time::Instant;
 use crate::proto::log::Proposal;
 use crate::state::machine::{KeyWriteResults, key_write};
@@ -22,9 +23,9 @@ impl Context {
     /// Returns the leases that committed entries will revoke, if the task has delayed those entries
     /// for a heartbeat interval. Renewals of all other leases need not wait for it.
     pub(crate) fn delayed_revocations(&self) -> Option<BTreeSet<i64>> {
-        self.background_apply
-            .as_ref()
-            .filter(|it| self.now >= it.since + self.config.heartbeat_interval)?;
+        let heartbeats = self.thresholds().get(Threshold::OvertakeHeartbeats) as u32;
+        let delay = self.config.heartbeat_interval * heartbeats;
+        self.background_apply.as_ref().filter(|it| self.now >= it.since + delay)?;
         let mut first = self.raft.applied_index() + 1;
         if planted!(RenewDuringRevocation) {
             // Bug: look only at the entries that wait for the task.

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::owner::Owner;
+use crate::base::thresholds::{Threshold, Thresholds};
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::Task;
@@ -34,9 +35,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long there must be room before an alarm is disarmed. etcd's procedure is to compact, defragment
 /// and disarm, and scripts check that the last step reports the alarm.
 const DISARM_DELAY: Duration = Duration::from_secs(3);
-
-/// The most compacted records that are freed in one loop iteration.
-const SWEEP_BATCH: usize = 1000;
 
 /// How long compacted history stays readable, so that slightly lagging watches miss nothing.
 const SWEEP_DELAY: Duration = Duration::from_secs(1);
@@ -104,9 +102,10 @@ impl Space {
         let Some((_, revision)) = self.sweep.filter(|(at, _)| cx.now >= *at) else { return };
         // The last view still holds the records, and reports their size.
         cx.view_dirty = true;
-        let has_more = keys.sweep_before(revision, SWEEP_BATCH, &mut on_drop)
-            || should_purge && revision == compacted && keys.purge_deleted(SWEEP_BATCH, on_drop);
-        if !has_more {
+        let batch = Thresholds::of(&cx.config).get(Threshold::SweepRecords);
+        let has_more = keys.sweep_before(revision, batch, &mut on_drop)
+            || should_purge && revision == compacted && keys.purge_deleted(batch, on_drop);
+        if !cx.thresholds().mark_if(Threshold::SweepRecords, has_more) {
             // A later compaction waits for its own delay.
             self.sweep = (revision < compacted).then(|| (cx.now + SWEEP_DELAY, compacted));
         }

@@ -28,6 +28,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::fitness::Impairment;
 use crate::base::retry::Retry;
+use crate::base::thresholds::Threshold;
 use crate::base::time::{Duration, Instant};
 use crate::config::Bounds;
 use crate::interface::v3::LeaseTtl;
@@ -40,16 +41,14 @@ use crate::proto::maintenance::{AlarmMember, AlarmType};
 use crate::state::v3::keyspace::Lease;
 use requests::LeaseRequests;
 
-/// The most leases revoked in one round, so that mass expiry does not delay other writes.
-const REVOCATIONS_PER_ROUND: usize = 500;
-/// The delay between two such rounds, and after a proposal that Raft has dropped.
-const ROUND_INTERVAL: Duration = Duration::from_millis(500);
+/// The pause after a full round of revocations, for each of them. That gives 1,000 a second.
+const PAUSE_PER_REVOCATION: Duration = Duration::from_millis(1);
+/// The delay after a proposal that Raft has dropped.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the leader logs the time that has passed, while it writes other entries.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest interval between ticks in an otherwise idle log. A restart can lose this much time.
 const IDLE_TICK_INTERVAL: Duration = Duration::from_secs(60);
-/// The most idle leases in one entry.
-const CHECKPOINTS_PER_ENTRY: usize = 2000;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Leases {
@@ -224,7 +223,9 @@ impl Leases {
         checkpoints.extend(renewed.map(|id| LeaseCheckpoint { id, remaining_ttl: 0 }));
         let idle = timers.by_checkpoint.iter().take_while(|(at, _)| !only_clears && *at <= cx.now);
         let idle = idle.filter_map(|(_, id)| Some((*id, *timers.by_id.get(id)?)));
-        let idle: Vec<(i64, LeaseTimer)> = idle.take(CHECKPOINTS_PER_ENTRY).collect();
+        let max_idle = cx.thresholds().get(Threshold::EntryCheckpoints);
+        let idle: Vec<(i64, LeaseTimer)> = idle.take(max_idle).collect();
+        cx.thresholds().mark_if(Threshold::EntryCheckpoints, idle.len() == max_idle);
         checkpoints.extend(idle.iter().map(|&(id, LeaseTimer { expires, .. })| {
             // Rounded up, or a new leader would let the lease expire early.
             let remaining_ttl = whole_seconds(expires.since(logged_until)).saturating_add(1);
@@ -233,7 +234,7 @@ impl Leases {
         let request = LeaseCheckpointRequest { checkpoints };
         timers.in_flight = cx.propose(Proposal::LeaseCheckpoint(request));
         if timers.in_flight.is_none() {
-            timers.retry.schedule_at(cx.now + ROUND_INTERVAL);
+            timers.retry.schedule_at(cx.now + RETRY_INTERVAL);
             return;
         }
         timers.logged_until = logged_until;
@@ -395,7 +396,8 @@ impl LeaseTimers {
         let now = cx.now;
         let is_due =
             |timers: &Self, cx: &Context| timers.next_expiry(cx).is_some_and(|at| at <= now);
-        for _ in 0..REVOCATIONS_PER_ROUND {
+        let round = cx.thresholds().get(Threshold::RoundRevocations) as u32;
+        for _ in 0..round {
             let Some(&(_, id)) = self.by_expiry.first().filter(|_| is_due(self, cx)) else {
                 return;
             };
@@ -404,13 +406,14 @@ impl LeaseTimers {
                 continue;
             }
             if cx.propose(Proposal::LeaseRevoke(LeaseRevokeRequest { id })).is_none() {
-                break;
+                self.next_round = now + RETRY_INTERVAL;
+                return;
             }
             cx.activity.expired_leases += 1;
             self.remove(id);
         }
-        if is_due(self, cx) {
-            self.next_round = now + ROUND_INTERVAL;
+        if cx.thresholds().mark_if(Threshold::RoundRevocations, is_due(self, cx)) {
+            self.next_round = now + PAUSE_PER_REVOCATION * round;
         }
     }
 }

@@ -75,7 +75,7 @@ impl KeyspaceBuilder {
         let record = KeyRecord::new(meta, key, draft.value, draft.lease);
         self.state.size.add(&record, before.as_ref());
         self.state.keys.insert(record.clone());
-        self.state.history.push(record.clone(), before);
+        self.state.history.push(record.clone(), before, &self.state.thresholds);
         record
     }
 

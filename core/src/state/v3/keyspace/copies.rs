@@ -11,13 +11,11 @@ use serde::{Deserialize, Serialize};
 use super::KeyspaceImage;
 use super::record::RecordId;
 use super::value::{SegmentId, ValueLocation};
+use crate::base::thresholds::Threshold;
 use crate::proto::kv::KeyValue;
 
 /// How many keys a message names.
 pub(super) const MAX_NAMED_KEYS: usize = 10;
-
-/// The damaged values that are fetched at once. They stay on the heap until the next checkpoint.
-const MAX_FETCHED_BYTES: usize = 64 << 20;
 
 /// A request for the records from `first` to `last`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,7 +119,7 @@ impl KeyspaceImage {
             }
             let id = record.id();
             match found.queries.last_mut() {
-                _ if bytes >= MAX_FETCHED_BYTES => {}
+                _ if self.thresholds().is_reached(Threshold::FetchedValueBytes, bytes) => {}
                 Some(run) if is_in_run => run.last = id,
                 _ => found.queries.push(RecordQuery { first: id, last: id, history: id }),
             }

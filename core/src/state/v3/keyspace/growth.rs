@@ -9,13 +9,8 @@ use alloc::vec::Vec;
 use super::change::KeyChange;
 use super::record::KeyRecord;
 use super::sequence::PersistentQueue;
+use crate::base::thresholds::{Threshold, Thresholds};
 use crate::state::span::KeySpan;
-
-/// The number of creations and deletions in a block.
-const BLOCK_KEYS: usize = if cfg!(test) { 4 } else { 1024 };
-
-/// The maximum number of changes per block, including updates of existing keys.
-const MAX_BLOCK_CHANGES: u64 = if cfg!(test) { 16 } else { 1 << 16 };
 
 #[derive(Clone)]
 pub(super) struct KeyCountIndex {
@@ -42,9 +37,17 @@ impl KeyCountIndex {
     }
 
     /// Call after each push to `changes`. Seals a block once enough changes are pending.
-    pub(super) fn add(&mut self, key_delta: i8, changes: &PersistentQueue<KeyChange>) {
+    pub(super) fn add(
+        &mut self,
+        key_delta: i8,
+        changes: &PersistentQueue<KeyChange>,
+        thresholds: &Thresholds,
+    ) {
         self.pending += usize::from(key_delta != 0);
-        if self.pending < BLOCK_KEYS && changes.end() - self.end < MAX_BLOCK_CHANGES {
+        if !thresholds.is_reached(Threshold::CountBlockKeys, self.pending)
+            && !thresholds
+                .is_reached(Threshold::CountBlockChanges, (changes.end() - self.end) as usize)
+        {
             return;
         }
         let sorted = |delta| {

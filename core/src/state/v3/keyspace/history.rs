@@ -8,6 +8,7 @@ use super::change::KeyChange;
 use super::growth::KeyCountIndex;
 use super::record::KeyRecord;
 use super::sequence::PersistentQueue;
+use crate::base::thresholds::Thresholds;
 use crate::state::span::KeySpan;
 
 /// The changes since the last compaction. Cloning is O(1).
@@ -27,7 +28,12 @@ impl ChangeHistory {
     }
 
     /// Appends a change. `after.position` must be the [next position](Self::next_position).
-    pub(super) fn push(&mut self, after: KeyRecord, before: Option<KeyRecord>) {
+    pub(super) fn push(
+        &mut self,
+        after: KeyRecord,
+        before: Option<KeyRecord>,
+        thresholds: &Thresholds,
+    ) {
         assert_eq!(after.position, self.next_position(), "a record stores its own position");
         assert!(
             self.get(after.position - 1).is_none_or(|last| last.revision() <= after.mod_revision),
@@ -36,7 +42,7 @@ impl ChangeHistory {
         let existed = before.as_ref().is_some_and(|before| before.is_live());
         let key_delta = i8::from(after.is_live()) - i8::from(existed);
         self.changes.push(KeyChange::new(after, before, key_delta, &self.changes));
-        self.key_counts.add(key_delta, &self.changes);
+        self.key_counts.add(key_delta, &self.changes, thresholds);
     }
 
     /// Returns the first change after `revision` of the key whose latest record is `latest`.

@@ -7,13 +7,11 @@ use core::ops::ControlFlow;
 use super::prefetch::{Prefetcher, request_all};
 use super::record::{KeyRecord, RecordMeta};
 use super::{KeyspaceError, KeyspaceImage, KeyspaceState};
+use crate::base::thresholds::Threshold;
 use crate::proto::kv::{KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget};
 use crate::state::span::KeySpan;
 use crate::state::tree::Direction;
 use crate::state::tree::SubtreeStats;
-
-/// Visiting one key costs about as much as computing the key count delta of this many changes.
-const CHANGES_PER_KEY: u64 = if cfg!(test) { 4 } else { 100 };
 
 impl KeyspaceImage {
     /// Reads a key or a range of keys. The response has no header.
@@ -83,7 +81,9 @@ impl KeyspaceState {
     pub(super) fn count(&self, span: KeySpan<'_>, revision: i64) -> usize {
         let current = self.keys.count(span);
         let next = revision.saturating_add(1);
-        if self.history.len_since(next) / CHANGES_PER_KEY > current as u64 {
+        let per_key = self.thresholds.get(Threshold::ChangesPerKey) as u64;
+        let has_few_keys = self.history.len_since(next) / per_key > current as u64;
+        if self.thresholds.mark_if(Threshold::ChangesPerKey, has_few_keys) {
             let mut count = 0;
             self.visit(span, revision, |_| {
                 count += 1;

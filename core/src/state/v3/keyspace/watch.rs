@@ -18,10 +18,10 @@ use prost::Message as _;
 
 pub use self::events::DeferredEvents;
 use self::events::EventFilter;
-pub(crate) use self::events::MAX_FRAGMENT_BYTES;
 use super::range_index::RangeIndex;
 use super::watch_index::watched_range;
 use super::{KeyspaceError, KeyspaceImage, KeyspaceState, Prefetch};
+use crate::base::thresholds::Threshold;
 use crate::proto::ResponseHeader;
 use crate::proto::kv::Event;
 use crate::proto::watch::{WatchCreateRequest, WatchResponse};
@@ -277,7 +277,7 @@ impl WatchStream {
         header: ResponseHeader,
         prefetch: Option<Prefetch>,
     ) -> Option<WatchResponse> {
-        let rest = self.fragment_rest.take().map(|rest| self.build_response(rest));
+        let rest = self.fragment_rest.take().map(|rest| self.build_response(image, rest));
         let response = rest.or_else(|| self.responses.pop_front());
         let mut message = response.or_else(|| self.next_events(image, prefetch))?;
         let revision = message.header.map_or(0, |partial| partial.revision);
@@ -361,17 +361,17 @@ impl WatchStream {
         }
         watch.idle = false;
         self.progress_ids.remove(&id);
-        Some(self.build_response(EventBatch { watch: id, revision, events: events.into() }))
+        Some(self.build_response(image, EventBatch { watch: id, revision, events: events.into() }))
     }
 
     /// Builds a response from a batch. With fragmentation, excess events go to `fragment_rest`.
-    fn build_response(&mut self, mut rest: EventBatch) -> WatchResponse {
+    fn build_response(&mut self, image: &KeyspaceImage, mut rest: EventBatch) -> WatchResponse {
         let mut response = new_response(rest.watch, rest.revision);
         if self.watches.get(&rest.watch).is_some_and(|watch| watch.fragment) {
             let mut size = 0;
             let mut fits = |event: &Event| {
                 size += event.encoded_len() + 8;
-                size <= MAX_FRAGMENT_BYTES
+                !image.thresholds().is_exceeded(Threshold::FragmentBytes, size)
             };
             let count = rest.events.iter().take_while(|event| fits(event)).count().max(1);
             let fitting = count.min(rest.events.len());
@@ -398,9 +398,14 @@ impl WatchStream {
                 self.unsynced.push_back(id);
             }
         };
-        // Checking one watch against the tree costs about as much as scanning 8 changes.
-        let has_few_changes = state.history.len_since(from) <= 8 * (self.watches.len() as u64 + 8);
-        if has_few_changes && state.swept_revision < from {
+        let max_scanned =
+            state.thresholds.get(Threshold::ChangesPerWatch) * (self.watches.len() + 8);
+        let has_many_changes = state.history.len_since(from) > max_scanned as u64;
+        // The first sync of any stream has the whole history before it, so it is not counted.
+        state
+            .thresholds
+            .mark_if(Threshold::ChangesPerWatch, has_many_changes && self.synced_to > 0);
+        if !has_many_changes && state.swept_revision < from {
             for change in state.history.since(from) {
                 self.index.find(change.raw_key(), |id| {
                     let watch = self.watches.get_mut(&id);

@@ -6,10 +6,8 @@ use bytes::Bytes;
 
 use super::KeyspaceImage;
 use super::range_index::RangeIndex;
+use crate::base::thresholds::Threshold;
 use crate::proto::watch::WatchCreateRequest;
-
-/// After more changes, all streams are woken. So a caller that has fallen behind catches up at once.
-const MAX_MATCHED_CHANGES: u64 = 1024;
 
 /// The watches of all streams of a member. `S` is the ID of a stream.
 #[derive(Clone, Debug)]
@@ -56,9 +54,10 @@ impl<S: Copy + Ord> WatchIndex<S> {
     /// not tell afterwards whether a removed change matched one of its watches.
     pub fn streams_to_wake(&mut self, image: &KeyspaceImage) -> BTreeSet<S> {
         let next = self.last_revision.saturating_add(1);
+        let changes = || image.state().history.len_since(next) as usize;
         let wakes_all = image.compacted() != self.compacted
             || image.state().swept_revision > self.last_revision
-            || image.state().history.len_since(next) > MAX_MATCHED_CHANGES;
+            || image.thresholds().is_exceeded(Threshold::MatchedChanges, changes());
         let mut woken = BTreeSet::new();
         if wakes_all {
             woken.extend(self.index.ranges.keys().map(|(stream, _)| *stream));

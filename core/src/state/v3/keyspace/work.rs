@@ -9,14 +9,12 @@ use super::range::visit_limit;
 use super::record::KeyRecord;
 use super::txn::eval_compare;
 use super::{KeyspaceImage, KeyspaceState};
+use crate::base::thresholds::Threshold;
 use crate::proto::kv::{
     CompareTarget, Operation, RangeRequest, RequestOp, SortOrder, SortTarget, TxnRequest,
 };
 use crate::proto::log::Proposal;
 use crate::state::span::KeySpan;
-
-/// The keys that a client's task may visit without yielding.
-const CLIENT_KEYS: usize = 128;
 
 /// Reading this many bytes of the values in a range counts like visiting a key.
 const BYTES_PER_KEY: usize = 4096;
@@ -41,8 +39,15 @@ impl WorkLimit {
         Self { keys, residency: Residency::After(saved_revision) }
     }
 
-    pub(crate) const fn for_client(prefetch: Prefetch) -> Self {
-        Self { keys: CLIENT_KEYS, residency: Residency::Probed(Prefetcher::new(prefetch)) }
+    /// Whether a client's task may serve a request by itself. `fits` checks it against the limit.
+    pub(crate) fn allows_client(
+        image: &KeyspaceImage,
+        prefetch: Prefetch,
+        fits: impl FnOnce(&mut Self) -> bool,
+    ) -> bool {
+        let keys = image.thresholds().get(Threshold::BriefKeys);
+        let mut limit = Self { keys, residency: Residency::Probed(Prefetcher::new(prefetch)) };
+        !image.thresholds().mark_if(Threshold::BriefKeys, !fits(&mut limit))
     }
 
     /// Whether this many more keys may be visited.

@@ -10,11 +10,9 @@ use prost::Message as _;
 use super::prefetch::request_all;
 use super::record::{KeyRecord, Payload, RecordMeta};
 use super::{Keyspace, KeyspaceError, KeyspaceState, WriteResult, WriteSummary};
+use crate::base::thresholds::Threshold;
 use crate::proto::kv::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse};
 use crate::state::span::KeySpan;
-
-/// How many keys are deleted with one descent of the tree. Their records fit in the CPU's cache.
-const DELETION_BATCH: usize = 128;
 
 impl Keyspace {
     /// Writes a key.
@@ -153,11 +151,13 @@ impl<'a> WriteTxn<'a> {
 
     /// Deletes the keys whose latest records are given, in ascending order.
     pub(super) fn delete(&mut self, mut records: impl Iterator<Item: Borrow<KeyRecord>>) {
+        let max_keys = self.state.thresholds.get(Threshold::DeletionBatchKeys);
         loop {
-            let batch: Vec<_> = records.by_ref().take(DELETION_BATCH).collect();
+            let batch: Vec<_> = records.by_ref().take(max_keys).collect();
             if batch.is_empty() {
                 return;
             }
+            self.state.thresholds.mark_if(Threshold::DeletionBatchKeys, batch.len() == max_keys);
             // Plain reads overlap their cache misses, but updates of reference counts do not.
             for record in batch.iter().map(Borrow::borrow) {
                 black_box((record.key().len(), record.version, record.lease()));
@@ -193,6 +193,6 @@ impl<'a> WriteTxn<'a> {
         state.revision = self.revision;
         state.size.add(&record, before.as_ref());
         state.attach(&record, before.as_ref().map_or(0, KeyRecord::lease));
-        state.history.push(record, before);
+        state.history.push(record, before, &state.thresholds);
     }
 }

@@ -74,8 +74,9 @@ impl<P: Platform> ClientPort<P> {
                         GrpcRequests::new(method, body, limit, self.shared.metrics.clone());
                     let mut trace = RequestTrace::disabled(self);
                     let is_gzip = GrpcHeaders::new(&head.headers).announces_gzip();
-                    let reading =
-                        pin!(requests.with_gzip(is_gzip).read_unary(&self.platform, &mut trace));
+                    let requests = requests.with_gzip(is_gzip);
+                    let thresholds = &self.shared.thresholds;
+                    let reading = pin!(requests.read_unary(&self.platform, thresholds, &mut trace));
                     let (request, _request_memory) = self.receive_request(reading).await?;
                     check_read_only(&request)?;
                     let reservation = account.reserve(cost::message(request.encoded_len()))?;

@@ -197,7 +197,7 @@ impl<P: Platform> ClientPort<P> {
         trace.stamp(|record, now| record.received = Some(now));
         Ok(match self.traced_unary(request, metadata, trace).await? {
             UnaryResponse::Complete(response) => {
-                self.encode(response, metadata, |response| reply(&response)).await?.0.into()
+                self.encode(response, metadata, |_, response| reply(&response)).await?.0.into()
             }
             UnaryResponse::Listing(listing) => {
                 let history = listing.pinned();

@@ -8,13 +8,14 @@ use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Response};
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
-use quorate_core::api::v3::chunks::{FramedResponse, framed};
+use quorate_core::api::v3::chunks::FramedResponse;
 use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, cost, frame, gzip};
 use quorate_core::base::time::Instant;
+use quorate_core::internal::{Threshold, Thresholds};
 use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
 
@@ -29,11 +30,6 @@ use crate::client::{Audience, ClientPort};
 use crate::http::{BodyError, BodyStream, Http2Request, RequestBody, ResponseBody};
 use crate::metrics::CallTracker;
 use crate::platform::{ConnectInfo, Platform};
-
-/// Responses that are ready at the same time are sent as one batch of up to about this size.
-const MAX_BATCH_BYTES: usize = 64 * 1024;
-
-const BATCHES_PER_TURN: usize = 16;
 
 const STATUS_HEADER: HeaderName = HeaderName::from_static("grpc-status");
 
@@ -150,11 +146,12 @@ impl<P: Platform> ClientPort<P> {
         metadata: &CallMetadata,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<Box<LargeRange>, Status> {
+        let batches = self.shared.thresholds.get(Threshold::MeasuredBatches);
         loop {
-            let step = move || ((0..BATCHES_PER_TURN).all(|_| listing.measure()), listing);
+            let step = move || ((0..batches).all(|_| listing.measure()), listing);
             let ((has_more, rest), waited) = self.scan(metadata.client, step).await?;
             trace.update(|record| record.throttled += waited);
-            if !has_more {
+            if !self.shared.thresholds.mark_if(Threshold::MeasuredBatches, has_more) {
                 return Ok(rest);
             }
             listing = rest;
@@ -169,8 +166,10 @@ impl<P: Platform> ClientPort<P> {
         tracker: &mut Option<CallTracker>,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<ResponseBody, Status> {
-        let (request, _request_memory) =
-            self.receive_request(pin!(requests.read_unary(&self.platform, trace))).await?;
+        let thresholds = &self.shared.thresholds;
+        let (request, _request_memory) = self
+            .receive_request(pin!(requests.read_unary(&self.platform, thresholds, trace)))
+            .await?;
         if !cost::is_brief(&request) {
             body.detach().await;
         }
@@ -196,7 +195,8 @@ impl<P: Platform> ClientPort<P> {
                 return Ok(ResponseBody::Stream(Box::new(body.with_trailers(ok_trailers()))));
             }
         };
-        let (framed, reservation) = self.encode(response, metadata, framed).await?;
+        let (framed, reservation) =
+            self.encode(response, metadata, Thresholds::frame_response).await?;
         let framed = framed?;
         record_sent(framed.len());
         Ok(match framed {
@@ -277,7 +277,9 @@ impl<P: Platform> BodyStream for GrpcStreamBody<P> {
         let mut out = BytesMut::new();
         let mut messages = 0;
         let mut batch = self.responses.new_batch();
-        while self.outcome.is_none() && out.len() < MAX_BATCH_BYTES {
+        while self.outcome.is_none()
+            && !self.responses.thresholds().is_reached(Threshold::StreamBatchBytes, out.len())
+        {
             self.outcome = match self.responses.poll_next(cx, &mut batch) {
                 Poll::Ready(Some(Ok(Outgoing::Chunk(chunk)))) => {
                     if let (0, Some(head @ &[_, a, b, c, d])) =

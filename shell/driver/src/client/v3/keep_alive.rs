@@ -7,14 +7,11 @@ use std::task::{Context, Poll};
 use quorate_core::api::budget::Reservation;
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
+use quorate_core::internal::Threshold;
 
 use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser, UnaryResponse};
 use crate::client::ClientPort;
 use crate::platform::Platform;
-
-/// Maximum concurrent renewals per stream. They share a round of heartbeats and a log entry. On a
-/// follower, the node itself limits the connections to the leader.
-const MAX_IN_FLIGHT: usize = 128;
 
 /// Memory charged per renewal in flight. The first renewal is covered by the stream's reservation.
 const RENEWAL_BYTES: usize = 2048;
@@ -50,7 +47,11 @@ impl<P: Platform> KeepAliveStream<P> {
 
     /// Starts the renewals that have arrived, within the concurrency limit and the budget.
     fn handle_requests(&mut self, cx: &mut Context<'_>) {
-        while self.renewals.len() < MAX_IN_FLIGHT
+        while !self
+            .port
+            .shared
+            .thresholds
+            .is_reached(Threshold::StreamRenewals, self.renewals.len())
             && (self.renewals.is_empty() || self.metadata.account.fits(RENEWAL_BYTES))
             && let Some(Poll::Ready(next)) = self.requests.as_mut().map(|from| from.poll_next(cx))
         {

@@ -9,6 +9,7 @@ use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::v3::admission::check_in_service;
 use quorate_core::api::v3::large_events::{EventChunks, StreamFormat};
 use quorate_core::api::v3::{RpcResponse, Status, cost, timeout};
+use quorate_core::internal::Thresholds;
 
 use super::large_response::StoredChunks;
 use super::{CallMetadata, ResponseStream};
@@ -68,6 +69,10 @@ impl<P: Platform> Outbox<P> {
             pinned,
             deadline,
         }
+    }
+
+    pub(super) fn thresholds(&self) -> &Thresholds {
+        &self.port.shared.thresholds
     }
 
     /// Returns an empty reservation for [`poll_next`](Self::poll_next).

@@ -11,9 +11,10 @@ use quorate_core::api::v3::frame::FrameReader;
 use quorate_core::api::v3::gzip::GzipMessage;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, cost};
+use quorate_core::internal::{Threshold, Thresholds};
 use tokio::sync::mpsc;
 
-use crate::client::throttle::{LARGE_BODY_BYTES, reserve_body};
+use crate::client::throttle::reserve_body;
 use crate::client::trace::RequestTrace;
 use crate::http::RequestBody;
 use crate::metrics::NodeMetrics;
@@ -113,6 +114,7 @@ impl GrpcRequests {
     pub(super) async fn read_unary<P: Platform>(
         mut self,
         platform: &P,
+        thresholds: &Thresholds,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<(RpcRequest, [Option<Reservation>; 2]), Status> {
         let mut polls = 0_u64;
@@ -125,7 +127,8 @@ impl GrpcRequests {
             .transpose()
             .map_err(|error| Status::new(GrpcCode::Canceled, error.to_string()))?
             .unwrap_or_default();
-        if let Some(len) = self.reader.announced(&self.data).filter(|len| *len >= LARGE_BODY_BYTES)
+        if let Some(len) = self.reader.announced(&self.data)
+            && thresholds.is_reached(Threshold::LargeBodyBytes, len)
         {
             self.reservation.grow(self.data.len())?;
             self.prepaid =

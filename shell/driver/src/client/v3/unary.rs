@@ -16,25 +16,19 @@ use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Request, Response, View};
-use quorate_core::internal::DamagedValue;
+use quorate_core::internal::{DamagedValue, Threshold, Thresholds};
 use quorate_core::proto::watch::WatchCreateRequest;
 
 use super::CallMetadata;
 use crate::audit::AuditGuard;
 use crate::client::ClientPort;
 use crate::client::scans::damaged_value;
-use crate::client::throttle::{LARGE_BODY_BYTES, Throttle};
+use crate::client::throttle::Throttle;
 use crate::client::trace::RequestTrace;
 use crate::client::turns::WriteDemand;
 use crate::platform::Platform;
 use crate::published::KeyListener;
 use crate::timer::with_timeout;
-
-/// Responses up to this size are covered by the reservation of their stream or connection.
-const SMALL_RESPONSE_BYTES: usize = 2048;
-
-/// A response whose encoding takes more memory is encoded by a scan.
-const LARGE_ENCODING_BYTES: usize = 4 << 20;
 
 pub(super) enum UnaryResponse {
     Complete(RpcResponse),
@@ -105,12 +99,13 @@ impl<P: Platform> ClientPort<P> {
         &self,
         response: RpcResponse,
         metadata: &CallMetadata,
-        encode: fn(RpcResponse) -> T,
+        encode: fn(&Thresholds, RpcResponse) -> T,
     ) -> Result<(T, Reservation), Status> {
         let account = metadata.account.responses();
+        let thresholds = &self.shared.thresholds;
         let bytes = cost::encoding(&response);
         let reservation = match &response {
-            _ if bytes <= SMALL_RESPONSE_BYTES => account.charge(0),
+            _ if !thresholds.is_exceeded(Threshold::SmallResponseBytes, bytes) => account.charge(0),
             // The value is shared with the store, so the response holds no memory while it waits.
             RpcResponse::Range(range) if range.kvs.len() == 1 && bytes <= account.share() => {
                 Box::pin(Throttle::new(self).wait(|| account.fits(bytes))).await?;
@@ -122,10 +117,14 @@ impl<P: Platform> ClientPort<P> {
             | RpcResponse::Txn(_) => account.charge(bytes),
             _ => account.reserve(bytes)?,
         };
-        if bytes <= LARGE_ENCODING_BYTES {
-            return Ok((encode(response), reservation));
+        if !thresholds.is_exceeded(Threshold::InlineEncodingBytes, bytes) {
+            return Ok((encode(thresholds, response), reservation));
         }
-        Ok(self.scan(metadata.client, move || (encode(response), reservation)).await?.0)
+        let thresholds = thresholds.clone();
+        Ok(self
+            .scan(metadata.client, move || (encode(&thresholds, response), reservation))
+            .await?
+            .0)
     }
 
     async fn execute_call(
@@ -212,7 +211,8 @@ impl<P: Platform> ClientPort<P> {
             drop(account.reserve(memory)?);
         }
         // The log entry is a copy of the request.
-        let memory = share.min(memory + if len >= LARGE_BODY_BYTES { len } else { 0 });
+        let is_large = self.shared.thresholds.is_reached(Threshold::LargeBodyBytes, len);
+        let memory = share.min(memory + if is_large { len } else { 0 });
         let demand = WriteDemand { client: metadata.client, account, len, memory };
         Ok(self.write_in_turn(self.platform.mono(), Request::V3(request), demand, trace).await)
     }

@@ -14,6 +14,7 @@ use quorate_core::api::v3::caller::StreamGuard;
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status, cost};
 use quorate_core::base::time::Instant;
 use quorate_core::interface::View;
+use quorate_core::internal::Threshold;
 use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
 use quorate_core::state::v3::keyspace::watch::{DeferredEvents, WatchStream};
 use tokio::sync::OwnedSemaphorePermit;
@@ -24,9 +25,6 @@ use crate::metrics::GaugeShare;
 use crate::platform::Platform;
 use crate::published::KeyListener;
 use crate::timer::DeadlineTimer;
-
-/// No more requests are read while this many responses to earlier requests are unsent.
-const MAX_PENDING_RESPONSES: usize = 8;
 
 pub(super) struct WatchCall<P: Platform> {
     port: ClientPort<P>,
@@ -83,8 +81,13 @@ impl<P: Platform> WatchCall<P> {
         }
     }
 
+    fn has_backlog(&self) -> bool {
+        let pending = self.stream.pending_responses();
+        self.port.shared.thresholds.is_reached(Threshold::PendingWatchResponses, pending)
+    }
+
     fn handle_requests(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
-        while self.stream.pending_responses() < MAX_PENDING_RESPONSES
+        while !self.has_backlog()
             && let Some(requests) = &mut self.requests
         {
             match requests.poll_next(cx) {

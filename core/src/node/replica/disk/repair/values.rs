@@ -14,6 +14,7 @@ use crate::base::id::CallId;
 use crate::base::owner::Owner;
 use crate::base::repair::RepairEvent;
 use crate::base::retry::Retry;
+use crate::base::thresholds::{Threshold, Thresholds};
 use crate::base::time::Instant;
 use crate::internal::Effects;
 use crate::node::boot::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch, peer_urls};
@@ -22,9 +23,6 @@ use crate::state::cluster::identity::Incarnation;
 use crate::state::v3::keyspace::copies::{DamagedValues, RecordQuery};
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::TaskKind;
-
-/// No more values are fetched while this many segments wait for a checkpoint to free the heap.
-const MAX_UNSAVED_SEGMENTS: usize = 16;
 
 /// A scan that finds no copy is followed by a pause of at least this many times its duration.
 const PAUSE_FACTOR: u32 = 20;
@@ -67,7 +65,10 @@ impl ValueRepair {
         let damage = &mut cx.damage;
         let is_wanted = damage.needs_scan || !self.missing.is_empty();
         let unsaved = || damage.segments().into_values().filter(|is_whole| *is_whole).count();
-        if is_wanted && !self.retry.is_scheduled() && unsaved() < MAX_UNSAVED_SEGMENTS {
+        if is_wanted
+            && !self.retry.is_scheduled()
+            && !Thresholds::of(&cx.config).is_reached(Threshold::UnsavedSegments, unsaved())
+        {
             damage.needs_scan = false;
             let (keys, suspects) = (cx.state.keys.image(), damage.suspects.clone());
             fx.compute_for(

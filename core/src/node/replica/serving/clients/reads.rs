@@ -11,6 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::base::id::ClientId;
+use crate::base::thresholds::Threshold;
 use crate::base::time::{Duration, Instant};
 use crate::interface::v3::NodeResponse;
 use crate::interface::{MembershipConfirmation, Response};
@@ -221,6 +222,7 @@ impl ReadQueue {
             });
         }
         self.rounds.retain(|round| !round.reads.is_empty());
+        cx.thresholds().mark_if(Threshold::OvertakeHeartbeats, !renewals.is_empty());
         renewals
     }
 

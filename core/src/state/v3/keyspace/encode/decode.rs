@@ -8,6 +8,7 @@ use prost::encoding::{decode_varint, encoded_len_varint};
 use thiserror::Error;
 
 use super::{KEYSPACE_VERSION, MAX_REVISION};
+use crate::base::thresholds::Thresholds;
 use crate::state::tree::Tree;
 use crate::state::v3::keyspace::change::KeyChange;
 use crate::state::v3::keyspace::history::ChangeHistory;
@@ -91,6 +92,7 @@ pub(super) fn decode(
         leases,
         lease_clock: 0,
         prefetch: None,
+        thresholds: Thresholds::DEFAULT,
         revision,
         compacted,
         swept_revision,

@@ -6,6 +6,7 @@ use core::ops::{ControlFlow, Range};
 
 use bytes::Bytes;
 
+use crate::base::thresholds::Threshold;
 use crate::proto::kv::Event;
 use crate::state::span::KeySpan;
 use crate::state::tree::Direction;
@@ -13,14 +14,8 @@ use crate::state::v3::keyspace::prefetch::request_all;
 use crate::state::v3::keyspace::record::KeyRecord;
 use crate::state::v3::keyspace::{KeyChange, KeyspaceImage, KeyspaceState};
 
-/// Longer responses are fragmented if the client allows it.
-pub(crate) const MAX_FRAGMENT_BYTES: usize = 2 * 1024 * 1024;
-
 /// An upper bound on the encoded size of a record in an event, besides its key and value.
 const RECORD_OVERHEAD: usize = 64;
-
-/// Finding a change through the tree costs about as much as scanning this many.
-const CHANGES_PER_LOOKUP: u64 = 16;
 
 /// Which changes a watch reports, and with which records.
 #[derive(Clone, Debug)]
@@ -128,11 +123,12 @@ impl DeferredEvents {
     pub(crate) fn take(&mut self, max_bytes: usize) -> Vec<Event> {
         let Self { image, filter, unread, is_looked_up, .. } = self;
         let state = image.state();
+        let per_lookup = state.thresholds.get(Threshold::ChangesPerLookup) as u64;
         if !core::mem::replace(is_looked_up, true)
             && let Some(all) = unread.front()
-            && let Some(found) =
-                filter.look_up(state, all, (all.end - all.start) / CHANGES_PER_LOOKUP)
+            && let Some(found) = filter.look_up(state, all, (all.end - all.start) / per_lookup)
         {
+            state.thresholds.mark_if(Threshold::ChangesPerLookup, !found.is_empty());
             *unread = found.into_iter().map(|at| at..at + 1).collect();
         }
         let mut changes = Vec::new();

@@ -5,27 +5,12 @@ use core::ops::{ControlFlow, Range};
 
 use super::Watcher;
 use super::events::EventFilter;
+use crate::base::thresholds::Threshold;
 use crate::proto::kv::Event;
 use crate::state::tree::Direction;
 use crate::state::v3::keyspace::prefetch::{Prefetch, Prefetcher};
 use crate::state::v3::keyspace::record::KeyRecord;
 use crate::state::v3::keyspace::{KeyChange, KeyspaceState};
-
-/// The maximum number of revisions in one response.
-const MAX_BATCH_REVISIONS: usize = 1000;
-
-/// A response of this size gets no events of a further revision.
-const MAX_BATCH_BYTES: usize = 1024 * 1024;
-
-/// The number of scanned changes after which a non-empty response ends. Also the number of changes
-/// that [`first_change`] scans before it searches the tree instead.
-const MAX_SCANNED_CHANGES: usize = 1000;
-
-/// Scanning this many changes costs less than asking the tree whether any concerns a watch.
-const FEW_CHANGES: u64 = 256;
-
-/// After this many changes of one revision, the rest of it is looked up in the tree.
-const LARGE_REVISION: u64 = if cfg!(test) { 3 } else { 256 };
 
 /// The events of one response.
 pub(super) struct FoundEvents {
@@ -41,14 +26,14 @@ pub(super) struct FoundEvents {
 
 impl FoundEvents {
     /// Returns whether the change matches.
-    fn add(&mut self, filter: &EventFilter, change: &KeyChange) -> bool {
+    fn add(&mut self, state: &KeyspaceState, filter: &EventFilter, change: &KeyChange) -> bool {
         if !filter.matches(change) {
             return false;
         }
         let is_cold =
             |it: &mut Prefetcher| !filter.records(change).all(|record| it.request(record));
         self.is_deferred = self.is_deferred
-            || self.bytes >= MAX_BATCH_BYTES
+            || state.thresholds.is_reached(Threshold::WatchResponseBytes, self.bytes)
             || self.prefetcher.as_mut().is_some_and(is_cold);
         if !self.is_deferred {
             self.events.push(filter.event(change));
@@ -67,12 +52,13 @@ impl FoundEvents {
         self.revision = first.revision();
         let rest =
             first.after().position..state.history.position_of(self.revision.saturating_add(1));
-        let Some(positions) = filter.look_up(state, &rest, LARGE_REVISION) else {
+        let steps = state.thresholds.get(Threshold::RevisionChanges) as u64;
+        let Some(positions) = filter.look_up(state, &rest, steps) else {
             self.is_deferred = true;
             return self.cover(rest);
         };
         for change in positions.into_iter().filter_map(|at| state.history.get(at)) {
-            self.add(filter, change);
+            self.add(state, filter, change);
         }
     }
 }
@@ -92,28 +78,32 @@ pub(super) fn next_events(
         bytes: 0,
         prefetcher: prefetch.map(Prefetcher::new),
     };
-    let is_recent = state.history.len_since(watch.next) <= FEW_CHANGES;
-    let first = if is_recent { Some(watch.next) } else { first_change(state, watch) };
+    let thresholds = &state.thresholds;
+    let unread = state.history.len_since(watch.next) as usize;
+    let is_far = thresholds.is_exceeded(Threshold::RecentChanges, unread);
+    let first = if is_far { first_change(state, watch) } else { Some(watch.next) };
     let Some(mut revision) = first else { return found };
     let (mut last, mut revisions, mut in_revision) = (0, 0, 0);
     let changes = state.history.since(revision).take_while(|change| change.revision() <= until);
     for (scanned, change) in changes.enumerate() {
         if change.revision() != revision {
-            let is_full = scanned >= MAX_SCANNED_CHANGES
-                || revisions >= MAX_BATCH_REVISIONS
-                || found.bytes >= MAX_BATCH_BYTES;
-            if is_full && revisions > 0 {
+            let is_full = || {
+                thresholds.is_reached(Threshold::ScannedChanges, scanned)
+                    || thresholds.is_reached(Threshold::WatchRevisions, revisions)
+                    || found.bytes >= thresholds.get(Threshold::WatchResponseBytes)
+            };
+            if revisions > 0 && is_full() {
                 found.revision = revision;
                 break;
             }
             (revision, in_revision) = (change.revision(), 0);
         }
         in_revision += 1;
-        if in_revision > LARGE_REVISION {
+        if thresholds.is_exceeded(Threshold::RevisionChanges, in_revision) {
             found.add_rest(state, &watch.filter, change);
             break;
         }
-        if found.add(&watch.filter, change) && last != revision {
+        if found.add(state, &watch.filter, change) && last != revision {
             (last, revisions) = (revision, revisions + 1);
         }
     }
@@ -132,8 +122,8 @@ fn first_change(state: &KeyspaceState, watch: &Watcher) -> Option<i64> {
         return None;
     }
     // In a busy range, a short scan finds the next change. In a quiet one, few keys have changed.
-    let near =
-        state.history.since(watch.next).take(span.single().map_or(MAX_SCANNED_CHANGES, |_| 0));
+    let max_scanned = state.thresholds.get(Threshold::ScannedChanges);
+    let near = state.history.since(watch.next).take(span.single().map_or(max_scanned, |_| 0));
     let near =
         near.filter(|change| span.contains(change.raw_key())).map(KeyChange::revision).next();
     near.or_else(|| {

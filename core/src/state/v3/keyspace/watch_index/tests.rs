@@ -88,7 +88,8 @@ fn long_backlog_wakes_all_streams() {
     let mut keys = Keyspace::new();
     let mut index = WatchIndex::new(keys.as_image());
     index.add(1, 0, &WatchCreateRequest { key: "quiet".into(), ..WatchCreateRequest::default() });
-    for (changes, woken) in [(MAX_MATCHED_CHANGES, 0), (MAX_MATCHED_CHANGES + 1, 1), (1, 0)] {
+    let limit = Threshold::MatchedChanges.default_value();
+    for (changes, woken) in [(limit, 0), (limit + 1, 1), (1, 0)] {
         for _ in 0..changes {
             keys.put(&PutRequest { key: "busy".into(), ..PutRequest::default() }).unwrap();
         }

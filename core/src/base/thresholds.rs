@@ -1,0 +1,277 @@
+//! The sizes and counts at which a member takes another code path.
+//!
+//! Production stores reach these thresholds, and simulated ones are too small for that. So the
+//! simulator gives each process its own values, and then asks which paths the process has taken.
+//!
+//! Members with different values must behave correctly together. So a threshold may decide when work
+//! is done, in how many steps, and on which thread. It must not change the result of applying an
+//! entry, a digest or a stored format.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::Relaxed;
+
+use serde::{Deserialize, Serialize};
+
+macro_rules! thresholds {
+    ($($(#[doc = $doc:literal])+ $name:ident = $value:expr,)+) => {
+        /// A size or a count that selects a code path.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Threshold {
+            $($(#[doc = $doc])+ $name,)+
+        }
+
+        impl Threshold {
+            /// All thresholds, in the order of their discriminants.
+            pub const ALL: &[Self] = &[$(Self::$name,)+];
+
+            /// The value in production. The unit tests of the core lower some.
+            #[inline]
+            pub const fn default_value(self) -> usize {
+                match self {
+                    $(Self::$name => $value,)+
+                }
+            }
+        }
+    };
+}
+
+thresholds! {
+    // The event loop.
+    /// The entries that one iteration applies. They take more time than their bytes do.
+    ApplyEntries = 128,
+    /// The keys that one iteration visits while it applies entries. A task applies the rest.
+    ApplyKeys = 1024,
+    /// The heartbeat intervals after which renewals overtake that task.
+    OvertakeHeartbeats = 1,
+    /// The compacted records that one iteration frees.
+    SweepRecords = 1000,
+    /// The leases that are revoked in one round, so that mass expiry does not delay other writes.
+    RoundRevocations = 500,
+    /// The idle leases in one checkpoint entry.
+    EntryCheckpoints = 2000,
+    /// The inputs that the driver receives at once from the control channel, and from the peers.
+    BatchInputs = 4096,
+    /// The client requests that the driver receives at once. An iteration receives twice: before and
+    /// after yielding. Small batches pipeline the work: the disk and the other CPUs process one batch
+    /// while the event loop takes the next. With one large batch, each would wait for the other.
+    BatchRequests = 64,
+    /// The v2 stream items that one iteration sends. The rest wait for later iterations.
+    IterationItems = 1024,
+    /// The same for an iteration that starts without a backlog. It is smaller, because the task of the
+    /// client that wrote can run only after the iteration. With buffer reuse, this cuts write latency
+    /// by a seventh with 1,000 watchers.
+    FirstIterationItems = 64,
+    /// The v2 stream items that wait. Each further item pushes out the oldest, which is sent at once.
+    BacklogItems = 65_536,
+    /// Freeing a view after more keys have come or gone would hold up the loop, so a task does it.
+    FreedKeys = 10_000,
+    /// The same for the bytes by which the v2 store has shrunk.
+    FreedV2Bytes = 1 << 20,
+
+    // The keyspace.
+    /// The keys that are deleted with one descent of the tree. Their records fit in the CPU's cache.
+    DeletionBatchKeys = 128,
+    /// The creations and deletions in a block of the index that counts keys at old revisions.
+    CountBlockKeys = if cfg!(test) { 4 } else { 1024 },
+    /// The changes in such a block, including updates of existing keys.
+    CountBlockChanges = if cfg!(test) { 16 } else { 1 << 16 },
+    /// Visiting one key costs about as much as looking up this many changes in that index. A count
+    /// visits the keys if that is cheaper.
+    ChangesPerKey = if cfg!(test) { 4 } else { 100 },
+    /// The bytes of records that one task hashes. A process that exits waits for a running task.
+    HashStepBytes = 8 << 20,
+
+    // Requests and responses.
+    /// The keys that a client's task visits without yielding. A scan serves a larger request.
+    BriefKeys = 128,
+    /// The scans of one client that run at a time, if the platform has threads for more.
+    ClientScans = usize::MAX,
+    /// The memory that is reserved while a scan reads a chunk. The scan first waits for it.
+    ScanChunkBytes = 512 << 10,
+    /// The window of the log's fair queue for each place in the loop's queue. That gives 2 MiB.
+    WindowBytesPerInput = 512,
+    /// A request of this length waits for its memory before it is received.
+    LargeBodyBytes = 32 << 10,
+    /// A range with more keys is streamed.
+    BufferedRangeKeys = if cfg!(test) { 5 } else { 2000 },
+    /// A range that needs more memory is streamed, which reads it twice. A page of a Kubernetes list
+    /// stays below this size.
+    BufferedRangeBytes = 8 << 20,
+    /// The approximate size of a batch of a streamed range.
+    RangeBatchBytes = if cfg!(test) { 100 } else { 256 << 10 },
+    /// The batches that one scan adds to the length of a streamed range.
+    MeasuredBatches = 16,
+    /// Responses up to this size are covered by the reservation of their stream or connection.
+    SmallResponseBytes = 2048,
+    /// A response whose encoding takes more memory is encoded by a scan.
+    InlineEncodingBytes = 4 << 20,
+    /// The approximate size of a chunk of a buffered range. A smaller range is encoded at once.
+    ResponseChunkBytes = 256 << 10,
+    /// The messages of a gRPC stream that are ready together are sent in batches of about this size.
+    StreamBatchBytes = 64 << 10,
+    /// The concurrent renewals of one stream. They share a round of heartbeats and a log entry. On a
+    /// follower, the node itself limits the connections to the leader.
+    StreamRenewals = 128,
+
+    // v3 watches.
+    /// After more changes, all streams are woken. So a notifier that lags catches up at once.
+    MatchedChanges = 1024,
+    /// Checking one watch against the tree costs about as much as scanning this many changes. A stream
+    /// checks its watches if that is cheaper.
+    ChangesPerWatch = 8,
+    /// Scanning this many changes costs less than asking the tree whether any concerns a watch.
+    RecentChanges = 256,
+    /// The scanned changes after which a response with events ends. Also the changes that a watch
+    /// scans for its first event, before it searches the tree instead.
+    ScannedChanges = 1000,
+    /// The revisions in one response.
+    WatchRevisions = 1000,
+    /// After this many changes of one revision, the rest of it is looked up in the tree.
+    RevisionChanges = if cfg!(test) { 3 } else { 256 },
+    /// A response of this size gets no further revision. If its last revision has more events, all
+    /// its events are deferred to a scan.
+    WatchResponseBytes = 1 << 20,
+    /// Finding a deferred event through the tree costs about as much as scanning this many changes.
+    ChangesPerLookup = 16,
+    /// Deferred events are encoded and sent in chunks of about this size.
+    EventChunkBytes = if cfg!(test) { 100 } else { 256 << 10 },
+    /// A longer response is fragmented if the client allows it.
+    FragmentBytes = 2 << 20,
+    /// A stream reads no more requests while this many responses to earlier ones are unsent.
+    PendingWatchResponses = 8,
+
+    // Peers and repair.
+    /// The Raft messages that a stream dequeues at once.
+    PeerBatchMessages = 2048,
+    /// A stream sends its chunk of Raft messages once that has this size.
+    PeerChunkBytes = 1 << 20,
+    /// The size of a page of records for a peer's repair.
+    RecordPageBytes = 4 << 20,
+    /// The damaged values that are fetched at once. They stay on the heap until the next checkpoint.
+    FetchedValueBytes = 64 << 20,
+    /// No more values are fetched while this many segments wait for a checkpoint to free the heap.
+    UnsavedSegments = 16,
+    /// The damaged segments that one checkpoint replaces. New values stay on the heap until it ends.
+    RepairedSegments = 32,
+}
+
+/// The value of each [`Threshold`] in one process, and a mark for each path that it has taken. Clones
+/// share the marks.
+///
+/// Production uses [`DEFAULT`](Self::DEFAULT), which allocates nothing and keeps no marks.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(from = "Option<Vec<usize>>", into = "Option<Vec<usize>>")]
+pub struct Thresholds(Option<Arc<[Slot; Threshold::ALL.len()]>>);
+
+struct Slot {
+    value: usize,
+    is_marked: AtomicBool,
+}
+
+impl Thresholds {
+    /// The values of production.
+    pub const DEFAULT: Self = Self(None);
+
+    /// Creates a table with other values. It keeps marks.
+    pub fn new(mut value: impl FnMut(Threshold) -> usize) -> Self {
+        let slot = |at: usize| Slot { value: value(Threshold::ALL[at]), is_marked: false.into() };
+        Self(Some(Arc::new(core::array::from_fn(slot))))
+    }
+
+    #[inline]
+    fn slot(&self, threshold: Threshold) -> Option<&Slot> {
+        Some(&self.0.as_ref()?[threshold as usize])
+    }
+
+    /// Returns the value of a threshold.
+    #[inline]
+    pub fn get(&self, threshold: Threshold) -> usize {
+        self.slot(threshold).map_or_else(|| threshold.default_value(), |slot| slot.value)
+    }
+
+    /// Marks the path beyond a threshold if it `is_taken`, and returns that argument.
+    #[inline]
+    pub fn mark_if(&self, threshold: Threshold, is_taken: bool) -> bool {
+        if is_taken && let Some(slot) = self.slot(threshold) {
+            slot.is_marked.store(true, Relaxed);
+        }
+        is_taken
+    }
+
+    /// Returns whether `amount` is above a threshold, and marks the path if so.
+    #[inline]
+    pub fn is_exceeded(&self, threshold: Threshold, amount: usize) -> bool {
+        self.mark_if(threshold, amount > self.get(threshold))
+    }
+
+    /// Returns whether `amount` is at or above a threshold, and marks the path if so.
+    #[inline]
+    pub fn is_reached(&self, threshold: Threshold, amount: usize) -> bool {
+        self.mark_if(threshold, amount >= self.get(threshold))
+    }
+
+    /// Returns the thresholds whose paths were taken. Only the simulator reads them: any thread may
+    /// set a mark, so a decision that depended on one could not be replayed.
+    pub fn marked(&self) -> impl Iterator<Item = Threshold> {
+        let is_marked =
+            move |it: &Threshold| self.slot(*it).is_some_and(|it| it.is_marked.load(Relaxed));
+        Threshold::ALL.iter().copied().filter(is_marked)
+    }
+}
+
+impl From<Option<Vec<usize>>> for Thresholds {
+    fn from(values: Option<Vec<usize>>) -> Self {
+        let Some(values) = values else { return Self::DEFAULT };
+        Self::new(|it| values.get(it as usize).copied().unwrap_or_else(|| it.default_value()))
+    }
+}
+
+impl From<Thresholds> for Option<Vec<usize>> {
+    fn from(thresholds: Thresholds) -> Self {
+        thresholds.0.map(|slots| slots.iter().map(|slot| slot.value).collect())
+    }
+}
+
+/// The marks are not compared.
+impl PartialEq for Thresholds {
+    fn eq(&self, other: &Self) -> bool {
+        Threshold::ALL.iter().all(|it| self.get(*it) == other.get(*it))
+    }
+}
+
+impl Eq for Thresholds {}
+
+/// Prints the values that differ from those of production.
+impl fmt::Debug for Thresholds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let values = Threshold::ALL.iter().map(|it| (it, self.get(*it)));
+        f.debug_map().entries(values.filter(|(it, value)| *value != it.default_value())).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Threshold::{ApplyKeys, SweepRecords};
+    use super::*;
+
+    #[test]
+    fn clones_share_the_marks_of_the_paths_that_were_taken() {
+        let thresholds = Thresholds::new(|_| 2);
+        let clone = thresholds.clone();
+        assert!(!clone.is_exceeded(ApplyKeys, 2) && clone.is_reached(SweepRecords, 2));
+        assert!(thresholds.marked().eq([SweepRecords]));
+        assert!(Thresholds::DEFAULT.is_exceeded(ApplyKeys, 1025));
+        assert_eq!(Thresholds::DEFAULT.marked().count(), 0);
+    }
+
+    #[test]
+    fn values_survive_a_recording() {
+        for thresholds in [Thresholds::DEFAULT, Thresholds::new(|it| it as usize)] {
+            let bytes = postcard::to_allocvec(&thresholds).unwrap();
+            assert_eq!(postcard::from_bytes::<Thresholds>(&bytes).unwrap(), thresholds);
+        }
+    }
+}
