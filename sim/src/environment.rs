@@ -14,3 +14,4 @@ pub mod machine;
 pub(crate) mod members;
 pub(crate) mod network;
 pub mod requests;
+pub(crate) mod thresholds;

@@ -49,6 +49,8 @@
 //!   points, damages copies of it, and starts a member on a restored directory.
 //! - **Unequal members**: quotas, request limits and internal limits differ between processes. In
 //!   `lockstep`, one member may report an older release for a while.
+//! - **Large stores and requests**: low thresholds lead small ones into their paths, which
+//!   [`report::paths`] counts. Tasks apply slowly, and in `world` scans wait for memory.
 //! - **Triggers**: crashes, pauses, isolations and disk faults at, or just after, any kind of note,
 //!   message, call or disk operation. [`report::branches`] counts the paths of boot and recovery.
 //!
@@ -91,7 +93,7 @@
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs; the metrics and the
 //!   linearizable read that the status asks for.
 //! - In `world`: several threads; TLS for clients; v3 discovery; WebSockets, gzip and `Snapshot`
-//!   streams; fragments of watch responses; members of older releases.
+//!   streams; members of older releases.
 //! - Client certificates, v2 writes to a full store; wide clients together with tenants. v2 users,
 //!   JWTs and `Observe` run only without faults, in the operations phase of `lockstep`. A forced
 //!   start removes members only after the faults have ended.
@@ -105,6 +107,9 @@
 //!   while the follower writes; a restored cluster of several members.
 //! - Media errors; `quorate join`, a `-wal-dir` that is lost alone, and
 //!   `-initial-cluster-form majority`. Tests of the core and of real processes cover those.
+//! - A client memory budget that refuses requests. Some thresholds are constants that no run reaches:
+//!   those of forwarded renewals, merged roles, inline HTTP/2 streams, the chunks of snapshot files,
+//!   and the segments of the state that a repair adopts from a peer.
 //! - A file system that makes a name durable together with its file.
 
 #[cfg(all(feature = "world", not(madsim)))]

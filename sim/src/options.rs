@@ -11,6 +11,7 @@ mod hosts;
 mod migration;
 mod outages;
 mod themes;
+mod thresholds;
 mod transport;
 mod triggers;
 mod v3;
@@ -349,6 +350,15 @@ options! {
     compaction_revisions,
     /// Whether each process lowers its own random choice of internal limits.
     mixed_limits,
+    /// Which thresholds each process lowers: 1 for a random half, 2 for all; 0 for none.
+    low_thresholds,
+    /// The size above which watch responses are fragmented; 0 for the default.
+    fragment_bytes,
+    /// Longest extra time of a third of the tasks that apply entries. Lease clients then also renew
+    /// the leases that others are revoking.
+    slow_apply_ms,
+    /// Whether scans must wait for memory; only in `world`.
+    tight_budget,
     /// Until when the first member reports an older release without v3; only in `lockstep`.
     old_release_ms,
     /// The size of each member's feed of changes; 0 for a run without a continuous backup.
@@ -450,6 +460,7 @@ impl Options {
         options.draw_corruption_checks(seed);
         options.draw_backups(seed);
         options.draw_features(seed);
+        options.draw_thresholds(seed);
         options.draw_careless(seed);
         options.draw_outages(seed);
         options.draw_hosts(seed);

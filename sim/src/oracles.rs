@@ -21,6 +21,7 @@ mod full_disk;
 pub(crate) mod health;
 mod incarnations;
 pub mod index_history;
+pub mod isolation;
 pub mod leader_completeness;
 pub mod linearizability;
 mod log_follower;

@@ -63,6 +63,10 @@ pub enum RngStream {
     HostOptions = 721,
     /// Those properties of one host. An option is the seed.
     HostProfile = 722,
+    /// The options for the paths of large stores and requests.
+    ThresholdOptions = 230,
+    /// The thresholds of one process. Its entropy is the seed.
+    Thresholds = 231,
     /// The options of triggered faults.
     Triggers = 31,
     /// The triggered faults themselves.

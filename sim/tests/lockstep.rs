@@ -3,10 +3,11 @@
 
 use quorate_core::Node;
 use quorate_core::base::time::Now;
-use quorate_core::internal::{Input, Output};
+use quorate_core::internal::{Input, Output, Threshold};
 use sim::options::Options;
 use sim::report::Report;
 use sim::report::branches::Branch;
+use sim::report::paths::{MIN_PERCENT, RARE_PATHS, WORLD_PATHS};
 use sim::report::stats::{
     CEILINGS, MIGRATION_COUNTERS, Stats, WORLD_COUNTERS, are_stats_requested, is_printed,
 };
@@ -132,6 +133,13 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         .filter(|(_, seen)| *seen < percent(1))
         .collect();
     assert!(untested.is_empty(), "too few runs took these branches: {untested:?}");
+    let untaken: Vec<_> = Threshold::ALL
+        .iter()
+        .filter(|path| !WORLD_PATHS.contains(path) && !RARE_PATHS.contains(path))
+        .map(|path| (path, runs_with(&|s| s.paths.get(*path) > 0)))
+        .filter(|(_, seen)| *seen < percent(MIN_PERCENT))
+        .collect();
+    assert!(untaken.is_empty(), "too few runs took the paths of these thresholds: {untaken:?}");
     assert!(runs_with(&|s| s.untold > 0) > 0, "no run ended with an undetectable data loss");
     let unnamed = runs_with(&|s| s.branches.get(Branch::RefuseOther) > 0);
     assert_eq!(unnamed, 0, "these runs had a refusal that needs a branch of its own");

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use sim::report::Report;
+use sim::report::paths::{MIN_PERCENT, WORLD_PATHS};
 use sim::report::stats::{CEILINGS, MIGRATION_COUNTERS, Stats, are_stats_requested, is_printed};
 use sim::rng::parse_seed;
 use sim::runner::FailedRun;
@@ -29,7 +30,6 @@ const RARE_COUNTERS: &[&str] = &[
     "unopposed_forces",
     "cleared",
     "streamed_v3",
-    "fragments",
     "duplicated",
     "late_news",
     "no_place",
@@ -143,4 +143,10 @@ fn swarm_passes_is_deterministic_and_covers_counters() {
         too_rare.extend((seen < min).then_some((name, seen)));
     }
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
+    let untaken: Vec<_> = WORLD_PATHS
+        .iter()
+        .map(|path| (path, runs_with(&|s| s.paths.get(*path) > 0)))
+        .filter(|(_, seen)| *seen < percent(MIN_PERCENT))
+        .collect();
+    assert!(untaken.is_empty(), "too few runs took the paths of these thresholds: {untaken:?}");
 }

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use quorate_core::internal::Threshold;
 use sim::report::branches::{Branch, BranchCounts};
 use sim::report::stats::{Stats, is_printed};
 
@@ -68,7 +69,16 @@ impl RunProgress {
             let percent = run_count * 100 / runs.max(1);
             print_line(format_args!("  {name:<20} {sum:>14}   in {percent:>3} % of the runs"));
         }
-        if !all || self.stats.branches == BranchCounts::default() {
+        if !all {
+            return;
+        }
+        print_line("paths beyond thresholds:");
+        for threshold in Threshold::ALL {
+            let percent = self.runs_with.paths.get(*threshold) * 100 / runs.max(1);
+            let name = format!("{threshold:?}");
+            print_line(format_args!("  {name:<35}   in {percent:>3} % of the runs"));
+        }
+        if self.stats.branches == BranchCounts::default() {
             return;
         }
         print_line("branches of boot and recovery:");

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Now;
-use quorate_core::config::BoundsReached;
 use quorate_core::interface::{IndexStamp, View};
 use quorate_core::internal::{Input, Output};
 use quorate_core::raft::Entry;
@@ -71,11 +70,6 @@ pub trait Machine: Sized {
     /// An independent copy of the running member, if one can be made now.
     fn fork(&self) -> Option<Self> {
         None
-    }
-
-    /// The limits that the member has reached since its start.
-    fn limits_reached(&self) -> BoundsReached {
-        BoundsReached::default()
     }
 
     /// The voters in the member's configuration; `None` if it does not expose them.

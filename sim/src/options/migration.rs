@@ -46,6 +46,7 @@ impl Options {
         options.draw_network_faults(rng);
         options.draw_host_faults(rng);
         options.draw_hosts(seed);
+        options.draw_thresholds(seed);
         let variants = &mut SimRng::new(seed, RngStream::MigrationVariants);
         Self {
             etcd_minor: if variants.below(3) == 0 { 7 } else { options.etcd_minor },

@@ -13,8 +13,10 @@ impl Options {
         let mut rng = SimRng::new(seed, RngStream::Transport);
         if self.writes_v3() {
             self.v3_json_percent = [0, 20, 20, 60][rng.index(4)];
-            // A watcher must be able to keep up, also with long values.
-            let window = [256, 1024, 4096][rng.index(3)].max(4 * self.value_bytes);
+            // A watcher must be able to keep up, also with long values and many keys.
+            let min_window =
+                if self.has_large_keyspace() { 32 << 10 } else { 4 * self.value_bytes };
+            let window = [256, 1024, 4096][rng.index(3)].max(min_window);
             self.v3_window_bytes = if rng.below(4) == 0 { 0 } else { window };
             self.v3_progress_ms = [0, 0, 300, 2000][rng.index(4)];
             if rng.below(4) == 0 && self.v3_tenants == 0 {
@@ -43,7 +45,6 @@ impl Options {
     /// Adapts the wide clients to `world`. Its own watchers replace those of `v3_streams`, and only v3
     /// clients send bursts.
     pub(super) const fn adapt_wide_clients(&mut self) {
-        self.shrink_wide_keyspace();
         if self.v3_streams > self.v3_watchers {
             self.v3_watchers = self.v3_streams;
         }

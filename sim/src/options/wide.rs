@@ -50,8 +50,13 @@ impl Options {
         }
     }
 
-    /// Keeps the keyspace small, for tiny segments or narrow flow-control windows.
-    pub(super) const fn shrink_wide_keyspace(&mut self) {
+    /// Whether the wide clients write large values or many keys.
+    pub(super) const fn has_large_keyspace(&self) -> bool {
+        self.v3_bulk > 0 || self.v3_stable_keys > FEW_KEYS
+    }
+
+    /// Keeps the keyspace small, for tiny segments.
+    const fn shrink_wide_keyspace(&mut self) {
         self.v3_bulk = 0;
         if self.v3_stable_keys > FEW_KEYS {
             self.v3_stable_keys = FEW_KEYS;

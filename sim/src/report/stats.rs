@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_core::Node;
 use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
@@ -14,6 +15,7 @@ use quorate_core::state::v2::store::Action;
 use crate::environment::disk::CrashDamage;
 use crate::environment::requests::{Outcome, v3};
 use crate::report::branches::BranchCounts;
+use crate::report::paths::PathCounts;
 use crate::scenario::plan::Fault;
 
 macro_rules! counters {
@@ -24,6 +26,8 @@ macro_rules! counters {
             $($(#[doc = $doc])+ pub $name: u64,)+
             /// The branches of boot and recovery that were taken.
             pub branches: BranchCounts,
+            /// The paths beyond thresholds that were taken.
+            pub paths: PathCounts,
         }
 
         impl Stats {
@@ -31,12 +35,14 @@ macro_rules! counters {
             pub fn add(&mut self, other: &Self) {
                 $(self.$name += other.$name;)+
                 self.branches.add(&other.branches);
+                self.paths.add(&other.paths);
             }
 
             /// Caps each counter at 1. The sum over many runs then counts the runs with each event.
             #[must_use]
             pub fn seen(&self) -> Self {
-                Self { $($name: self.$name.min(1),)+ branches: self.branches.seen() }
+                let (branches, paths) = (self.branches.seen(), self.paths.seen());
+                Self { $($name: self.$name.min(1),)+ branches, paths }
             }
 
             /// The names and the values.
@@ -543,10 +549,11 @@ impl Stats {
         }
     }
 
-    /// Counts the limits that a process has reached.
-    pub(crate) fn count_limits(&mut self, reached: &BoundsReached) {
+    /// Counts the limits and thresholds that a process has reached.
+    pub(crate) fn count_limits(&mut self, node: &Node) {
+        self.paths.count(node);
         let BoundsReached { apply_bytes, log_bytes, catch_up_bytes, requests, held_messages, raft } =
-            *reached;
+            node.inspect().map(|inspection| inspection.reached).unwrap_or_default();
         self.held_back += u64::from(raft.inflight);
         self.uncommitted_full += u64::from(raft.uncommitted);
         self.snapshots_given_up += u64::from(raft.snapshot_checks);

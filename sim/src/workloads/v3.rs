@@ -74,7 +74,7 @@ pub fn all<C>(
     let workloads: [(Box<dyn Workload>, u64); _] = [
         (Box::new(registers::Registers::new(options)), options.v3_registers),
         (Box::new(counter::Counter::new(options)), options.v3_counters),
-        (Box::new(leases::LeaseHolders::new(options.v3_leases)), options.v3_leases),
+        (Box::new(leases::LeaseHolders::new(options)), options.v3_leases),
         (Box::new(wide::WideClients::new(options)), options.v3_wide),
         (Box::new(history::HistoryReaders::new(options.v3_historians)), options.v3_historians),
         (Box::new(locks::Lockers::new(options.v3_lockers)), options.v3_lockers),

@@ -56,7 +56,6 @@ use crate::environment::certificates::Certificates;
 use crate::environment::clock::Clock;
 use crate::environment::discovery::Discovery;
 use crate::environment::dns::Dns;
-use crate::environment::machine::Machine;
 use crate::environment::network::Network;
 use crate::options::Options;
 use crate::oracles::{Oracles, Violation};
@@ -270,7 +269,7 @@ impl World {
     fn report(mut self) -> Report {
         self.stats.simulated_ms = self.time / MS;
         for node in self.hosts.iter().filter_map(Host::node) {
-            self.stats.count_limits(&node.limits_reached());
+            self.stats.count_limits(node);
         }
         self.stats.count_commits(self.oracles.committed_log(), self.options.members);
         self.oracles.count_excuses(&mut self.stats);

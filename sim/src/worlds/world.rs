@@ -16,6 +16,7 @@ mod faults;
 mod host;
 mod hosts;
 mod http;
+mod isolation;
 mod liveness;
 mod machine;
 mod platform;
@@ -26,6 +27,7 @@ mod status;
 mod tcp;
 mod v3;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
@@ -48,6 +50,7 @@ use crate::environment::dns::Dns;
 use crate::environment::members::{DISCOVERY_HOST, host_name};
 use crate::environment::network::Network;
 use crate::options::Options;
+use crate::oracles::isolation::Isolation;
 use crate::oracles::{Oracles, Violation};
 use crate::report::record::{Actor, Recorder, Traced};
 use crate::report::stats::Stats;
@@ -94,6 +97,8 @@ struct WorldState {
     v3: V3Clients,
     backup: Option<BackupClient>,
     oracles: Oracles,
+    /// The oracle of the last driver on each host.
+    isolation: BTreeMap<usize, Isolation>,
     rngs: Rngs,
     stats: Stats,
     recorder: Recorder,
@@ -142,6 +147,7 @@ impl World {
             v3: V3Clients::new(options, *seed),
             backup: BackupClient::new(options, *seed),
             oracles: Oracles::new(members),
+            isolation: BTreeMap::new(),
             rngs,
             stats: Stats::default(),
             recorder,

@@ -6,6 +6,7 @@ use quorate_core::config::Settings;
 use quorate_core::state::v2::auth::password::COST_MIN;
 
 use super::host::HostSize;
+use crate::environment::thresholds::with_thresholds;
 use crate::options::Options;
 use crate::rng::SimRng;
 
@@ -65,7 +66,7 @@ pub(super) fn with_limits(mut config: Config, options: &Options, rng: &mut SimRn
     if options.mixed_limits > 0 {
         lower_limits(&mut config, rng);
     }
-    config
+    with_thresholds(config, options)
 }
 
 /// Lowers each internal limit in a third of the processes.

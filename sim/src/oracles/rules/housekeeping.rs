@@ -1,6 +1,7 @@
 //! The `housekeeping` oracle: a member applies, compacts and saves its log in time.
 //!
 //! - A wake applies committed entries if there are any, but no more than one batch, or a task does.
+//! - A wake changes and sweeps a bounded number of keys. A task applies larger writes.
 //! - Compaction retains the last applied entries for lagging followers, unless they are too large.
 //!   A member that has never led retains no more than those, and compacts at each `-snapshot-count`.
 //! - While snapshots are small, a member saves one at each `-snapshot-count`.
@@ -10,6 +11,7 @@ use quorate_core::base::note::Note;
 use quorate_core::interface::{Task, TaskResult};
 use quorate_core::internal::{Input, NodeTask, NodeTaskResult, Output};
 use quorate_core::raft::EntryKind;
+use quorate_core::state::v3::keyspace::KeyChange;
 
 use super::Violation;
 use super::step::Step;
@@ -27,6 +29,10 @@ pub(super) struct Housekeeping {
     tasks: Vec<CallId>,
     /// The running task that applies entries.
     applying: Option<CallId>,
+    /// Whether such a task has results that the member has not adopted yet.
+    has_results: bool,
+    /// The oldest revision in the history and the latest one, after the last wake.
+    revisions: Option<(i64, i64)>,
     /// The size of the last snapshot that was encoded, unless another kind of job has followed.
     encoded: Option<u64>,
     /// The index of the last snapshot, if that is known to be small.
@@ -37,7 +43,7 @@ impl Housekeeping {
     pub(super) fn on_input(&mut self, input: &Input) {
         if let Input::Computed { call, result } = input {
             self.tasks.retain(|task| task != call);
-            self.applying.take_if(|task| task == call);
+            self.has_results |= self.applying.take_if(|task| task == call).is_some();
             if let NodeTaskResult::Pure(TaskResult::Encoded(data)) = result {
                 self.encoded = Some(data.len() as u64);
             }
@@ -65,7 +71,39 @@ impl Housekeeping {
             check_applied(step, self.applying.is_some())?;
             self.check_compacted(step)?;
         }
+        self.check_key_work(step)?;
         self.check_saved(step)
+    }
+
+    fn check_key_work(&mut self, step: &Step<'_>) -> Result<(), Violation> {
+        // A snapshot may have replaced the keys.
+        if step.is_opaque || step.after.base != step.before.base {
+            self.revisions = None;
+        }
+        if !step.is_wake() {
+            return Ok(());
+        }
+        let (keys, settings) = (step.member.keys, &step.settings);
+        let entries = (step.after.applied - step.before.applied) as usize;
+        let has_adopted = entries > 0 && std::mem::take(&mut self.has_results);
+        let oldest = keys.changes(0).next().map_or(i64::MAX, KeyChange::revision);
+        let Some((was_oldest, revision)) = self.revisions.replace((oldest, keys.revision())) else {
+            return Ok(());
+        };
+        // Each revision has at least one record.
+        let swept = oldest.min(keys.compacted()).saturating_sub(was_oldest);
+        ensure!(step, swept <= settings.sweep_records as i64, "sweeps {swept} revisions at once");
+        if entries > 0 && !has_adopted {
+            // One key of each entry is free. A transaction may also delete the keys that it has put.
+            let limit = 2 * (settings.apply_keys + entries);
+            let changes = keys.changes(revision + 1).count();
+            ensure!(
+                step,
+                changes <= limit,
+                "changes {changes} keys in its loop, with {entries} entries"
+            );
+        }
+        Ok(())
     }
 
     fn check_compacted(&self, step: &Step<'_>) -> Result<(), Violation> {
@@ -140,6 +178,10 @@ fn check_applied(step: &Step<'_>, has_task: bool) -> Result<(), Violation> {
         let batch = step.entries(before.applied, after.applied);
         let bytes: usize = batch.map(|entry| entry.data.len()).sum();
         ensure!(step, bytes <= step.settings.bounds.apply_bytes, "applies {bytes} bytes at once");
+        // A batch ends by its bytes, so empty entries may follow its last one.
+        let batch = step.entries(before.applied, after.applied);
+        let count = batch.filter(|entry| !entry.data.is_empty()).count();
+        ensure!(step, count <= step.settings.apply_entries, "applies {count} entries at once");
     }
     Ok(())
 }

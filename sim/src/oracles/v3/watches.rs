@@ -17,6 +17,7 @@ use quorate_core::state::v3::keyspace::KeyspaceImage;
 use super::Violation;
 use super::changes::Revisions;
 use crate::models::keyspace::{KeyspaceModel, covers, revision_of};
+use crate::options::Options;
 use crate::report::Subject;
 
 const NAME: &str = "v3_watch";
@@ -24,7 +25,11 @@ const NAME: &str = "v3_watch";
 /// The watch ID of a response that concerns no watch, or all of them.
 const NO_WATCH: i64 = -1;
 
-const MAX_FRAGMENT_BYTES: usize = 2 << 20;
+/// The bytes that a member counts for an event besides its encoding.
+const EVENT_OVERHEAD: usize = 8;
+
+/// The same at most for a deferred event. The member has not read it yet, so it overestimates.
+const DEFERRED_EVENT_OVERHEAD: usize = 128;
 
 /// The reference changes of a run: those of the model, or else those of the first member.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +44,7 @@ pub struct StreamOracle {
     host: usize,
     /// Whether requests cross a network, so that a watch may begin at a later view.
     is_remote: bool,
+    max_fragment_bytes: usize,
     /// The highest revision that the member has published.
     published: i64,
     /// The compacted revisions that the member has published, in order.
@@ -82,13 +88,13 @@ struct Watch {
 
 impl StreamOracle {
     /// Creates the oracle of a stream whose requests take effect at once.
-    pub fn local(host: usize) -> Self {
-        Self { host, ..Self::default() }
+    pub fn local(host: usize, options: &Options) -> Self {
+        Self { host, max_fragment_bytes: options.max_fragment_bytes(), ..Self::default() }
     }
 
     /// Creates the oracle of a stream whose requests cross a network.
-    pub fn remote(host: usize) -> Self {
-        Self { is_remote: true, ..Self::local(host) }
+    pub fn remote(host: usize, options: &Options) -> Self {
+        Self { is_remote: true, ..Self::local(host, options) }
     }
 
     /// Records a keyspace of the member, before the stream can read it.
@@ -331,7 +337,7 @@ impl StreamOracle {
             return Err("the watch is not canceled".to_owned());
         }
         let bytes = || response.events.iter().map(Event::encoded_len).sum::<usize>();
-        let is_oversized = || response.events.len() > 1 && bytes() > MAX_FRAGMENT_BYTES;
+        let is_oversized = || response.events.len() > 1 && bytes() > self.max_fragment_bytes;
         if if watch.request.fragment { is_oversized() } else { response.fragment } {
             return Err(format!("the watch has `fragment: {}`", watch.request.fragment));
         }
@@ -341,8 +347,11 @@ impl StreamOracle {
             return Ok(());
         }
         let events = std::mem::take(&mut watch.fragments);
-        let framed_bytes = || events.iter().map(|event| event.encoded_len() + 8).sum::<usize>();
-        if events.len() > response.events.len() && framed_bytes() <= MAX_FRAGMENT_BYTES {
+        // Only the driver defers events.
+        let overhead = if self.is_remote { DEFERRED_EVENT_OVERHEAD } else { EVENT_OVERHEAD };
+        let framed_bytes =
+            || events.iter().map(|event| event.encoded_len() + overhead).sum::<usize>();
+        if events.len() > response.events.len() && framed_bytes() <= self.max_fragment_bytes {
             return Err("the events fit into one response".to_owned());
         }
         watch.advance(&events, revision, changes)
@@ -435,7 +444,7 @@ mod tests {
         let mut revisions = Revisions::new(1);
         revisions.on_apply(0, keys.as_image())?;
         let changes = Changes { model: None, revisions: &revisions };
-        let mut stream = StreamOracle::local(0);
+        let mut stream = StreamOracle::local(0, &Options::default());
         stream.on_view(keys.as_image());
         let watch = WatchCreateRequest { key: "a".into(), start_revision: 2, ..Default::default() };
         stream.on_request(&WatchRequestUnion::CreateRequest(watch), 4);

@@ -2,7 +2,8 @@
 //! abandons or revokes the lease, and takes another one. The `leases` oracle checks the expiries.
 //!
 //! Clients occasionally renew a lease that they have abandoned. By then, the leader may have
-//! checkpointed its remaining TTL.
+//! checkpointed its remaining TTL. Where applies are slow, they also renew a lease that another client
+//! is revoking, because such a renewal must not overtake the revocation.
 
 use bytes::Bytes;
 use quorate_core::interface::v3;
@@ -11,6 +12,7 @@ use quorate_core::proto::lease::{LeaseGrantRequest, LeaseRevokeRequest};
 use quorate_core::proto::log::Proposal;
 
 use super::{Outcome, V3Op, Workload};
+use crate::options::Options;
 use crate::report::Violation;
 use crate::rng::SimRng;
 
@@ -24,6 +26,7 @@ pub(super) struct LeaseHolders {
     clients: Vec<LeaseHolder>,
     /// The last lease ID that was requested. IDs are consecutive.
     last_id: i64,
+    renews_revoked: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -34,17 +37,27 @@ struct LeaseHolder {
     abandoned: Vec<i64>,
     /// The lease of the current request.
     target: i64,
+    /// Whether the current request revokes that lease.
+    is_revoking: bool,
 }
 
 impl LeaseHolders {
-    pub(super) fn new(clients: u64) -> Self {
-        Self { clients: vec![LeaseHolder::default(); clients as usize], last_id: 0 }
+    pub(super) fn new(options: &Options) -> Self {
+        let clients = vec![LeaseHolder::default(); options.v3_leases as usize];
+        Self { clients, last_id: 0, renews_revoked: options.slow_apply_ms > 0 }
     }
 }
 
 impl Workload for LeaseHolders {
     fn next(&mut self, client: usize, rng: &mut SimRng) -> V3Op {
+        let revoked = self.clients.iter().find(|it| it.is_revoking).map(|it| it.target);
         let holder = &mut self.clients[client];
+        if self.renews_revoked
+            && let Some(id) = revoked
+        {
+            holder.target = id;
+            return V3Op::KeepAlive(id);
+        }
         if !holder.abandoned.is_empty() && rng.below(16) == 0 {
             holder.target = holder.abandoned[rng.index(holder.abandoned.len())];
             return V3Op::KeepAlive(holder.target);
@@ -68,7 +81,10 @@ impl Workload for LeaseHolders {
             13..16 => V3Op::TimeToLive(id),
             // This detaches the key.
             16 => V3Op::Write(Proposal::Put(PutRequest { key: key(), ..PutRequest::default() })),
-            17 => V3Op::Write(Proposal::LeaseRevoke(LeaseRevokeRequest { id })),
+            17 => {
+                holder.is_revoking = true;
+                V3Op::Write(Proposal::LeaseRevoke(LeaseRevokeRequest { id }))
+            }
             _ => {
                 holder.lease = None;
                 holder.abandoned.push(id);
@@ -88,6 +104,7 @@ impl Workload for LeaseHolders {
         outcome: &Outcome,
     ) -> Result<(), Violation> {
         let holder = &mut self.clients[client];
+        holder.is_revoking = false;
         match outcome {
             Outcome::Written { outcome: v3::WriteOutcome::LeaseGrant(granted), .. } => {
                 holder.lease = Some(granted.id);

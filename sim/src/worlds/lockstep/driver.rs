@@ -460,7 +460,7 @@ impl World {
         }
         match running.server {
             Server::Quorate(node) => {
-                self.stats.count_limits(&node.limits_reached());
+                self.stats.count_limits(&node);
                 let verdict = self.oracles.on_terminated(host, &*node);
                 self.check(verdict);
             }

@@ -6,7 +6,6 @@ use quorate_core::Node;
 use quorate_core::api::v2::read;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Now;
-use quorate_core::config::BoundsReached;
 use quorate_core::interface::progress::PromotionBlocker;
 use quorate_core::interface::{Response, View};
 use quorate_core::internal::{Input, Output};
@@ -71,10 +70,6 @@ impl Machine for Node {
 
     fn fork(&self) -> Option<Self> {
         self.copy().map(Self::from)
-    }
-
-    fn limits_reached(&self) -> BoundsReached {
-        self.inspect().map(|inspection| inspection.reached).unwrap_or_default()
     }
 
     fn voters(&self) -> Option<&BTreeSet<MemberId>> {

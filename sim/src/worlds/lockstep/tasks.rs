@@ -12,6 +12,9 @@ impl World {
     pub(super) fn run_task(&mut self, process: Process, call: CallId, task: NodeTask) {
         // All later writes wait for an apply, so few of those are slow.
         let is_quick = task.applies_entries() && self.rngs.hosts.below(20) > 0;
+        let may_be_slow = task.applies_entries() && self.healthy.is_none();
+        let extra =
+            if may_be_slow { self.options.draw_apply_delay(&mut self.rngs.hosts) } else { 0 };
         let input = match self.attempt_task(process, task.clone()) {
             Ok(result) => Input::Computed { call, result },
             Err(cause) => {
@@ -23,7 +26,7 @@ impl World {
             }
         };
         let max_delay = self.options.max_compute_time(self.healthy.is_some() || is_quick);
-        let delay = self.rngs.hosts.below(max_delay);
+        let delay = self.rngs.hosts.below(max_delay) + extra;
         self.queue.push(self.time + delay, Event::Input(process, Box::new(input)));
     }
 

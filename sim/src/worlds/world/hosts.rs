@@ -14,6 +14,7 @@ use super::platform::SimPlatform;
 use super::{Process, World, WorldState};
 use crate::environment::machine::Machine as _;
 use crate::environment::members;
+use crate::oracles::isolation::Isolation;
 use crate::report::record::{Actor, Traced};
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::{ExitReasons, Hosts as _, ProcessExit, RESTART_DELAY_US};
@@ -57,10 +58,11 @@ impl World {
             queues,
             ..it
         });
-        let driver = driver.with_feed_limits(state.scenario.options.feed_limits());
+        let mut driver = driver.with_feed_limits(state.scenario.options.feed_limits());
         let host_state = &state.host_states[process.host];
         let reasons = ExitReasons::new(host_state, &host.files);
         host.running = Some(LiveProcess::new(node, driver.stopper(), reasons));
+        state.isolation.insert(process.host, Isolation::new(process.host, driver.budget()));
         state.oracles.on_start(process.host);
         state.record(Actor::Node(process.host), || Traced::Start(process.boot));
         let world = self.clone();
@@ -122,7 +124,7 @@ impl WorldState {
             Crash::Power => self.crash_disk(host),
             Crash::Kill => sim_host.files.kill(),
         }
-        self.stats.count_limits(&running.node().limits_reached());
+        self.stats.count_limits(&running.node());
         let verdict = self.oracles.on_terminated(host, &*running.node());
         self.check(verdict);
         let cause = if by == Crash::Power { "power loss" } else { "killed" };

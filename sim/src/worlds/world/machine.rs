@@ -36,6 +36,7 @@ impl quorate_shell::internal::Machine for ObservedNode {
             self.world.lock().on_input(process, &node, &input);
         }
         self.world.lock().oracles.on_input(process.host, &*node, now, &input);
+        self.world.lock().track_isolation(process.host, &node, &input);
         node.step(now, input, out);
         self.world.lock().on_outputs(process, &node, &out[before..], woken);
     }

@@ -25,6 +25,9 @@ use crate::worlds::hosts::Hosts as _;
 /// The longest time of most scans and applies, for which clients wait.
 const BRIEF_COMPUTE_TIME: u64 = 5 * MS;
 
+/// The longest extra time of a scan under a tight budget. Scans wait for memory only if they overlap.
+const CONTENDED_SCAN_TIME: u64 = 50 * MS;
+
 /// The machine, as one process sees it.
 #[derive(Clone)]
 pub(super) struct SimPlatform {
@@ -141,7 +144,7 @@ impl Platform for SimPlatform {
 
     /// No value is damaged in this world, so any panic is a violation.
     async fn run_task(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
-        let latency = self.world.lock().compute_time(task.applies_entries());
+        let latency = self.world.lock().task_time(&task);
         Sleep::new(self.world.clone(), latency).await;
         Ok(task.run(|path, _| self.world.lock().files(self.process.host).read_uncached(path)))
     }
@@ -185,11 +188,23 @@ impl WorldState {
         self.rngs.hosts.below(max_delay)
     }
 
+    fn task_time(&mut self, task: &NodeTask) -> u64 {
+        let time = self.compute_time(task.applies_entries());
+        if task.applies_entries() && self.healthy.is_none() {
+            return time + self.scenario.options.draw_apply_delay(&mut self.rngs.hosts);
+        }
+        time
+    }
+
     /// Draws and records how long a blocking thread of a process works, in nanoseconds.
     fn begin_blocking(&mut self, process: Process) -> u64 {
-        let (now, latency) = (self.now(), self.compute_time(true));
+        let (now, mut latency) = (self.now(), self.compute_time(true));
+        if self.options().tight_budget > 0 && self.healthy.is_none() {
+            latency += self.rngs.hosts.below(CONTENDED_SCAN_TIME);
+        }
         if let Some(running) = self.running(process) {
             running.busy_until = running.busy_until.max(now + latency);
+            self.check_client_memory(process.host);
         }
         latency
     }

@@ -17,7 +17,6 @@ use super::http::HttpClient;
 use super::platform::SimPlatform;
 use super::sleep::Sleep;
 use super::{Event, MS, Process, World, WorldState};
-use crate::environment::machine::Machine as _;
 use crate::report::record::Recorder;
 use crate::report::{Report, Violation, panic_violation};
 use crate::scenario::Scenario;
@@ -58,6 +57,7 @@ async fn simulate(scenario: Scenario, recorder: Recorder, slot: &OnceCell<World>
     world.begin_v3();
     world.begin_backup();
     world.run_events().await;
+    world.disconnect_clients().await;
     world.shut_down().await;
     world.lock().report(&recorder)
 }
@@ -203,7 +203,7 @@ impl WorldState {
     fn report(&mut self, recorder: &Recorder) -> Report {
         self.stats.simulated_ms = self.now() / MS;
         for running in self.hosts.iter().filter_map(|host| host.running.as_ref()) {
-            self.stats.count_limits(&running.node().limits_reached());
+            self.stats.count_limits(&running.node());
         }
         self.stats.count_commits(self.oracles.committed_log(), self.scenario.options.members);
         self.stats.misreads = self.hosts.iter().map(|host| host.files.misreads()).sum();

@@ -72,6 +72,8 @@ pub(super) struct Tcp {
 
 #[derive(Debug)]
 struct Conn {
+    /// The port of the listener, which has the second end.
+    port: u16,
     ends: [SocketEnd; 2],
     /// `pipes[side]` carries what `ends[side]` writes.
     pipes: [Pipe; 2],
@@ -214,7 +216,7 @@ impl Tcp {
 }
 
 impl Conn {
-    fn new(owners: [Process; 2]) -> Self {
+    fn new(owners: [Process; 2], port: u16) -> Self {
         let ends = owners.map(|owner| SocketEnd {
             owner,
             state: EndState::Open,
@@ -222,7 +224,7 @@ impl Conn {
             reader: None,
             writer: None,
         });
-        Self { ends, pipes: Default::default(), reset_after: None }
+        Self { port, ends, pipes: Default::default(), reset_after: None }
     }
 
     /// The host of one side, and that of the other.

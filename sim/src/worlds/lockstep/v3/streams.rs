@@ -112,7 +112,7 @@ impl World {
                 watches: WatchStream::new(),
                 index: WatchIndex::new(keys),
                 is_awake: true,
-                oracle: StreamOracle::local(process.host),
+                oracle: StreamOracle::local(process.host, &self.options),
             };
             stream.oracle.on_view(keys);
             client.open(rng).iter().for_each(|request| stream.handle_request(request, keys));

@@ -67,7 +67,8 @@ impl World {
                 ..WatchCreateRequest::default()
             };
         }
-        let (mut watches, mut oracle) = (WatchStream::new(), StreamOracle::local(host));
+        let (mut watches, mut oracle) =
+            (WatchStream::new(), StreamOracle::local(host, &self.options));
         oracle.on_view(&view.keys);
         let all = Bytes::from("\0");
         let all = WatchCreateRequest { key: all.clone(), range_end: all, ..Default::default() };

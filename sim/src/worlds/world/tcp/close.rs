@@ -52,6 +52,15 @@ impl Tcp {
         conn.pipes[socket.side].drop_in_flight();
     }
 
+    /// Resets the servers' ends of all connections to a port at once, whatever the network does.
+    pub(in super::super) fn reset_accepted(&mut self, port: u16) {
+        for socket in self.sockets(|_| true) {
+            if socket.side == 1 && self.conns[&socket.conn].port == port {
+                self.fail(socket, ErrorKind::ConnectionReset);
+            }
+        }
+    }
+
     fn remove_if_closed(&mut self, socket: Socket) {
         if self.conns.get(&socket.conn).is_some_and(super::Conn::is_closed) {
             self.conns.remove(&socket.conn);

@@ -104,7 +104,7 @@ impl Tcp {
             Some(listener) if listener.tls != dial.tls => Err(ErrorKind::InvalidData),
             Some(listener) => {
                 self.last_id += 1;
-                let mut conn = Conn::new([dial.from, listener.owner]);
+                let mut conn = Conn::new([dial.from, listener.owner], dial.port);
                 conn.pipes[1].hold_until(reply_at);
                 if segment.hit_ppm(wire.reset_ppm) {
                     conn.reset_after = Some(segment.below(MAX_RESET_SEGMENTS));

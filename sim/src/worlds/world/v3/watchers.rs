@@ -140,7 +140,7 @@ impl WorldState {
             request: format!("{protocol:?} {watches:?}"),
             watch: true,
         });
-        let mut stream = StreamOracle::remote(host);
+        let mut stream = StreamOracle::remote(host, self.options());
         if let Some(view) = self.hosts[host].view() {
             stream.on_view(&view.keys);
         }
@@ -288,6 +288,7 @@ impl WorldState {
         }
         let stats = &mut self.stats;
         stats.watched_v3 += response.events.len() as u64;
+        stats.fragments += u64::from(response.fragment);
         match (response.created, response.canceled) {
             (true, _) => self.v3.demand_writes(now),
             (_, true) if response.compact_revision > 0 => stats.watches_compacted += 1,

@@ -1,0 +1,95 @@
+//! Draws the thresholds of a process, so that small stores take the paths of large ones.
+
+use quorate_core::Config;
+use quorate_core::internal::{Threshold, Thresholds};
+
+use crate::options::Options;
+use crate::rng::{RngStream, SimRng};
+
+/// The smallest memory budget that a member accepts, in bytes.
+const TIGHT_BUDGET_BYTES: usize = 16 << 20;
+
+/// With chunks of this size, that budget has room for one scan, and a second one would violate the
+/// `isolation` oracle. Small requests still fit beside it, so a member must refuse none.
+const LARGE_CHUNK_BYTES: usize = 7_400_000;
+
+/// Gives a process its own thresholds, which are drawn from its entropy.
+pub(crate) fn with_thresholds(mut config: Config, options: &Options) -> Config {
+    let seed = config.entropy.first_chunk().copied().map_or(0, u64::from_le_bytes);
+    let rng = &mut SimRng::new(seed, RngStream::Thresholds);
+    if options.tight_budget > 0 {
+        let bytes = TIGHT_BUDGET_BYTES.to_string();
+        config.first_start = config.first_start.flag("max-client-memory-bytes", bytes);
+    }
+    let draw = |threshold: Threshold| {
+        let values = low_values(threshold, options);
+        if rng.below(2) < options.low_thresholds && !values.is_empty() {
+            return values[rng.index(values.len())];
+        }
+        match threshold {
+            Threshold::FragmentBytes => options.max_fragment_bytes(),
+            Threshold::ScanChunkBytes if options.tight_budget > 0 => LARGE_CHUNK_BYTES,
+            _ => threshold.default_value(),
+        }
+    };
+    Thresholds::new(draw).apply_to(&mut config);
+    config
+}
+
+/// The values that a process may have instead of the default. Some thresholds come before others on
+/// the same path, so they also have a value that lets requests get to those.
+const fn low_values(threshold: Threshold, options: &Options) -> &'static [usize] {
+    match threshold {
+        Threshold::ApplyEntries => &[2, 4, 8],
+        Threshold::ApplyKeys => &[0, 0, 2, 8],
+        Threshold::OvertakeHeartbeats => &[0],
+        Threshold::SweepRecords => &[3, 20],
+        Threshold::RoundRevocations => &[1, 1, 2],
+        Threshold::EntryCheckpoints => &[2, 3],
+        Threshold::BatchInputs => &[1, 2, 8],
+        Threshold::BatchRequests => &[1, 2],
+        Threshold::IterationItems => &[1],
+        Threshold::FirstIterationItems => &[0, 0, 1],
+        Threshold::BacklogItems => &[0, 1, 100, 100],
+        Threshold::FreedKeys => &[1, 5],
+        Threshold::FreedV2Bytes => &[0, 500],
+        Threshold::DeletionBatchKeys => &[1, 2, 3],
+        Threshold::CountBlockKeys => &[1, 4, 16],
+        Threshold::CountBlockChanges => &[3, 16, 64],
+        Threshold::ChangesPerKey => &[1, 4, 100],
+        Threshold::HashStepBytes => &[8000, 30_000],
+        Threshold::BriefKeys => &[0, 2, 10],
+        Threshold::ClientScans => &[1],
+        // Short queues give a small window already. This one holds four writes.
+        Threshold::WindowBytesPerInput if options.queue == 0 => &[1],
+        Threshold::LargeBodyBytes => &[16, 64, 200],
+        Threshold::BufferedRangeKeys => &[1, 3, 100],
+        Threshold::BufferedRangeBytes => &[600, 3000, 30_000],
+        Threshold::RangeBatchBytes => &[1, 100, 1000],
+        Threshold::MeasuredBatches => &[1, 4],
+        Threshold::SmallResponseBytes => &[0, 100],
+        Threshold::InlineEncodingBytes => &[200, 1000],
+        Threshold::ResponseChunkBytes => &[10, 100],
+        Threshold::StreamBatchBytes => &[1, 200],
+        Threshold::StreamRenewals => &[1, 2],
+        Threshold::MatchedChanges => &[1, 4],
+        Threshold::ChangesPerWatch => &[0, 1],
+        Threshold::RecentChanges => &[0, 4],
+        Threshold::ScannedChanges => &[1, 5, 30],
+        Threshold::WatchRevisions => &[1, 3, 10],
+        Threshold::RevisionChanges => &[1, 2, 5],
+        Threshold::WatchResponseBytes => &[1, 100, 1000],
+        Threshold::ChangesPerLookup => &[1, 16],
+        Threshold::EventChunkBytes => &[1, 300],
+        Threshold::PendingWatchResponses => &[1, 2],
+        Threshold::PeerBatchMessages => &[1, 3],
+        Threshold::PeerChunkBytes => &[1, 200],
+        Threshold::RecordPageBytes => &[1, 600, 2000],
+        Threshold::FetchedValueBytes => &[1, 600],
+        Threshold::UnsavedSegments | Threshold::RepairedSegments => &[1],
+        // An oracle depends on each of these, so options set them for the whole run.
+        Threshold::WindowBytesPerInput | Threshold::FragmentBytes | Threshold::ScanChunkBytes => {
+            &[]
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! The options that lead a run into the paths for large stores and requests.
+
+use quorate_core::internal::Threshold;
+
+use super::Options;
+use crate::rng::{RngStream, SimRng};
+
+impl Options {
+    /// Lowers thresholds in half of the runs. Only wide v3 clients send large requests, and only runs
+    /// with a small log have segments to repair, so most of those runs get them. Their options must be
+    /// drawn before.
+    pub(super) fn draw_thresholds(&mut self, seed: u64) {
+        let rng = &mut SimRng::new(seed, RngStream::ThresholdOptions);
+        let levels = if self.v3_wide + self.log_bytes > 0 { [0, 1, 2, 2] } else { [0, 0, 1, 2] };
+        self.low_thresholds = levels[rng.index(4)];
+        if self.low_thresholds == 0 {
+            return;
+        }
+        // Bulk values are there for the sizes of production.
+        if self.v3_bulk == 0 {
+            self.fragment_bytes = [0, 100, 500][rng.index(3)];
+        }
+        // A large response might not fit beside a scan, and clients do not expect that refusal.
+        let has_small_responses = !self.has_large_keyspace() && self.value_bytes <= 400;
+        self.tight_budget = u64::from(rng.coin() && self.v3_watchers > 0 && has_small_responses);
+        if self.tight_budget > 0 {
+            // Only scans wait for memory, and they need several low thresholds in one process.
+            self.low_thresholds = 2;
+        }
+        if self.v3_leases > 0 {
+            self.slow_apply_ms = [0, 50, 300][rng.index(3)];
+        }
+    }
+
+    /// The size above which all members of the run fragment a watch response.
+    pub(crate) const fn max_fragment_bytes(&self) -> usize {
+        match self.fragment_bytes {
+            0 => Threshold::FragmentBytes.default_value(),
+            bytes => bytes as usize,
+        }
+    }
+
+    /// Draws the extra time of a task that applies entries in the safety phase, in nanoseconds.
+    pub(crate) fn draw_apply_delay(&self, rng: &mut SimRng) -> u64 {
+        if self.slow_apply_ms > 0 && rng.below(3) == 0 {
+            return rng.below(self.slow_apply_ms * 1_000_000);
+        }
+        0
+    }
+}
