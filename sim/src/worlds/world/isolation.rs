@@ -4,7 +4,7 @@ use quorate_core::Node;
 use quorate_core::internal::{Input, Threshold, Thresholds};
 
 use super::sleep::Sleep;
-use super::{MS, World, WorldState};
+use super::{Event, MS, World, WorldState};
 use crate::environment::members::CLIENT_PORT;
 use crate::oracles::isolation::Isolation;
 use crate::report::Violation;
@@ -60,6 +60,8 @@ impl WorldState {
         if self.healthy.is_none() || self.violation.is_some() || self.stats.untold > 0 {
             return None;
         }
+        // The liveness phase has its verdict, and could not continue without clients.
+        self.scheduler.cancel_all(|it| matches!(it, Event::CheckLiveness | Event::Survey(_)));
         self.done = false;
         self.runtime.kill(self.hosts[self.member_hosts].id);
         self.tcp.lose_power(self.member_hosts);

@@ -41,6 +41,11 @@ impl Scheduler {
         self.events.remove(&key);
     }
 
+    /// Cancels all events that match.
+    pub(super) fn cancel_all(&mut self, matches: impl Fn(&Event) -> bool) {
+        self.events.retain(|_, event| !matches(event));
+    }
+
     /// Removes and returns the first event, if its time has come.
     pub(super) fn pop(&mut self, now: u64) -> Option<Event> {
         let first = self.events.first_entry()?;
